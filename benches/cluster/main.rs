@@ -5,7 +5,6 @@
 
 use std::error::Error;
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::thread::sleep;
@@ -106,7 +105,7 @@ impl Cluster {
                 return Err(format!("{} is missing; run: {build}", file.display()).into());
             }
         }
-        let (rest, control) = (free_port()?, free_port()?);
+        let (rest, control) = (flott_ports::port(), flott_ports::port());
         let folder = std::env::temp_dir().join(format!("flott-bench-{}-{rest}", std::process::id()));
         fs::create_dir_all(folder.join("conf"))?;
         fs::create_dir_all(folder.join("tmp"))?;
@@ -202,10 +201,6 @@ fn text(output: Output, what: &str) -> Result<String> {
         return Err(format!("{what}: {}", String::from_utf8_lossy(&output.stderr)).into());
     }
     Ok(String::from_utf8(output.stdout)?)
-}
-
-fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
 fn best(values: &[f64]) -> f64 {

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -34,10 +33,7 @@ pub fn script(name: &str) -> PathBuf {
 
 impl Broker {
     pub fn start() -> Result<Self> {
-        let free =
-            [TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?, TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?];
-        let [port, controller_port] = [free[0].local_addr()?.port(), free[1].local_addr()?.port()];
-        drop(free);
+        let (port, controller_port) = (flott_ports::port(), flott_ports::port());
         let folder = tempfile::tempdir()?;
         let script = Command::new(script("kafka.sh"))
             .arg("serve")

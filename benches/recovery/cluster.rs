@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::thread::sleep;
@@ -34,7 +34,7 @@ impl Cluster {
                 format!("{} is missing; run: cargo build --release --bin flott", flott.display()).into()
             );
         }
-        let (rest, control) = (free_port()?, free_port()?);
+        let (rest, control) = (flott_ports::port(), flott_ports::port());
         let above = folder.map_or_else(std::env::temp_dir, Path::to_path_buf);
         let folder = above.join(format!("flott-bench-{}-{rest}", std::process::id()));
         fs::create_dir_all(folder.join("conf"))?;
@@ -150,8 +150,4 @@ fn text(output: Output, what: &str) -> Result<String> {
         return Err(format!("{what}: {}", String::from_utf8_lossy(&output.stderr)).into());
     }
     Ok(String::from_utf8(output.stdout)?)
-}
-
-fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }

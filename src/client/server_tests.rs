@@ -54,7 +54,7 @@ fn answer(stream: TcpStream, head: &str, body: &str) -> Asked {
 
 /// An address at which nobody listens.
 fn nobody() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    flott_ports::address().to_string()
 }
 
 fn client(addresses: &[&str], pairs: &[&str]) -> Client {

@@ -5,7 +5,6 @@ mod server;
 
 use std::fs;
 use std::io::{ErrorKind as IoErrorKind, Read};
-use std::net::TcpListener;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -162,7 +161,7 @@ fn what_hdfs_does_not_take_is_said_with_the_remedy() {
 
 #[test]
 fn a_name_node_that_is_away_is_waited_for_as_long_as_configured() {
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = flott_ports::address();
     let system = FileSystem { authority: "main".into(), web: vec![free.to_string()] };
     let patience = Duration::from_secs(1);
     let files = Hdfs::patient(system, Http::new("ann"), patience);

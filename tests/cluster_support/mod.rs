@@ -4,7 +4,7 @@
 #![allow(dead_code)]
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -43,7 +43,7 @@ impl Cluster {
     /// The configuration of such a cluster, which is not started yet.
     pub fn prepare(workers: usize) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let (control, rest) = free_ports();
+        let (control, rest) = (flott_ports::port(), flott_ports::port());
         let properties = [
             format!("coordinator.port={control}"),
             format!("rest.port={rest}"),
@@ -64,10 +64,7 @@ impl Cluster {
     /// The configuration of a group of coordinators, with workers of one slot, and `keys` in its file.
     pub fn prepare_group(coordinators: usize, workers: usize, keys: &str) -> Self {
         let mut cluster = Cluster::prepare(workers);
-        let listeners: Vec<_> =
-            (0..2 * coordinators).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let ports: Vec<u16> =
-            listeners.iter().map(|listener| listener.local_addr().unwrap().port()).collect();
+        let ports: Vec<u16> = (0..2 * coordinators).map(|_| flott_ports::port()).collect();
         let lines = ports.chunks(2).map(|ports| format!("localhost:{}:{}\n", ports[0], ports[1]));
         let conf = cluster.folder.path().join("conf");
         std::fs::write(conf.join("coordinators"), lines.collect::<String>()).unwrap();
@@ -95,7 +92,7 @@ impl Cluster {
 
     /// Starts another coordinator, which waits to be added to the group; gives the addresses of its control port and its REST API.
     pub fn start_coordinator(&self, instance: usize) -> (String, String) {
-        let (control, rest) = free_ports();
+        let (control, rest) = (flott_ports::port(), flott_ports::port());
         let data = self.folder.path().join(format!("data-{instance}"));
         let own = [
             format!("coordinator.port={control}"),
@@ -298,11 +295,4 @@ pub fn kill(process: i32) {
     unsafe {
         libc::kill(process, libc::SIGKILL);
     }
-}
-
-/// Two ports that are free now.
-fn free_ports() -> (u16, u16) {
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [control, rest] = listeners.map(|listener| listener.local_addr().unwrap().port());
-    (control, rest)
 }

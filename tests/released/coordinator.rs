@@ -1,7 +1,7 @@
 //! A coordinator takes over the data folder that one of the first version has left: it knows all jobs, and goes on with the one that ran.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -27,16 +27,12 @@ pub struct Cluster {
     coordinator: Option<Started>,
 }
 
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
 impl Cluster {
     /// Starts the coordinator, on a copy of the sample.
     pub fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         copy(&released("coordinator"), &folder.path().join("data"));
-        let control_port = free_port();
+        let control_port = flott_ports::port();
         let mut cluster =
             Cluster { folder, control_port, address: String::new(), worker: None, coordinator: None };
         cluster.coordinator = Some(Started::new(&mut cluster.coordinator_command()));
@@ -158,8 +154,8 @@ fn damaged_data_of_a_coordinator_is_refused_with_the_name_of_its_folder() {
     let middle = bytes.len() / 3;
     bytes[middle] ^= 0x55;
     std::fs::write(data.join(&damaged), bytes).unwrap();
-    let settings =
-        ["-D", "rest.bind-port=0", "-D", &format!("coordinator.port={}", free_port())].map(str::to_owned);
+    let settings = ["-D", "rest.bind-port=0", "-D", &format!("coordinator.port={}", flott_ports::port())]
+        .map(str::to_owned);
     let mut command = flott(&["coordinator", "-D", &format!("coordinator.data-dir={}", data.display())]);
     let said = run(command.args(settings).current_dir(folder.path())).failed_with(1);
     let folder = data.join("log").display().to_string();

@@ -3,7 +3,7 @@
 // Each test binary uses its share of these.
 #![allow(dead_code)]
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -37,8 +37,7 @@ impl S3Server {
         assert!(fetched.status.success(), "{}", String::from_utf8_lossy(&fetched.stderr));
         let folder = tempfile::tempdir().expect("a folder can be made");
         std::fs::create_dir(folder.path().join("bucket")).expect("a folder can be made");
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-        let address = free.expect("there is a free port");
+        let address = flott_ports::address();
         let mut process = Command::new(&script)
             .args(["run", &address.port().to_string()])
             .arg(folder.path())

@@ -4,7 +4,6 @@
 mod certificates;
 
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
@@ -62,8 +61,7 @@ fn script() -> Command {
 }
 
 fn start() -> Option<Broker> {
-    let free = [(); 5].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    let addresses = free.map(|listener| listener.local_addr().unwrap());
+    let addresses = [(); 5].map(|()| flott_ports::address());
     let [open, tls, known, login, _] = addresses.map(|address| address.to_string());
     // The broker reads them when it starts, and not again.
     let folder = tempfile::tempdir().unwrap();

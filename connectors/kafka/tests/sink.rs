@@ -165,7 +165,7 @@ fn a_topic_that_is_not_there_is_named() {
 #[test]
 fn a_broker_that_is_away_is_named_in_time() {
     // Nobody listens there.
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let closed = flott_ports::address().to_string();
     let plain = builder("away", DeliveryGuarantee::AtLeastOnce).bootstrap_servers(&closed);
     refused(
         plain.property("delivery.timeout.ms", "2000"),

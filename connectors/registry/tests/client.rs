@@ -42,7 +42,7 @@ fn it_asks_again_while_a_registry_is_busy_and_no_more_than_once_for_what_it_has(
 #[test]
 fn it_gives_up_in_time_and_names_address_and_remedy() {
     // Nobody listens there any more.
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = flott_ports::address().port();
     let begun = Instant::now();
     let registry = Registry::new(format!("http://127.0.0.1:{port}")).timeout(Duration::from_millis(500));
     let error = registry.schema(1).wait().unwrap_err().to_string();

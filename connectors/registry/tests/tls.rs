@@ -1,7 +1,7 @@
 //! A registry behind TLS, whose certificate comes from an authority of one's own. The server is that of the command `openssl`; without it the test is
 //! left out.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -57,7 +57,7 @@ fn start(folder: &Path) -> Option<(Server, String)> {
             return None;
         }
     }
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let address = flott_ports::address().to_string();
     let server = openssl(
         folder,
         &["s_server", "-accept", &address, "-cert", "cert.pem", "-key", "key.pem", "-WWW", "-quiet"],

@@ -188,10 +188,7 @@ fn the_newest_copy_has_the_last_name() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_that_has_lost_all_its_disks_comes_back_whole() {
     let folder = tempfile::tempdir().unwrap();
-    let ports: Vec<u16> = {
-        let listeners = [(); 3].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-        listeners.iter().map(|listener| listener.local_addr().unwrap().port()).collect()
-    };
+    let ports = [(); 3].map(|()| flott_ports::port());
     let members: Vec<String> = ports.iter().map(|port| format!("localhost:{port}")).collect();
     let start_all = async |life: &str| {
         let mut processes = Vec::new();

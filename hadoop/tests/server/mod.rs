@@ -4,7 +4,6 @@
 #![allow(dead_code)]
 
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
@@ -40,10 +39,7 @@ pub fn hdfs() -> Option<&'static Server> {
 
 /// Starts some parts of Hadoop; no words: all.
 pub fn start(parts: &str) -> Option<Server> {
-    let free: Vec<_> = (0..PORTS).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    let ports: Vec<_> =
-        free.iter().map(|listener| listener.local_addr().unwrap().port().to_string()).collect();
-    drop(free);
+    let ports: Vec<_> = (0..PORTS).map(|_| flott_ports::port().to_string()).collect();
     let mut script = Command::new(script())
         .arg("serve")
         .env("HADOOP_PORTS", ports.join(" "))

@@ -6,7 +6,7 @@
 pub mod running;
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -78,10 +78,7 @@ fn script() -> Command {
 }
 
 fn start() -> Option<Broker> {
-    let free: Vec<_> = (0..4).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    let ports: Vec<u16> = free.iter().map(|listener| listener.local_addr().unwrap().port()).collect();
-    drop(free);
-    let [plain, detour, guarded, controller] = ports[..] else { unreachable!("there are four") };
+    let [plain, detour, guarded, controller] = [(); 4].map(|()| flott_ports::port());
     let line = Proxy::to(SocketAddr::from(([127, 0, 0, 1], detour)));
     let by_detour = line.address().port();
     let local = |name: &str, port: u16| format!("{name}://127.0.0.1:{port}");

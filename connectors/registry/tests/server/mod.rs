@@ -3,7 +3,6 @@
 // Each test binary uses its share of these.
 #![allow(dead_code)]
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -33,8 +32,7 @@ impl Server {
         }
         assert!(fetched.status.success(), "{}", String::from_utf8_lossy(&fetched.stderr));
         let folder = tempfile::tempdir().expect("a folder can be made");
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-        let address = free.expect("there is a free port");
+        let address = flott_ports::address();
         let mut command = Command::new(&script);
         command.args(["run", &address.port().to_string()]).arg(folder.path());
         let process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();

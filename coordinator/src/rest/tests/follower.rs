@@ -87,7 +87,7 @@ async fn without_a_leader_the_cluster_is_unavailable() {
     assert!(answer.error().contains("leader election"), "{}", answer.error());
 
     // A port that was just given back: nobody listens there.
-    let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let gone = flott_ports::address().to_string();
     let answer = send(follower(Some(gone), impatient()).address(), "GET", "/jobs", &[], b"").await;
     assert_eq!(answer.status, 503, "{answer:?}");
     assert!(answer.error().contains("cannot be reached"), "{}", answer.error());

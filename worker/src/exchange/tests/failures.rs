@@ -64,7 +64,7 @@ fn an_executor_that_is_not_reached_fails_the_tasks_that_send_to_it_within_the_de
     let mut cluster =
         Cluster::start(1, built, |options| options.connect_deadline = Duration::from_millis(300));
     // A port on which nobody listens any more.
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let closed = flott_ports::address().to_string();
     cluster.others =
         vec![flott_schema::control::WorkerHost { worker: WorkerId(2), data_address: closed.clone() }];
     let (source, sink) = (cluster.vertex("numbers"), cluster.vertex("sunk"));

@@ -1,6 +1,5 @@
 //! Members in one process, each on a thread of its own, that talk over TCP.
 
-use std::net::TcpListener as StdListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -177,8 +176,7 @@ pub async fn eventually(what: &str, mut ask: impl AsyncFnMut() -> bool) {
 
 /// Addresses on which nobody listens.
 pub fn free_addresses(count: usize) -> Vec<String> {
-    let listeners: Vec<_> = (0..count).map(|_| StdListener::bind("127.0.0.1:0").unwrap()).collect();
-    listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect()
+    (0..count).map(|_| flott_ports::address().to_string()).collect()
 }
 
 pub fn alone(directory: &Path) -> RaftOptions {
