@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Sets up what is missing, and runs the checks and tests of the project.
 #
-# usage: scripts/test.sh                  all but "browser"
-#        scripts/test.sh NAME...          only the steps named: format, lint, test, doc, web, browser
+# usage: scripts/test.sh                  format, lint, test, doc, web
+#        scripts/test.sh NAME...          only the steps named: those, browser, kubernetes, hosts
 case "${1:-}" in
   -h | --help) sed -n '2,/^case/{/^#/s/^# \{0,1\}//p}' "$0"; exit 0 ;;
 esac
@@ -29,8 +29,8 @@ has_node() {
 }
 
 STEPS="format lint test doc web"
-# Minutes with a browser against a real cluster, for who changes the dashboard or the REST API.
-ON_REQUEST="browser"
+# Minutes each, with a real browser, a real Kubernetes, or the Rust targets of macOS and Windows.
+ON_REQUEST="browser kubernetes hosts"
 FEATURES=flott/kafka,flott/avro,flott/protobuf,flott/columnar,flott-benches/kafka
 step_format() { ! has fmt || cargo fmt --all --check; }
 # Of the benchmarks too, so that they keep building, and with what programs may ask of `flott`; running them takes a quiet machine.
@@ -39,6 +39,7 @@ step_lint() {
 }
 step_test() {
   install_schema_compiler
+  install_for_tests krb5-kdc krb5-admin-server krb5-user
   # The examples are programs that tests run; `cargo test --tests` alone would not build them.
   cargo build --locked --workspace --exclude flott-benches --quiet --examples
   cargo test --locked --workspace --exclude flott-benches --quiet --lib --bins --tests
@@ -59,6 +60,12 @@ step_browser() {
   cargo build --locked --quiet --bin flott --example slow_service --example word_count
   (cd web && npm ci --silent && npm run test:browser)
 }
+step_kubernetes() {
+  install_for_tests containerd runc containernetworking-plugins iproute2 dnsmasq-base
+  cargo build --locked --quiet --bin flott --example test_job
+  scripts/lib/kubernetes.sh tests/kubernetes/scenario.sh "$CARGO_TARGET_DIR/debug"
+}
+step_hosts() { scripts/lib/other-hosts.sh; }
 
 read -ra steps <<<"$STEPS"
 [ $# -eq 0 ] || steps=("$@")
@@ -70,7 +77,12 @@ for step in "${steps[@]}"; do
   esac
   say "$step"
   before=$SECONDS
-  "step_$step" || fail "$step failed after $((SECONDS - before)) s"
+  # Not behind `||`, where bash would ignore a failure of any command but the step's last.
+  set +e
+  (set -e; "step_$step")
+  status=$?
+  set -e
+  [ "$status" = 0 ] || fail "$step failed after $((SECONDS - before)) s"
   printf '   %s: ok, %s s\n' "$step" "$((SECONDS - before))" >&2
 done
 say "all ok: ${steps[*]} in $((SECONDS - started)) s"

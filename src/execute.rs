@@ -11,7 +11,6 @@ use flott_dataflow::program::Program;
 use flott_dataflow::sink::CommitSettings;
 use flott_schema::config::{Configuration, options};
 use flott_schema::{Error, Result};
-use flott_worker::executor;
 use tracing_subscriber::EnvFilter;
 
 use crate::embedded::{EmbeddedCluster, EmbeddedOptions, new_job_id};
@@ -69,7 +68,8 @@ impl Execute for StreamEnv {
                 let program = compile(self, &name, &configuration)?;
                 if next_execution() == environment.execution {
                     start_log();
-                    executor::run(environment, program);
+                    #[cfg(target_os = "linux")]
+                    flott_worker::executor::run(environment, program);
                 }
                 return Ok(JobResult::without_numbers(environment.job()?, &program.graph));
             }
@@ -83,6 +83,7 @@ impl Execute for StreamEnv {
 
     fn execute_with(&self, name: &str, options: EmbeddedOptions) -> Result<JobResult> {
         let configuration = process_configuration()?.overlaid_with(self.options().configuration);
+        flott_storage::configure(&flott_storage::keys_of(&configuration))?;
         let program = compile(self, name, &configuration)?;
         match Place::of_this_process()? {
             Place::Executor(environment) => {

@@ -6,9 +6,9 @@
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use flott_host::EndSignals;
 use flott_schema::{Error, Result};
 use tokio::runtime::Builder;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
 /// Launchers (`timeout`, `flott run`) pass on an interrupt that the terminal has delivered to the whole process group
@@ -56,28 +56,24 @@ impl Drop for Interrupts {
 /// Starts the thread that waits for signals.
 fn start() -> std::io::Result<()> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let (interrupt, terminate) = {
+    let signals = {
         let _entered = runtime.enter();
-        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?)
+        EndSignals::listen()?
     };
     let thread = std::thread::Builder::new().name("flott-signals".into());
-    thread.spawn(move || runtime.block_on(obey(interrupt, terminate))).map(drop)
+    thread.spawn(move || runtime.block_on(obey(signals))).map(drop)
 }
 
-async fn obey(mut interrupt: Signal, mut terminate: Signal) {
+async fn obey(mut signals: EndSignals) {
     loop {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
+        signals.next().await;
         let order = listeners().interrupted(Instant::now());
         match order {
             Order::Nothing => {}
             Order::Cancel(jobs) => jobs.iter().for_each(|job| job.notify_one()),
             Order::Leave => {
                 eprintln!("interrupted: ending at once");
-                // SAFETY: touches no memory. What libraries do at an orderly end waits for threads, some of which may be stuck.
-                unsafe { libc::_exit(EXIT_CODE) }
+                flott_host::exit_at_once(EXIT_CODE)
             }
         }
     }

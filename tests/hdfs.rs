@@ -1,4 +1,4 @@
-//! Jobs whose snapshots are in a real HDFS. Where it cannot be had, the tests say why they are left out.
+//! Jobs whose snapshots and output are in a real HDFS. Where it cannot be had, the tests say why they are left out.
 
 mod cluster_support;
 mod process;
@@ -54,17 +54,15 @@ fn restored_from(cluster: &Cluster, job: &str) -> Option<String> {
 }
 
 #[test]
-fn a_job_survives_its_executor_with_its_checkpoints_in_hdfs() {
+fn a_job_survives_its_executor_with_its_checkpoints_and_output_in_hdfs() {
     let Some(server) = hdfs() else { return };
     let conf = server.folder.display().to_string();
     let cluster = Cluster::start_with(2, vec![("HADOOP_CONF_DIR", conf.clone())]);
     let program = example_text("test_job");
     let place = format!("execution.checkpointing.dir=hdfs://{}/checkpoints", server.name_node);
     let flags = ["-p", "2", "-D", "execution.checkpointing.interval=300 ms", "-D", &place];
-    let local = tempfile::tempdir().unwrap();
-    let path = local.path().join("out").display().to_string();
-    let out = Storage::open(&path).unwrap();
-    let job = cluster.submit(&flags, &[&program, "counted", &path]);
+    let out = folder(server, "/out");
+    let job = cluster.submit(&flags, &[&program, "counted", "hdfs:///out"]);
     cluster.wait_for(&job, "RUNNING");
     cluster.until("nothing is committed", |_| !lines(&out).is_empty());
     kill(cluster.executors()[0]);

@@ -3,6 +3,8 @@
 //! `cargo build --release --bin flott --example test_job && cargo bench -p flott-benches --bench cluster` prints the figures beside their
 //! targets, with machine and settings. Ports are free ones, files are in a temporary folder, and nothing is left behind.
 
+mod dashboard;
+
 use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -54,6 +56,8 @@ fn main() -> Result<()> {
     ));
     cluster.cancel(&job)?;
     drop(cluster);
+
+    figures.extend(dashboard::measure()?);
 
     println!("{:<56} {:>10} {:>14}", "figure", "measured", "target");
     for figure in &figures {

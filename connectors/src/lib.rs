@@ -23,6 +23,7 @@ pub mod csv;
 mod dates;
 pub mod file_sink;
 pub mod files;
+mod fs;
 pub mod generator;
 pub mod json;
 mod lanes;

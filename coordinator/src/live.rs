@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 
 use flott_schema::error::{Error, Result};
-use flott_schema::ids::{JobId, TaskId, WorkerId};
+use flott_schema::ids::{AttemptId, JobId, TaskId, WorkerId};
 use flott_schema::job::ProgramRef;
-use flott_schema::stats::{LogFile, ThreadInfo, WorkerUsage};
+use flott_schema::stats::{LogFile, SampledStack, ThreadInfo, WorkerUsage};
 use futures_util::future::BoxFuture;
 
 pub use flott_schema::answer::{FilePart, ProgramRun};
@@ -47,6 +47,17 @@ pub trait AskWorkers: Send + Sync {
     fn list_threads(&self, worker: WorkerId) -> BoxFuture<'static, Result<Vec<ThreadInfo>>> {
         let _ = worker;
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Samples the call stacks of tasks that run on the worker, for some seconds.
+    fn sample_stacks(
+        &self,
+        worker: WorkerId,
+        job: JobId,
+        tasks: Vec<AttemptId>,
+    ) -> BoxFuture<'static, Result<Vec<SampledStack>>> {
+        let _ = (job, tasks);
+        Box::pin(async move { Err(not_connected(worker)) })
     }
 
     /// Runs a stored program's main on the worker's host, as a client would; it submits to `rest_address`.

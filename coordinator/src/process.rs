@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use crate::copies::{Copies, Fence};
 use crate::journal::raft::{Group, JournalError, PeerOptions, RaftJournal, RaftOptions, connect_peers};
-use crate::launch::{self, DemandPolicy, Launcher, LocalLauncher};
+use crate::launch::{self, DemandPolicy, Launcher};
 use crate::programs::{Library, ProgramError, Programs};
 use crate::rest;
 use crate::rpc::{self, RpcHandle, RpcLink};
@@ -63,9 +63,12 @@ fn launcher_of(configuration: &Configuration) -> Result<Option<Box<dyn Launcher>
             )
             .at(options::COORDINATOR_LAUNCHER.key()))
         }
-        WorkerLauncher::Local => {
+        #[cfg(not(target_os = "linux"))]
+WorkerLauncher::Local => Err(Error::configuration("workers run on Linux only")),
+#[cfg(target_os = "linux")]
+WorkerLauncher::Local => {
             let program = std::env::current_exe().map_err(|error| Error::io("the flott program", error))?;
-            Ok(Some(Box::new(LocalLauncher::new(configuration, program)?)))
+            Ok(Some(Box::new(launch::LocalLauncher::new(configuration, program)?)))
         }
         WorkerLauncher::Kubernetes => Err(Error::configuration(
             "KUBERNETES is for `flott coordinator` in a pod, without --join: see deploy/kubernetes/session.yaml",

@@ -1,34 +1,37 @@
-# A Flott cluster for any number of jobs: coordinators, which start workers in pods of their own when jobs want slots.
-#
-#   kubectl create secret generic flott --from-literal=token="$(openssl rand -hex 24)"
-#   kubectl apply -f deploy/kubernetes/session.yaml
-#
-# `image` stands in two places. For three coordinators in place of one change `replicas` and `coordinator.members`, before the first start.
-# docs/book/kubernetes.md says more.
+# A Flott cluster for any number of jobs.
+# Rendered from chart/ by render.sh; see docs/book/kubernetes.md.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: flott
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/instance: flott
+      app.kubernetes.io/component: coordinator
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: flott
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: flott
 data:
   flott.yaml: |
-    # Every key: conf/flott.yaml of the project. Those that hold a secret, such as s3.secret-key, stand in the same form in the key `properties`
-    # of the secret `flott`.
+    kubernetes.cluster-id: flott
     coordinator.launcher: KUBERNETES
-    # coordinator.members: [flott-0.flott-coordinators:6123, flott-1.flott-coordinators:6123, flott-2.flott-coordinators:6123]
+    coordinator.members: [flott-0.flott-coordinators:6123, flott-1.flott-coordinators:6123, flott-2.flott-coordinators:6123]
     security.token-file: /etc/flott/secret/token
-
-    # A worker's pod asks for a core a slot, and for this memory. What the executor of a job may take of it leaves room for the worker.
-    worker.slots: 2
+    worker.drain-timeout: 100 s
+    # Jobs need execution.checkpointing.dir in a place that all pods reach, such as s3://BUCKET/checkpoints.
     worker.memory: 2 gb
     worker.slot.memory: 900 mb
-
-    # Where all pods reach it:
-    # execution.checkpointing.dir: s3://BUCKET/checkpoints
----
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: flott
+    worker.slots: 2
 ---
 # What coordinators may do: look after pods beside their own, and read how these are made.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -87,17 +90,6 @@ spec:
     - name: rest
       port: 8081
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: flott
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/instance: flott
-      app.kubernetes.io/component: coordinator
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -106,7 +98,7 @@ metadata:
     app.kubernetes.io/name: flott
     app.kubernetes.io/instance: flott
 spec:
-  replicas: 1
+  replicas: 3
   serviceName: flott-coordinators
   # A group has a leader when most of it runs.
   podManagementPolicy: Parallel
@@ -137,6 +129,7 @@ spec:
             matchLabels:
               app.kubernetes.io/instance: flott
               app.kubernetes.io/component: coordinator
+      enableServiceLinks: false
       containers:
         - name: coordinator
           image: flott:0.1.0
@@ -164,23 +157,24 @@ spec:
               containerPort: 6123
             - name: rest
               containerPort: 8081
-          # With security.ssl.rest.enabled: scheme: HTTPS, in both.
           readinessProbe:
             httpGet:
               path: /readyz
               port: rest
+              scheme: HTTP
             periodSeconds: 3
           livenessProbe:
             httpGet:
               path: /livez
               port: rest
+              scheme: HTTP
             initialDelaySeconds: 10
             timeoutSeconds: 10
           resources:
+            limits:
+              memory: 1Gi
             requests:
               cpu: 500m
-              memory: 1Gi
-            limits:
               memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
@@ -232,6 +226,7 @@ template:
     # Programs of jobs run here.
     automountServiceAccountToken: false
     restartPolicy: Never
+    terminationGracePeriodSeconds: 120
     securityContext:
       runAsNonRoot: true
       runAsUser: 10001
@@ -239,6 +234,7 @@ template:
       fsGroup: 10001
       seccompProfile:
         type: RuntimeDefault
+    enableServiceLinks: false
     containers:
       - name: worker
         image: flott:0.1.0

@@ -45,6 +45,7 @@ fn pass(mut plan: Plan, point: &'static str) -> io::Result<()> {
     }
     match rule.action {
         Action::Kill => {
+            #[cfg(unix)]
             // SAFETY: touches no memory; a process may send itself any signal. This one is not survived.
             unsafe {
                 libc::kill(libc::getpid(), libc::SIGKILL);

@@ -34,6 +34,20 @@ impl Token {
         URL_SAFE_NO_PAD.encode(bytes)
     }
 
+    /// The reverse of [`Token::to_text`].
+    pub fn from_text(text: &str) -> Option<Self> {
+        Self::parse(&mut &URL_SAFE_NO_PAD.decode(text).ok()?[..])
+    }
+
+    fn parse(rest: &mut &[u8]) -> Option<Self> {
+        Some(Token {
+            identifier: bytes(rest)?,
+            password: bytes(rest)?,
+            kind: text(rest)?,
+            service: text(rest)?,
+        })
+    }
+
     fn write(&self, file: &mut Vec<u8>) {
         for part in [&self.identifier[..], &self.password, self.kind.as_bytes(), self.service.as_bytes()] {
             write_bytes(file, part);
@@ -94,12 +108,7 @@ fn parse(rest: &mut &[u8]) -> Option<Credentials> {
     let mut credentials = Credentials::default();
     for _ in 0..number(rest)? {
         let name = text(rest)?;
-        let token = Token {
-            identifier: bytes(rest)?,
-            password: bytes(rest)?,
-            kind: text(rest)?,
-            service: text(rest)?,
-        };
+        let token = Token::parse(rest)?;
         credentials.tokens.insert(name, token);
     }
     for _ in 0..number(rest)? {

@@ -8,9 +8,13 @@ use flott_schema::{Error, ErrorKind, Result};
 use serde::Deserialize;
 pub use ureq::http::Method;
 use ureq::http::{Request, Response};
+use ureq::tls::TlsConfig;
 use ureq::{Agent, Body, BodyReader, SendBody};
 
 use crate::credentials::Token;
+use crate::kerberos::Login;
+use crate::site::Site;
+use crate::trust;
 
 /// Bytes of the largest answer.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
@@ -37,6 +41,8 @@ pub struct Http {
     user: String,
     /// Proves that it is that user, where the cluster does not believe a name.
     token: Option<String>,
+    /// The same without a token.
+    login: Option<Login>,
 }
 
 /// Bytes of a file, as they come.
@@ -87,7 +93,23 @@ impl Http {
 
     /// The same, with as much patience as wanted.
     pub fn with_deadlines(user: &str, deadlines: Deadlines) -> Self {
+        Self::with_tls(user, deadlines, TlsConfig::default())
+    }
+
+    /// Calls the cluster of `site`, with its timeouts and certificate authorities, and with `login` if it asks for Kerberos.
+    pub fn of_site(site: &Site, user: &str, login: &Login) -> Result<Self> {
+        let default = Deadlines::default();
+        let deadlines = Deadlines {
+            connect: site.duration("dfs.webhdfs.socket.connect-timeout")?.unwrap_or(default.connect),
+            silence: site.duration("dfs.webhdfs.socket.read-timeout")?.unwrap_or(default.silence),
+        };
+        let tls = if site.has_https()? { trust::of(site)? } else { TlsConfig::default() };
+        Ok(Http { login: site.is_secure()?.then(|| login.clone()), ..Self::with_tls(user, deadlines, tls) })
+    }
+
+    fn with_tls(user: &str, deadlines: Deadlines, tls: TlsConfig) -> Self {
         let config = Agent::config_builder()
+            .tls_config(tls)
             .http_status_as_error(false)
             .max_redirects(0)
             .max_redirects_will_error(false)
@@ -98,13 +120,18 @@ impl Http {
             .timeout_per_write(Some(deadlines.silence))
             .timeout_per_read(Some(deadlines.silence))
             .timeout_recv_response(Some(deadlines.silence));
-        Http { agent: Agent::new_with_config(config.build()), user: user.into(), token: None }
+        Http { agent: Agent::new_with_config(config.build()), user: user.into(), token: None, login: None }
     }
 
     /// Shows this token with each call.
     pub fn with_token(mut self, token: &Token) -> Self {
-        self.token = Some(token.to_text());
+        (self.token, self.login) = (Some(token.to_text()), None);
         self
+    }
+
+    /// Whether calls authenticate by Kerberos.
+    pub(crate) fn has_login(&self) -> bool {
+        self.login.is_some()
     }
 
     /// Who calls.
@@ -112,8 +139,16 @@ impl Http {
         &self.user
     }
 
-    /// One call. `path` begins with a slash; the user is added.
+    /// One call. `path` begins with a slash; the user is added. A failed login is an error of the configuration.
     pub fn call(&self, method: Method, address: &str, path: &str, json: Option<&str>) -> Result<Answer> {
+        let scheme = if address.contains("://") { "" } else { "http://" };
+        let url = format!("{scheme}{address}{path}");
+        let mut body = json.unwrap_or_default().as_bytes();
+        let (kind, length) = ("application/json", body.len() as u64);
+        if let Some(login) = &self.login {
+            let request = Request::builder().header("Authorization", login.negotiate(host_of(&url))?);
+            return self.run(request, method, &url, kind, length, &mut body);
+        }
         let sign = if path.contains('?') { '&' } else { '?' };
         let caller = match &self.token {
             Some(token) => format!("delegation={token}"),
@@ -123,9 +158,7 @@ impl Http {
                 format!("user.name={user}")
             }
         };
-        let url = format!("http://{address}{path}{sign}{caller}");
-        let body = json.unwrap_or_default();
-        self.send(method, &url, "application/json", body.len() as u64, &mut body.as_bytes())
+        self.send(method, &format!("{url}{sign}{caller}"), kind, length, &mut body)
     }
 
     /// Sends `length` bytes to an address that a server has given.
@@ -137,7 +170,19 @@ impl Http {
         length: u64,
         body: &mut dyn Read,
     ) -> Result<Answer> {
-        let request = Request::builder().method(method.clone()).uri(url);
+        self.run(Request::builder(), method, url, kind, length, body)
+    }
+
+    fn run(
+        &self,
+        request: ureq::http::request::Builder,
+        method: Method,
+        url: &str,
+        kind: &str,
+        length: u64,
+        body: &mut dyn Read,
+    ) -> Result<Answer> {
+        let request = request.method(method.clone()).uri(url);
         let sent = match method == Method::GET {
             true => request.body(()).map(|request| self.agent.run(request)),
             false => request
@@ -160,6 +205,13 @@ impl Http {
     }
 }
 
+/// The host in `http://host:port/...`.
+pub(crate) fn host_of(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let authority = rest.split('/').next().unwrap_or_default();
+    authority.rsplit_once(':').map_or(authority, |(host, _)| host)
+}
+
 /// An address without what is asked of it, where a name or a token may stand.
 fn place(url: &str) -> &str {
     url.split('?').next().unwrap_or_default()
@@ -167,6 +219,11 @@ fn place(url: &str) -> &str {
 
 fn away(url: &str, error: ureq::Error) -> Error {
     match error {
+        error if error.to_string().contains("invalid peer certificate") => Error::configuration(format!(
+            "{}: {error}; its authority must be trusted by this host, or be in the PEM file flink.hadoop.{}",
+            place(url),
+            trust::TRUSTSTORE
+        )),
         ureq::Error::Io(error) => Error::io(place(url), error),
         ureq::Error::Timeout(_) => Error::io(place(url), io::ErrorKind::TimedOut.into()),
         other => Error::new(ErrorKind::Io, format!("{}: {other}", place(url))),
@@ -198,7 +255,8 @@ impl Answer {
         match self.exception() {
             Some(exception) if exception.message.is_empty() => exception.class,
             Some(exception) => exception.message,
-            None => format!("it answered with HTTP status {}", self.status),
+            None if self.status == 401 => "it asks for Kerberos (HTTP status 401); set hadoop.security.authentication to kerberos in core-site.xml".into(),
+None => format!("it answered with HTTP status {}", self.status),
         }
     }
 }

@@ -1,7 +1,5 @@
 //! Who asks: a cluster without Kerberos believes the name that it is told.
 
-use std::os::unix::fs::MetadataExt;
-
 /// The name of the user, as Hadoop's clients find it.
 pub fn user() -> String {
     let set = |name: &str| std::env::var(name).ok().filter(|user| !user.is_empty());
@@ -9,12 +7,13 @@ pub fn user() -> String {
         .or_else(owner)
         .or_else(|| set("USER"))
         .or_else(|| set("LOGNAME"))
+        .or_else(|| set("USERNAME"))
         .unwrap_or_else(|| "flott".into())
 }
 
 /// The name of the user of this process.
 fn owner() -> Option<String> {
-    let id = std::fs::metadata("/proc/self").ok()?.uid().to_string();
+    let id = flott_host::owner(&std::fs::metadata("/proc/self").ok()?)?.to_string();
     let users = std::fs::read_to_string("/etc/passwd").ok()?;
     let of_line = |line: &str| {
         let mut fields = line.split(':');

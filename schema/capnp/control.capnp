@@ -67,8 +67,9 @@ struct Registration {
 
 interface WorkerSession {
   # A coordinator's side of a registered worker. It ends with the connection.
-  heartbeat @0 (stats :WorkerStats) -> (coordinators :List(Text));
-  # host:port of the control ports of all coordinators; empty: those that the worker knows.
+  heartbeat @0 (stats :WorkerStats, leaving :Bool) -> (coordinators :List(Text), drained :Bool);
+  # host:port of the control ports of all coordinators; empty: those that the worker knows. A worker that is leaving wants its tasks
+  # moved; it is drained when no job needs it any more.
   report @1 (reports :List(TaskReport), mixed :List(Report)) -> ();
   # Answers when the reports are committed. `mixed` stands in place of `reports` where last snapshots are among them.
   snapshots @2 (reports :List(SnapshotReport)) -> ();
@@ -135,6 +136,27 @@ interface Worker {
   readLog @2 (name :Text, offset :UInt64, length :UInt32) -> (part :Data, size :UInt64);
   runProgram @3 (program :Job.ProgramRef, restAddress :Text, planOnly :Bool) -> (result :ProgramResult);
   # Runs a program's main on the worker's host, as a client would, so that no user code runs in a coordinator.
+
+  listThreads @4 () -> (threads :List(ThreadInfo));
+  sampleStacks @5 (job :Common.Id, tasks :List(Common.AttemptId)) -> (stacks :List(SampledStack));
+}
+
+struct ThreadInfo {
+  process @0 :UInt32;
+  job @1 :Common.Id;
+  # Null: a thread of the worker itself.
+  id @2 :UInt32;
+  name @3 :Text;
+  state @4 :Text;
+  cpuMs @5 :UInt64;
+  waitsIn @6 :Text;
+}
+
+struct SampledStack {
+  frames @0 :Text;
+  # One function a line, the outermost first.
+  onCpu @1 :Bool;
+  count @2 :UInt32;
 }
 
 struct ProgramResult {
@@ -219,6 +241,13 @@ struct TaskStats {
   hasInputWatermark @11 :Bool;
   inputWatermarkMs @12 :Int64;
   operators @13 :List(OperatorStats);
+  inputs @14 :List(InputStats);
+}
+
+struct InputStats {
+  edge @0 :UInt32;
+  waitUs @1 :UInt64;
+  fillPercent @2 :UInt8;
 }
 
 struct WorkerUsage {
@@ -255,6 +284,7 @@ interface Supervisor {
 
 interface Executor {
   order @0 (order :Order) -> ();
+  sampleStacks @1 (tasks :List(Common.AttemptId)) -> (stacks :List(SampledStack));
 }
 
 interface ExecutorSession {

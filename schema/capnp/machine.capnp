@@ -77,6 +77,9 @@ struct Event {
       reason @36 :Text;
       # Null: it is idle.
     }
+    workerDraining :group {
+      worker @37 :UInt64;
+    }
   }
 }
 

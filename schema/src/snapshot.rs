@@ -201,6 +201,23 @@ pub struct OperatorSnapshot {
     pub enumerator: Option<Vec<u8>>,
 }
 
+impl OperatorSnapshot {
+    /// The size of its state, in files and in the manifest.
+    pub fn bytes(&self) -> u64 {
+        let files = self
+            .keyed
+            .iter()
+            .flat_map(|keyed| &keyed.files)
+            .chain(self.lists.iter().filter_map(|list| list.file.as_ref()));
+        files.map(|file| file.size).sum::<u64>() + self.inline_bytes() as u64
+    }
+
+    fn inline_bytes(&self) -> usize {
+        self.lists.iter().map(ListSnapshot::inline_bytes).sum::<usize>()
+            + self.enumerator.as_ref().map_or(0, Vec::len)
+    }
+}
+
 /// Records that were in flight on a channel into a task, of an unaligned checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelSnapshot {
@@ -253,11 +270,7 @@ pub struct SnapshotTimes {
 impl TaskSnapshot {
     /// Bytes of the state that stands in it, about; that in files does not count.
     pub fn inline_bytes(&self) -> usize {
-        let bytes = |operator: &OperatorSnapshot| {
-            let lists = operator.lists.iter().map(ListSnapshot::inline_bytes);
-            lists.sum::<usize>() + operator.enumerator.as_ref().map_or(0, Vec::len)
-        };
-        self.operators.iter().map(bytes).sum()
+        self.operators.iter().map(OperatorSnapshot::inline_bytes).sum()
     }
 
     /// The files of the task's keyed state, lists and channels.

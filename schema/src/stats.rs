@@ -93,6 +93,30 @@ pub struct TaskStats {
     pub input_watermark_ms: Option<i64>,
     /// Its operators, upstream first.
     pub operators: Vec<OperatorStats>,
+    /// Its input queues, one for each pipelined edge.
+    pub inputs: Vec<InputStats>,
+}
+
+/// The queue of one edge in front of a task.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InputStats {
+    /// Index of the edge in the graph.
+    pub edge: u32,
+    /// How long recent batches have waited in it, microseconds.
+    pub wait_us: u64,
+    /// How much of its credit the fullest channel uses.
+    pub fill_percent: u8,
+}
+
+/// A call stack in which tasks were found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SampledStack {
+    /// Functions, the outermost first.
+    pub frames: Vec<String>,
+    /// Whether the thread was running rather than waiting.
+    pub on_cpu: bool,
+    /// Number of samples.
+    pub count: u32,
 }
 
 impl TaskStats {
@@ -112,6 +136,7 @@ impl TaskStats {
             backpressured_ms: 0,
             input_watermark_ms: None,
             operators: Vec::new(),
+            inputs: Vec::new(),
         }
     }
 }

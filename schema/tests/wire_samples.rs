@@ -131,6 +131,7 @@ fn worker_stats() -> WorkerStats {
         pending_records: None,
     };
     let task = TaskStats {
+        inputs: Vec::new(),
         job: JOB,
         attempt: attempt(SOURCE, 0),
         records_in: 11,

@@ -61,7 +61,8 @@ fn describe(scopes: &[String], statement: &str) -> Vec<String> {
         // A method: its parameters, and behind the arrow its results, are numbered by their order.
         Some((number, signature)) => {
             let (parameters, results) = signature
-                .trim_end_matches(')')
+                .strip_suffix(')')
+                .expect("a list ends with a bracket")
                 .split_once(") -> (")
                 .unwrap_or_else(|| panic!("'{statement}' is no method that this test understands"));
             let all = |direction: &str, fields: &str| -> Vec<String> {

@@ -3,6 +3,7 @@
 #
 #   scripts/lib/flink-client.sh fetch          fetches its jars into the cache, once
 #   scripts/lib/flink-client.sh run ARGS...    runs `flink ARGS...`, such as: list -m localhost:8081
+#   scripts/lib/flink-client.sh dashboard      prints the folder with the files of its dashboard
 #
 # Left out (exit code 77, with the reason) where Java 17, pip or the network is missing.
 #
@@ -53,8 +54,14 @@ run() {
   FLINK_CONF_DIR=$folder java -XX:TieredStopAtLevel=1 -cp "$CLIENT/*" org.apache.flink.client.cli.CliFrontend "$@"
 }
 
+dashboard() {
+  [ -e "$CLIENT/web/index.html" ] || (cd "$CLIENT" && jar -xf "flink-dist-$VERSION.jar" web)
+  echo "$CLIENT/web"
+}
+
 case ${1:-} in
   fetch) check_java; fetch ;;
   run) shift; check_java; fetch; run "$@" ;;
-  *) sed -n '2,9p' "${BASH_SOURCE[0]}"; exit 2 ;;
+  dashboard) check_java; fetch; dashboard ;;
+  *) sed -n '2,10p' "${BASH_SOURCE[0]}"; exit 2 ;;
 esac

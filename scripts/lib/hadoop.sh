@@ -10,11 +10,12 @@
 # It needs Java 17 or later; Maven fetches Hadoop when it is first used. Where one of them or the network is missing, the exit code is 77,
 # and the reason is printed.
 #
-# HADOOP_PORT      the first of 14 ports; default 8020
+# HADOOP_PORT      the first of 15 ports; default 8020
 # HADOOP_PORTS     or all of them: NameNode (RPC, web), DataNode (data, RPC, web), ResourceManager (web, clients, masters, nodes, admin),
-#                  NodeManager (containers, files, web, collector)
+#                  NodeManager (containers, files, web, collector), KDC
 # HADOOP_PARTS     what is started; default namenode datanode resourcemanager nodemanager. The first two are HDFS
 # HADOOP_MEMORY    megabytes that containers may take; default 4096
+# HADOOP_SECURE    if set: with Kerberos and HTTPS. DIR/kerberos then has krb5.conf (for KRB5_CONFIG), ann.keytab and authority.pem
 # HADOOP_SETTINGS  more settings, KEY=VALUE lines; they win over those below
 # FLOTT_CACHE      where Hadoop is kept; default ~/.cache/flott
 
@@ -24,7 +25,7 @@ VERSION=3.4.3
 CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 JARS=$CACHE/hadoop-$VERSION
 FIRST_PORT=${HADOOP_PORT:-8020}
-read -ra PORTS <<<"${HADOOP_PORTS:-$(seq -s ' ' "$FIRST_PORT" $((FIRST_PORT + 13)))}"
+read -ra PORTS <<<"${HADOOP_PORTS:-$(seq -s ' ' "$FIRST_PORT" $((FIRST_PORT + 14)))}"
 # Quick to start rather than fast in the long run. The pages and the RPC reach into the JDK.
 JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xss512k -Xmx256m -Djava.net.preferIPv4Stack=true -Djava.awt.headless=true
   --add-opens=java.base/java.lang=ALL-UNNAMED)
@@ -33,6 +34,10 @@ declare -A CLASSES=(
   [resourcemanager]=yarn.server.resourcemanager.ResourceManager [nodemanager]=yarn.server.nodemanager.NodeManager
 )
 read -ra PARTS <<<"${HADOOP_PARTS:-namenode datanode resourcemanager nodemanager}"
+
+HOST=127.0.0.1
+CURL=(curl -fsS)
+SCHEME=http
 
 # Also on a machine that does other work.
 START_SECONDS=180
@@ -84,7 +89,7 @@ site() {
 }
 
 configure() {
-  local dir=$1 host=127.0.0.1
+  local dir=$1 host=$HOST
   # Folders of pages, which are in no jar.
   mkdir -p "$dir"/conf/webapps/{hdfs,datanode}
   site "$dir/conf/core-site.xml" <<CORE
@@ -158,17 +163,22 @@ launch() {
 
 # The DataNode has joined, and the NameNode takes files.
 takes_files() {
-  curl -fsS "http://127.0.0.1:${PORTS[1]}/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState" \
+  "${CURL[@]}" "$SCHEME://$HOST:${PORTS[1]}/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState" \
     | tr -d ' \n' | grep -q '"FSState":"Operational".*"NumLiveDataNodes":1'
 }
 
-has_node() { [[ " ${PARTS[*]} " != *" nodemanager "* ]] || curl -fsS "http://127.0.0.1:${PORTS[5]}/ws/v1/cluster/metrics" | grep -q '"totalMB":[1-9]'; }
+has_node() { [[ " ${PARTS[*]} " != *" nodemanager "* ]] || "${CURL[@]}" "$SCHEME://$HOST:${PORTS[5]}/ws/v1/cluster/metrics" | grep -q '"totalMB":[1-9]'; }
 
 start() {
   local dir=$1 part deadline=$((SECONDS + START_SECONDS))
   [[ $dir != *[[:space:]]* ]] || fail "Hadoop can't work in a folder with a space in its name: $dir"
   for part in "${PARTS[@]}"; do ! is_up "$dir" "$part" || fail "a $part runs in $dir already"; done
   fetch
+  if [ -n "${HADOOP_SECURE:-}" ]; then
+    # shellcheck source=hadoop-secure.sh
+    . "$(dirname "${BASH_SOURCE[0]}")/hadoop-secure.sh"
+    secure "$dir"
+  fi
   configure "$dir"
   [ -d "$dir/data/dfs/name" ] || tool "$dir" org.apache.hadoop.hdfs.server.namenode.NameNode -format -nonInteractive >"$dir/format.log" 2>&1 \
     || fail "the folder of the NameNode cannot be made: $(tail -n 3 "$dir/format.log")"
@@ -211,6 +221,9 @@ stop() {
     done
     rm -f "$1/$part.pid"
   done
+  if [ -s "$1/kerberos/kdc.pid" ] && grep -qzxF "$1/kerberos/kdc.pid" "/proc/$(cat "$1/kerberos/kdc.pid")/cmdline" 2>/dev/null; then
+    kill "$(cat "$1/kerberos/kdc.pid")"
+  fi
 }
 
 serve() {
@@ -234,5 +247,5 @@ case ${1:-}:$# in
   serve:1) serve ;;
   tool:[12]) fail "name the folder, and the class of a tool" ;;
   tool:*) fetch; tool "$(folder "$2")" "${@:3}" ;;
-  *) sed -n '2,22p' "${BASH_SOURCE[0]}" >&2; exit 2 ;;
+  *) sed -n '2,19p' "${BASH_SOURCE[0]}" >&2; exit 2 ;;
 esac

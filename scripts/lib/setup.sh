@@ -53,11 +53,15 @@ has_libclang() {
 
 # Cap'n Proto's compiler makes the generated code of the schemas anew, for one test; that is left out where there is none.
 install_schema_compiler() {
-  command -v capnp >/dev/null && return
-  command -v apt-get >/dev/null || return 0
-  say "installing capnproto"
+  command -v capnp >/dev/null || install_for_tests capnproto libcapnp-dev
+}
+
+# install_for_tests PACKAGE...: the tests that need them are left out where they cannot be had.
+install_for_tests() {
+  command -v apt-get >/dev/null && ! dpkg --status "$@" >/dev/null 2>&1 || return 0
+  say "installing $*"
   as_root apt-get update -qq >&2 || true
-  as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends capnproto libcapnp-dev >&2 || true
+  as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >&2 || true
 }
 
 # The dashboard is tested in a browser; that is left out where there is none.

@@ -1,6 +1,5 @@
 //! What the files hold, read again when they change.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -52,12 +51,12 @@ pub struct Held {
 }
 
 /// Tells one state of a file from another; nothing: it is not there.
-pub type Stamp = Option<(u64, i64, i64, u64)>;
+pub type Stamp = Option<(u64, std::time::SystemTime, u64)>;
 
 /// The state of a file.
 pub fn stamp(path: impl AsRef<Path>) -> Stamp {
     let found = std::fs::metadata(path).ok()?;
-    Some((found.ino(), found.mtime(), found.mtime_nsec(), found.size()))
+    Some((flott_host::file_identity(&found), found.modified().ok()?, found.len()))
 }
 
 impl Credentials {

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::os::unix::fs::PermissionsExt;
 
 use flott_schema::{Error, Result};
 use rustls::pki_types::pem::PemObject;
@@ -97,8 +96,7 @@ fn from_pkcs12(path: &str) -> String {
 
 /// Others on the host who can read the key can pretend to be this one.
 fn warn_of_readers(path: &str) {
-    let mode = std::fs::metadata(path).map_or(0, |metadata| metadata.permissions().mode());
-    if mode & 0o004 != 0 {
+    if std::fs::metadata(path).is_ok_and(|file| flott_host::is_world_readable(&file)) {
         tracing::warn!(path, "everyone on this host can read this private key; chmod 600 keeps others out");
     }
 }

@@ -1,7 +1,6 @@
 //! A connection, with TLS or without.
 
 use std::io;
-use std::os::fd::{AsRawFd, RawFd};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -84,9 +83,10 @@ impl AsyncWrite for Stream {
     }
 }
 
-impl AsRawFd for Encrypted {
-    fn as_raw_fd(&self) -> RawFd {
-        self.stream.get_ref().0.get_ref().as_raw_fd()
+impl Encrypted {
+    /// The connection underneath.
+    pub fn socket(&self) -> &TcpStream {
+        self.stream.get_ref().0.get_ref()
     }
 }
 

@@ -1,6 +1,5 @@
 //! `flott cluster certificates`: a private authority, and certificates of it.
 
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -68,7 +67,7 @@ impl Arguments {
                 )));
             }
         }
-        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder);
+        let made = flott_host::create_private_folder(&folder);
         made.map_err(|error| Error::io(folder.display(), error))?;
         let authority = self.authority(&folder)?;
         for (name, hosts) in &wanted {

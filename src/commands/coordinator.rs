@@ -1,9 +1,7 @@
 //! `flott coordinator`: runs a coordinator.
 
-use std::fs::Permissions;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -14,12 +12,11 @@ use flott::internal::coordinator::archive::{Shelf, ShelfOptions};
 use flott::internal::coordinator::process::Process;
 use flott::internal::coordinator::rest::{self, Audit};
 use flott::internal::security::People;
-use flott::internal::worker::supervisor::rotate::{RotatingFile, Rotation, SharedLog};
+use flott::internal::worker::rotate::{RotatingFile, Rotation, SharedLog};
 use flott::schema::config::options::WorkerLauncher;
 use flott::schema::config::{Configuration, options};
 use flott::schema::security::{Token, check_binding};
 use flott::{Error, ErrorKind, Result};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
 use super::kubernetes::launcher::KubernetesLauncher;
@@ -95,8 +92,7 @@ impl Arguments {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         // Listens before anything is started, so that nothing is cut off.
         let entered = runtime.enter();
-        let (mut terminate, mut interrupt) =
-            (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        let mut signals = flott_host::EndSignals::listen()?;
         drop(entered);
         let process = match &mut master {
             Some(master) => Process::start_with(configuration, token.clone(), master.launcher())?,
@@ -137,8 +133,7 @@ impl Arguments {
         };
         runtime.block_on(async {
             let told = tokio::select! {
-                _ = terminate.recv() => Some(Ending::Coordinator),
-                _ = interrupt.recv() => Some(Ending::Coordinator),
+                _ = signals.next() => Some(Ending::Coordinator),
                 () = end.notified() => Some(Ending::Cluster),
                 () = cast(master.as_ref()) => Some(Ending::Coordinator),
                 () = process.ended() => None,
@@ -224,8 +219,7 @@ pub(super) fn write_at_once(file: &Path, address: impl std::fmt::Display) -> Res
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let write = || {
         // Others may read it, as far as the umask lets them.
-        let readable = Permissions::from_mode(0o666);
-        let mut part = tempfile::Builder::new().permissions(readable).tempfile_in(folder)?;
+        let mut part = tempfile::Builder::new().make_in(folder, |path| std::fs::File::create_new(path))?;
         writeln!(part, "{address}")?;
         part.persist(file).map(drop).map_err(|kept| kept.error)
     };

@@ -12,7 +12,6 @@ use flott::internal::coordinator::{self, Coordinator, InMemoryLink, rest};
 use flott::internal::security::People;
 use flott::schema::config::{Configuration, options};
 use flott::schema::security::{Token, check_binding};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::coordinator::write_at_once;
 use super::process::Settings;
@@ -69,8 +68,7 @@ impl Arguments {
         let is_encrypted = options.tls.is_some();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
-            let (mut terminate, mut interrupt) =
-                (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+            let mut signals = flott_host::EndSignals::listen()?;
             // One without workers and jobs answers what is not about a job.
             let (coordinator, handle) =
                 Coordinator::new(coordinator::Options::default(), InMemoryLink::new());
@@ -86,10 +84,7 @@ impl Arguments {
                     eprintln!("Jobs that have ended: {scheme}://{address}");
                 }
             }
-            tokio::select! {
-                _ = terminate.recv() => {}
-                _ = interrupt.recv() => {}
-            }
+            signals.next().await;
             server.stop().await;
             let _ = handle.stop().await;
             let _ = running.await;

@@ -2,9 +2,7 @@
 //!
 //! One small file a cluster, readable by the user alone, below `$XDG_STATE_HOME/flott/clusters`.
 
-use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use flott::client::Addresses;
@@ -34,11 +32,11 @@ pub fn remember(address: &str, secret: &str) -> Result<()> {
 fn write(folder: &Path, address: &str, secret: &str) -> Result<()> {
     let path = folder.join(name(address));
     let write = || {
-        DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        flott_host::create_private_folder(folder)?;
         sweep(folder)?;
         // Not written over: others may have been let read it.
         let _ = std::fs::remove_file(&path);
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
+        let mut file = flott_host::private_file().write(true).create_new(true).open(&path)?;
         writeln!(file, "{secret}")
     };
     write().map_err(|error: std::io::Error| Error::io(path.display(), error))

@@ -32,6 +32,7 @@ mod setup;
 mod stop;
 mod table;
 mod token;
+#[cfg(target_os = "linux")]
 mod worker;
 mod yarn;
 
@@ -68,6 +69,7 @@ enum Command {
     Rescale(rescale::Arguments),
     Cluster(cluster::Arguments),
     Coordinator(coordinator::Arguments),
+    #[cfg(target_os = "linux")]
     Worker(worker::Arguments),
     HistoryServer(history_server::Arguments),
     YarnSession(yarn::session::Arguments),
@@ -89,7 +91,8 @@ pub fn main() -> ExitCode {
             | Command::Cluster(_)
             | Command::Completions(_)
     ) {
-        end_with_the_reader();
+        // `flott list | head` ends silently; for commands that run on, a closed pipe stays an error.
+        flott_host::end_on_closed_pipe();
     }
     let result = match command {
         Command::Run(arguments) => arguments.run(),
@@ -99,6 +102,7 @@ pub fn main() -> ExitCode {
         Command::Cancel(arguments) => arguments.run(),
         Command::Cluster(arguments) => arguments.run(),
         Command::Coordinator(arguments) => arguments.run(),
+        #[cfg(target_os = "linux")]
         Command::Worker(arguments) => arguments.run(),
         Command::HistoryServer(arguments) => arguments.run(),
         Command::YarnSession(arguments) => arguments.run(),
@@ -114,15 +118,6 @@ pub fn main() -> ExitCode {
         eprintln!("flott: {error}");
         exit_code(&error)
     })
-}
-
-/// `flott list | head` ends without a word when `head` has seen enough. Only for commands that print and end: to what runs on, a
-/// reader that is gone is an error like others.
-fn end_with_the_reader() {
-    // SAFETY: no other thread runs yet, and the default action needs no handler.
-    unsafe {
-        libc::signal(libc::SIGPIPE, libc::SIG_DFL);
-    }
 }
 
 fn exit_code(error: &Error) -> ExitCode {

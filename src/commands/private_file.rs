@@ -1,8 +1,6 @@
 //! Files that only their owner may read, written whole.
 
-use std::fs::File;
 use std::io::Write;
-use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
 
 use flott::{Error, Result};
@@ -15,20 +13,12 @@ pub(super) fn write(path: &Path, text: &str, replace: bool) -> Result<()> {
     let mut part = NamedTempFile::new_in(folder).map_err(failed)?;
     part.write_all(text.as_bytes()).and_then(|()| part.as_file().sync_all()).map_err(failed)?;
     if replace {
-        if path.exists() {
-            take_over(path, part.as_file()).map_err(failed)?;
+        if let Ok(old) = path.metadata() {
+            flott_host::copy_access(&old, part.as_file()).map_err(failed)?;
         }
         return part.persist(path).map(drop).map_err(|kept| failed(kept.error));
     }
     part.persist_noclobber(path).map(drop).map_err(|kept| failed(kept.error))
-}
-
-fn take_over(path: &Path, new: &File) -> std::io::Result<()> {
-    let (old, own) = (std::fs::metadata(path)?, new.metadata()?);
-    if (old.uid(), old.gid()) != (own.uid(), own.gid()) {
-        fchown(new, Some(old.uid()), Some(old.gid()))?;
-    }
-    new.set_permissions(old.permissions())
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use flott::internal::worker::open_files;
-use flott::internal::worker::supervisor::rotate::{RotatingFile, Rotation, SharedLog};
+use flott::internal::worker::rotate::{RotatingFile, Rotation, SharedLog};
 use flott::schema::config::{Configuration, options};
 use flott::{Error, Result};
 use tracing_subscriber::EnvFilter;

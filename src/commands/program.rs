@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use flott::schema::nearest::nearest;
@@ -35,7 +34,7 @@ pub fn find_program(program: &Path) -> Result<PathBuf> {
             found.display()
         )));
     }
-    if metadata.permissions().mode() & 0o111 == 0 {
+    if !flott_host::is_executable(&metadata) {
         let advice = match found.extension() {
             Some(extension) if extension == "rs" => format!("it is source code: {}", how_to_build(&found)),
             _ => format!("if it is a program, say `chmod +x {}`", found.display()),
@@ -86,7 +85,7 @@ fn lacks(mut program: impl Read, word: &[u8]) -> std::io::Result<bool> {
 fn search_path(name: &Path) -> Option<PathBuf> {
     let is_program = |path: &PathBuf| {
         std::fs::metadata(path)
-            .is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o111 != 0)
+            .is_ok_and(|metadata| metadata.is_file() && flott_host::is_executable(&metadata))
     };
     std::env::split_paths(&std::env::var_os("PATH")?).map(|folder| folder.join(name)).find(is_program)
 }

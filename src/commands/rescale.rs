@@ -73,7 +73,7 @@ impl Arguments {
         for (id, parallelism) in &wanted {
             requirements.insert(id.clone(), Requirement::exactly(*parallelism));
         }
-        let begun = client.start_rescaling(&job.jid, &requirements).map_err(ClientError::into_error)?;
+        let begun = self.start(&client, &job.jid, &requirements)?;
         if !self.no_wait {
             self.wait(&client, &job, &wanted, &requirements, begun.as_ref())?;
         }
@@ -98,6 +98,23 @@ impl Arguments {
             println!("  {}: {} -> {now} tasks", vertex.name, vertex.parallelism);
         }
         Ok(ExitCode::SUCCESS)
+    }
+
+    /// Repeats the request while the cluster starts workers for it.
+    fn start(&self, client: &Client, job: &str, requirements: &Requirements) -> Result<Option<Operation>> {
+        let (begun, mut said) = (std::time::Instant::now(), String::new());
+        loop {
+            match client.start_rescaling(job, requirements) {
+                Err(ClientError::Unavailable { message, .. }) if begun.elapsed() < self.timeout => {
+                    if message != said {
+                        eprintln!("{message}");
+                        said = message;
+                    }
+                    std::thread::sleep(Duration::from_millis(500));
+                }
+                answer => return answer.map_err(ClientError::into_error),
+            }
+        }
     }
 
     /// The number of tasks that vertices are to have, by their ids.

@@ -1,9 +1,6 @@
 //! `flott run`: runs a job's program with the configuration in its environment.
 
 use std::ffi::OsString;
-use std::os::fd::AsFd;
-use std::os::unix::process::CommandExt;
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus};
 
@@ -13,7 +10,6 @@ use flott::schema::config::{Configuration, options};
 use flott::schema::variables;
 use flott::{Error, Result};
 use tempfile::TempPath;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
 use super::connection::Target;
@@ -147,7 +143,7 @@ impl Arguments {
             command.env_remove(variables::SUBMIT).env_remove(variables::DETACHED);
             let notes = Notes::new()?;
             command.env(variables::SUBMITTED, &notes.path);
-            end_with_this_process(&mut command);
+            flott_host::end_with_this_process(&mut command);
             let status = supervise(command, &program)?;
             // A shell, say, may have started a job.
             if status.success() && notes.are_empty() && is_foreign(&program) {
@@ -208,9 +204,8 @@ impl Arguments {
             Some(addresses) => command.env(variables::SUBMIT, addresses.to_string()),
             None => command.env_remove(variables::SUBMIT),
         };
-        let aside = std::io::stderr().as_fd().try_clone_to_owned()?;
-        command.stdout(aside);
-        end_with_this_process(&mut command);
+        command.stdout(std::io::stderr());
+        flott_host::end_with_this_process(&mut command);
         let status = supervise(command, program)?;
         let planned = notes.read()?;
         if planned.is_empty() && status.success() {
@@ -272,28 +267,12 @@ impl Notes {
     }
 }
 
-/// Has the program told to end when this process is gone, however: an embedded cluster that nobody sees would write on beside the next run.
-fn end_with_this_process(command: &mut Command) {
-    let prepare = || {
-        // SAFETY: prctl with these arguments takes numbers only.
-        match unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGTERM as libc::c_ulong, 0, 0, 0) } {
-            0 => Ok(()),
-            _ => Err(std::io::Error::last_os_error()),
-        }
-    };
-    // SAFETY: between fork and exec it makes one system call, and allocates nothing.
-    unsafe {
-        command.pre_exec(prepare);
-    }
-}
-
 /// Starts the program and waits for it, with the standard streams and the process group of this process.
 fn supervise(mut command: Command, program: &Path) -> Result<ExitStatus> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         // Listens before the program starts, so that no signal ends this process alone.
-        let (mut interrupt, mut terminate) =
-            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let mut signals = flott_host::EndSignals::listen()?;
         let child = command.spawn().map_err(|error| Error::io(program.display(), error))?;
         let id = child.id();
         let mut ended = wait_aside(child)?;
@@ -304,8 +283,7 @@ fn supervise(mut command: Command, program: &Path) -> Result<ExitStatus> {
                     return Ok(status?);
                 }
                 // The terminal has given the program its Ctrl-C already; it takes both for one.
-                _ = interrupt.recv() => pass_on(libc::SIGINT, id),
-                _ = terminate.recv() => pass_on(libc::SIGTERM, id),
+                signal = signals.next() => flott_host::pass_on(signal, id),
             }
         }
     })
@@ -318,24 +296,18 @@ fn wait_aside(mut child: Child) -> Result<oneshot::Receiver<std::io::Result<Exit
     Ok(receiver)
 }
 
-fn pass_on(signal: i32, process: u32) {
-    let Ok(process) = libc::pid_t::try_from(process) else { return };
-    // SAFETY: `kill` touches no memory. The process is a child that has not been waited for as far as this thread knows;
-    // should it have ended this moment, its number has not been given to another one yet.
-    unsafe {
-        libc::kill(process, signal);
-    }
-}
+/// The same number on every Unix.
+const SIGKILL: i32 = 9;
 
 /// The exit code for what became of the program.
 fn ended(program: &Path, status: ExitStatus) -> ExitCode {
-    match (status.code(), status.signal()) {
+    match (status.code(), flott_host::killed_by(status)) {
         (Some(code @ 0..=2), _) => ExitCode::from(code as u8),
         (Some(_), _) => ExitCode::FAILURE,
         (None, signal) => {
             let name = program.display();
             match signal {
-                Some(libc::SIGKILL) => {
+                Some(SIGKILL) => {
                     eprintln!("flott: {name} was killed; if nobody did, memory has run out (see `dmesg`)")
                 }
                 Some(signal) => eprintln!("flott: {name} was ended by signal {signal}"),

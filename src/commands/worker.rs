@@ -29,7 +29,7 @@ impl Arguments {
         let configuration = self.settings.start("worker")?;
         let mut process = WorkerProcess::from_configuration(&configuration)?;
         if let Some(container) = self.settings.container()? {
-            process.session.directory = Some(Arc::new(container.meeting()));
+            process.session.directory = Some(Arc::new(container.meeting()?));
         }
         run(process).inspect_err(|error| tracing::error!(%error, "the worker ends"))?;
         Ok(ExitCode::SUCCESS)

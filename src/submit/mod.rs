@@ -83,7 +83,7 @@ pub fn submit(
 ) -> Result<JobResult> {
     let graph = program.graph.clone();
     refuse_collecting(program)?;
-    let job = new_job_id();
+    let job = job_id(configuration, execution)?;
     if target.plan_only {
         target.note(&serde_json::to_string(&Plan::of(&graph, job))?)?;
         return Ok(JobResult::without_numbers(job, &graph));
@@ -124,6 +124,18 @@ pub fn submit(
             watch::to_the_end(client, job, &graph)
         }
     }
+}
+
+/// Further jobs of one program count up from a configured id.
+fn job_id(configuration: &Configuration, execution: u32) -> Result<JobId> {
+    let Some(text) = configuration.get(&options::PIPELINE_JOB_ID)? else { return Ok(new_job_id()) };
+    let digits = text.replace('-', "");
+    let id = u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32);
+    let wrong = || {
+        Error::configuration(format!("'{text}' is neither 32 hexadecimal digits nor a UUID"))
+            .at(options::PIPELINE_JOB_ID.key())
+    };
+    Ok(JobId(id.ok_or_else(wrong)?.wrapping_add(execution.into())))
 }
 
 fn announce(job: JobId, graph: &JobGraph, what: &str) {

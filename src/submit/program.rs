@@ -33,6 +33,11 @@ pub struct Own {
 
 /// This program, read to its end.
 pub fn own() -> Result<Own> {
+    if !flott_host::RUNS_WORKERS {
+        return Err(Error::configuration(
+            "workers run Linux programs only; build the job for Linux, and submit it from there or through the REST API (POST /jars/upload)",
+        ));
+    }
     let unreadable = |error| Error::io("the program's own file", error);
     let mut file = File::open(OWN).map_err(unreadable)?;
     let (mut hash, mut size_bytes) = (Sha256::new(), 0);

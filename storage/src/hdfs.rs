@@ -73,11 +73,11 @@ impl Place {
         self.path.is_empty()
     }
 
-    fn full_path(&self) -> &str {
+    pub(crate) fn full_path(&self) -> &str {
         if self.path.is_empty() { "/" } else { &self.path }
     }
 
-    fn above(&self) -> Place {
+    pub(crate) fn above(&self) -> Place {
         let path = self.path.rsplit_once('/').map_or("", |(above, _)| above);
         Place { authority: self.authority.clone(), path: path.into() }
     }
@@ -90,7 +90,7 @@ impl Place {
         Error::io(self.uri(), error)
     }
 
-    fn with<T>(&self, call: impl FnOnce(&Hdfs, &str) -> io::Result<T>) -> Result<T> {
+    pub(crate) fn with<T>(&self, call: impl FnOnce(&Hdfs, &str) -> io::Result<T>) -> Result<T> {
         call(&self.files()?, self.full_path()).map_err(|error| self.failed(error))
     }
 

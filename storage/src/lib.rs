@@ -4,6 +4,7 @@
 //! * [`Entry`]: what stands in a folder
 //! * [`manifest`]: the file that makes a folder a snapshot
 //! * [`lists`]: files of list states
+//! * [`remote`]: plain files in HDFS and S3, for file sources and sinks
 //! * [`configure`]: how this process reaches S3 and HDFS; [`keys_of`] and [`is_key`]: keys that say so
 //! * [`check_places`]: whether what a job names can be reached by this build
 //! * inside: `location` reads URIs, `local` is the file system, `hdfs` that of Hadoop, `s3` are buckets, `sum` reads and copies with a checksum
@@ -19,6 +20,7 @@ mod local;
 mod location;
 pub mod manifest;
 mod places;
+pub mod remote;
 mod s3;
 mod settings;
 mod storage;

@@ -3,7 +3,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -53,7 +52,7 @@ fn create_between(root: &Path, file: &Path) -> Result<()> {
 }
 
 fn sync_folder(folder: &Path) -> Result<()> {
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(|error| failed(folder, error))
+    flott_host::sync_folder(folder).map_err(|error| failed(folder, error))
 }
 
 /// A file that is being written. It goes when this is dropped, unless it was finished.
@@ -238,7 +237,7 @@ pub(crate) fn resolved(path: &Path) -> Result<Option<PathBuf>> {
 /// A piece of a file; one that ends before is an error.
 pub(crate) fn read_at(path: &Path, offset: u64, length: usize) -> Result<Vec<u8>> {
     let mut bytes = vec![0; length];
-    let read = open(path).and_then(|file| file.read_exact_at(&mut bytes, offset));
+    let read = open(path).and_then(|file| flott_host::read_exact_at(&file, &mut bytes, offset));
     read.map_err(|error| failed(path, error))?;
     Ok(bytes)
 }

@@ -67,7 +67,7 @@ pub(crate) fn parse(uri: &str) -> Result<Location> {
 }
 
 /// Scheme and rest of a URI; nothing for a path. One letter is a drive, not a scheme.
-fn scheme_of(uri: &str) -> Option<(&str, &str)> {
+pub(crate) fn scheme_of(uri: &str) -> Option<(&str, &str)> {
     let (scheme, rest) = uri.split_once(':')?;
     let is_scheme = scheme.len() > 1
         && scheme.starts_with(|first: char| first.is_ascii_alphabetic())

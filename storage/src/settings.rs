@@ -1,9 +1,10 @@
 //! How this process reaches what is not in its file system.
 
 use flott_hadoop::hdfs;
+use flott_hadoop::kerberos::Login;
 use flott_schema::Result;
 use flott_schema::config::Configuration;
-use flott_schema::config::options::HADOOP_CONF_DIR;
+use flott_schema::config::options::{HADOOP_CONF_DIR, KERBEROS_KEYTAB, KERBEROS_PRINCIPAL};
 
 use crate::s3;
 
@@ -17,7 +18,10 @@ pub fn keys_of(configuration: &Configuration) -> Vec<(String, String)> {
 
 /// Whether the key says how storage is reached.
 pub fn is_key(key: &str) -> bool {
-    s3::settings::is_key(key) || key.starts_with(HADOOP) || is_folder(key)
+    s3::settings::is_key(key)
+        || key.starts_with(HADOOP)
+        || is_folder(key)
+        || [KERBEROS_KEYTAB.key(), KERBEROS_PRINCIPAL.key()].contains(&key)
 }
 
 /// Whether the key names the folder of Hadoop's files; the second one is its name in Flink's settings for YARN.
@@ -31,6 +35,7 @@ pub fn configure(pairs: &[(String, String)]) -> Result<()> {
     let folder = pairs.iter().find(|(key, _)| is_folder(key));
     let properties = pairs.iter().filter_map(|(key, value)| Some((key.strip_prefix(HADOOP)?, value)));
     let settings = hdfs::Settings {
+        login: Login::of(pairs),
         folder: folder.map(|(_, folder)| folder.into()),
         properties: properties.map(|(key, value)| (key.to_string(), value.clone())).collect(),
     };

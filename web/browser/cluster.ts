@@ -48,7 +48,7 @@ export class Cluster {
     const cluster = new Cluster(folder, `127.0.0.1:${rest}`, flags.flatMap(pair => ['-D', pair]));
     await run('mkdir', [join(folder, 'conf')]);
     await writeFile(join(folder, 'conf/workers'), 'localhost\nlocalhost\n');
-    await writeFile(join(folder, 'conf/flott.yaml'), 'worker.slots: 4\n');
+    await writeFile(join(folder, 'conf/flott.yaml'), 'worker.slots: 4\nrest.flamegraph.enabled: true\n');
     await cluster.script('start-cluster.sh', ...cluster.flags);
     return cluster;
   }

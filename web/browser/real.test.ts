@@ -87,6 +87,18 @@ test('the graph marks the bottleneck, with the figures of the API', async () => 
   await shown('subtasks');
 });
 
+test('latency and the flame graph show where the time goes', async () => {
+  await page.getByRole('link', { name: 'Flame graph' }).click();
+  await see('.flames button.own', /slow_service::Check.*process/);
+  await shown('flames');
+  await page.locator('.flames button.own').filter({ hasText: 'slow_service::Check' }).first().click();
+  await see('.flames > li > button', /slow_service::Check.*100 %/);
+  await page.getByRole('link', { name: 'Latency' }).click();
+  await see('table[aria-label="Latency by edge"] tr', /Payments.*Fraud service([5-9]\d|100) %/s);
+  await see('.facts', /slowest path from source to sink ([\d.]+ s|\d{3} ms)/);
+  await shown('latency');
+});
+
 test('a savepoint is taken by clicking', async () => {
   await page.getByRole('button', { name: 'Savepoint' }).click();
   await page.getByRole('button', { name: 'Take it' }).click();
@@ -96,6 +108,7 @@ test('a savepoint is taken by clicking', async () => {
   await open(`jobs/${jobs.slow}?view=checkpoints`);
   await see('table[aria-label=Checkpoints] tr', /savepoint.*completed/s);
   await see('table[aria-label=Checkpoints] tr', /checkpoint.*completed/s);
+  await see('.sizes', /Payments by shop [1-9]/);
   await shown('checkpoints');
 });
 
@@ -104,6 +117,7 @@ test('a job is rescaled by clicking', async () => {
   await page.getByLabel('Tasks of each vertex').fill('3');
   await page.getByRole('button', { name: 'Rescale it' }).click();
   await see('.said', /Rescale: done/);
+  await see('.timeline', 'rescales (1)');
   await open(`jobs/${jobs.slow}`);
   await see('.vertex', /Fraud service.*× 3/s);
   const { vertices } = await cluster.ask<{ vertices: { parallelism: number }[] }>(`jobs/${jobs.slow}`);

@@ -99,6 +99,16 @@ export interface VertexFigures {
   'pending-records': number | null;
   'late-records-dropped': number;
   'undecodable-records': number;
+  'batch-ms'?: number | null;
+}
+
+/** The queues of an edge, over the tasks that read it. */
+export interface EdgeFigures {
+  source: string;
+  target: string;
+  tasks: number;
+  'wait-ms': Spread;
+  fill: Spread;
 }
 
 export interface Figures {
@@ -106,6 +116,25 @@ export interface Figures {
   restarts: number;
   bottleneck: string | null;
   vertices: VertexFigures[];
+  edges?: EdgeFigures[];
+}
+
+/** A function, the number of samples that were in it, and the functions it called. */
+export interface Frame {
+  name: string;
+  value: number;
+  children: Frame[];
+}
+
+export interface FlameGraph {
+  /** Without `data`: -1 nothing runs, -2 disabled, -3 being sampled. */
+  endTimestamp: number;
+  data?: Frame;
+}
+
+export interface CheckpointDetails {
+  id: number;
+  operators?: { id: string; name: string; state_size: number }[];
 }
 
 /** Means of pieces of time, the latest last; null where nothing was known. */
@@ -125,6 +154,7 @@ export interface Checkpoint {
   id: number;
   status: 'COMPLETED' | 'FAILED' | 'IN_PROGRESS';
   is_savepoint: boolean;
+  is_rescale?: boolean;
   checkpoint_type: string;
   trigger_timestamp: number;
   end_to_end_duration: number;

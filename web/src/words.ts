@@ -31,6 +31,12 @@ export function duration(ms: number): string {
   return parts.join(' ');
 }
 
+/** `0.25 ms`, `35 ms`, `1.5 s`: a short time, with the precision that latencies need. */
+export function delay(ms: number): string {
+  if (ms < 10) return `${Number(ms.toFixed(2))} ms`;
+  return ms >= 1_000 && ms < 60_000 ? `${Number((ms / 1_000).toFixed(1))} s` : duration(ms);
+}
+
 /** `just now`, `3 min ago`: the largest unit. */
 export function ago(then: number, now: number): string {
   const ms = now - then;

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Waker};
+use std::time::Instant;
 
 use flott_dataflow::batch::ErasedBatch;
 use flott_dataflow::context::Congestion;
@@ -18,6 +19,7 @@ use flott_schema::{Error, Result};
 use crate::exchange::inbox::RemoteFrame;
 use crate::frame;
 use crate::metrics::{Traffic, add};
+use crate::queue_meter::QueueMeter;
 
 /// What a channel carries.
 pub enum Item {
@@ -39,6 +41,7 @@ pub enum Item {
 #[derive(Default)]
 pub struct GateQueue {
     inner: Mutex<Inner>,
+    pub(crate) meter: Arc<QueueMeter>,
 }
 
 #[derive(Default)]
@@ -50,6 +53,10 @@ struct Inner {
 }
 
 impl GateQueue {
+    pub(crate) fn metered(meter: QueueMeter) -> Self {
+        GateQueue { inner: Mutex::default(), meter: Arc::new(meter) }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Inner> {
         // The queue is whole at every moment, also where a holder of the lock panicked.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
@@ -69,6 +76,11 @@ impl GateQueue {
                     return;
                 }
             }
+        }
+        match &item {
+            Item::Batch(_) | Item::Frame(_) => self.meter.arrived(channel, None, Instant::now()),
+            Item::Remote(frame) => self.meter.arrived(channel, Some(frame.credit_share()), Instant::now()),
+            Item::Rest(_) | Item::Signal(_) | Item::Failed(_) => {}
         }
         inner.items.push_back((channel, item));
         if let Some(waker) = inner.waker.take() {

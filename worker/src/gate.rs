@@ -122,6 +122,7 @@ pub struct InputGate {
 impl InputGate {
     /// A gate over `queue` without channels, which counts what comes in.
     pub fn new(queue: Arc<GateQueue>, traffic: Arc<Traffic>) -> Self {
+        traffic.queues.get_or_init(|| queue.meter.clone());
         InputGate {
             queue,
             ready: VecDeque::new(),
@@ -257,6 +258,7 @@ impl InputGate {
         }
         if !matches!(item, Item::Signal(_) | Item::Rest(_) | Item::Failed(_)) {
             add(&self.traffic.batches_in, 1);
+            self.queue.meter.taken(number, Instant::now());
         }
         let input = channel.input;
         let mut batch = match item {
@@ -542,6 +544,7 @@ impl InputGate {
     /// Puts recorded frames of a channel in front of what will come on it.
     pub fn restore(&mut self, number: u32, recorded: &[u8]) -> Result<()> {
         let frames = frames(recorded)?;
+        frames.iter().for_each(|_| self.queue.meter.arrived(number, Some(0.0), Instant::now()));
         self.ready.extend(frames.into_iter().map(|frame| (number, Item::Frame(frame))));
         Ok(())
     }

@@ -10,6 +10,7 @@ pub mod clock;
 pub mod enumerator;
 pub mod exchange;
 pub mod executor;
+#[cfg(target_os = "linux")]
 pub mod fd_passing;
 pub mod frame;
 pub mod gate;
@@ -21,13 +22,17 @@ pub mod overtaking;
 pub mod pace;
 pub mod panics;
 pub mod pump;
+mod queue_meter;
+pub mod rotate;
 pub mod service;
 pub mod session;
 pub mod slot;
 pub mod snapshots;
 pub mod spool;
+mod stacks;
 mod state;
 pub mod subtask;
+#[cfg(target_os = "linux")]
 pub mod supervisor;
 pub mod wiring;
 

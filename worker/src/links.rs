@@ -23,6 +23,7 @@ use crate::exchange::spooled::RemoteSpool;
 use crate::exchange::{self, InputPlan};
 use crate::gate::{InputGate, Origin};
 use crate::metrics::Traffic;
+use crate::queue_meter::QueueMeter;
 use crate::spool::{Spool, SpoolReader, SpoolStore, SpoolWriter};
 use crate::wiring::{channel_number, channels_into, targets};
 
@@ -136,7 +137,14 @@ impl Links {
     }
 
     fn queue(&mut self, epoch: u32, task: TaskId) -> Arc<GateQueue> {
-        self.queues.entry((epoch, task)).or_default().clone()
+        let metered = || {
+            let edges = channels_into(&self.graph, task).into_iter().map(|channel| {
+                (self.graph.edges[channel.edge].exchange == Exchange::Pipelined)
+                    .then_some(channel.edge as u32)
+            });
+            Arc::new(GateQueue::metered(QueueMeter::new(edges, self.options.capacity)))
+        };
+        self.queues.entry((epoch, task)).or_insert_with(metered).clone()
     }
 
     fn credit(&mut self, epoch: u32, task: TaskId, channel: u32) -> Arc<Credit> {

@@ -1,13 +1,16 @@
 //! Counters of tasks, and their sums for people.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use flott_dataflow::context::{AtomicI64Min, CommitMetrics, OperatorMetrics};
 use flott_schema::graph::{JobGraph, OperatorSpec, Vertex};
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::stats::{CommitStats, OperatorStats, TaskStats};
+
+use crate::queue_meter::QueueMeter;
+use crate::stacks::Running;
 
 /// Adds to a counter.
 #[inline]
@@ -26,6 +29,8 @@ pub struct Traffic {
     pub batches_in: AtomicU64,
     /// Batches sent.
     pub batches_out: AtomicU64,
+    /// Of its input gate; a source has none.
+    pub(crate) queues: OnceLock<Arc<QueueMeter>>,
 }
 
 /// What a task waits for.
@@ -59,6 +64,7 @@ pub struct TaskMetrics {
     /// 0: there is none.
     waiting: AtomicU64,
     born: Instant,
+    pub(crate) running: Running,
 }
 
 impl TaskMetrics {
@@ -80,6 +86,7 @@ impl TaskMetrics {
             backpressured_ns: AtomicU64::new(0),
             waiting: AtomicU64::new(0),
             born: Instant::now(),
+            running: Running::default(),
         }
     }
 
@@ -91,6 +98,13 @@ impl TaskMetrics {
     pub(crate) fn wait(&self, wait: Wait, now: Instant) {
         let since = self.age_ns(now).max(1) << 1;
         self.waiting.store(since | u64::from(wait == Wait::Backpressured), Ordering::Relaxed);
+    }
+
+    /// What the task waits for now.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn waits_for(&self) -> Option<Wait> {
+        let waiting = self.waiting.load(Ordering::Relaxed);
+        (waiting != 0).then_some(if waiting & 1 == 0 { Wait::Idle } else { Wait::Backpressured })
     }
 
     /// The wait is over, if there was one.
@@ -155,6 +169,7 @@ impl TaskMetrics {
             backpressured_ms: backpressured_ns / 1_000_000,
             input_watermark_ms: (watermark_ms > i64::MIN).then_some(watermark_ms),
             operators: operators.collect(),
+            inputs: self.traffic.queues.get().map_or_else(Vec::new, |meter| meter.report(Instant::now())),
         }
     }
 }

@@ -10,13 +10,7 @@ pub const ENOUGH: u64 = 4096;
 
 /// Raises the limit of this process, and of those that it starts from now on, as far as it may. Gives the limit.
 pub fn raise_limit() -> Result<u64> {
-    let mut limit = limit()?;
-    if limit.rlim_cur < limit.rlim_max {
-        limit.rlim_cur = limit.rlim_max;
-        // SAFETY: the limit is read, and nothing else.
-        checked(unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &limit) })?;
-    }
-    Ok(limit.rlim_cur)
+    flott_host::raise_open_files()
 }
 
 /// What to warn of, after a try to raise the limit.
@@ -31,20 +25,20 @@ pub fn complaint(raised: &Result<u64>) -> Option<String> {
     }
 }
 
-fn limit() -> Result<libc::rlimit> {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the limit is written, and nothing else.
-    checked(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) })?;
-    Ok(limit)
-}
-
-fn checked(result: libc::c_int) -> Result<()> {
-    if result == 0 { Ok(()) } else { Err(std::io::Error::last_os_error()) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn limit() -> Result<libc::rlimit> {
+        let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+        // SAFETY: the limit is written, and nothing else.
+        checked(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) })?;
+        Ok(limit)
+    }
+
+    fn checked(result: libc::c_int) -> Result<()> {
+        if result == 0 { Ok(()) } else { Err(std::io::Error::last_os_error()) }
+    }
 
     #[test]
     fn the_limit_is_raised_as_far_as_it_may_be() {

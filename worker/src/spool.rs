@@ -6,7 +6,6 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -82,13 +81,13 @@ impl SpoolFile {
 
     fn append(&self, frame: &[u8]) -> Result<Block> {
         let offset = self.end.fetch_add(frame.len() as u64, Ordering::AcqRel);
-        self.file.write_all_at(frame, offset).map_err(|error| self.error(error))?;
+        flott_host::write_all_at(&self.file, frame, offset).map_err(|error| self.error(error))?;
         Ok(Block { offset, length: frame.len() })
     }
 
     fn read(&self, block: &Block) -> Result<Vec<u8>> {
         let mut frame = vec![0; block.length];
-        self.file.read_exact_at(&mut frame, block.offset).map_err(|error| self.error(error))?;
+        flott_host::read_exact_at(&self.file, &mut frame, block.offset).map_err(|error| self.error(error))?;
         Ok(frame)
     }
 }

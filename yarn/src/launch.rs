@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::credentials::Credentials;
+use crate::credentials::{Credentials, Token};
 use crate::hdfs::FileStatus;
 use crate::messages::node::{LaunchContext, LocalResource, NamedResource, Url, Variable};
 
@@ -46,6 +46,8 @@ pub struct Launch {
     pub command: String,
     /// What the file of tokens holds; others can't see it.
     pub secrets: BTreeMap<String, Vec<u8>>,
+    /// Delegation tokens, with which the NodeManager fetches the files.
+    pub tokens: BTreeMap<String, Token>,
 }
 
 impl Launch {
@@ -65,7 +67,7 @@ impl Launch {
             key: Some(key.clone()),
             value: Some(value.clone()),
         };
-        let credentials = Credentials { secrets: self.secrets.clone(), ..Credentials::default() };
+        let credentials = Credentials { secrets: self.secrets.clone(), tokens: self.tokens.clone() };
         LaunchContext {
             local_resources: self.files.iter().map(file).collect(),
             tokens: Some(credentials.write()),
@@ -89,13 +91,14 @@ impl Launch {
         let pairs = |pairs: &BTreeMap<String, String>| -> Value {
             pairs.iter().map(|(key, value)| json!({ "key": key, "value": value })).collect()
         };
+        let tokens = self.tokens.iter().map(|(name, token)| (name.clone(), token.to_text())).collect();
         let secrets =
             self.secrets.iter().map(|(name, secret)| (name.clone(), STANDARD.encode(secret))).collect();
         json!({
             "local-resources": { "entry": files.collect::<Vec<_>>() },
             "environment": { "entry": pairs(&self.environment) },
             "commands": { "command": self.command },
-            "credentials": { "tokens": { "entry": [] }, "secrets": { "entry": pairs(&secrets) } },
+            "credentials": { "tokens": { "entry": pairs(&tokens) }, "secrets": { "entry": pairs(&secrets) } },
         })
     }
 }

@@ -10,4 +10,4 @@ pub mod master;
 pub mod messages;
 pub mod rpc;
 
-pub use flott_hadoop::{credentials, hdfs, site, user};
+pub use flott_hadoop::{credentials, hdfs, http, kerberos, site, user};

@@ -125,7 +125,12 @@ struct App {
 impl ResourceManager {
     /// Calls as `user`.
     pub fn new(managers: Vec<Manager>, user: &str) -> Self {
-        ResourceManager { http: Http::new(user), managers }
+        Self::over(managers, Http::new(user))
+    }
+
+    /// Calls with the login and the certificate authorities of `http`.
+    pub fn over(managers: Vec<Manager>, http: Http) -> Self {
+        ResourceManager { http, managers }
     }
 
     /// A number for an application, and the largest container there may be.
@@ -226,6 +231,7 @@ impl ResourceManager {
                     reasons.push(format!("{} is on standby", manager.web));
                 }
                 Ok(answer) => return Ok(answer),
+                Err(error) if error.kind() == ErrorKind::Configuration => return Err(error),
                 Err(error) => reasons.push(error.message().to_string()),
             }
         }
@@ -241,6 +247,11 @@ impl ResourceManager {
 }
 
 fn refused(answer: &Answer) -> Error {
+    if answer.text.contains("default static user") {
+        return Error::configuration(
+            "the ResourceManager's REST API authenticates nobody; set hadoop.http.authentication.type to kerberos there",
+        );
+    }
     Error::new(ErrorKind::Resources, format!("YARN refuses: {}", answer.complaint()))
 }
 

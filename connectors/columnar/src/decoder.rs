@@ -3,7 +3,7 @@
 use arrow_array::{BooleanArray, RecordBatch};
 use arrow_schema::SchemaRef;
 
-use flott_connectors::files::{BlockDecoder, BlockFile, BlockProgress, Rejects, without_panic};
+use flott_connectors::files::{BlockDecoder, BlockFile, BlockProgress, InputFile, Rejects, without_panic};
 use flott_schema::{Error, Result};
 
 use crate::filter::{BoundFilter, Filter, value_at};
@@ -62,7 +62,7 @@ impl<K: Kind, R: Records> ColumnDecoder<K, R> {
         ColumnDecoder { kind, records, filters, file: None }
     }
 
-    fn open_file(&mut self, file: BlockFile) -> Result<OpenFile<K::Opened>> {
+    fn open_file(&mut self, file: BlockFile<InputFile>) -> Result<OpenFile<K::Opened>> {
         let mut opened = self.kind.open(file)?;
         let all = opened.schema().clone();
         let bind = |filter: &Filter, schema: &SchemaRef| filter.bind(schema.fields());
@@ -107,6 +107,10 @@ impl<K: Kind, R: Records> BlockDecoder for ColumnDecoder<K, R> {
     type Record = R::Record;
 
     fn open(&mut self, file: BlockFile) -> Result<()> {
+        self.open_input(file.into())
+    }
+
+    fn open_input(&mut self, file: BlockFile<InputFile>) -> Result<()> {
         self.file = None;
         self.file = Some(without_panic(|| self.open_file(file))?);
         Ok(())

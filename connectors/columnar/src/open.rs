@@ -1,15 +1,13 @@
 //! What formats of columns differ in, and what else a file may be.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use arrow_schema::SchemaRef;
 
 use flott_connectors::bad_record::excerpt;
-use flott_connectors::files::BlockFile;
+use flott_connectors::files::{BlockFile, InputFile};
 use flott_schema::{Error, Result};
 
 use crate::filter::Value;
@@ -27,7 +25,7 @@ pub trait Kind: Clone + Send + 'static {
     type Opened: Opened;
 
     /// Opens a file: reads where its blocks and columns are.
-    fn open(&self, file: BlockFile) -> Result<Self::Opened>;
+    fn open(&self, file: BlockFile<InputFile>) -> Result<Self::Opened>;
 }
 
 /// A file whose blocks and columns are known.
@@ -62,14 +60,14 @@ pub struct Block {
 /// Reads pieces of a file at any place.
 #[derive(Clone, Debug)]
 pub struct Pieces {
-    file: Arc<File>,
+    file: Arc<InputFile>,
     /// What is behind does not count.
     pub length: u64,
 }
 
 impl Pieces {
     /// The pieces of this file.
-    pub fn new(file: File, length: u64) -> Self {
+    pub fn new(file: InputFile, length: u64) -> Self {
         Pieces { file: Arc::new(file), length }
     }
 

@@ -1,6 +1,6 @@
 //! Makes finished files visible.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::ErrorKind as IoErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -12,6 +12,7 @@ use flott_dataflow::sink::{
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::lineage::remove_if_there;
+use crate::fs::{self, Child};
 
 /// A finished file under the name that hides it, and the name it is to have. In snapshots, frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +38,10 @@ impl FileCommittable {
     /// The same, and says whether another attempt may help.
     pub(super) fn try_commit(&self, may_be_gone: bool) -> CommitResult {
         let FileCommittable { in_progress, finished, replace, superseded } = self;
-        if !replace && exists(finished)? && exists(in_progress)? {
+        if !replace && let Some(taken) = find(finished)? && let Some(own) = find(in_progress)?
+// An earlier attempt has copied the object and not deleted it yet.
+&& !(may_be_gone && fs::is_object(finished) && taken.length == own.length)
+        {
             return Err(never(format!(
                 "'{}' is there already and is not written over; do two jobs write to one folder? The new file is '{}'",
                 finished.display(),
@@ -69,7 +73,8 @@ impl FileCommittable {
     fn check_gone(&self, may_be_gone: bool) -> std::result::Result<(), NotCommitted> {
         let FileCommittable { in_progress, finished, superseded, .. } = self;
         // Nobody takes away the folder as well: it is on another machine, or not mounted.
-        let folder = finished.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let folder =
+            finished.parent().filter(|folder| !folder.as_os_str().is_empty() && !fs::is_object(folder));
         let is_elsewhere = folder.map_or(Ok(false), |folder| exists(folder).map(|there| !there))?;
         if may_be_gone && !is_elsewhere {
             tracing::warn!(file = %finished.display(), "a file of the snapshot is neither pending nor finished; \
@@ -89,8 +94,21 @@ fn never(message: String) -> NotCommitted {
     NotCommitted::for_good(Error::new(ErrorKind::Io, message))
 }
 
-fn exists(path: &Path) -> Result<bool> {
-    path.try_exists().map_err(|error| failed(path, error))
+fn find(path: &Path) -> Result<Option<fs::Metadata>> {
+    fs::find(path).map_err(|error| failed(path, error))
+}
+
+/// Whether there is a file or folder.
+pub fn exists(path: &Path) -> Result<bool> {
+    Ok(find(path)?.is_some())
+}
+
+/// The entries of an output folder; none if it does not exist yet.
+pub fn children(folder: &Path) -> Result<Vec<Child>> {
+    match fs::children(folder) {
+        Err(error) if error.kind() == IoErrorKind::NotFound => Ok(Vec::new()),
+        listed => listed.map_err(|error| failed(folder, error)),
+    }
 }
 
 /// An error of writing at `path`.
@@ -100,18 +118,20 @@ pub fn failed(path: &Path, error: std::io::Error) -> Error {
 
 /// Writes a folder's entries to disk.
 pub fn sync_folder(folder: &Path) -> Result<()> {
+    let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-    File::open(folder).and_then(|opened| opened.sync_all()).map_err(|error| failed(folder, error))
+    flott_host::sync_folder(folder).map_err(|error| failed(folder, error))
 }
 
 /// Makes a folder and those above it, for good.
 pub fn create_folder(folder: &Path) -> Result<()> {
+    let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     if folder.as_os_str().is_empty() || folder.is_dir() {
         return Ok(());
     }
     let parent = folder.parent().unwrap_or(Path::new(""));
     create_folder(parent)?;
-    match fs::create_dir(folder) {
+    match std::fs::create_dir(folder) {
         // Another task was quicker.
         Err(error) if error.kind() == IoErrorKind::AlreadyExists && folder.is_dir() => Ok(()),
         Err(error) => Err(failed(folder, error)),
@@ -121,6 +141,7 @@ pub fn create_folder(folder: &Path) -> Result<()> {
 
 /// Refuses a folder in which no file can be made. It need not exist, if it can be made.
 pub fn check_writable(folder: &Path) -> Result<()> {
+    let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     let mut ancestors = folder.ancestors().map(|path| match path.as_os_str().is_empty() {
         true => Path::new("."),
         false => path,

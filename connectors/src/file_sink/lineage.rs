@@ -4,7 +4,6 @@
 //! numbered, and a snapshot holds the lineage with its next number: whatever has a higher one was written by a writer that is gone, for a
 //! snapshot that was never complete, and its records are written again.
 
-use std::fs;
 use std::io::ErrorKind as IoErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -16,8 +15,9 @@ use flott_dataflow::key::stable_hash;
 use flott_schema::Result;
 use flott_schema::ids::JobId;
 
-use super::commit::failed;
+use super::commit::{children, failed};
 use super::part_file::unique_token;
+use crate::fs;
 
 /// State of a writer; frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,18 +60,11 @@ impl Lineage {
     pub fn remove_leftovers(&self, folder: &Path, deep: bool) -> Result<()> {
         let mut folders = vec![folder.to_path_buf()];
         while let Some(folder) = folders.pop() {
-            let entries = match fs::read_dir(&folder) {
-                Ok(entries) => entries,
-                Err(error) if error.kind() == IoErrorKind::NotFound => continue,
-                Err(error) => return Err(failed(&folder, error)),
-            };
-            for entry in entries {
-                let entry = entry.map_err(|error| failed(&folder, error))?;
-                let kind = entry.file_type().map_err(|error| failed(&folder, error))?;
-                if kind.is_dir() && deep {
-                    folders.push(entry.path());
-                } else if kind.is_file() && self.is_leftover(&entry.file_name().to_string_lossy()) {
-                    remove_if_there(&entry.path())?;
+            for child in children(&folder)? {
+                if child.is_folder && deep {
+                    folders.push(child.path);
+                } else if !child.is_folder && self.is_leftover(&child.name.to_string_lossy()) {
+                    remove_if_there(&child.path)?;
                 }
             }
         }
@@ -101,14 +94,8 @@ pub fn remove_if_there(path: &Path) -> Result<()> {
 /// The files beside `path` whose names begin with `start`.
 pub fn siblings(path: &Path, start: &str) -> Result<Vec<PathBuf>> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let entries = match fs::read_dir(folder) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == IoErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(failed(folder, error)),
-    };
     let mut found = Vec::new();
-    for entry in entries {
-        let name = entry.map_err(|error| failed(folder, error))?.file_name();
+    for fs::Child { name, .. } in children(folder)? {
         if name.to_string_lossy().starts_with(start) {
             found.push(path.with_file_name(name));
         }

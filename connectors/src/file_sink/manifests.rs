@@ -4,8 +4,7 @@
 //! JSON, `_manifests/<checkpoint, 20 digits>-<job>.json` below the sink's folder, so names sort as checkpoints follow each other; names that begin
 //! with `_` are no data to readers of folders. The form is frozen: fields may be added, readers ignore those they do not know.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind as IoErrorKind, Write};
+use std::io::{ErrorKind as IoErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -17,9 +16,10 @@ use flott_dataflow::sink::{
 };
 use flott_schema::{Error, Result};
 
-use super::commit::{FileCommittable, create_folder, failed, sync_folder};
+use super::commit::{FileCommittable, create_folder, exists, failed, sync_folder};
 use super::lineage::{remove_if_there, siblings};
 use super::part_file::unique_token;
+use crate::fs::{self, InputFile, OutputFile};
 
 /// Folder of the manifests, below that of the sink.
 pub const MANIFESTS: &str = "_manifests";
@@ -51,8 +51,10 @@ pub struct ManifestFile {
 impl Manifest {
     /// Reads one.
     pub fn read(path: &Path) -> Result<Self> {
-        let bytes =
-            fs::read(path).map_err(|error| Error::io(format!("cannot read '{}'", path.display()), error))?;
+        let mut bytes = Vec::new();
+        InputFile::open(path)
+            .and_then(|mut file| file.read_to_end(&mut bytes))
+            .map_err(|error| Error::io(format!("cannot read '{}'", path.display()), error))?;
         serde_json::from_slice(&bytes)
             .map_err(|error| Error::bad_input(format!("'{}' is no manifest: {error}", path.display())))
     }
@@ -85,14 +87,14 @@ impl ManifestCommitter {
     fn commit_all(&self, id: CommitId, committables: &[FileCommittable], again: bool) -> CommitResult {
         let path = self.path_of(id);
         committables.iter().try_for_each(|committable| committable.try_commit(again).map(drop))?;
-        if again && path.try_exists().map_err(|error| failed(&path, error))? {
+        if again && exists(&path)? {
             return Ok(Committed::AlreadyDone);
         }
         let mut files = Vec::with_capacity(committables.len());
         for FileCommittable { finished, .. } in committables {
             match fs::metadata(finished) {
                 Ok(metadata) => {
-                    files.push(ManifestFile { path: self.relative(finished), bytes: metadata.len() })
+                    files.push(ManifestFile { path: self.relative(finished), bytes: metadata.length })
                 }
                 // Taken away since by whoever does not wait for manifests.
                 Err(error) if error.kind() == IoErrorKind::NotFound => {
@@ -128,9 +130,9 @@ fn write_whole(path: &Path, bytes: &[u8]) -> Result<()> {
     // What an attempt that was killed has left.
     siblings(path, &hidden_start(path))?.iter().try_for_each(|left| remove_if_there(left))?;
     let hidden = path.with_file_name(format!("{}{}", hidden_start(path), unique_token()));
-    let written = File::create_new(&hidden).and_then(|mut file| {
+    let written = OutputFile::create(&hidden).and_then(|mut file| {
         file.write_all(bytes)?;
-        file.sync_all()
+        file.sync()
     });
     written.and_then(|()| fs::rename(&hidden, path)).map_err(|error| failed(path, error))?;
     sync_folder(folder)
@@ -179,6 +181,8 @@ impl BlockingCommitter for Listing {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use flott_schema::ids::JobId;
 
     use super::*;

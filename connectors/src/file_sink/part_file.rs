@@ -1,10 +1,11 @@
 //! A file that is being written, under a name that hides it.
 
 use std::collections::hash_map::RandomState;
-use std::fs::File;
 use std::hash::{BuildHasher, Hasher};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,7 @@ use super::commit::{FileCommittable, create_folder, failed};
 use super::encoder::Encoder;
 use super::unsynced::Unsynced;
 use crate::files::Compression;
+use crate::fs::{self, InputFile, OutputFile};
 
 /// Bytes gathered before they are written.
 const WRITE_BYTES: usize = 256 << 10;
@@ -29,6 +31,7 @@ pub fn unique_token() -> String {
 pub struct Hidden {
     path: PathBuf,
     kept: bool,
+    is_created: Arc<AtomicBool>,
 }
 
 impl Hidden {
@@ -41,7 +44,8 @@ impl Hidden {
 impl Drop for Hidden {
     fn drop(&mut self) {
         if !self.kept
-            && let Err(error) = std::fs::remove_file(&self.path)
+            && self.is_created.load(Ordering::Relaxed)
+            && let Err(error) = fs::remove_file(&self.path)
         {
             tracing::warn!(file = %self.path.display(), "an unfinished file cannot be removed: {error}");
         }
@@ -78,31 +82,13 @@ pub struct PartFile<E> {
 enum Output {
     /// None any more: a write has failed.
     Lost,
-    Plain(Counted),
-    Gzip(Box<GzEncoder<Counted>>),
-    Zstd(Box<zstd::stream::write::Encoder<'static, Counted>>),
-}
-
-/// A file and how many bytes were written to it.
-struct Counted {
-    file: File,
-    bytes: u64,
-}
-
-impl Write for Counted {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let count = self.file.write(bytes)?;
-        self.bytes += count as u64;
-        Ok(count)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
-    }
+    Plain(OutputFile),
+    Gzip(Box<GzEncoder<OutputFile>>),
+    Zstd(Box<zstd::stream::write::Encoder<'static, OutputFile>>),
 }
 
 impl Output {
-    fn new(file: Counted, compression: Compression) -> io::Result<Self> {
+    fn new(file: OutputFile, compression: Compression) -> io::Result<Self> {
         Ok(match compression {
             Compression::None => Output::Plain(file),
             Compression::Gzip => Output::Gzip(Box::new(GzEncoder::new(file, flate2::Compression::default()))),
@@ -125,14 +111,14 @@ impl Output {
     fn byte_count(&self) -> u64 {
         match self {
             Output::Lost => 0,
-            Output::Plain(file) => file.bytes,
-            Output::Gzip(encoder) => encoder.get_ref().bytes,
-            Output::Zstd(encoder) => encoder.get_ref().bytes,
+            Output::Plain(file) => file.bytes(),
+            Output::Gzip(encoder) => encoder.get_ref().bytes(),
+            Output::Zstd(encoder) => encoder.get_ref().bytes(),
         }
     }
 
     /// Completes what is compressed.
-    fn finish(self) -> io::Result<Counted> {
+    fn finish(self) -> io::Result<OutputFile> {
         match self {
             Output::Lost => Err(lost()),
             Output::Plain(file) => Ok(file),
@@ -162,10 +148,9 @@ impl<E> PartFile<E> {
     pub fn create(committable: FileCommittable, compression: Compression, now_ms: i64) -> Result<Self> {
         let path = &committable.in_progress;
         create_folder(path.parent().unwrap_or(Path::new("")))?;
-        let file = File::create_new(path).map_err(|error| failed(path, error))?;
-        let hidden = Hidden { path: path.clone(), kept: false };
-        let output =
-            Output::new(Counted { file, bytes: 0 }, compression).map_err(|error| failed(path, error))?;
+        let file = OutputFile::create(path).map_err(|error| failed(path, error))?;
+        let hidden = Hidden { path: path.clone(), kept: false, is_created: file.is_created() };
+        let output = Output::new(file, compression).map_err(|error| failed(path, error))?;
         Ok(PartFile {
             output,
             own_encoder: None,
@@ -197,7 +182,7 @@ impl<E> PartFile<E> {
         from: &Persisted,
     ) -> Result<Self> {
         let mut part = Self::create(committable, compression, now_ms)?;
-        let source = File::open(&from.path).map_err(|error| {
+        let source = InputFile::open(&from.path).map_err(|error| {
             Error::io(format!("the snapshot needs '{}', which cannot be read", from.path.display()), error)
         })?;
         let copied = match &mut part.output {
@@ -225,10 +210,10 @@ impl<E> PartFile<E> {
     pub fn persist(&mut self, unsynced: &Unsynced) -> Result<Persisted> {
         self.write_buffer()?;
         let output = std::mem::replace(&mut self.output, Output::Lost);
-        let again = output.finish().and_then(|counted| {
-            let (length, file) = (counted.bytes, counted.file.try_clone()?);
+        let again = output.finish().and_then(|written| {
+            let (length, file) = (written.bytes(), written.try_clone()?);
             // What is compressed goes on as another member.
-            Ok((Output::new(counted, self.compression)?, length, file))
+            Ok((Output::new(written, self.compression)?, length, file))
         });
         let (output, length, file) = again.map_err(|error| failed(&self.committable.in_progress, error))?;
         self.output = output;
@@ -282,8 +267,8 @@ impl<E> PartFile<E> {
         }
         self.write_buffer()?;
         let PartFile { output, hidden, committable, .. } = self;
-        let counted = output.finish().map_err(|error| failed(&committable.in_progress, error))?;
-        unsynced.add(counted.file, committable.in_progress.clone())?;
+        let written = output.finish().map_err(|error| failed(&committable.in_progress, error))?;
+        unsynced.add(written, committable.in_progress.clone())?;
         Ok(FinishedFile { hidden, committable })
     }
 }

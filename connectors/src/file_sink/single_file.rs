@@ -120,6 +120,13 @@ impl<E> SingleFile<E> {
         }
         self.check_no_folder()?;
         check_folder(self.path.parent().unwrap_or(Path::new("")))?;
+        if ctx.state.is_some() && crate::fs::local(&self.path)?.is_none() {
+            return Err(Error::graph(format!(
+                "'{}' is one remote file, which cannot be appended to after a checkpoint; write part files (FileSink), or run the job in \
+                 batch mode",
+                self.path.display()
+            )));
+        }
         if self.encoder.has_footer() && ctx.state.is_some() {
             return Err(Error::graph(format!(
                 "'{}' is one file of a format that ends in a footer, which cannot be written on after a checkpoint; write part files \
@@ -154,6 +161,7 @@ impl<T: Record, E: Encoder<T>> Sink<T> for SingleFile<E> {
 
     fn check(&self) -> Result<()> {
         check_utf8(&self.path)?;
+        crate::fs::local(&self.path)?;
         self.check_no_folder()?;
         self.encoder.check()?;
         let path = self.path.display();

@@ -1,7 +1,6 @@
 //! Files that are written and have yet to be brought to the disk.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -9,10 +8,13 @@ use flott_dataflow::snapshot::Background;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::commit::{failed, sync_folder};
+use crate::fs::OutputFile;
 
 /// Files that may wait: more than a writer has open, so that those of a barrier never reach it. One more, and all of them are brought to the disk at
 /// once: each is open.
 const WAITING_MAX: usize = 320;
+/// Bytes of remote files that may wait for their upload; beyond that the writer uploads them itself.
+const STAGED_BYTES_MAX: u64 = 1 << 30;
 
 /// The files of one writer that have yet to be brought to the disk, with their folders. A snapshot waits for it on another thread.
 ///
@@ -29,16 +31,17 @@ struct Shared {
 
 #[derive(Default)]
 struct Waiting {
-    files: Vec<(File, PathBuf)>,
+    files: Vec<(OutputFile, PathBuf)>,
     failed: Option<String>,
 }
 
 impl Unsynced {
     /// A file that is complete, or will be written on behind what counts.
-    pub fn add(&self, file: File, path: PathBuf) -> Result<()> {
+    pub fn add(&self, file: OutputFile, path: PathBuf) -> Result<()> {
         let mut waiting = lock(&self.0.waiting);
         waiting.files.push((file, path));
-        let is_full = waiting.files.len() > WAITING_MAX;
+        let staged: u64 = waiting.files.iter().map(|(file, _)| file.staged_bytes()).sum();
+        let is_full = waiting.files.len() > WAITING_MAX || staged > STAGED_BYTES_MAX;
         drop(waiting);
         if is_full { self.sync() } else { Ok(()) }
     }
@@ -52,7 +55,7 @@ impl Unsynced {
     pub fn sync(&self) -> Result<()> {
         let _at_work = lock(&self.0.at_work);
         let files = std::mem::take(&mut lock(&self.0.waiting).files);
-        let synced = sync_all(&files);
+        let synced = sync_all(files);
         let mut waiting = lock(&self.0.waiting);
         if let Err(error) = &synced {
             waiting.failed.get_or_insert_with(|| error.to_string());
@@ -78,14 +81,14 @@ impl Waiting {
     }
 }
 
-fn sync_all(files: &[(File, PathBuf)]) -> Result<()> {
+fn sync_all(files: Vec<(OutputFile, PathBuf)>) -> Result<()> {
+    let mut folders = BTreeSet::new();
     for (file, path) in files {
-        flott_faults::write("sink.sync").map_err(|error| failed(path, error))?;
-        file.sync_all().map_err(|error| failed(path, error))?;
+        flott_faults::write("sink.sync").and_then(|()| file.sync()).map_err(|error| failed(&path, error))?;
+        folders.extend(path.parent().map(Path::to_path_buf));
     }
     // Its name is as much part of a file as its bytes.
-    let folders: BTreeSet<&Path> = files.iter().filter_map(|(_, path)| path.parent()).collect();
-    folders.into_iter().try_for_each(sync_folder)
+    folders.iter().try_for_each(|folder| sync_folder(folder))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -102,11 +105,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (unsynced, path) = (Unsynced::default(), folder.path().join("gone/part"));
         std::fs::create_dir(path.parent().unwrap()).unwrap();
-        unsynced.add(File::create(&path).unwrap(), path.clone()).unwrap();
+        unsynced.add(OutputFile::create(&path).unwrap(), path.clone()).unwrap();
         unsynced.work()().unwrap();
         assert!(unsynced.check().is_ok());
 
-        unsynced.add(File::open(&path).unwrap(), path.clone()).unwrap();
+        unsynced.add(OutputFile::create(&path.with_extension("2")).unwrap(), path.clone()).unwrap();
         std::fs::remove_dir_all(path.parent().unwrap()).unwrap();
         let error = unsynced.work()().unwrap_err().to_string();
         assert!(error.contains("cannot write") && error.contains("gone"), "{error}");
@@ -120,7 +123,7 @@ mod tests {
         for number in 0..=WAITING_MAX {
             assert_eq!(lock(&unsynced.0.waiting).files.len(), number);
             let path = folder.path().join(number.to_string());
-            unsynced.add(File::create(&path).unwrap(), path).unwrap();
+            unsynced.add(OutputFile::create(&path).unwrap(), path).unwrap();
         }
         assert!(lock(&unsynced.0.waiting).files.is_empty());
     }

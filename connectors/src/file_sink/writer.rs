@@ -11,12 +11,13 @@ use flott_dataflow::snapshot::Background;
 use flott_schema::{Error, Result};
 
 use super::buckets::{BucketRuns, Buckets};
-use super::commit::{FileCommittable, failed};
+use super::commit::{FileCommittable, children};
 use super::encoder::Encoder;
 use super::lineage::Lineage;
 use super::part_file::{FinishedFile, PartFile, unique_token};
 use super::unsynced::Unsynced;
 use crate::files::Compression;
+use crate::fs;
 
 /// Records written between two looks at a file's size.
 const RECORDS_PER_LOOK: usize = 256;
@@ -233,6 +234,7 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
 
 /// Refuses a folder in whose place a file is, or above it: only people can help, so the job is not to try again.
 pub fn check_folder(folder: &Path) -> Result<()> {
+    let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     match folder.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir()) {
         Some(file) => Err(Error::configuration(format!(
             "cannot write to folder '{}': '{}' is a file; name another folder, or move the file",
@@ -245,15 +247,9 @@ pub fn check_folder(folder: &Path) -> Result<()> {
 
 /// The number behind those of all files, finished or not, that subtasks of this index have written to `folder`.
 fn next_free_number(folder: &Path, subtask: u32) -> Result<u64> {
-    let entries = match std::fs::read_dir(folder) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(0),
-        Err(error) => return Err(failed(folder, error)),
-    };
     let start = format!("part-{subtask}-");
     let mut next = 0;
-    for entry in entries {
-        let name = entry.map_err(|error| failed(folder, error))?.file_name();
+    for fs::Child { name, .. } in children(folder)? {
         let name = name.to_string_lossy();
         let name = name.strip_prefix('.').unwrap_or(&name);
         let Some(rest) = name.strip_prefix(&start) else { continue };

@@ -1,12 +1,12 @@
 //! Compressed files.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::gzip::GzipReader;
+use crate::fs::InputFile;
 
 /// Compressed bytes that are read at once.
 const BUFFER_BYTES: usize = 32 << 10;
@@ -47,16 +47,16 @@ impl Compression {
 /// A file's content, decompressed.
 pub enum Input {
     /// As it is.
-    Plain(File),
+    Plain(InputFile),
     /// gzip.
-    Gzip(Box<GzipReader<io::BufReader<File>>>),
+    Gzip(Box<GzipReader<io::BufReader<InputFile>>>),
     /// Zstandard.
-    Zstd(Box<zstd::stream::read::Decoder<'static, io::BufReader<File>>>),
+    Zstd(Box<zstd::stream::read::Decoder<'static, io::BufReader<InputFile>>>),
 }
 
 impl Input {
     /// The content of `file`, from its beginning.
-    pub fn new(file: File, compression: Compression) -> io::Result<Self> {
+    pub fn new(file: InputFile, compression: Compression) -> io::Result<Self> {
         Ok(match compression {
             Compression::None => Input::Plain(file),
             Compression::Gzip => {

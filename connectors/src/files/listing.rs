@@ -1,12 +1,12 @@
 //! What files there are under a path.
 
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
 
 use serde::{Deserialize, Serialize};
 
 use flott_schema::{Error, Result};
+
+use crate::fs::{self, InputFile, Kind, Metadata};
 
 /// Folders within folders; more than any sane tree has, so a loop of symbolic links ends here.
 const DEPTH_MAX: usize = 64;
@@ -63,11 +63,11 @@ pub fn list_files(root: &Path) -> Result<Vec<FileEntry>> {
 pub fn list(root: &Path) -> Result<Listing> {
     let metadata = fs::metadata(root).map_err(|error| unreadable(root, error))?;
     let mut listing = Listing::default();
-    if metadata.is_file() {
+    if metadata.kind == Kind::File {
         listing.files.push(entry(root.to_path_buf(), &metadata)?);
         return Ok(listing);
     }
-    if !metadata.is_dir() {
+    if metadata.kind != Kind::Folder {
         return Err(Error::configuration(format!("'{}' is neither a file nor a folder", root.display())));
     }
     list_folder(root, 0, &mut listing)?;
@@ -95,13 +95,14 @@ fn is_leftover(name: &str) -> bool {
         || name.len() > 1 && name.starts_with('#') && name.ends_with('#')
 }
 
-/// Refuses a path that cannot be read.
+/// Refuses a local path that cannot be read, and a malformed URI.
 pub fn check_readable(root: &Path) -> Result<()> {
+    let Some(root) = &fs::local(root)? else { return Ok(()) };
     let metadata = fs::metadata(root).map_err(|error| unreadable(root, error))?;
-    if metadata.is_dir() {
-        fs::read_dir(root).map(drop).map_err(|error| unreadable(root, error))
-    } else if metadata.is_file() {
-        fs::File::open(root).map(drop).map_err(|error| unreadable(root, error))
+    if metadata.kind == Kind::Folder {
+        std::fs::read_dir(root).map(drop).map_err(|error| unreadable(root, error))
+    } else if metadata.kind == Kind::File {
+        InputFile::open(root).map(drop).map_err(|error| unreadable(root, error))
     } else {
         Err(Error::configuration(format!("'{}' is neither a file nor a folder", root.display())))
     }
@@ -113,9 +114,9 @@ pub fn unreadable(path: &Path, error: std::io::Error) -> Error {
 }
 
 /// Opens a file that had `length` bytes when it was listed; answers how many it has now.
-pub fn open_listed(path: &Path, length: u64) -> Result<(fs::File, u64)> {
-    let file = fs::File::open(path).map_err(|error| unreadable(path, error))?;
-    let now = file.metadata().map_err(|error| unreadable(path, error))?.len();
+pub fn open_listed(path: &Path, length: u64) -> Result<(InputFile, u64)> {
+    let file = InputFile::open(path).map_err(|error| unreadable(path, error))?;
+    let now = file.length().map_err(|error| unreadable(path, error))?;
     if now < length {
         return Err(Error::bad_input(format!(
             "'{}' has {now} bytes and had {length} when it was listed; a file must not be cut while it is read",
@@ -132,13 +133,12 @@ fn list_folder(folder: &Path, depth: usize, listing: &mut Listing) -> Result<()>
             folder.display()
         )));
     }
-    for child in fs::read_dir(folder).map_err(|error| unreadable(folder, error))? {
-        let child = child.map_err(|error| unreadable(folder, error))?;
-        let name = child.file_name();
+    for child in fs::children(folder).map_err(|error| unreadable(folder, error))? {
+        let name = &child.name;
         if name.as_encoded_bytes().first().is_some_and(|first| matches!(first, b'.' | b'_')) {
             continue;
         }
-        let path = child.path();
+        let path = child.path.clone();
         if is_leftover(&name.to_string_lossy()) {
             let (first, count) = &mut listing.left_out;
             *count += 1;
@@ -147,31 +147,32 @@ fn list_folder(folder: &Path, depth: usize, listing: &mut Listing) -> Result<()>
             }
             continue;
         }
-        let metadata = match fs::metadata(&path) {
+        let metadata = match child.metadata() {
             Ok(metadata) => metadata,
             // Removed since the folder was read; a link that leads nowhere is still there and is an error.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound && !path.is_symlink() => continue,
             Err(error) => return Err(unreadable(&path, error)),
         };
-        if metadata.is_dir() {
+        if metadata.kind == Kind::Folder {
             list_folder(&path, depth + 1, listing)?;
-        } else if metadata.is_file() {
+        } else if metadata.kind == Kind::File {
             listing.files.push(entry(path, &metadata)?);
         }
     }
     Ok(())
 }
 
-fn entry(path: PathBuf, metadata: &fs::Metadata) -> Result<FileEntry> {
+fn entry(path: PathBuf, metadata: &Metadata) -> Result<FileEntry> {
     if path.to_str().is_none() {
         return Err(Error::bad_input(format!("the name of '{}' is not UTF-8; rename it", path.display())));
     }
-    let modified = metadata.modified().ok().and_then(|modified| modified.duration_since(UNIX_EPOCH).ok());
-    Ok(FileEntry { path, length: metadata.len(), modified_ns: modified.map_or(0, |since| since.as_nanos()) })
+    Ok(FileEntry { path, length: metadata.length, modified_ns: metadata.modified_ns })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn names(root: &Path) -> Vec<String> {

@@ -4,7 +4,7 @@
 //! out new files of a watched folder. A format (text, CSV, JSON) adds how a line becomes a record: [`LineFormat`].
 //!
 //! Who may call it: the folders of the formats; job authors see [`Files`] under the formats' names. Reads are plain
-//! blocking reads of local files, a few hundred kilobytes at a time; a slow network file system holds up its task.
+//! blocking reads, a few hundred kilobytes at a time; slow remote storage holds up its task.
 //!
 //! What must never happen here: knowledge of a format, a system call per line, a line lost or read twice at the border of
 //! two splits.
@@ -25,6 +25,7 @@ mod split;
 #[cfg(test)]
 mod tests;
 
+pub use crate::fs::InputFile;
 pub use blocks::{
     BlockDecoder, BlockFile, BlockFiles, BlockFormat, BlockProgress, BlockReader, Rejects, without_panic,
 };

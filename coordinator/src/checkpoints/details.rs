@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flott_schema::ids::TaskId;
+use flott_schema::ids::{OperatorId, TaskId};
 use flott_schema::snapshot::SnapshotTimes;
 
 /// A task's part of a snapshot.
@@ -23,4 +23,6 @@ pub struct CheckpointDetails {
     pub id: u64,
     /// Those that have handed in.
     pub parts: BTreeMap<TaskId, PartDetails>,
+    /// Bytes of state of each operator, over these tasks.
+    pub operator_bytes: BTreeMap<OperatorId, u64>,
 }

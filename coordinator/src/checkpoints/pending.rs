@@ -54,7 +54,7 @@ impl Pending {
             awaits_its_turn: job.awaits_its_turn(record.id),
             stage: Stage::Collecting,
             stats: CheckpointStats::default(),
-            details: CheckpointDetails { id: record.id, parts: BTreeMap::new() },
+            details: CheckpointDetails { id: record.id, ..CheckpointDetails::default() },
             waiting: BTreeSet::new(),
             with_own_part: BTreeSet::new(),
             parts: BTreeMap::new(),
@@ -88,6 +88,9 @@ impl Pending {
         stats.processed_bytes += times.processed_bytes;
         stats.persisted_bytes += times.persisted_bytes;
         stats.unaligned |= times.unaligned;
+        for (id, state) in part.operators.iter().filter_map(|state| Some((state.operator?, state))) {
+            *self.details.operator_bytes.entry(id).or_default() += state.bytes();
+        }
         let finished = part.finished;
         self.details.parts.insert(attempt.task, PartDetails { at_ms: now.wall_ms, times, finished });
         self.parts.insert(attempt.task, part);

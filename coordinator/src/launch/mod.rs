@@ -6,6 +6,7 @@
 //!
 //! * [`local`]: processes on the coordinator's own host
 
+#[cfg(target_os = "linux")]
 pub mod local;
 
 use std::fmt;
@@ -15,6 +16,7 @@ use flott_schema::config::{Configuration, options};
 use flott_schema::error::Result;
 use futures_util::future::BoxFuture;
 
+#[cfg(target_os = "linux")]
 pub use self::local::LocalLauncher;
 pub use crate::machine::{DemandPolicy, KnownWorker, LaunchReport, WorkerRequest, WorkerSize};
 

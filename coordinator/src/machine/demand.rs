@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use flott_schema::ids::WorkerId;
+use flott_schema::graph::ExecutionMode;
+use flott_schema::ids::{JobId, VertexId, WorkerId};
 use flott_schema::job::JobSpec;
 
 use super::event::Event;
@@ -18,6 +19,9 @@ use crate::scheduler::SlotSharing;
 
 /// The longest pause between workers that do not start.
 const PAUSE_MAX_MS: u64 = 60_000;
+
+/// How long workers stay wanted for a rescale after it was last asked for.
+const RESERVATION_MS: u64 = 60_000;
 
 /// When workers are started and ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +66,8 @@ pub struct Demand {
     policy: DemandPolicy,
     /// Since when workers are idle. A new leader counts from anew.
     idle_since_ms: BTreeMap<WorkerId, u64>,
+    /// Slots that jobs are to have after a rescale, and until when that holds.
+    reserved: BTreeMap<JobId, (u32, u64)>,
     due_ms: Option<u64>,
 }
 
@@ -103,12 +109,13 @@ impl Balance {
 impl Demand {
     /// Nothing is decided yet.
     pub fn new(policy: DemandPolicy) -> Self {
-        Demand { policy, idle_since_ms: BTreeMap::new(), due_ms: None }
+        Demand { policy, idle_since_ms: BTreeMap::new(), reserved: BTreeMap::new(), due_ms: None }
     }
 
     /// Begins anew, as who begins to lead.
     pub fn clear(&mut self) {
         self.idle_since_ms.clear();
+        self.reserved.clear();
         self.due_ms = None;
     }
 
@@ -121,11 +128,52 @@ impl Demand {
     pub fn decide(&mut self, state: &ClusterState, now_ms: u64) -> Vec<Event> {
         self.due_ms = None;
         let mut balance = Balance::of(state, &self.policy);
+        balance.wanted = balance.wanted.saturating_add(self.reserved_slots(state, now_ms));
         let mut events = Vec::new();
         self.give_up(state, now_ms, &mut events);
         self.release(state, now_ms, &mut balance, &mut events);
         self.ask(state, now_ms, &balance, &mut events);
         events
+    }
+
+    /// Has workers started for a rescale that lacks nothing but slots, while the job runs on. False if workers would not help.
+    pub fn reserve(
+        &mut self,
+        state: &ClusterState,
+        job: &JobRecord,
+        parallelism: &BTreeMap<VertexId, u32>,
+        now_ms: u64,
+    ) -> bool {
+        let (None, Ok((needed, held))) = (job.snapshot_obstacle(), job.slots_for(parallelism, &state.slots))
+        else {
+            return false;
+        };
+        let of_others = (state.slots.total() - state.slots.free()).saturating_sub(held);
+        let fits = needed.saturating_add(of_others) <= most_slots(state, &self.policy);
+        if fits {
+            self.reserved.insert(job.id, (needed, now_ms.saturating_add(RESERVATION_MS)));
+        }
+        fits
+    }
+
+    /// Free slots that rescales still wait for.
+    fn reserved_slots(&mut self, state: &ClusterState, now_ms: u64) -> u32 {
+        let mut wanted = 0_u32;
+        self.reserved.retain(|job, (needed, until_ms)| {
+            let job = state.job(*job).filter(|job| job.state == JobState::Running && now_ms < *until_ms);
+            // What the job needs as it is has been counted.
+            let counted = job.map(|job| job.regions.iter().map(|region| region.sharing.slots_needed()).sum());
+            let more = counted.map_or(0, |counted| needed.saturating_sub(counted));
+            wanted = wanted.saturating_add(more);
+            more > 0
+        });
+        self.reserved
+            .values()
+            .map(|(_, until_ms)| *until_ms)
+            .min()
+            .into_iter()
+            .for_each(|due_ms| self.note_due(due_ms));
+        wanted
     }
 
     /// Workers that were started and are not there in time.
@@ -164,7 +212,7 @@ impl Demand {
             let slots = match launch.worker {
                 None if launch.came || launch.id.is_some() => continue,
                 None => launch.request.size.slots,
-                Some(worker) if !is_idle(&worker) => continue,
+                Some(worker) if !is_idle(&worker) || state.workers()[&worker].is_draining() => continue,
                 Some(worker) => {
                     let since_ms = *idle_since_ms.entry(worker).or_insert(now_ms);
                     let over_ms = since_ms.saturating_add(policy.idle_ms);
@@ -271,7 +319,7 @@ fn largest_region(spec: &JobSpec) -> u32 {
     needed.max().unwrap_or(0)
 }
 
-/// Free slots that the jobs need: for all that could start now, and for what restarts and has lost slots.
+/// Free slots that the jobs need: for all that could start now, for what restarts and has lost slots, and to leave draining workers.
 fn needed(state: &ClusterState, policy: &DemandPolicy) -> u32 {
     let most = most_slots(state, policy);
     let open = state.open.iter().map(|job| &state.jobs[job]);
@@ -284,13 +332,22 @@ fn needed_by(state: &ClusterState, job: &JobRecord, most: u32) -> u32 {
     let of_region = |(position, region): (usize, &super::job::Region)| {
         let needed = region.sharing.slots_needed();
         let starts = !region.placed || job.is_restarting(position);
-        if !starts || !job.is_ready(position) || needed > most {
+        let moves = job.graph.mode == ExecutionMode::Streaming && !region.slots.is_empty();
+        if !(starts || moves) || !job.is_ready(position) || needed > most {
             return 0;
         }
-        let held = region.slots.iter().filter(|slot| state.workers().contains_key(&slot.worker)).count();
-        needed.saturating_sub(held as u32)
+        needed.saturating_sub(state.slots.usable(&region.slots))
     };
     job.regions.iter().enumerate().map(of_region).fold(0, u32::saturating_add)
+}
+
+impl ClusterState {
+    /// Whether the worker can end without harm to any job.
+    pub fn is_drained(&self, worker: WorkerId) -> bool {
+        self.workers().get(&worker).is_some_and(|record| record.is_draining())
+            && self.slots.is_idle(worker)
+            && !keeps_results(self, worker)
+    }
 }
 
 /// Whether a worker has results that a later stage has yet to read.

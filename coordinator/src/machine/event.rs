@@ -27,6 +27,13 @@ pub enum Event {
         /// When.
         at_ms: u64,
     },
+    /// A worker is about to end, and gets no more tasks.
+    WorkerDraining {
+        /// The worker.
+        worker: WorkerId,
+        /// When.
+        at_ms: u64,
+    },
     /// A worker is gone, with its tasks and the results it kept.
     WorkerLost {
         /// The worker.
@@ -206,6 +213,7 @@ impl Event {
     pub fn at_ms(&self) -> u64 {
         match self {
             Event::WorkerRegistered { at_ms, .. }
+            | Event::WorkerDraining { at_ms, .. }
             | Event::WorkerLost { at_ms, .. }
             | Event::WorkerReturned { at_ms, .. }
             | Event::ProgramStored { at_ms, .. }

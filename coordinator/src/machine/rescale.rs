@@ -36,23 +36,41 @@ impl JobRecord {
     }
 
     /// Why the job cannot run with this parallelism, if it cannot.
-    pub(super) fn rescale_obstacle(
+    pub(crate) fn rescale_obstacle(
         &self,
         parallelism: &BTreeMap<VertexId, u32>,
         slots: &SlotTable,
     ) -> Option<String> {
+        match self.slots_for(parallelism, slots) {
+Err(obstacle) => Some(obstacle),
+Ok((needed, held)) => (needed > slots.free() + held).then(|| {
+            format!(
+                "it would need {needed} slots; it has {held}, and {} more are free: start workers or choose a lower \
+                 parallelism",
+                slots.free()
+            )
+}),
+}
+    }
+
+    /// The slots that the job needs with this parallelism, and those that it holds and can keep.
+    pub(super) fn slots_for(
+        &self,
+        parallelism: &BTreeMap<VertexId, u32>,
+        slots: &SlotTable,
+    ) -> Result<(u32, u32), String> {
         for (vertex, parallelism) in parallelism {
             let Some(known) = self.graph.vertex(*vertex) else {
                 let known: Vec<String> = self.graph.vertices.iter().map(|one| one.id.to_string()).collect();
-                return Some(format!("the job has no vertex {vertex}; it has {}", known.join(", ")));
+                return Err(format!("the job has no vertex {vertex}; it has {}", known.join(", ")));
             };
             if let Err(error) = check_parallelism(&known.name, *parallelism, known.max_parallelism) {
-                return Some(error.to_string());
+                return Err(error.to_string());
             }
         }
         let graph = self.spec_with(parallelism).effective_graph();
         if let Err(error) = check_graph(&graph) {
-            return Some(error.to_string());
+            return Err(error.to_string());
         }
         let needed = regions_of(&graph).into_iter().map(|shape| {
             let members = shape.vertices.iter().map(|position| &graph.vertices[*position]);
@@ -60,15 +78,7 @@ impl JobRecord {
                 .slots_needed()
         });
         let needed = needed.fold(0, u32::saturating_add);
-        let held = self.regions.iter().map(|region| region.slots.len() as u32).sum::<u32>();
-        let there = slots.free() + held;
-        (needed > there).then(|| {
-            format!(
-                "it would need {needed} slots; it has {held}, and {} more are free: start workers or choose a lower \
-                 parallelism",
-                slots.free()
-            )
-        })
+        Ok((needed, self.regions.iter().map(|region| slots.usable(&region.slots)).sum()))
     }
 
     /// What the job will be with another parallelism, and where its tasks would be placed if its slots were free now; nothing if there are

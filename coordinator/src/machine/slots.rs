@@ -94,6 +94,14 @@ impl SlotTable {
         self.workers.get(&worker).is_some_and(|worker| worker.free_slots() == worker.slots())
     }
 
+    /// How many of these slots are on workers that take tasks.
+    pub(super) fn usable(&self, slots: &[SlotId]) -> u32 {
+        slots
+            .iter()
+            .filter(|slot| self.workers.get(&slot.worker).is_some_and(|worker| !worker.draining))
+            .count() as u32
+    }
+
     /// Who holds this slot; nothing if it is free or its worker is gone.
     pub fn owner(&self, slot: SlotId) -> Option<SlotOwner> {
         *self.workers.get(&slot.worker)?.owners.get(slot.index as usize)?

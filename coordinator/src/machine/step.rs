@@ -27,6 +27,7 @@ pub fn apply(state: &mut ClusterState, event: Event) -> Vec<Effect> {
     let mut step = Step::of(state);
     match event {
         Event::WorkerRegistered { worker, profile, .. } => step.register(worker, profile),
+        Event::WorkerDraining { worker, .. } => step.state.slots.drain(worker),
         Event::WorkerLost { worker, .. } => step.lose(worker),
         Event::WorkerReturned { worker, tasks, .. } => step.welcome_back(worker, tasks),
         Event::JobSubmitted { job, spec, .. } => step.submit(job, spec),

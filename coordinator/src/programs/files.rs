@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -171,7 +170,7 @@ impl Programs {
         let size = file.metadata().map_err(disk)?.len();
         let length = u64::from(length.min(READ_BYTES_MAX)).min(size.saturating_sub(offset));
         let mut part = vec![0; length as usize];
-        file.read_exact_at(&mut part, offset).map_err(disk)?;
+        flott_host::read_exact_at(&file, &mut part, offset).map_err(disk)?;
         Ok((part, size))
     }
 

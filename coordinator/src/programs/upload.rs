@@ -73,7 +73,7 @@ impl Upload {
         fs::rename(&self.path, &target).map_err(|reason| self.disk(reason))?;
         self.is_kept = true;
         let directory = programs.directory();
-        let synced = File::open(directory).and_then(|directory| directory.sync_all());
+        let synced = flott_host::sync_folder(directory);
         synced.map_err(|reason| ProgramError::Disk { path: directory.into(), reason })?;
         Ok(StoredProgram { digest, size_bytes: self.size_bytes })
     }

@@ -35,6 +35,9 @@ const HANDED_ON: [HeaderName; 5] =
 /// Headers of an answer that are handed back.
 const HANDED_BACK: [HeaderName; 3] = [header::CONTENT_TYPE, header::CONTENT_RANGE, header::WWW_AUTHENTICATE];
 
+/// Longest answer that is read whole.
+const FETCHED_BYTES_MAX: u64 = 16 << 20;
+
 /// Deadline for making the connection.
 const CONNECT_MS: u64 = 5_000;
 
@@ -49,16 +52,8 @@ pub(super) async fn forward(
         ApiError::unavailable(format!("The leader at {address} cannot be reached: {error}"))
     };
     let late = |_| ApiError::unavailable(format!("The leader at {address} does not answer"));
-    let connect = timeout(Duration::from_millis(CONNECT_MS), TcpStream::connect(address));
-    let stream = connect.await.map_err(late)?.map_err(gone)?;
-    let mut stream = match &api.options.tls {
-        Some(tls) => {
-            let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-            let refused = |failure| gone(std::io::Error::new(std::io::ErrorKind::InvalidData, failure));
-            tls.connect(stream, host).await.map_err(refused)?
-        }
-        None => Stream::Plain(stream),
-    };
+    let connecting = timeout(Duration::from_millis(CONNECT_MS), connect(address, api));
+    let mut stream = connecting.await.map_err(late)?.map_err(gone)?;
     let silence = Duration::from_millis(api.options.idleness_timeout_ms);
 
     stream.write_all(head_of(request)?.as_bytes()).await.map_err(gone)?;
@@ -91,6 +86,31 @@ pub(super) async fn forward(
     });
     let first = stream::iter((!first.is_empty()).then(|| Ok::<_, std::io::Error>(Bytes::from(first))));
     Ok(response.body(SizedStream::new(length, Box::pin(first.chain(rest)))))
+}
+
+async fn connect(address: &str, api: &Api) -> std::io::Result<Stream> {
+    let stream = TcpStream::connect(address).await?;
+    let Some(tls) = &api.options.tls else { return Ok(Stream::Plain(stream)) };
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    tls.connect(stream, host)
+        .await
+        .map_err(|failure| std::io::Error::new(std::io::ErrorKind::InvalidData, failure))
+}
+
+/// Asks the leader on this coordinator's own behalf. The caller sets the deadline.
+pub(super) async fn fetch(address: &str, path: &str, api: &Api) -> std::io::Result<Vec<u8>> {
+    let mut stream = connect(address, api).await?;
+    let (prefix, token) = (api.options.url_prefix.trim_end_matches('/'), api.options.token.reveal());
+    let request =
+        format!("GET {prefix}{path} HTTP/1.0\r\n{FORWARDED}: 1\r\nauthorization: Bearer {token}\r\n\r\n");
+    stream.write_all(request.as_bytes()).await?;
+    stream.flush().await?;
+    let Head { length, mut body, .. } = read_head(&mut stream).await?;
+    stream
+        .take(length.min(FETCHED_BYTES_MAX).saturating_sub(body.len() as u64))
+        .read_to_end(&mut body)
+        .await?;
+    Ok(body)
 }
 
 /// The head of the request as it is handed on.

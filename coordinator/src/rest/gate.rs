@@ -13,6 +13,7 @@ use super::answer::answer;
 use super::audit::nobody_special;
 use super::disposals::Disposals;
 use super::error::ApiError;
+use super::flames::Flames;
 use super::forward::{FORWARDED, forward};
 use super::options::Options;
 use super::origin::{changes, check_origin};
@@ -35,6 +36,7 @@ pub(super) struct Api {
     pub(super) address: String,
     pub(super) disposals: Disposals,
     pub(super) trends: Trends,
+    pub(super) flames: Flames,
 }
 
 impl Api {

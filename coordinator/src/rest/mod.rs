@@ -26,6 +26,7 @@ mod disposals;
 mod door;
 mod entry;
 mod error;
+mod flames;
 mod forward;
 mod gate;
 mod keep;

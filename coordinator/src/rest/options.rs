@@ -85,6 +85,8 @@ pub struct Options {
     pub is_history: bool,
     /// Milliseconds since 1970.
     pub now_ms: fn() -> u64,
+    /// Whether tasks may be sampled for flame graphs.
+    pub flame_graphs: bool,
 }
 
 impl Options {
@@ -120,6 +122,7 @@ impl Options {
             advertised_address: host.map(|host| format!("{host}:{port}")),
             shelf: None,
             is_history: false,
+            flame_graphs: configuration.get(&options::REST_FLAMEGRAPH_ENABLED)?,
             now_ms: crate::service::Options::default().now_ms,
         })
     }

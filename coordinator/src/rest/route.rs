@@ -27,6 +27,8 @@ pub(super) enum Route {
     JobsMetrics,
     /// Flott's own: what is wrong with which job.
     JobsHealth,
+    /// `GET /jobs/trends`
+    JobsTrends,
     Submit,
     Job(JobId, JobPart),
     /// The snapshots of a job, and requests for them.

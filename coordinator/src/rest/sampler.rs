@@ -1,38 +1,65 @@
-//! Samples the numbers of running jobs once a second, while this coordinator leads.
+//! Samples the numbers of running jobs once a second, while this coordinator leads; a follower copies the leader's.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::web::Data;
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::JobId;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
+use super::forward::fetch;
 use super::gate::Api;
+use crate::journal::Role;
 use crate::machine::{ClusterState, JobState};
+use crate::trends::Recent;
+
+/// Between two requests of a follower, and the deadline of each.
+const COPY_SECONDS: u64 = 2;
 
 /// Goes on for as long as the server runs.
 pub(super) async fn run(api: Data<Api>) {
     let mut seconds = interval(Duration::from_secs(1));
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    loop {
+    for turn in 0_u64.. {
         seconds.tick().await;
-        if api.services.handle.role().term().is_some() {
-            sample(&api).await;
+        match api.services.handle.role() {
+            Role::Leader { .. } => sample(&api).await,
+            Role::Follower { leader: Some(leader) } if turn.is_multiple_of(COPY_SECONDS) => {
+                // A failure leaves a gap in the charts, nothing more.
+                let _ = timeout(Duration::from_secs(COPY_SECONDS), copy(&api, &leader.rest)).await;
+            }
+            Role::Follower { .. } => {}
         }
     }
 }
 
 /// Takes one sample of each job.
 pub(super) async fn sample(api: &Api) {
-    let running = |state: &ClusterState| {
-        let running = state.jobs().filter(|job| job.state() == JobState::Running);
-        running.map(|job| (job.id(), job.graph().clone())).collect::<Vec<(JobId, Arc<JobGraph>)>>()
-    };
-    // A coordinator that ends answers nothing any more.
-    let Ok(running) = api.services.handle.read("running jobs", running).await else { return };
     let now_ms = (api.options.now_ms)();
-    for (job, graph) in running {
+    for (job, graph) in running(api).await {
         api.services.stats.look(job, &mut |tasks| api.trends.note(job, &graph, tasks, now_ms));
     }
+}
+
+async fn copy(api: &Api, leader: &str) -> Option<()> {
+    let running = Some(running(api).await).filter(|jobs| !jobs.is_empty())?;
+    let recent: Vec<Recent> = serde_json::from_slice(&fetch(leader, "/jobs/trends", api).await.ok()?).ok()?;
+    let recent: BTreeMap<_, _> = recent.iter().map(|rows| (&rows.jid, rows)).collect();
+    for (job, graph) in running {
+        if let Some(rows) = recent.get(&job.to_string()) {
+            api.trends.copy(job, &graph, rows);
+        }
+    }
+    Some(())
+}
+
+/// None, if the coordinator is ending.
+async fn running(api: &Api) -> Vec<(JobId, Arc<JobGraph>)> {
+    let running = |state: &ClusterState| {
+        let running = state.jobs().filter(|job| job.state() == JobState::Running);
+        running.map(|job| (job.id(), job.graph().clone())).collect()
+    };
+    api.services.handle.read("running jobs", running).await.unwrap_or_default()
 }

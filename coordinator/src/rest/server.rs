@@ -56,6 +56,7 @@ impl Server {
             address: own.unwrap_or_else(|| address.to_string()),
             disposals: Disposals::default(),
             trends: Trends::default(),
+            flames: Default::default(),
         });
 
         let (started, start) = std::sync::mpsc::sync_channel(1);

@@ -67,6 +67,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     post("/jobs", |_| Ok(Route::Submit), "Submits a job, as `flott run` does"),
     get("/jobs/overview", |_| Ok(Route::JobsOverview), "All jobs, in short"),
     get("/jobs/metrics", |_| Ok(Route::JobsMetrics), "Metrics over jobs").asks(&["get", "agg", "jobs"]),
+    get("/jobs/trends", |_| Ok(Route::JobsTrends), "The last seconds of all trends, which followers copy"),
     get("/jobs/health", |_| Ok(Route::JobsHealth), "What is wrong with which job").asks(&["jobs"]),
     get("/jobs/:jobid", |it| it.job(JobPart::Detail), "A job and its vertices").kept(),
     patch("/jobs/:jobid", |it| it.cancel("jobid"), "Cancels a job").asks(&["mode"]),
@@ -224,7 +225,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     get(
         "/jobs/:jobid/vertices/:vertexid/flamegraph",
         |it| it.vertex(VertexPart::FlameGraph),
-        "Says that flame graphs are switched off",
+        "Sampled call stacks of its subtasks",
     )
     .asks(&["type", "subtaskindex"]),
     get(

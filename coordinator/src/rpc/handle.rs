@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use flott_schema::answer::{FilePart, ProgramRun};
 use flott_schema::error::{Error, ErrorKind, Result};
-use flott_schema::ids::{JobId, WorkerId};
+use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::ProgramRef;
-use flott_schema::stats::LogFile;
-use flott_schema::wire::fields::{list, text};
+use flott_schema::stats::{LogFile, SampledStack, ThreadInfo};
+use flott_schema::wire::fields::{list, text, write_list};
 use flott_schema::wire::generated::control_capnp::{program_result, worker};
 use flott_schema::wire::{Wire, broken, read_id};
 use futures_util::future::BoxFuture;
@@ -84,6 +84,19 @@ impl RpcHandle {
 }
 
 impl AskWorkers for RpcHandle {
+    fn list_threads(&self, worker: WorkerId) -> BoxFuture<'static, Result<Vec<ThreadInfo>>> {
+        self.ask(worker, self.ask_timeout_ms, Question::ListThreads)
+    }
+
+    fn sample_stacks(
+        &self,
+        worker: WorkerId,
+        job: JobId,
+        tasks: Vec<AttemptId>,
+    ) -> BoxFuture<'static, Result<Vec<SampledStack>>> {
+        self.ask(worker, self.program_timeout_ms, |reply| Question::SampleStacks { job, tasks, reply })
+    }
+
     fn list_logs(&self, worker: WorkerId) -> BoxFuture<'static, Result<Vec<LogFile>>> {
         self.ask(worker, self.ask_timeout_ms, Question::ListLogs)
     }
@@ -121,6 +134,12 @@ pub(super) struct Ask {
 }
 
 enum Question {
+    ListThreads(oneshot::Sender<Result<Vec<ThreadInfo>>>),
+    SampleStacks {
+        job: JobId,
+        tasks: Vec<AttemptId>,
+        reply: oneshot::Sender<Result<Vec<SampledStack>>>,
+    },
     ListLogs(oneshot::Sender<Result<Vec<LogFile>>>),
     ReadLog {
         name: String,
@@ -142,6 +161,10 @@ impl Ask {
         let session = server.sessions.borrow().get(&self.worker).cloned();
         let client = session.map(|session| session.client.clone()).ok_or_else(|| not_connected(self.worker));
         match self.question {
+            Question::ListThreads(reply) => until_closed(reply, async { list_threads(client?).await }).await,
+            Question::SampleStacks { job, tasks, reply } => {
+                until_closed(reply, async { sample_stacks(client?, job, &tasks).await }).await;
+            }
             Question::ListLogs(reply) => until_closed(reply, async { list_logs(client?).await }).await,
             Question::ReadLog { name, offset, length_max, reply } => {
                 until_closed(reply, async { read_log(client?, &name, offset, length_max).await }).await;
@@ -165,6 +188,19 @@ async fn until_closed<T>(mut reply: oneshot::Sender<Result<T>>, call: impl Futur
 async fn list_logs(worker: worker::Client) -> Result<Vec<LogFile>> {
     let response = worker.list_logs_request().send().promise.await.map_err(call_failed)?;
     list("files", response.get().map_err(broken)?.get_files())
+}
+
+async fn list_threads(worker: worker::Client) -> Result<Vec<ThreadInfo>> {
+    let response = worker.list_threads_request().send().promise.await.map_err(call_failed)?;
+    list("threads", response.get().map_err(broken)?.get_threads())
+}
+
+async fn sample_stacks(worker: worker::Client, job: JobId, tasks: &[AttemptId]) -> Result<Vec<SampledStack>> {
+    let mut request = worker.sample_stacks_request();
+    job.write(request.get().init_job())?;
+    write_list("tasks", tasks, |length| request.get().init_tasks(length))?;
+    let response = request.send().promise.await.map_err(call_failed)?;
+    list("stacks", response.get().map_err(broken)?.get_stacks())
 }
 
 async fn read_log(worker: worker::Client, name: &str, offset: u64, length_max: u32) -> Result<FilePart> {

@@ -60,6 +60,8 @@ pub(super) struct Session {
     /// When it was heard of last.
     heard: Cell<Instant>,
     over: Cell<bool>,
+    /// Of a worker that is leaving; `None` while a step of draining it is under way.
+    drained: Cell<Option<bool>>,
 }
 
 /// Registers a worker, or takes it back under the id it had.
@@ -160,6 +162,7 @@ fn open(
         client,
         heard: Cell::new(Instant::now()),
         over: Cell::new(false),
+        drained: Cell::new(Some(false)),
     });
     if let Some(former) = server.sessions.borrow_mut().insert(worker, session.clone()) {
         former.over.set(true);
@@ -275,6 +278,21 @@ impl Session {
         }
     }
 
+    /// Whether the worker may end. If not, takes the next step in the background: a heartbeat must not wait for the log.
+    fn drain(self: &Rc<Self>) -> bool {
+        if self.drained.get() == Some(false) {
+            self.drained.set(None);
+            let session = self.clone();
+            spawn_local(async move {
+                let step = session.server.handle.drain_worker(session.worker).await;
+                let step =
+                    step.inspect_err(|error| tracing::debug!(%error, "a step of draining is repeated"));
+                session.drained.set(Some(step.unwrap_or(false)));
+            });
+        }
+        self.drained.get() == Some(true)
+    }
+
     fn check(&self) -> capnp::Result<()> {
         if self.over.get() {
             return Err(capnp::Error::disconnected("this session is over".into()));
@@ -307,6 +325,9 @@ impl worker_session::Server for Session {
         let form = params.get()?;
         let stats: WorkerStats = required("stats", form.has_stats(), form.get_stats()).map_err(failed)?;
         self.server.stats.note(self.worker, stats, (self.server.options.now_ms)());
+        if form.get_leaving() {
+            results.get().set_drained(self.drain());
+        }
         if let Some(coordinators) = &self.server.options.coordinators {
             let coordinators = coordinators.borrow();
             let host = |address: &str| address.rsplit_once(':').map_or("", |(host, _)| host).to_string();

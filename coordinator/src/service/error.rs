@@ -78,6 +78,14 @@ pub enum CoordinatorError {
         /// Why not.
         reason: String,
     },
+    /// A rescale needs workers that have been asked for; it is to be repeated.
+    #[error("job {job} waits for more workers before it is rescaled: {reason}")]
+    AwaitsWorkers {
+        /// The job.
+        job: JobId,
+        /// Why they are not there yet.
+        reason: String,
+    },
     /// The storage of snapshots, or where they are to go.
     #[error("{0}")]
     Storage(Error),
@@ -113,6 +121,7 @@ impl CoordinatorError {
             CoordinatorError::RefusedWorker { .. } => ErrorKind::BadInput,
             CoordinatorError::NotLeader { .. }
             | CoordinatorError::Busy { .. }
+            | CoordinatorError::AwaitsWorkers { .. }
             | CoordinatorError::Stopped
             | CoordinatorError::Timeout { .. } => ErrorKind::Io,
         }

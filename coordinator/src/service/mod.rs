@@ -11,6 +11,7 @@
 //!   `workers`: those that are started on demand; `lead`: what begins and ends with leadership; `settle`: the end; `stamps`: time stamps; `view`: questions to the state; `snapshots`: those of the jobs
 
 mod commit;
+mod drain;
 mod effects;
 mod error;
 mod handle;

@@ -53,6 +53,7 @@ pub(super) fn told(event: &Event) -> Told {
         // Jobs may fail for which no worker can be started.
         Event::WorkerLost { .. } | Event::WorkerReturned { .. } | Event::LaunchReported { .. } => Told::All,
         Event::WorkerRegistered { .. }
+        | Event::WorkerDraining { .. }
         | Event::ProgramStored { .. }
         | Event::ProgramRemoved { .. }
         | Event::SavepointDisposed { .. }
@@ -139,7 +140,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     }
 
     fn events_of_request(
-        &self,
+        &mut self,
         job: JobId,
         request: SnapshotRequest,
     ) -> Result<Vec<Event>, CoordinatorError> {
@@ -159,6 +160,14 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         if purpose == Purpose::Rescale
             && let Some(obstacle) = record.request_obstacle(&request, self.state.slots())
         {
+            let now_ms = self.now_ms();
+            if let Some(workers) = &mut self.workers
+                && workers.reserve(&self.state, record, &request.parallelism, now_ms)
+            {
+                let reason =
+                    self.state.launches().obstacle().unwrap_or_else(|| "they are being started".into());
+                return Err(CoordinatorError::AwaitsWorkers { job, reason });
+            }
             return Err(CoordinatorError::NotRescaled { job, reason: obstacle });
         }
         let at_ms = self.now_ms();

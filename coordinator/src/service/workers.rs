@@ -1,8 +1,10 @@
 //! Workers on demand: the leader decides how many there should be, and its launcher starts and ends them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flott_schema::error::{Error, ErrorKind};
+use flott_schema::ids::VertexId;
 use flott_schema::job::JobSpec;
 use tokio::time::Instant;
 
@@ -11,7 +13,7 @@ use super::run::Coordinator;
 use crate::journal::Journal;
 use crate::launch::{Ending, LaunchReport, Launcher};
 use crate::link::WorkerLink;
-use crate::machine::{Demand, DemandPolicy, Effect, Event};
+use crate::machine::{ClusterState, Demand, DemandPolicy, Effect, Event, JobRecord};
 
 /// Bytes of what a launcher says that are kept: it is replicated, and shown to people.
 const REASON_BYTES_MAX: usize = 1_024;
@@ -163,6 +165,18 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
 }
 
 impl Workers {
+    /// See [`Demand::reserve`].
+    pub(super) fn reserve(
+        &mut self,
+        state: &ClusterState,
+        job: &JobRecord,
+        parallelism: &BTreeMap<VertexId, u32>,
+        now_ms: u64,
+    ) -> bool {
+        self.changed = true;
+        self.demand.reserve(state, job, parallelism, now_ms)
+    }
+
     /// The next report of the launcher; never, where there is none. To drop the future loses nothing.
     pub(super) async fn next(workers: &mut Option<Workers>) -> LaunchReport {
         match workers {

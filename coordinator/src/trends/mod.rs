@@ -5,7 +5,7 @@
 //! * [`Trends`]: those of all jobs, within a budget
 //!
 //! Who may call it: the REST API, which samples while its coordinator leads, and shows them. What must never happen here: a wait.
-//! Another leader begins anew.
+//! Followers copy the leader's rows, so the history survives an election.
 
 mod ring;
 mod sample;
@@ -13,4 +13,4 @@ mod table;
 
 pub use ring::Line;
 pub use sample::{OF_JOB, OF_VERTEX};
-pub use table::{Trend, Trends};
+pub use table::{Recent, Trend, Trends};

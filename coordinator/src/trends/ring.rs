@@ -69,6 +69,19 @@ impl Ring {
         }
     }
 
+    /// The last `count` rows with their seconds, the oldest first.
+    pub fn last_rows(&self, count: usize) -> Vec<(u64, Vec<Option<f32>>)> {
+        let known = self.seconds.len() / self.width;
+        let row = |back: usize| {
+            let numbers = self.seconds.range((known - 1 - back) * self.width..).take(self.width);
+            Some((
+                self.last? - back as u64,
+                numbers.map(|number| (!number.is_nan()).then_some(*number)).collect(),
+            ))
+        };
+        (0..count.min(known)).rev().filter_map(row).collect()
+    }
+
     fn end_minute(&mut self) {
         for (sum, count) in &mut self.minute {
             let mean = if *count == 0 { f32::NAN } else { (*sum / f64::from(*count)) as f32 };

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::{JobId, TaskId, VertexId};
 use flott_schema::samples::TaskSamples;
+use serde::{Deserialize, Serialize};
 
 use super::ring::{COLUMN_BYTES, Line, Ring};
 use super::sample::{OF_JOB, OF_VERTEX, row};
@@ -15,6 +16,17 @@ const BYTES_MAX: usize = 64 << 20;
 
 /// Numbers of a job or of one of its vertices over time, by name.
 pub type Trend = Vec<(&'static str, Line)>;
+
+/// Seconds that a follower gets at once: more than lie between two of its requests.
+const RECENT_SECONDS: usize = 5;
+
+/// The last rows of a job, as followers get them.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Recent {
+    /// The job.
+    pub jid: String,
+    rows: Vec<(u64, Vec<Option<f32>>)>,
+}
 
 /// The trends. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -37,8 +49,29 @@ impl Trends {
 
     /// Takes in what the tasks of a running job have told.
     pub fn note(&self, job: JobId, graph: &JobGraph, tasks: &BTreeMap<TaskId, TaskSamples>, now_ms: u64) {
-        let numbers = row(graph, tasks, now_ms);
-        let second = now_ms / 1_000;
+        self.push(job, graph, now_ms / 1_000, &row(graph, tasks, now_ms));
+    }
+
+    /// The last rows of the jobs that were sampled lately.
+    pub fn recent(&self, now_ms: u64) -> Vec<Recent> {
+        let jobs = self.lock();
+        let sampled = jobs.iter().filter(|(_, known)| known.last + RECENT_SECONDS as u64 >= now_ms / 1_000);
+        sampled
+            .map(|(job, known)| Recent { jid: job.to_string(), rows: known.ring.last_rows(RECENT_SECONDS) })
+            .collect()
+    }
+
+    /// Takes in rows of the leader.
+    pub fn copy(&self, job: JobId, graph: &JobGraph, recent: &Recent) {
+        for (second, row) in &recent.rows {
+            let columns = 0..OF_JOB.len() + graph.vertices.len() * OF_VERTEX.len();
+            let numbers: Vec<f32> =
+                columns.map(|at| row.get(at).copied().flatten().unwrap_or(f32::NAN)).collect();
+            self.push(job, graph, *second, &numbers);
+        }
+    }
+
+    fn push(&self, job: JobId, graph: &JobGraph, second: u64, numbers: &[f32]) {
         let mut jobs = self.lock();
         // A job that is made into another graph begins anew.
         let is_same = |known: &Known| {

@@ -7,9 +7,10 @@ use std::time::{Duration, SystemTime};
 
 use flott_schema::{Error, Result};
 
-use super::Hdfs;
+use super::{Hdfs, TOKEN_KIND};
 use crate::credentials::{Credentials, Token};
-use crate::http::{Deadlines, Http};
+use crate::http::Http;
+use crate::kerberos::Login;
 use crate::site::{FileSystem, Site};
 use crate::user;
 
@@ -29,6 +30,8 @@ pub struct Settings {
     pub folder: Option<PathBuf>,
     /// Properties that go over those of its files.
     pub properties: Vec<(String, String)>,
+    /// For clusters that ask for Kerberos.
+    pub login: Login,
 }
 
 #[derive(Default)]
@@ -39,7 +42,11 @@ struct Clusters {
 }
 
 static CLUSTERS: Mutex<Clusters> = Mutex::new(Clusters {
-    settings: Settings { folder: None, properties: Vec::new() },
+    settings: Settings {
+        folder: None,
+        properties: Vec::new(),
+        login: Login { keytab: None, principal: None },
+    },
     clients: BTreeMap::new(),
 });
 
@@ -77,18 +84,11 @@ fn changed(file: &Path) -> Option<SystemTime> {
 }
 
 /// The token by which a cluster knows us that does not believe names, and its age.
-fn token_for(system: &FileSystem) -> Result<(Token, Option<SystemTime>)> {
-    let file = token_file().ok_or_else(|| {
-        Error::configuration(format!(
-            "HDFS ({}) asks for Kerberos: get a token with `hdfs fetchdt FILE`, and set {TOKEN_FILE}=FILE for the processes of Flott; renew it \
-             in time",
-            system.authority
-        ))
-    })?;
-    let age = changed(&file);
-    let bytes = std::fs::read(&file).map_err(|error| Error::io(file.display(), error))?;
+fn token_for(system: &FileSystem, file: &Path) -> Result<(Token, Option<SystemTime>)> {
+    let age = changed(file);
+    let bytes = std::fs::read(file).map_err(|error| Error::io(file.display(), error))?;
     let credentials = Credentials::read(&bytes).map_err(|error| error.at(file.display().to_string()))?;
-    let of_kind = || credentials.tokens.values().filter(|token| token.kind == "HDFS_DELEGATION_TOKEN");
+    let of_kind = || credentials.tokens.values().filter(|token| token.kind == TOKEN_KIND);
     let named = of_kind().find(|token| token.service.ends_with(&system.authority));
     let token = named.or_else(|| of_kind().next()).cloned();
     let token = token.ok_or_else(|| {
@@ -113,22 +113,19 @@ fn connect(settings: &Settings, authority: &str) -> Result<(Hdfs, Option<SystemT
         Err(_) if !authority.is_empty() || !settings.properties.is_empty() => Site::of(&user, properties),
         Err(error) => return Err(error),
     };
-    site.check_files()?;
     let system = match authority.strip_prefix(WEB) {
         Some(address) => FileSystem { authority: address.into(), web: vec![address.into()] },
         None if authority.is_empty() => site.file_system()?,
         None => site.file_system_of(authority)?,
     };
-    let silence = site.duration("dfs.webhdfs.socket.read-timeout")?;
     let connect = site.duration("dfs.webhdfs.socket.connect-timeout")?;
-    let default = Deadlines::default();
-    let deadlines = Deadlines {
-        connect: connect.unwrap_or(default.connect),
-        silence: silence.unwrap_or(default.silence),
-    };
-    let (mut http, mut age) = (Http::with_deadlines(&user, deadlines), None);
-    if site.is_secure()? {
-        let (token, of_token) = token_for(&system)?;
+    let (mut http, mut age) = (Http::of_site(&site, &user, &settings.login)?, None);
+    // A keytab outlasts any token; the ticket cache comes last.
+    if site.is_secure()?
+        && settings.login.keytab.is_none()
+        && let Some(file) = token_file()
+    {
+        let (token, of_token) = token_for(&system, &file)?;
         (http, age) = (http.with_token(&token), of_token);
     }
     Ok((Hdfs::patient(system, http, connect.unwrap_or(PATIENCE)), age))

@@ -24,6 +24,11 @@ pub(super) fn no_name_node(authority: &str, reasons: &[String]) -> io::Error {
     })
 }
 
+/// Whether the delegation token has expired or was cancelled.
+pub(super) fn is_token_rejected(answer: &Answer) -> bool {
+    answer.status >= 400 && answer.text.contains("InvalidToken")
+}
+
 /// What a server refuses. The remedy stands behind what it says.
 pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
     let said = answer.complaint();
@@ -35,6 +40,10 @@ pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
         ));
     }
     let (kind, remedy) = match class.as_str() {
+        _ if is_token_rejected(answer) => (
+            ErrorKind::PermissionDenied,
+            "; set security.kerberos.login.keytab, so that Flott gets new delegation tokens itself",
+        ),
         "FileNotFoundException" => (ErrorKind::NotFound, ""),
         "FileAlreadyExistsException" | "AlreadyBeingCreatedException" => (ErrorKind::AlreadyExists, ""),
         "ParentNotDirectoryException" => (ErrorKind::NotADirectory, ""),

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::{Hdfs, PATH, failure};
-use crate::http::{Answer, Content, Method, Opened};
+use crate::http::{Answer, Content, Method, Opened, host_of};
 
 const BYTES: &str = "application/octet-stream";
 /// Attempts at sending or reading bytes, each with another DataNode.
@@ -207,11 +207,4 @@ impl Hdfs {
         let unreadable = |error| io::Error::other(format!("the answer of HDFS cannot be read: {error}"));
         serde_json::from_str(&answer.text).map_err(unreadable)
     }
-}
-
-/// The host in `http://host:port/...`.
-fn host_of(url: &str) -> &str {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    let authority = rest.split('/').next().unwrap_or_default();
-    authority.rsplit_once(':').map_or(authority, |(host, _)| host)
 }

@@ -3,29 +3,31 @@
 //! * [`Hdfs`]: the files of one cluster. `files` has what file systems do; `small` what processes of an application tell each other
 //! * [`Reader`]: a file that is read, from whichever DataNode can
 //! * [`client`], [`configure`]: the clusters that this process knows
-//! * inside: `failure` says what went wrong, and what to do
+//! * inside: `delegation` gets and replaces tokens; `failure` says what went wrong, and what to do
 //!
 //! A file is there as a whole when its writer is done, and on the disks of the DataNodes. What must never happen here: a file that is taken for
 //! whole because its connection has ended.
 
 mod clusters;
+mod delegation;
 mod failure;
 mod files;
 mod reader;
 mod small;
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use flott_schema::Error;
+use flott_schema::{Error, ErrorKind};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::http::{Answer, Http, Method};
 use crate::site::FileSystem;
 
 pub use clusters::{Settings, client, configure};
+pub use delegation::TOKEN_KIND;
 pub use files::{Entry, Source};
 pub use reader::Reader;
 pub use small::FileStatus;
@@ -46,17 +48,23 @@ pub struct Hdfs {
     patience: Duration,
     /// Which NameNode has answered last.
     active: Arc<AtomicUsize>,
+    lease: Arc<Mutex<Option<delegation::Lease>>>,
 }
 
 impl Hdfs {
     /// Calls as `user`. NameNodes that do not answer are asked once.
     pub fn new(system: FileSystem, user: &str) -> Self {
-        Hdfs { http: Http::new(user), system, patience: Duration::ZERO, active: Arc::default() }
+        Self::patient(system, Http::new(user), Duration::ZERO)
     }
 
     /// The same for files that jobs rely on: NameNodes that do not answer are asked again.
     pub fn patient(system: FileSystem, http: Http, patience: Duration) -> Self {
-        Hdfs { http, system, patience, active: Arc::default() }
+        Hdfs { http, system, patience, active: Arc::default(), lease: Arc::default() }
+    }
+
+    /// The same client, which asks each NameNode only once.
+    pub fn without_retries(self) -> Self {
+        Hdfs { patience: Duration::ZERO, ..self }
     }
 
     /// The folder of the user.
@@ -69,16 +77,25 @@ impl Hdfs {
         format!("hdfs://{}{path}", self.system.authority)
     }
 
-    /// Asks one NameNode after the other, until the active one answers.
     fn call(&self, method: Method, path: &str, operation: &str) -> io::Result<Answer> {
+        let answer = self.call_as(&self.caller()?, method.clone(), path, operation)?;
+        if self.http.has_login() && failure::is_token_rejected(&answer) {
+            self.drop_lease();
+            return self.call_as(&self.caller()?, method, path, operation);
+        }
+        Ok(answer)
+    }
+
+    /// Asks one NameNode after the other, until the active one answers.
+    fn call_as(&self, http: &Http, method: Method, path: &str, operation: &str) -> io::Result<Answer> {
         let path = format!("/webhdfs/v1{}?op={operation}", utf8_percent_encode(path, PATH));
         let (begun, mut pause) = (Instant::now(), PAUSE);
         loop {
-            let error = match self.ask_all(&method, &path) {
+            let error = match self.ask_all(http, &method, &path) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
-            if begun.elapsed() + pause > self.patience {
+            if error.kind() == io::ErrorKind::PermissionDenied || begun.elapsed() + pause > self.patience {
                 return Err(error);
             }
             tracing::debug!(%error, "HDFS is asked again");
@@ -87,19 +104,23 @@ impl Hdfs {
         }
     }
 
-    fn ask_all(&self, method: &Method, path: &str) -> io::Result<Answer> {
+    fn ask_all(&self, http: &Http, method: &Method, path: &str) -> io::Result<Answer> {
         let count = self.system.web.len();
         let first = self.active.load(Ordering::Relaxed);
         let mut reasons = Vec::new();
         for at in (0..count).map(|turn| (first + turn) % count) {
             let address = &self.system.web[at];
-            match self.http.call(method.clone(), address, path, None) {
-                Ok(answer) if answer.exception().is_some_and(|it| it.class == "StandbyException") => {
+            match http.call(method.clone(), address, path, None) {
+                // One that is shown a token wraps this exception in another.
+                Ok(answer) if answer.status >= 400 && answer.text.contains("StandbyException") => {
                     reasons.push(format!("the NameNode at {address} is on standby"));
                 }
                 Ok(answer) => {
                     self.active.store(at, Ordering::Relaxed);
                     return Ok(answer);
+                }
+                Err(error) if error.kind() == ErrorKind::Configuration => {
+                    return Err(io::Error::new(io::ErrorKind::PermissionDenied, error.message()));
                 }
                 Err(error) => reasons.push(failure::away(address, &error)),
             }

@@ -1,13 +1,18 @@
 //! What the properties say of the parts that Flott calls.
 
+use std::net::{SocketAddr, ToSocketAddrs};
+
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::Site;
 
 const WEB_PORT: u16 = 8088;
+const HTTPS_PORT: u16 = 8090;
 const SCHEDULER_PORT: u16 = 8030;
 const NAME_NODE_WEB_PORT: u16 = 9870;
+const NAME_NODE_HTTPS_PORT: u16 = 9871;
+const NAME_NODE_PORT: u16 = 8020;
 
 /// A host that stands for all addresses of the one it is written on.
 const ANY: &str = "0.0.0.0";
@@ -33,18 +38,15 @@ pub struct FileSystem {
 impl Site {
     /// Refuses a cluster that Flott can't speak with.
     pub fn check(&self) -> Result<()> {
-        if self.is_secure()? {
-            return Err(Error::configuration(
-                "this Hadoop cluster asks for Kerberos (hadoop.security.authentication), which Flott cannot do yet on YARN",
-            ));
+        let protection = self.list("hadoop.rpc.protection")?;
+        if protection.is_empty()
+            || protection.iter().any(|level| level.eq_ignore_ascii_case("authentication"))
+        {
+            return Ok(());
         }
-        self.check_files()?;
-        self.check_policy("yarn.http.policy")
-    }
-
-    /// The same for its files alone.
-    pub fn check_files(&self) -> Result<()> {
-        self.check_policy("dfs.http.policy")
+        Err(Error::configuration(
+            "hadoop.rpc.protection asks for signed or encrypted RPC, which Flott's application master does not support; add authentication to that list",
+        ))
     }
 
     /// Whether callers have to prove who they are.
@@ -53,13 +55,39 @@ impl Site {
         Ok(!authentication.trim().eq_ignore_ascii_case("simple"))
     }
 
-    fn check_policy(&self, key: &str) -> Result<()> {
-        match self.get(key)?.is_some_and(|policy| policy.trim() == "HTTPS_ONLY") {
-            true => Err(Error::configuration(format!(
-                "{key} is HTTPS_ONLY, and Flott calls Hadoop's REST APIs over http only yet"
-            ))),
-            false => Ok(()),
+    /// Whether HDFS or YARN is called over HTTPS.
+    pub(crate) fn has_https(&self) -> Result<bool> {
+        Ok(self.is_https("dfs.http.policy")? || self.is_https("yarn.http.policy")?)
+    }
+
+    fn is_https(&self, key: &str) -> Result<bool> {
+        Ok(self.get(key)?.is_some_and(|policy| policy.trim().eq_ignore_ascii_case("HTTPS_ONLY")))
+    }
+
+    /// The principal of the ResourceManager, which renews the tokens of applications.
+    pub fn token_renewer(&self) -> Result<String> {
+        const KEY: &str = "yarn.resourcemanager.principal";
+        let principal = self.get(KEY)?.ok_or_else(|| {
+            Error::configuration(format!("the cluster asks for Kerberos, and yarn-site.xml has no {KEY}"))
+        })?;
+        let host = self.managers()?.first().map(|manager| host_of(&manager.scheduler).to_lowercase());
+        Ok(principal.trim().replace("_HOST", &host.unwrap_or_default()))
+    }
+
+    /// The name under which Java's clients look for the token of a file system.
+    pub fn token_service(&self, authority: &str) -> Result<String> {
+        if !self.list(&format!("dfs.ha.namenodes.{authority}"))?.is_empty() {
+            return Ok(format!("ha-hdfs:{authority}"));
         }
+        let address = with_host(Some(authority), ANY, NAME_NODE_PORT);
+        if self.get("hadoop.security.token.service.use_ip")?.is_some_and(|by_ip| by_ip.trim() == "false") {
+            return Ok(address.to_lowercase());
+        }
+        let found = address
+            .to_socket_addrs()
+            .map_err(|error| Error::io(&address, error))?
+            .min_by_key(SocketAddr::is_ipv6);
+        Ok(found.map_or(address, |found| found.to_string()))
     }
 
     /// The ResourceManagers, of which one is active.
@@ -80,7 +108,10 @@ impl Site {
                 Ok(with_host(named.as_deref(), &host, port))
             };
             Ok(Manager {
-                web: address("webapp.address", WEB_PORT)?,
+                web: match self.is_https("yarn.http.policy")? {
+                    true => format!("https://{}", address("webapp.https.address", HTTPS_PORT)?),
+                    false => address("webapp.address", WEB_PORT)?,
+                },
                 scheduler: address("scheduler.address", SCHEDULER_PORT)?,
             })
         };
@@ -101,6 +132,10 @@ impl Site {
 
     /// The file system that stands between `hdfs://` and a path: a NameNode, or a name that the properties give to one or several.
     pub fn file_system_of(&self, authority: &str) -> Result<FileSystem> {
+        let (scheme, key, port) = match self.is_https("dfs.http.policy")? {
+            true => ("https://", "dfs.namenode.https-address", NAME_NODE_HTTPS_PORT),
+            false => ("", "dfs.namenode.http-address", NAME_NODE_WEB_PORT),
+        };
         let nodes = self.list(&format!("dfs.ha.namenodes.{authority}"))?;
         let suffixes: Vec<String> = match nodes.is_empty() {
             true => vec![format!(".{authority}")],
@@ -108,10 +143,10 @@ impl Site {
         };
         let web = |suffix: &String| -> Result<Option<String>> {
             let rpc = self.get(&format!("dfs.namenode.rpc-address{suffix}"))?;
-            let web = self.get(&format!("dfs.namenode.http-address{suffix}"))?;
+            let web = self.get(&format!("{key}{suffix}"))?;
             let is_known = rpc.is_some() || web.is_some() || !nodes.is_empty();
             let host = host_of(rpc.as_deref().unwrap_or_default());
-            Ok(is_known.then(|| with_host(web.as_deref(), host, NAME_NODE_WEB_PORT)))
+            Ok(is_known.then(|| with_host(web.as_deref(), host, port)))
         };
         let found: Option<Vec<String>> = suffixes.iter().map(web).collect::<Result<_>>()?;
         let web = match found {
@@ -122,16 +157,19 @@ impl Site {
                 let default = default.trim().trim_end_matches('/').strip_prefix("hdfs://");
                 let rpc = self.get("dfs.namenode.rpc-address")?;
                 let is_own = [default, rpc.as_deref()].contains(&Some(authority));
-                let named = if is_own { self.get("dfs.namenode.http-address")? } else { None };
-                vec![with_host(named.as_deref(), host_of(authority), NAME_NODE_WEB_PORT)]
+                let named = if is_own { self.get(key)? } else { None };
+                vec![with_host(named.as_deref(), host_of(authority), port)]
             }
         };
+        let web = web.iter().map(|address| format!("{scheme}{address}")).collect();
         Ok(FileSystem { authority: authority.into(), web })
     }
 
     /// All that it takes to find the files of its clusters.
     pub fn of_files(&self) -> Result<Vec<(String, String)>> {
-        const KEYS: [&str; 7] = [
+        const KEYS: [&str; 9] = [
+            crate::trust::TRUSTSTORE,
+            "dfs.namenode.https-address",
             "fs.defaultFS",
             "dfs.http.policy",
             "dfs.ha.namenodes.",
@@ -235,12 +273,24 @@ mod tests {
 
     #[test]
     fn clusters_that_flott_cannot_speak_with_are_refused() {
-        for (key, value) in
-            [("hadoop.security.authentication", "kerberos"), ("yarn.http.policy", "HTTPS_ONLY")]
-        {
-            let error = site(&[(key, value)]).check().unwrap_err().to_string();
-            assert!(error.contains(key), "{error}");
-        }
-        site(&[("yarn.http.policy", "HTTP_ONLY")]).check().unwrap();
+        let error = site(&[("hadoop.rpc.protection", "privacy")]).check().unwrap_err().to_string();
+        assert!(error.contains("hadoop.rpc.protection"), "{error}");
+        site(&[("hadoop.rpc.protection", "privacy, authentication")]).check().unwrap();
+    }
+
+    #[test]
+    fn a_secure_cluster_has_https_ports_a_renewer_and_token_services() {
+        let site = site(&[
+            ("dfs.http.policy", "HTTPS_ONLY"),
+            ("yarn.http.policy", "HTTPS_ONLY"),
+            ("yarn.resourcemanager.hostname", "RM"),
+            ("yarn.resourcemanager.principal", "yarn/_HOST@A"),
+            ("dfs.ha.namenodes.main", "a,b"),
+        ]);
+        assert_eq!(site.file_system_of("nn:8020").unwrap().web, ["https://nn:9871"]);
+        assert_eq!(site.managers().unwrap()[0].web, "https://RM:8090");
+        assert_eq!(site.token_renewer().unwrap(), "yarn/rm@A");
+        assert_eq!(site.token_service("main").unwrap(), "ha-hdfs:main");
+        assert_eq!(site.token_service("localhost").unwrap(), "127.0.0.1:8020");
     }
 }

@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 
 /// Exit code of the script where Hadoop cannot be had on this machine.
 const LEFT_OUT: i32 = 77;
-const PORTS: usize = 14;
+const PORTS: usize = 15;
 /// Of the parts that tests of files need.
 pub const HDFS: &str = "namenode datanode";
 
@@ -39,11 +39,16 @@ pub fn hdfs() -> Option<&'static Server> {
 
 /// Starts some parts of Hadoop; no words: all.
 pub fn start(parts: &str) -> Option<Server> {
+    start_with(&[("HADOOP_PARTS", parts)])
+}
+
+/// Starts it with these variables for the script.
+pub fn start_with(variables: &[(&str, &str)]) -> Option<Server> {
     let ports: Vec<_> = (0..PORTS).map(|_| flott_ports::port().to_string()).collect();
     let mut script = Command::new(script())
         .arg("serve")
         .env("HADOOP_PORTS", ports.join(" "))
-        .env("HADOOP_PARTS", parts)
+        .envs(variables.iter().copied())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()

@@ -3,10 +3,14 @@
 use super::Wire;
 use super::fields::{list, optional, required, text, text_to_write, write_list};
 use super::generated::control_capnp::{
-    commit_stats, log_file, operator_stats, task_stats, worker_profile, worker_stats, worker_usage,
+    commit_stats, input_stats, log_file, operator_stats, sampled_stack, task_stats, thread_info,
+    worker_profile, worker_stats, worker_usage,
 };
 use crate::error::Result;
-use crate::stats::{CommitStats, LogFile, OperatorStats, TaskStats, WorkerProfile, WorkerStats, WorkerUsage};
+use crate::stats::{
+    CommitStats, InputStats, LogFile, OperatorStats, SampledStack, TaskStats, ThreadInfo, WorkerProfile,
+    WorkerStats, WorkerUsage,
+};
 
 impl Wire for WorkerProfile {
     type Form = worker_profile::Owned;
@@ -117,6 +121,7 @@ impl Wire for TaskStats {
             form.set_has_input_watermark(true);
             form.set_input_watermark_ms(watermark_ms);
         }
+        write_list("inputs", &self.inputs, |length| form.reborrow().init_inputs(length))?;
         write_list("operators", &self.operators, |length| form.init_operators(length))
     }
 
@@ -135,6 +140,7 @@ impl Wire for TaskStats {
             backpressured_ms: form.get_backpressured_ms(),
             input_watermark_ms: form.get_has_input_watermark().then(|| form.get_input_watermark_ms()),
             operators: list("operators", form.get_operators())?,
+            inputs: list("inputs", form.get_inputs())?,
         })
     }
 }
@@ -193,6 +199,73 @@ impl Wire for LogFile {
             name: text("name", form.get_name())?,
             size: form.get_size(),
             modified_ms: form.get_modified_ms(),
+        })
+    }
+}
+
+impl Wire for InputStats {
+    type Form = input_stats::Owned;
+
+    fn write(&self, mut form: input_stats::Builder<'_>) -> Result<()> {
+        form.set_edge(self.edge);
+        form.set_wait_us(self.wait_us);
+        form.set_fill_percent(self.fill_percent);
+        Ok(())
+    }
+
+    fn read(form: input_stats::Reader<'_>) -> Result<Self> {
+        Ok(InputStats {
+            edge: form.get_edge(),
+            wait_us: form.get_wait_us(),
+            fill_percent: form.get_fill_percent(),
+        })
+    }
+}
+
+impl Wire for SampledStack {
+    type Form = sampled_stack::Owned;
+
+    fn write(&self, mut form: sampled_stack::Builder<'_>) -> Result<()> {
+        form.set_frames(text_to_write("frames", &self.frames.join("\n"))?);
+        form.set_on_cpu(self.on_cpu);
+        form.set_count(self.count);
+        Ok(())
+    }
+
+    fn read(form: sampled_stack::Reader<'_>) -> Result<Self> {
+        Ok(SampledStack {
+            frames: text("frames", form.get_frames())?.lines().map(str::to_string).collect(),
+            on_cpu: form.get_on_cpu(),
+            count: form.get_count(),
+        })
+    }
+}
+
+impl Wire for ThreadInfo {
+    type Form = thread_info::Owned;
+
+    fn write(&self, mut form: thread_info::Builder<'_>) -> Result<()> {
+        form.set_process(self.process);
+        form.set_id(self.id);
+        form.set_cpu_ms(self.cpu_ms);
+        form.set_name(text_to_write("name", &self.name)?);
+        form.set_state(text_to_write("state", &self.state)?);
+        form.set_waits_in(text_to_write("waits_in", &self.waits_in)?);
+        if let Some(job) = self.job {
+            job.write(form.init_job())?;
+        }
+        Ok(())
+    }
+
+    fn read(form: thread_info::Reader<'_>) -> Result<Self> {
+        Ok(ThreadInfo {
+            process: form.get_process(),
+            id: form.get_id(),
+            cpu_ms: form.get_cpu_ms(),
+            name: text("name", form.get_name())?,
+            state: text("state", form.get_state())?,
+            waits_in: text("waits_in", form.get_waits_in())?,
+            job: optional("job", form.has_job(), form.get_job())?,
         })
     }
 }

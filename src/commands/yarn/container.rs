@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use flott::schema::config::{Configuration, options};
 use flott::{Error, Result};
 use flott_yarn::credentials::Credentials;
+use flott_yarn::hdfs::{self, Hdfs};
 use flott_yarn::launch::Shipped;
 use flott_yarn::messages::rpc::Token;
 use flott_yarn::site::FileSystem;
 use serde::{Deserialize, Serialize};
 
+use super::kerberos::Delegation;
 use super::meeting::Meeting;
 
 /// The name of the secret that holds [`Handed`].
@@ -35,6 +37,8 @@ pub struct Handed {
     pub flott: Shipped,
     /// The one program of this cluster, if it was made for one.
     pub job: Option<Job>,
+    /// On a cluster with Kerberos.
+    pub delegation: Option<Delegation>,
 }
 
 /// A program that the master runs as a client.
@@ -124,6 +128,9 @@ impl Container {
             // As Flink has it: applications never share their metadata.
             own.set_option(&options::HIGH_AVAILABILITY_CLUSTER_ID, self.handed.application.clone())?;
         }
+        if let Some(keytab) = self.handed.delegation.as_ref().and_then(|it| it.keytab.as_ref()) {
+            own.set_option(&options::KERBEROS_KEYTAB, Some(store_keytab(keytab)?))?;
+        }
         Ok(all.overlaid_with(own))
     }
 
@@ -137,7 +144,37 @@ impl Container {
     }
 
     /// Where the processes of the application find each other.
-    pub fn meeting(&self) -> Meeting {
-        Meeting::new(self.handed.files.clone(), &self.handed.user, &self.handed.folder)
+    pub fn meeting(&self) -> Result<Meeting> {
+        Ok(Meeting::new(self.hdfs()?, &self.handed.folder))
     }
+
+    /// Tokens for a worker's container: new ones where there is a keytab, since those of this container expire.
+    pub fn worker_tokens(&self) -> BTreeMap<String, Token> {
+        if let Some(delegation) = self.handed.delegation.as_ref().filter(|it| it.keytab.is_some()) {
+            match self.hdfs().and_then(|hdfs| delegation.tokens(&hdfs)) {
+                Ok(tokens) => return tokens,
+                Err(error) => tracing::warn!(%error, "a worker gets the application's first token for HDFS"),
+            }
+        }
+        self.credentials
+            .tokens
+            .clone()
+            .into_iter()
+            .filter(|(_, token)| token.kind == hdfs::TOKEN_KIND)
+            .collect()
+    }
+
+    fn hdfs(&self) -> Result<Hdfs> {
+        Ok(hdfs::client(&self.handed.files.authority)?.without_retries())
+    }
+}
+
+/// Writes it, for this user only, into the container's folder, which YARN deletes with the container.
+fn store_keytab(keytab: &[u8]) -> Result<String> {
+    let store = || {
+        let mut file = tempfile::Builder::new().suffix(".keytab").tempfile_in(std::env::current_dir()?)?;
+        std::io::Write::write_all(&mut file, keytab)?;
+        std::io::Result::Ok(file.keep()?.1.display().to_string())
+    };
+    store().map_err(|error| Error::io("the keytab of this container", error))
 }

@@ -12,6 +12,8 @@ use flott::schema::config::{Configuration, options};
 use flott::schema::security::Token;
 use flott::{Error, ErrorKind, Result};
 use flott_yarn::hdfs::Hdfs;
+use flott_yarn::http::Http;
+use flott_yarn::kerberos::Login;
 use flott_yarn::launch::{LOG_FOLDER, Launch, Shipped};
 use flott_yarn::manager::{Report, ResourceManager, Room, Submission};
 use flott_yarn::site::Site;
@@ -19,6 +21,7 @@ use sha2::{Digest, Sha256};
 
 use super::container::{FLOTT, HANDED, Handed, JOB, Job, environment};
 use super::interrupt::Interrupt;
+use super::kerberos::Delegation;
 use super::meeting::{Meeting, Whereabouts};
 use crate::commands::known;
 
@@ -39,11 +42,12 @@ pub(super) struct Hadoop {
     hdfs: Hdfs,
     site: Site,
     user: String,
+    login: Login,
     staging: String,
 }
 
 impl Hadoop {
-    /// The one that the configuration or the environment names. Nothing is asked yet.
+    /// The one that the configuration or the environment names.
     pub(super) fn of(configuration: &Configuration) -> Result<Self> {
         let folder = match configuration.get(&options::HADOOP_CONF_DIR)? {
             Some(folder) => PathBuf::from(folder),
@@ -56,26 +60,35 @@ impl Hadoop {
             configuration.below(YARN_PREFIX).map(|(key, value)| (format!("yarn.{key}"), value.to_string()));
         let site = Site::read(&folder, &user, hadoop.chain(yarn))?;
         site.check()?;
-        let hdfs = Hdfs::new(site.file_system()?, &user);
+        let login = Login::of(&configuration.flattened());
+        let http = Http::of_site(&site, &user, &login)?;
+        let hdfs = Hdfs::patient(site.file_system()?, http.clone(), Duration::ZERO);
         let staging = match configuration.get(&options::YARN_STAGING_DIRECTORY)? {
             // The scheme and the NameNode are those of the cluster.
             Some(folder) => match folder.split_once("://") {
                 Some((_, rest)) => rest.find('/').map_or(String::new(), |at| rest[at..].to_string()),
                 None => folder,
             },
-            None => format!("{}/.flott", hdfs.home()),
+            None => format!("{}/.flott", hdfs.find_home()?),
         };
         let staging = staging.trim_end_matches('/').to_string();
         if !staging.starts_with('/') {
             return Err(Error::configuration("a folder with its whole path is wanted")
                 .at(options::YARN_STAGING_DIRECTORY.key()));
         }
-        Ok(Hadoop { manager: ResourceManager::new(site.managers()?, &user), hdfs, site, user, staging })
+        Ok(Hadoop {
+            manager: ResourceManager::over(site.managers()?, http),
+            hdfs,
+            site,
+            user,
+            login,
+            staging,
+        })
     }
 
     /// Where the processes of an application meet.
     pub(super) fn meeting(&self, application: &str) -> Result<Meeting> {
-        Ok(Meeting::new(self.site.file_system()?, &self.user, &self.folder(application)))
+        Ok(Meeting::new(self.hdfs.clone(), &self.folder(application)))
     }
 
     fn folder(&self, application: &str) -> String {
@@ -156,6 +169,11 @@ pub(super) struct Deployed {
 impl Plan {
     /// Brings the cluster up. Returns when its coordinator answers.
     pub(super) fn deploy(self, hadoop: &Hadoop, interrupt: &Interrupt) -> Result<Deployed> {
+        if !flott_host::RUNS_WORKERS {
+            return Err(Error::configuration(
+                "YARN is sent this very program, so start the cluster from a Linux host",
+            ));
+        }
         let queue = self.configuration.get(&options::YARN_QUEUE)?;
         hadoop.manager.check_queue(&queue)?;
         let new = hadoop.manager.new_application()?;
@@ -227,7 +245,16 @@ impl Plan {
         if let Some((program, _)) = &self.job {
             files.insert(JOB.into(), hadoop.ship(program)?);
         }
+        let delegation = Delegation::of(&hadoop.site, &hadoop.login)?;
+        let tokens = delegation.as_ref().map(|it| it.tokens(&hadoop.hdfs)).transpose()?.unwrap_or_default();
+        if delegation.as_ref().is_some_and(|it| it.keytab.is_none()) {
+            eprintln!(
+                "without {} the cluster loses HDFS when its delegation token expires, by default after 7 days",
+                options::KERBEROS_KEYTAB.key()
+            );
+        }
         let handed = Handed {
+            delegation,
             application: application.into(),
             user: hadoop.user.clone(),
             configuration: with_files(with_secret(get)?, &hadoop.site)?,
@@ -253,6 +280,7 @@ impl Plan {
             node_label: get.get(&options::YARN_NODE_LABEL)?,
             tags: tags.split(',').map(str::trim).filter(|tag| !tag.is_empty()).map(str::to_string).collect(),
             launch: Launch {
+                tokens,
                 files,
                 environment: environment(&hadoop.user),
                 command: format!(
@@ -280,6 +308,7 @@ fn with_secret(configuration: &Configuration) -> Result<Vec<(String, String)>> {
         options::SECURITY_TOKEN.key(),
         options::SECURITY_TOKEN_FILE.key(),
         options::COORDINATOR_USERS_FILE.key(),
+        options::KERBEROS_KEYTAB.key(),
     ];
     let mut pairs = configuration.flattened();
     pairs.retain(|(key, _)| !secrets.contains(&key.as_str()));

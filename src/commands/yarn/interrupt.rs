@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flott::{Error, ErrorKind, Result};
-use tokio::signal::unix::{SignalKind, signal};
 
 /// Tells whether somebody wants this command to end. Whoever insists has it end at once.
 #[derive(Clone)]
@@ -16,17 +15,13 @@ impl Interrupt {
         let flag = Arc::new(AtomicBool::new(false));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let entered = runtime.enter();
-        let (mut interrupt, mut terminate) =
-            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let mut signals = flott_host::EndSignals::listen()?;
         drop(entered);
         let raised = flag.clone();
         let body = move || {
             runtime.block_on(async {
                 loop {
-                    tokio::select! {
-                        _ = interrupt.recv() => {}
-                        _ = terminate.recv() => {}
-                    }
+                    signals.next().await;
                     if raised.swap(true, Ordering::Relaxed) {
                         std::process::exit(130);
                     }

@@ -116,6 +116,7 @@ impl Shared {
     pub(super) fn launch(&self, container: &Container) -> impl Fn(&Worker) -> Launch + Send + Sync + 'static {
         let (shared, handed) = (self.clone(), container.handed.clone());
         let secret = serde_json::to_vec(&handed).unwrap_or_default();
+        let container = container.clone();
         move |worker| {
             let control = shared.state().control.clone();
             let (host, port) = control.rsplit_once(':').unwrap_or((&control, "0"));
@@ -128,6 +129,7 @@ impl Shared {
                      >{LOG_FOLDER}/flott-worker.out 2>&1",
                     worker.name
                 ),
+                tokens: container.worker_tokens(),
                 secrets: [(HANDED.into(), secret.clone())].into(),
             }
         }

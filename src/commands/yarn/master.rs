@@ -93,7 +93,7 @@ impl ApplicationMaster {
             rest: rest.clone(),
             secret: token.reveal().into(),
         };
-        let meeting = self.container.meeting();
+        let meeting = self.container.meeting()?;
         let announce = move || {
             while let Err(error) = meeting.announce(&whereabouts) {
                 tracing::warn!(%error, "workers and clients cannot be told where this coordinator is");
@@ -122,7 +122,7 @@ impl ApplicationMaster {
 
     /// The cluster has ended: nobody needs its folder.
     pub fn close(&self) {
-        if let Err(error) = self.container.meeting().close() {
+        if let Err(error) = self.container.meeting().and_then(|meeting| meeting.close()) {
             tracing::warn!(%error, "the application's folder in HDFS stays");
         }
     }
@@ -142,7 +142,7 @@ fn drop_old_data(container: &Container, configuration: &Configuration) -> Result
     if !data.exists() {
         return Ok(());
     }
-    let last = container.meeting().find()?;
+    let last = container.meeting()?.find()?;
     if last.is_some_and(|last| last.node == container.node) {
         tracing::info!("goes on with the jobs of the coordinator before");
         return Ok(());

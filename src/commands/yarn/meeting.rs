@@ -4,7 +4,6 @@
 use flott::Result;
 use flott::internal::worker::session::Directory;
 use flott_yarn::hdfs::Hdfs;
-use flott_yarn::site::FileSystem;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -33,8 +32,8 @@ pub struct Meeting {
 
 impl Meeting {
     /// The folder at this path.
-    pub fn new(files: FileSystem, user: &str, folder: &str) -> Self {
-        Meeting { hdfs: Hdfs::new(files, user), folder: folder.into() }
+    pub fn new(hdfs: Hdfs, folder: &str) -> Self {
+        Meeting { hdfs, folder: folder.into() }
     }
 
     fn file(&self) -> String {

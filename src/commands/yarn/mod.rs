@@ -10,6 +10,7 @@ pub mod container;
 mod deploy;
 pub mod flags;
 mod interrupt;
+mod kerberos;
 mod launcher;
 pub mod master;
 mod meeting;

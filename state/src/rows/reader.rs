@@ -1,7 +1,6 @@
 //! Reads a file of rows.
 
 use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use flott_schema::key_group::KeyGroupRange;
@@ -44,8 +43,8 @@ impl RowsFile {
         if footer_at < HEADER_BYTES as u64 {
             return Err(too_short());
         }
-        file.read_exact_at(&mut header, 0)?;
-        file.read_exact_at(&mut footer, footer_at)?;
+        flott_host::read_exact_at(&file, &mut header, 0)?;
+        flott_host::read_exact_at(&file, &mut footer, footer_at)?;
         if header[..8] != *MAGIC {
             return Err(damaged("it does not begin like one"));
         }
@@ -72,7 +71,7 @@ impl RowsFile {
             return Err(damaged("its index is not where it should be"));
         }
         let mut index = vec![0; index_bytes as usize];
-        file.read_exact_at(&mut index, index_at)?;
+        flott_host::read_exact_at(&file, &mut index, index_at)?;
         if crc32c::crc32c(&index) != index_checksum {
             return Err(damaged("the checksum of its index is wrong"));
         }
@@ -127,7 +126,7 @@ impl RowsFile {
     /// Reads a block's payload into `raw`; gives the number of its rows.
     fn read_block(&self, block: Block, stored: &mut Vec<u8>, raw: &mut Vec<u8>) -> Result<u32> {
         stored.resize((block.end - block.offset) as usize, 0);
-        self.file.read_exact_at(stored, block.offset)?;
+        flott_host::read_exact_at(&self.file, stored, block.offset)?;
         let (head, payload) = stored.split_at(BLOCK_HEAD_BYTES);
         let mut fields = Fields(head);
         let cut = || damaged("a block is too short");

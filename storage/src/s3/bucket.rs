@@ -15,6 +15,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use super::client::{client, run};
 use super::failure::is_unanswered;
 use super::transfer::{self, PutError};
+use crate::remote::Status;
 use crate::storage::Entry;
 use crate::sum::Sum;
 
@@ -79,7 +80,13 @@ impl Bucket {
         if bytes.len() as u64 <= transfer::PART_BYTES {
             return transfer::put_bytes(&client, &self.uri(), &key, bytes.to_vec());
         }
-        match transfer::put(&client, &self.uri(), &key, bytes.len() as u64, bytes) {
+        self.put_from(bytes.len() as u64, bytes)
+    }
+
+    /// The same from `length` bytes of a reader.
+    pub(crate) fn put_from(&self, length: u64, source: impl io::Read) -> Result<()> {
+        let (client, key) = self.open()?;
+        match transfer::put(&client, &self.uri(), &key, length, source) {
             Ok(_) => Ok(()),
             Err(PutError::Target(error)) => Err(error),
             Err(PutError::Source(error)) => Err(Error::io(self.uri(), error)),
@@ -112,18 +119,49 @@ impl Bucket {
 
     /// What stands in the folder, in the order of the names. Nothing if it is not there: a folder is there while something is in it.
     pub(crate) fn list(&self) -> Result<Vec<Entry>> {
+        let entry = |(name, status): (String, Status)| Entry {
+            name,
+            size: status.length,
+            is_folder: status.is_folder,
+        };
+        let mut entries: Vec<Entry> = self.statuses()?.into_iter().map(entry).collect();
+        entries.sort();
+        Ok(entries)
+    }
+
+    /// The same with modification times, in no order.
+    pub(crate) fn statuses(&self) -> Result<Vec<(String, Status)>> {
         let (client, key) = self.open()?;
         let folder = key.clone();
         let listed = run(&self.uri(), async move { client.list_with_delimiter(Some(&key)).await })?;
         let name = |path: &Path| path.filename().unwrap_or_default().to_string();
         let folders = listed.common_prefixes.iter();
-        let folders = folders.map(|path| Entry { name: name(path), size: 0, is_folder: true });
+        let folders = folders.map(|path| (name(path), Status::FOLDER));
         // What has the name of the folder is its marker, an empty object that other programs make.
         let files = listed.objects.iter().filter(|one| one.location != folder);
-        let files = files.map(|one| Entry { name: name(&one.location), size: one.size, is_folder: false });
-        let mut entries: Vec<Entry> = folders.chain(files).collect();
-        entries.sort();
-        Ok(entries)
+        Ok(folders.chain(files.map(|one| (name(&one.location), status_of(one)))).collect())
+    }
+
+    /// The object of this name, or else the folder if anything is in it.
+    pub(crate) fn status(&self) -> Result<Status> {
+        if self.is_root() {
+            return Ok(Status::FOLDER);
+        }
+        let (client, key) = self.open()?;
+        run(&self.uri(), async move {
+            match client.head(&key).await {
+                Err(missing @ object_store::Error::NotFound { .. }) => {
+                    client.list(Some(&key)).try_next().await?.map(|_| Status::FOLDER).ok_or(missing)
+                }
+                found => found.map(|object| status_of(&object)),
+            }
+        })
+    }
+
+    /// Copies the object within its bucket, on the server.
+    pub(crate) fn copy_to(&self, target: &Bucket) -> Result<()> {
+        let ((client, from), (_, to)) = (self.open()?, target.open()?);
+        run(&self.uri(), async move { client.copy(&from, &to).await })
     }
 
     /// Whether there is an object of this name.
@@ -197,6 +235,11 @@ impl Bucket {
             before = found;
         }
     }
+}
+
+fn status_of(object: &ObjectMeta) -> Status {
+    let modified_ms = u64::try_from(object.last_modified.timestamp_millis()).unwrap_or(0);
+    Status { is_folder: false, length: object.size, modified_ms }
 }
 
 async fn is_object(client: &AmazonS3, key: &Path) -> object_store::Result<bool> {

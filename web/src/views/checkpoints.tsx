@@ -5,7 +5,7 @@ import { useRef } from 'preact/hooks';
 import { usePoll } from '../link';
 import { Table } from '../list';
 import { Chip, Figure, Loading } from '../parts';
-import type { Checkpoint, Checkpoints as Answer, Exceptions } from '../types';
+import type { Checkpoint, CheckpointDetails, Checkpoints as Answer, Exceptions } from '../types';
 import { ago, bytes, duration, moment } from '../words';
 
 /** The coordinators tell the last ones; while it is open, the page remembers so many. */
@@ -36,6 +36,7 @@ export function Checkpoints({ path, now }: { path: string; now: number }) {
       ) : (
         <>
           <Timeline all={all} failures={failures.map(({ timestamp }) => timestamp)} now={now} />
+          <StateSizes path={path} checkpoint={all.find(one => one.status === 'COMPLETED')?.id} />
           <Table
             items={all}
             height={40}
@@ -55,7 +56,7 @@ export function Checkpoints({ path, now }: { path: string; now: number }) {
             row={one => (
               <>
                 <th scope="row">{one.id}</th>
-                <td>{one.checkpoint_type.toLowerCase().replaceAll('_', ' ')}</td>
+                <td>{one.is_rescale ? 'rescale' : one.checkpoint_type.toLowerCase().replaceAll('_', ' ')}</td>
                 <td>
                   <Chip state={one.status} />{' '}
                   {one.status !== 'COMPLETED' && (
@@ -80,6 +81,27 @@ export function Checkpoints({ path, now }: { path: string; now: number }) {
   );
 }
 
+/** Operators that are named; the API has all. */
+const OPERATORS_MAX = 12;
+
+/** The largest states in the latest complete checkpoint. */
+function StateSizes({ path, checkpoint }: { path: string; checkpoint: number | undefined }) {
+  const { data } = usePoll<CheckpointDetails>(checkpoint === undefined ? null : `${path}/checkpoints/details/${checkpoint}`, 20);
+  // Those of the checkpoint before stay until the next have come.
+  const last = useRef(data);
+  last.current = data ?? last.current;
+  const operators = [...(last.current?.operators ?? [])].sort((one, other) => other.state_size - one.state_size);
+  if (operators.length === 0) return null;
+  return (
+    <p class="row facts sizes">
+      <strong>State by operator</strong>
+      {operators.slice(0, OPERATORS_MAX).map(({ id, name, state_size }) => (
+        <Figure key={id} name={name} value={bytes(state_size)} />
+      ))}
+    </p>
+  );
+}
+
 interface TimelineProperties {
   all: Checkpoint[];
   failures: number[];
@@ -94,6 +116,7 @@ function Timeline({ all, failures, now }: TimelineProperties) {
   const longest = Math.max(1, ...all.map(one => one.end_to_end_duration));
   const x = (at: number) => ((at - from) / span) * 1_000;
   const news = failures.filter(at => at >= from);
+  const rescales = all.filter(one => one.is_rescale && one.status === 'COMPLETED');
   const failed = all.filter(one => one.status === 'FAILED').length;
   return (
     <figure class="timeline">
@@ -105,6 +128,9 @@ function Timeline({ all, failures, now }: TimelineProperties) {
           const kind = one.is_savepoint ? 'savepoint' : one.status.toLowerCase();
           return <rect key={one.id} class={kind} x={x(one.trigger_timestamp)} y={79 - height} width={width} height={height} />;
         })}
+        {rescales.map(({ id, trigger_timestamp: at }) => (
+          <line key={id} class="rescale" x1={x(at)} x2={x(at)} y1="0" y2="80" />
+        ))}
         {news.map(at => (
           <line key={at} class="failure" x1={x(at)} x2={x(at)} y1="0" y2="80" />
         ))}
@@ -112,6 +138,7 @@ function Timeline({ all, failures, now }: TimelineProperties) {
       <figcaption class="quiet small">
         The last {duration(span)}: {all.length} checkpoints, {failed} of them failed, the longest took {duration(longest)}
         {news.length > 0 && `; the red lines are failures of the job (${news.length})`}
+        {rescales.length > 0 && `; the dashed lines are rescales (${rescales.length})`}
       </figcaption>
     </figure>
   );

@@ -5,7 +5,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { DRAWN_MAX, draw, type Way } from '../layout';
 import { Time } from '../parts';
 import { to } from '../place';
-import type { Figures, Job, Vertex, VertexFigures } from '../types';
+import type { EdgeFigures, Figures, Job, Vertex, VertexFigures } from '../types';
 import { chain, count, percent, rate, watermark } from '../words';
 
 interface Properties {
@@ -28,6 +28,7 @@ export function Graph({ job, figures, selected }: Properties) {
   const shape = JSON.stringify(job.plan.nodes.map(node => [node.id, node.inputs?.map(input => input.id)]));
   const drawing = useMemo(() => (isDrawn ? draw(job.plan.nodes, width) : undefined), [shape, width, isDrawn]);
   const known = new Map(figures?.vertices.map(one => [one.id, one]));
+  const queues = new Map(figures?.edges?.map(edge => [edge.source + edge.target, edge]));
   const vertices = new Map(job.vertices.map(vertex => [vertex.id, vertex]));
   return (
     <div ref={element} class="graph">
@@ -41,7 +42,7 @@ export function Graph({ job, figures, selected }: Properties) {
               </marker>
             </defs>
             {drawing.ways.map((way, at) => (
-              <Edge key={at} way={way} ways={drawing.ways} known={known} />
+              <Edge key={at} way={way} ways={drawing.ways} known={known} queue={queues.get(way.from + way.to)} />
             ))}
           </svg>
           {drawing.boxes.map(({ id, x, y }) => {
@@ -125,9 +126,10 @@ interface EdgeProperties {
   way: Way;
   ways: Way[];
   known: Map<string, VertexFigures>;
+  queue: EdgeFigures | undefined;
 }
 
-function Edge({ way, ways, known }: EdgeProperties) {
+function Edge({ way, ways, known, queue }: EdgeProperties) {
   const [source, target] = [known.get(way.from), known.get(way.to)];
   const [first, ...rest] = way.points;
   const middle = way.points[Math.floor(way.points.length / 2)];
@@ -149,6 +151,11 @@ function Edge({ way, ways, known }: EdgeProperties) {
       <text x={middle.x} y={middle.y + 16} class="quiet">
         {way.partitioning.toLowerCase()}
       </text>
+      {queue && queue.fill.most > 0 && (
+        <text x={middle.x} y={middle.y + 30} class="quiet">
+          {percent(queue.fill.most)} full
+        </text>
+      )}
     </g>
   );
 }

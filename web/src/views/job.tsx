@@ -12,7 +12,9 @@ import { count, duration, moment, rate } from '../words';
 import { Actions } from './actions';
 import { Checkpoints } from './checkpoints';
 import { Exceptions } from './exceptions';
+import { Flames } from './flames';
 import { Graph } from './graph';
+import { Latency } from './latency';
 import { Settings } from './settings';
 import { Subtasks } from './subtasks';
 import { Trends } from './trends';
@@ -26,6 +28,8 @@ interface Properties {
 
 const TABS: [string, string][] = [
   ['', 'Graph'],
+  ['latency', 'Latency'],
+  ['flames', 'Flame graph'],
   ['checkpoints', 'Checkpoints'],
   ['exceptions', 'Exceptions'],
   ['settings', 'Settings'],
@@ -83,7 +87,7 @@ export function Job({ id, query, config }: Properties) {
       </p>
       <nav class="tabs" aria-label="Of this job">
         {TABS.map(([name, text]) => (
-          <a key={name} href={to(['jobs', id], { view: name })} aria-current={view === name ? 'page' : undefined}>
+          <a key={name} href={to(['jobs', id], { view: name, vertex: name === 'flames' ? (vertex?.id ?? figures?.bottleneck ?? undefined) : undefined })} aria-current={view === name ? 'page' : undefined}>
             {text}
           </a>
         ))}
@@ -95,6 +99,12 @@ export function Job({ id, query, config }: Properties) {
   function body(view: string): ComponentChildren {
     if (!job) return null;
     switch (view) {
+      case 'latency':
+        return <Latency job={job} figures={figures} />;
+      case 'flames': {
+        const shown = (vertex ?? job.vertices[0])?.id ?? '';
+        return <Flames key={shown} job={job} path={path} vertex={shown} />;
+      }
       case 'checkpoints':
         return <Checkpoints path={path} now={job.now} />;
       case 'exceptions':

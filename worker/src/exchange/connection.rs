@@ -1,7 +1,6 @@
 //! One connection: frames out of its outbox into the socket, frames out of the socket to whom they are for.
 
 use std::collections::VecDeque;
-use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
 use flott_schema::{Error, Result};
@@ -20,29 +19,14 @@ const READS_IN_A_ROW: usize = 8;
 /// How much room a long body is given before its bytes have come.
 const BODY_ROOM_BYTES: usize = 4 << 20;
 /// Silence of the other machine, where it should answer, after which a connection counts as lost.
-const SILENCE_MS: libc::c_uint = 30_000;
+const SILENCE: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// Frames leave at once, and a machine that is gone is noticed. The sizes of the buffers are left to the kernel, which grows
 /// them with the connection's need beyond what may be asked for here.
 pub(super) fn prepare(stream: &TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
-    let set = |level: libc::c_int, name: libc::c_int, value: libc::c_uint| {
-        // SAFETY: the descriptor is open as long as `stream`, and the option's value is the four bytes pointed to.
-        let done = unsafe {
-            libc::setsockopt(
-                stream.as_raw_fd(),
-                level,
-                name,
-                (&raw const value).cast(),
-                size_of::<libc::c_uint>() as libc::socklen_t,
-            )
-        };
-        if done == 0 { Ok(()) } else { Err(std::io::Error::last_os_error()) }
-    };
-    set(libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT, SILENCE_MS)?;
-    set(libc::SOL_SOCKET, libc::SO_KEEPALIVE, 1)?;
-    set(libc::IPPROTO_TCP, libc::TCP_KEEPIDLE, SILENCE_MS / 3000)?;
-    set(libc::IPPROTO_TCP, libc::TCP_KEEPINTVL, SILENCE_MS / 6000)
+    flott_host::limit_silence(stream, SILENCE)?;
+    flott_host::keep_alive(stream, SILENCE)
 }
 
 /// Moves frames both ways until the connection ends; gives the reason. An outbox that was closed from elsewhere ends it

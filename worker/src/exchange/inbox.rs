@@ -27,6 +27,11 @@ pub struct RemoteFrame {
 }
 
 impl RemoteFrame {
+    /// How much of its channel's credit it takes.
+    pub(crate) fn credit_share(&self) -> f32 {
+        self.wire_bytes() as f32 / self.peer.window_bytes as f32
+    }
+
     pub(super) fn new(header: &FrameHeader, body: Vec<u8>, peer: Arc<Peer>) -> Self {
         RemoteFrame { body, compression: header.compression, plain_bytes: header.detail, peer }
     }

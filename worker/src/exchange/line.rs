@@ -4,7 +4,6 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::{ErrorKind, IoSlice, Result};
-use std::os::fd::{AsRawFd, RawFd};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -20,7 +19,7 @@ const ENCRYPTED_BYTES: usize = 256 << 10;
 /// A connection whose halves are used beside each other.
 pub(super) enum Line {
     Plain(TcpStream),
-    Encrypted { reader: ReadHalf<Encrypted>, writer: WriteHalf<Encrypted>, descriptor: RawFd },
+    Encrypted { reader: ReadHalf<Encrypted>, writer: WriteHalf<Encrypted> },
 }
 
 impl Line {
@@ -29,9 +28,9 @@ impl Line {
             Stream::Plain(stream) => Line::Plain(stream),
             Stream::Encrypted(mut stream) => {
                 stream.keep_at_most(ENCRYPTED_BYTES);
-                let descriptor = stream.as_raw_fd();
+
                 let (reader, writer) = tokio::io::split(*stream);
-                Line::Encrypted { reader, writer, descriptor }
+                Line::Encrypted { reader, writer }
             }
         }
     }
@@ -45,13 +44,9 @@ impl Line {
 
     /// Ends the connection at once, even where another process still holds a copy of the descriptor.
     pub fn hang_up(self) {
-        let descriptor = match &self {
-            Line::Plain(stream) => stream.as_raw_fd(),
-            Line::Encrypted { descriptor, .. } => *descriptor,
-        };
-        // SAFETY: touches no memory, and the descriptor is open as long as `self`.
-        unsafe {
-            libc::shutdown(descriptor, libc::SHUT_RDWR);
+        match self {
+            Line::Plain(stream) => flott_host::hang_up(&stream),
+            Line::Encrypted { reader, writer } => flott_host::hang_up(reader.unsplit(writer).socket()),
         }
     }
 }

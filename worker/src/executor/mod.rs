@@ -9,9 +9,15 @@
 //! outlives its worker, user code on the thread that speaks with the worker.
 
 pub mod environment;
+#[cfg(target_os = "linux")]
 pub mod incoming;
+#[cfg(target_os = "linux")]
+mod profiler;
+#[cfg(target_os = "linux")]
 mod run;
+#[cfg(target_os = "linux")]
 mod session;
 
 pub use environment::{Environment, FOLDER_KEY, RuntimeOptions, StorageKeys, environment};
+#[cfg(target_os = "linux")]
 pub use run::run;

@@ -70,7 +70,8 @@ pub fn run(environment: Environment, program: Program) -> ! {
 async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
     let job = environment.job()?;
     flott_storage::configure(&environment.storage.0)?;
-    let Session { worker, token, orders, closed, speaker } = Session::open(&environment.control, job).await?;
+    let Session { worker, token, orders, closed, speaker, sampled } =
+        Session::open(&environment.control, job).await?;
     actix::spawn(async move {
         let _ = closed.await;
         // Without its worker it must not go on, whatever its tasks are at; so nothing is waited for or tidied
@@ -103,6 +104,7 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
     let (reports, outbox) = mpsc::channel(REPORTS_MAX);
     let (runtime, handle) = Worker::start(options, reports);
     let metrics = handle.add_program(job, program);
+    sampled.get_or_init(|| metrics.clone());
     let (to_runtime, runtime_orders) = mpsc::channel(1);
     actix::spawn(forward_reports(outbox, speaker.clone(), metrics.clone(), job));
     actix::spawn(send_stats(speaker.clone(), metrics.clone(), job));

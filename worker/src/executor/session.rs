@@ -1,7 +1,9 @@
 //! The executor's side of the connection to its worker: hello, orders, reports, numbers.
 
+use std::cell::OnceCell;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use capnp_rpc::rpc_twoparty_capnp::Side;
 use capnp_rpc::twoparty::VatNetwork;
@@ -15,9 +17,11 @@ use flott_schema::wire::{Wire, fields, write_id};
 use flott_schema::{Error, Result};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::task::{JoinHandle, spawn_blocking, spawn_local};
 use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
+use crate::executor::profiler;
+use crate::metrics::JobMetrics;
 use crate::supervisor::control_socket::{PROTOCOL, reader_options};
 
 /// Orders that may wait for the task runtime.
@@ -35,6 +39,8 @@ pub struct Session {
     pub closed: JoinHandle<()>,
     /// What the worker is told.
     pub speaker: Speaker,
+    /// To be set to the tasks that the worker may have sampled.
+    pub sampled: Rc<OnceCell<Arc<JobMetrics>>>,
 }
 
 /// Tells the worker.
@@ -58,7 +64,8 @@ impl Session {
         let (sender, orders) = mpsc::channel(ORDERS_MAX);
         let mut request = worker.register_request();
         let mut params = request.get();
-        params.set_executor(new_client(Orders { sender }));
+        let sampled = Rc::new(OnceCell::new());
+        params.set_executor(new_client(Orders { sender, sampled: sampled.clone() }));
         let mut hello = params.init_hello();
         hello.set_protocol(PROTOCOL);
         hello.set_version(env!("CARGO_PKG_VERSION"));
@@ -71,6 +78,7 @@ impl Session {
             token: fields::text("token", answer.get_token())?,
             orders,
             closed,
+            sampled,
             speaker: Speaker(answer.get_session().map_err(refused)?),
         })
     }
@@ -118,9 +126,24 @@ fn refused(error: capnp::Error) -> Error {
 /// What the worker calls.
 struct Orders {
     sender: mpsc::Sender<ToWorker>,
+    sampled: Rc<OnceCell<Arc<JobMetrics>>>,
 }
 
 impl executor::Server for Orders {
+    async fn sample_stacks(
+        self: Rc<Self>,
+        params: executor::SampleStacksParams,
+        mut results: executor::SampleStacksResults,
+    ) -> capnp::Result<()> {
+        let failed = |error: Error| capnp::Error::failed(error.to_string());
+        let wanted: Vec<AttemptId> = fields::list("tasks", params.get()?.get_tasks()).map_err(failed)?;
+        let mut tasks = self.sampled.get().map_or_else(Vec::new, |job| job.tasks());
+        tasks.retain(|task| wanted.contains(&task.attempt));
+        let sampled = spawn_blocking(move || profiler::sample(&tasks)).await;
+        let stacks = sampled.map_err(|error| failed(error.into()))?.map_err(failed)?;
+        fields::write_list("stacks", &stacks, |length| results.get().init_stacks(length)).map_err(failed)
+    }
+
     async fn order(
         self: Rc<Self>,
         params: executor::OrderParams,

@@ -8,7 +8,7 @@ use flott_schema::answer::ProgramRun;
 use flott_schema::control::Order;
 use flott_schema::error::{Error, ErrorKind, Result};
 use flott_schema::job::ProgramRef;
-use flott_schema::wire::fields::{list_length, required, text, write_list};
+use flott_schema::wire::fields::{list, list_length, required, text, write_list};
 use flott_schema::wire::generated::control_capnp::worker;
 use flott_schema::wire::write_id;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -109,6 +109,28 @@ impl worker::Server for Answers {
         let files = self.ask(|side| side.list_logs()).await.map_err(failed)?;
         let form = results.get();
         write_list("files", &files, |length| form.init_files(length)).map_err(failed)
+    }
+
+    async fn list_threads(
+        self: Rc<Self>,
+        _: worker::ListThreadsParams,
+        mut results: worker::ListThreadsResults,
+    ) -> capnp::Result<()> {
+        let threads = self.ask(|side| Ok(side.list_threads())).await.map_err(failed)?;
+        write_list("threads", &threads, |length| results.get().init_threads(length)).map_err(failed)
+    }
+
+    async fn sample_stacks(
+        self: Rc<Self>,
+        params: worker::SampleStacksParams,
+        mut results: worker::SampleStacksResults,
+    ) -> capnp::Result<()> {
+        let form = params.get()?;
+        let job = required("job", form.has_job(), form.get_job()).map_err(failed)?;
+        let tasks = list("tasks", form.get_tasks()).map_err(failed)?;
+        let _room = self.questions.acquire().await;
+        let stacks = self.shared.side.sample_stacks(job, tasks).await.map_err(failed)?;
+        write_list("stacks", &stacks, |length| results.get().init_stacks(length)).map_err(failed)
     }
 
     async fn read_log(

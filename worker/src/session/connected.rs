@@ -47,10 +47,17 @@ pub(super) enum Served {
     Broken(String),
 }
 
+/// The answer to a heartbeat.
+struct Heard {
+    /// Empty unless the leader names them.
+    coordinators: Vec<String>,
+    /// No job needs this leaving worker any more.
+    drained: bool,
+}
+
 /// A call that has ended.
 enum Done {
-    /// With the addresses of the coordinators.
-    Heartbeat(std::result::Result<Vec<String>, String>),
+    Heartbeat(std::result::Result<Heard, String>),
     Reports(std::result::Result<(), String>),
     Snapshots(std::result::Result<(), String>),
     Waiting(std::result::Result<(), String>),
@@ -92,11 +99,12 @@ pub(super) async fn serve(shared: &Rc<Shared>, queues: &mut Queues, registered: 
             reason = connection.line.closed() => return Served::Broken(reason),
             _ = heartbeats.tick(), if !heartbeat_out => {
                 heartbeat_out = true;
-                let told = tell(session.clone(), shared.side.stats(), heartbeat_timeout);
+                let told = tell(session.clone(), shared.side.stats(), shared.side.is_leaving(), heartbeat_timeout);
                 calls.push(Box::pin(async move { Done::Heartbeat(told.await) }));
             }
             Some(done) = calls.next(), if !calls.is_empty() => match done {
-                Done::Heartbeat(Ok(coordinators)) => {
+                Done::Heartbeat(Ok(Heard { drained: true, .. })) => return Served::Over(SessionEnd::Stopped),
+                Done::Heartbeat(Ok(Heard { coordinators, .. })) => {
                     heartbeat_out = false;
                     if !coordinators.is_empty() {
                         heartbeat_timeout = patience(silence_max, coordinators.len());
@@ -125,12 +133,13 @@ fn patience(heartbeat_timeout: Duration, coordinators: usize) -> Duration {
     if coordinators > 1 { heartbeat_timeout / 3 } else { heartbeat_timeout * 3 }
 }
 
-/// Sends numbers, which are a sign of life too. Gives the addresses of the coordinators, where the leader names them.
+/// Sends numbers, which are a sign of life too.
 async fn tell(
     session: worker_session::Client,
     stats: WorkerStats,
+    leaving: bool,
     deadline: Duration,
-) -> std::result::Result<Vec<String>, String> {
+) -> std::result::Result<Heard, String> {
     let mut request = session.heartbeat_request();
     if let Err(error) = stats.write(request.get().init_stats()) {
         // Numbers for people: a heartbeat without them is better than none.
@@ -138,11 +147,15 @@ async fn tell(
         request = session.heartbeat_request();
         request.get().init_stats().init_usage();
     }
+    request.get().set_leaving(leaving);
     let answer = in_time("a heartbeat", deadline, request.send().promise).await?;
     let read = || {
         let named = answer.get()?.get_coordinators()?;
         let addresses = named.iter().take(COORDINATORS_MAX).map(|address| Ok(address?.to_string()?));
-        addresses.collect::<capnp::Result<Vec<String>>>()
+        Ok(Heard {
+            coordinators: addresses.collect::<capnp::Result<_>>()?,
+            drained: answer.get()?.get_drained(),
+        })
     };
     read().map_err(|error| said(&error))
 }
@@ -157,7 +170,7 @@ async fn report(
     let ended: Vec<_> = reports.iter().filter(has_ended).map(Report::task).collect();
     if !ended.is_empty() {
         // The last numbers of a task come before the word that it has ended: who waits for that word reads them.
-        let told = tell(session.clone(), shared.side.last_stats(&ended), deadline).await;
+        let told = tell(session.clone(), shared.side.last_stats(&ended), false, deadline).await;
         if let Err(reason) = told {
             return Done::Reports(Err(reason));
         }

@@ -4,7 +4,7 @@ use flott_schema::answer::{FilePart, ProgramRun};
 use flott_schema::error::Result;
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::job::ProgramRef;
-use flott_schema::stats::{LogFile, WorkerStats};
+use flott_schema::stats::{LogFile, SampledStack, ThreadInfo, WorkerStats};
 use futures_util::future::BoxFuture;
 
 /// Answers what coordinators ask of a worker beside orders.
@@ -17,6 +17,26 @@ pub trait WorkerSide: Send + Sync + 'static {
     fn last_stats(&self, tasks: &[(JobId, AttemptId)]) -> WorkerStats {
         let _ = tasks;
         self.stats()
+    }
+
+    /// Whether the worker wants its jobs moved elsewhere. The session ends when they have.
+    fn is_leaving(&self) -> bool {
+        false
+    }
+
+    /// The threads of the worker and its executors. Called where blocking is allowed.
+    fn list_threads(&self) -> Vec<ThreadInfo> {
+        Vec::new()
+    }
+
+    /// Samples the call stacks of tasks. The future must not block.
+    fn sample_stacks(
+        &self,
+        job: JobId,
+        tasks: Vec<AttemptId>,
+    ) -> BoxFuture<'static, Result<Vec<SampledStack>>> {
+        let _ = (job, tasks);
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// The log files that the worker keeps. Called where blocking is allowed.

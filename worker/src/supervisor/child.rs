@@ -17,9 +17,9 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::executor::FOLDER_KEY;
+use crate::rotate::{RotatingFile, Rotation};
 use crate::supervisor::limits::{ExecutorLimit, TAKE_NO_MEMORY_AHEAD, limit_own_data};
 use crate::supervisor::output::{Tail, copy};
-use crate::supervisor::rotate::{RotatingFile, Rotation};
 
 /// How long the last output of a process is waited for after its end: a process of its own may hold the
 /// stream open.

@@ -16,12 +16,12 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{spawn_blocking, spawn_local};
 use tokio::time::timeout;
 
+use crate::rotate::Rotation;
 use crate::supervisor::child::{Process, Start, describe, spawn};
 use crate::supervisor::limits::ExecutorLimit;
 use crate::supervisor::logs::new_log;
 use crate::supervisor::old_logs::remove_old;
 use crate::supervisor::program_cache::{ProgramCache, ProgramSource};
-use crate::supervisor::rotate::Rotation;
 
 /// How long a program's main may take to submit all its jobs.
 const DEADLINE: Duration = Duration::from_secs(300);

@@ -150,6 +150,7 @@ impl supervisor::Server for Door {
             return Err(capnp::Error::failed("this executor has said hello before".into()));
         }
         self.registered.set(true);
+        self.links.set_client(self.known, params.get_executor()?);
         spawn_local(deliver(executor, params.get_executor()?, waiting, self.links.clone()));
         self.heard.set(Instant::now());
         let session = Session { executor, links: self.links.clone(), heard: self.heard.clone() };

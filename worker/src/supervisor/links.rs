@@ -8,6 +8,7 @@ use std::time::Duration;
 use flott_schema::control::Order;
 use flott_schema::ids::{JobId, WorkerId};
 use flott_schema::security::Token;
+use flott_schema::wire::generated::control_capnp::executor;
 use tokio::net::UnixStream;
 use tokio::sync::{Notify, mpsc};
 
@@ -40,6 +41,7 @@ pub struct Links {
     orders: RefCell<HashMap<ExecutorNumber, mpsc::Sender<Order>>>,
     data: RefCell<HashMap<ExecutorNumber, (Rc<UnixStream>, WorkerId)>>,
     data_changed: Notify,
+    clients: RefCell<HashMap<JobId, (ExecutorNumber, executor::Client)>>,
 }
 
 impl Links {
@@ -59,6 +61,7 @@ impl Links {
             orders: RefCell::default(),
             data: RefCell::default(),
             data_changed: Notify::new(),
+            clients: RefCell::default(),
         })
     }
 
@@ -81,6 +84,16 @@ impl Links {
     /// The executor takes orders here. False if it has done so before.
     pub fn connect(&self, executor: ExecutorNumber, orders: mpsc::Sender<Order>) -> bool {
         self.orders.borrow_mut().insert(executor, orders).is_none()
+    }
+
+    /// The executor answers questions here.
+    pub(super) fn set_client(&self, known: Known, client: executor::Client) {
+        self.clients.borrow_mut().insert(known.job, (known.executor, client));
+    }
+
+    /// The newest executor of a job.
+    pub(super) fn client_of(&self, job: JobId) -> Option<executor::Client> {
+        self.clients.borrow().get(&job).map(|(_, client)| client.clone())
     }
 
     /// Hands an order on. False if the executor takes none.
@@ -109,6 +122,7 @@ impl Links {
         self.processes.borrow_mut().retain(|_, known| known.executor != executor);
         self.orders.borrow_mut().remove(&executor);
         self.data.borrow_mut().remove(&executor);
+        self.clients.borrow_mut().retain(|_, (known, _)| *known != executor);
         self.statistics.forget(executor);
     }
 }

@@ -80,7 +80,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::supervisor::rotate::{RotatingFile, Rotation};
+    use crate::rotate::{RotatingFile, Rotation};
 
     #[test]
     fn the_files_of_the_last_jobs_stay_and_those_that_are_written_to() {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::oneshot;
 
-use crate::supervisor::rotate::RotatingFile;
+use crate::rotate::RotatingFile;
 
 /// Bytes of the end that are kept in memory.
 const TAIL_BYTES_MAX: usize = 4 << 10;
@@ -78,7 +78,7 @@ pub fn copy(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::supervisor::rotate::Rotation;
+    use crate::rotate::Rotation;
 
     #[test]
     fn all_goes_to_the_file_and_the_last_lines_are_kept() {

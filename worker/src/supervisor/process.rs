@@ -6,31 +6,30 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flott_schema::answer::{FilePart, ProgramRun};
+use flott_host::{EndSignal, EndSignals};
 use flott_schema::config::{ConfigValue, Configuration, PortRanges, options};
-use flott_schema::ids::{AttemptId, JobId};
-use flott_schema::job::{ProgramDigest, ProgramRef};
+use flott_schema::job::ProgramDigest;
 use flott_schema::security::{Token, check_binding, is_loopback};
-use flott_schema::stats::{LogFile, WorkerProfile, WorkerStats};
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::stats::WorkerProfile;
+use flott_schema::{Error, Result};
 use flott_security::{Files, People, Tls};
-use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::{LocalSet, spawn_local};
 
 use crate::executor::environment::{RuntimeOptions, StorageKeys};
-use crate::session::{self, SessionEnd, SessionHandle, WorkerSide};
-use crate::supervisor::clients::ClientRun;
+use crate::rotate::Rotation;
+use crate::session::{self, SessionEnd, SessionHandle};
+use crate::supervisor::inspect;
 use crate::supervisor::logs::LogFolder;
 use crate::supervisor::machine::Deadlines;
 use crate::supervisor::metrics_port::{self, MetricsPort};
 use crate::supervisor::program_cache::{ProgramPart, ProgramSource};
-use crate::supervisor::rotate::Rotation;
 use crate::supervisor::service::{Options, Supervisor};
+use crate::supervisor::side::Side;
 use crate::supervisor::statistics::{Statistics, host_memory_bytes};
 
 /// Calls for reports, and wishes to run programs, that may wait.
@@ -56,6 +55,8 @@ pub struct WorkerProcess {
     pub people: Option<People>,
     /// What connections to them are encrypted with.
     pub metrics_tls: Option<Tls>,
+    /// How long it waits after SIGTERM for its jobs to move.
+    pub drain_timeout: Duration,
 }
 
 impl WorkerProcess {
@@ -136,7 +137,16 @@ impl WorkerProcess {
             tracing::warn!(%error, "tokens of people are not known here");
             None
         });
-        Ok(WorkerProcess { session, supervisor, bind_host, data_ports, metrics_ports, people, metrics_tls })
+        Ok(WorkerProcess {
+            session,
+            supervisor,
+            bind_host,
+            data_ports,
+            metrics_ports,
+            people,
+            metrics_tls,
+            drain_timeout: configuration.get(&options::WORKER_DRAIN_TIMEOUT)?,
+        })
     }
 }
 
@@ -159,6 +169,7 @@ async fn serve(process: WorkerProcess) -> Result<()> {
         metrics_ports,
         people,
         metrics_tls,
+        drain_timeout,
     } = process;
     for folder in [&mut supervisor.logs, &mut supervisor.programs, &mut supervisor.runtime.scratch] {
         // Executors may change the folder they are in.
@@ -193,14 +204,16 @@ async fn serve(process: WorkerProcess) -> Result<()> {
         spawn_local(port.serve(listener));
     }
     let (wishes, clients) = mpsc::channel(CLIENTS_MAX);
-    let side = Side {
+    let (samplings, sampling_requests) = mpsc::channel(CLIENTS_MAX);
+    let side = Arc::new(Side {
         logs: LogFolder::new(supervisor.logs.clone()),
         statistics: statistics.clone(),
         clients: wishes,
-    };
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let (handle, orders) = session::start(session, Arc::new(side))?;
+        samplings,
+        is_leaving: false.into(),
+    });
+    let mut signals = EndSignals::listen()?;
+    let (handle, orders) = session::start(session, side.clone())?;
     let source = Rc::new(FromCluster(handle.clone()));
     let supervisor = Supervisor::start(supervisor, source, data_port, statistics)?;
     spawn_local(supervisor.clients().serve(clients));
@@ -213,67 +226,31 @@ async fn serve(process: WorkerProcess) -> Result<()> {
             }
         }
     });
-    let stopper = handle.clone();
+    spawn_local(inspect::serve(supervisor.links(), sampling_requests));
+    let (stopper, links) = (handle.clone(), supervisor.links());
     spawn_local(async move {
-        for attempt in 0_u32.. {
-            tokio::select! {
-                _ = terminate.recv() => {}
-                _ = interrupt.recv() => {}
+        let signal = signals.next().await;
+        tracing::info!("told to end");
+        if signal == EndSignal::Terminate && !drain_timeout.is_zero() && !links.processes().is_empty() {
+            tracing::info!(?drain_timeout, "draining: waits for its jobs to move");
+            // The session ends by itself when they have.
+            side.is_leaving.store(true, Ordering::Relaxed);
+            if tokio::time::timeout(drain_timeout, signals.next()).await.is_err() {
+                tracing::warn!(
+                    "jobs have not moved within {}; are there free slots for them?",
+                    options::WORKER_DRAIN_TIMEOUT.key()
+                );
             }
-            if attempt > 0 {
-                // The executors go with the process.
-                std::process::exit(130);
-            }
-            tracing::info!("told to end");
-            stopper.stop();
         }
+        stopper.stop();
+        signals.next().await;
+        // The executors go with the process.
+        std::process::exit(130);
     });
     supervisor.run(orders, reports).await;
     match handle.ended().await {
         SessionEnd::Stopped => Ok(()),
         end => Err(end.into_error()),
-    }
-}
-
-/// What coordinators ask of the worker.
-struct Side {
-    logs: LogFolder,
-    statistics: Statistics,
-    clients: mpsc::Sender<ClientRun>,
-}
-
-impl WorkerSide for Side {
-    fn stats(&self) -> WorkerStats {
-        self.statistics.take()
-    }
-
-    fn last_stats(&self, tasks: &[(JobId, AttemptId)]) -> WorkerStats {
-        self.statistics.of(tasks)
-    }
-
-    fn list_logs(&self) -> Result<Vec<LogFile>> {
-        self.logs.list()
-    }
-
-    fn read_log(&self, name: &str, offset: u64, length_max: u32) -> Result<FilePart> {
-        let (bytes, size) = self.logs.read(name, offset, length_max)?;
-        Ok(FilePart { bytes, size })
-    }
-
-    fn run_program(
-        &self,
-        program: ProgramRef,
-        rest_address: String,
-        plan_only: bool,
-    ) -> BoxFuture<'static, Result<ProgramRun>> {
-        let clients = self.clients.clone();
-        Box::pin(async move {
-            let (answer, answered) = oneshot::channel();
-            let stopping = || Error::new(ErrorKind::Cancelled, "the worker is ending");
-            let wish = ClientRun { program, rest_address, plan_only, answer };
-            clients.send(wish).await.map_err(|_| stopping())?;
-            answered.await.map_err(|_| stopping())?
-        })
     }
 }
 

@@ -20,6 +20,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
 
 use crate::executor::environment::{Environment, RuntimeOptions, VARIABLE};
 use crate::leftovers;
+use crate::rotate::Rotation;
 use crate::supervisor::child::{self, Process, Start, describe};
 use crate::supervisor::clients::Clients;
 use crate::supervisor::control_socket;
@@ -30,7 +31,6 @@ use crate::supervisor::logs::new_log;
 use crate::supervisor::machine::{Action, Deadlines, Event, ExecutorNumber, Machine};
 use crate::supervisor::old_logs::remove_old;
 use crate::supervisor::program_cache::{ProgramCache, ProgramSource};
-use crate::supervisor::rotate::Rotation;
 use crate::supervisor::statistics::{Statistics, usage};
 
 /// Incidents that may wait for the loop.
@@ -216,6 +216,10 @@ impl Supervisor {
             last_term: 0,
             listeners,
         })
+    }
+
+    pub(super) fn links(&self) -> Rc<Links> {
+        self.inner.links.clone()
     }
 
     /// What runs programs as clients, beside the executors.

@@ -42,6 +42,7 @@ fn run(hadoop: &Hadoop, role: &str) -> Application {
         cores: 1,
         attempts: 2,
         launch: Launch {
+            tokens: Default::default(),
             files: [("program".into(), file)].into(),
             environment: [(ROLE.into(), role.into()), (SCHEDULER.into(), scheduler)].into(),
             command: format!(

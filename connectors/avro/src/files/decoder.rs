@@ -1,10 +1,9 @@
 //! Blocks to records.
 
-use std::fs::File;
 use std::io::{BufReader, Read, Seek, SeekFrom};
 
 use flott_connectors::bad_record::Undecodable;
-use flott_connectors::files::{BlockDecoder, BlockFile, BlockProgress, Rejects};
+use flott_connectors::files::{BlockDecoder, BlockFile, BlockProgress, InputFile, Rejects};
 use flott_dataflow::batch::Record;
 use flott_schema::{Error, Result};
 
@@ -28,7 +27,7 @@ pub struct ContainerDecoder<T: Record> {
 }
 
 struct Open<T: Record> {
-    file: BufReader<File>,
+    file: BufReader<InputFile>,
     length: u64,
     header: Header,
     prepared: Prepared<T>,
@@ -66,6 +65,10 @@ impl<T: Record> BlockDecoder for ContainerDecoder<T> {
     type Record = T;
 
     fn open(&mut self, file: BlockFile) -> Result<()> {
+        self.open_input(file.into())
+    }
+
+    fn open_input(&mut self, file: BlockFile<InputFile>) -> Result<()> {
         self.open = None;
         let mut reader = BufReader::with_capacity(SEARCH_BYTES, file.file);
         let header = Header::read((&mut reader).take(file.length)).map_err(damaged)?;

@@ -16,7 +16,7 @@ use orc_rust::statistics::TypeStatistics;
 use orc_rust::stripe::Stripe;
 use orc_rust::{ArrowSchemaOptions, TimestampPrecision};
 
-use flott_connectors::files::BlockFile;
+use flott_connectors::files::{BlockFile, InputFile};
 use flott_schema::{Error, Result};
 
 use super::tail::{Chunks, look_over};
@@ -39,7 +39,7 @@ pub struct OrcFile {
 
 impl OrcFile {
     /// Reads the end of the file.
-    pub fn open(file: BlockFile) -> Result<Self> {
+    pub fn open(file: BlockFile<InputFile>) -> Result<Self> {
         let pieces = Pieces::new(file.file, file.length);
         let chunks = look_over(&pieces)?;
         let mut streams = Streams { pieces, chunks: None };

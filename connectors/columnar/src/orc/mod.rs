@@ -10,7 +10,7 @@ mod times;
 
 use std::path::PathBuf;
 
-use flott_connectors::files::BlockFile;
+use flott_connectors::files::{BlockFile, InputFile};
 use flott_dataflow::batch::Record;
 use flott_schema::Result;
 
@@ -25,7 +25,7 @@ pub struct Orc;
 impl Kind for Orc {
     type Opened = file::OrcFile;
 
-    fn open(&self, file: BlockFile) -> Result<file::OrcFile> {
+    fn open(&self, file: BlockFile<InputFile>) -> Result<file::OrcFile> {
         file::OrcFile::open(file)
     }
 }

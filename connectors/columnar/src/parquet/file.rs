@@ -15,7 +15,7 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 use parquet::file::reader::{ChunkReader, Length};
 
-use flott_connectors::files::BlockFile;
+use flott_connectors::files::{BlockFile, InputFile};
 use flott_schema::{Error, Result};
 
 use super::footer::{look_over, page_bytes};
@@ -41,8 +41,8 @@ pub struct ParquetFile {
 
 impl ParquetFile {
     /// Reads the footer. Pages that are larger than `page_bytes_max` when decompressed are refused.
-    pub fn open(file: BlockFile, page_bytes_max: u64) -> Result<Self> {
-        let now = file.file.metadata().map_or(file.length, |metadata| metadata.len());
+    pub fn open(file: BlockFile<InputFile>, page_bytes_max: u64) -> Result<Self> {
+        let now = file.file.length().unwrap_or(file.length);
         let pieces = Pieces::new(file.file, file.length);
         if now != file.length {
             return Err(Error::bad_input(format!(

@@ -10,7 +10,7 @@ mod schema;
 
 use std::path::PathBuf;
 
-use flott_connectors::files::BlockFile;
+use flott_connectors::files::{BlockFile, InputFile};
 use flott_dataflow::batch::Record;
 use flott_schema::{Error, Result};
 
@@ -35,7 +35,7 @@ impl Default for Parquet {
 impl Kind for Parquet {
     type Opened = file::ParquetFile;
 
-    fn open(&self, file: BlockFile) -> Result<file::ParquetFile> {
+    fn open(&self, file: BlockFile<InputFile>) -> Result<file::ParquetFile> {
         file::ParquetFile::open(file, self.page_bytes_max)
     }
 }

@@ -8,6 +8,7 @@ use flott_dataflow::batch::Record;
 use flott_schema::{Error, Result};
 
 use crate::bad_record::{BadRecords, Place, Undecodable, excerpt};
+use crate::fs::InputFile;
 
 /// How files of blocks become records.
 pub trait BlockFormat: Clone + Send + 'static {
@@ -28,9 +29,9 @@ pub trait BlockFormat: Clone + Send + 'static {
 /// A file to read, open at its beginning.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct BlockFile {
+pub struct BlockFile<F = File> {
     /// The file.
-    pub file: File,
+    pub file: F,
     /// Its length when it was listed, at least one byte. It may have grown since; what is behind does not count.
     pub length: u64,
     /// Where it is.
@@ -41,6 +42,12 @@ impl BlockFile {
     /// An open file.
     pub fn new(file: File, length: u64, path: PathBuf) -> Self {
         BlockFile { file, length, path }
+    }
+}
+
+impl From<BlockFile> for BlockFile<InputFile> {
+    fn from(local: BlockFile) -> Self {
+        BlockFile { file: local.file.into(), length: local.length, path: local.path }
     }
 }
 
@@ -63,6 +70,11 @@ pub trait BlockDecoder: 'static {
 
     /// Opens a file, and forgets the one before.
     fn open(&mut self, file: BlockFile) -> Result<()>;
+
+    /// The same for a file that may be remote. The default downloads a remote file whole; override it to fetch only the blocks that are read.
+    fn open_input(&mut self, file: BlockFile<InputFile>) -> Result<()> {
+        self.open(BlockFile::new(file.file.into_local()?, file.length, file.path))
+    }
 
     /// Goes to the first block that begins at `offset` or behind it, and past its first `skip` rows. Answers where the block begins; `None` if
     /// there is none up to the end of the file. That must follow from the file and the offset alone, so that all tasks agree.

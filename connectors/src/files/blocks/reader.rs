@@ -108,8 +108,8 @@ fn open_file<'a, D: BlockDecoder>(
         *open = None;
         let (file, _) = open_listed(&split.path, split.length)?;
         let name = split.path.display().to_string();
-        let file = BlockFile::new(file, split.length, split.path.clone());
-        decoder.open(file).map_err(|error| error.at(&name))?;
+        let file = BlockFile { file, length: split.length, path: split.path.clone() };
+        decoder.open_input(file).map_err(|error| error.at(&name))?;
         *open = Some(OpenFile { path: split.path.clone(), length: split.length, name });
     }
     open.as_ref().ok_or_else(|| Error::internal("a file was opened and is not there"))

@@ -88,7 +88,8 @@ impl<F: BlockFormat> Source for BlockFiles<F> {
         }
         self.format.check()?;
         // No format of blocks has files without a byte. In a watched folder somebody may be about to write one.
-        let files = if self.interval.is_none() { list_files(&self.path)? } else { Vec::new() };
+        let is_checked = self.interval.is_none() && crate::fs::local(&self.path)?.is_some();
+        let files = if is_checked { list_files(&self.path)? } else { Vec::new() };
         match files.iter().find(|file| file.length == 0) {
             Some(file) => Err(Error::bad_input(format!(
                 "'{}' is empty; was it written to the end? Write it again, or remove it",

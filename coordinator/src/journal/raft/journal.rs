@@ -365,6 +365,7 @@ impl Journal for RaftJournal {
                 SMALL_EVENT_BYTES + failure.as_ref().map_or(0, text)
             }
             Event::WorkerLost { .. }
+            | Event::WorkerDraining { .. }
             | Event::CancelRequested { .. }
             | Event::SlotWaitExpired { .. }
             | Event::RestartDelayExpired { .. }

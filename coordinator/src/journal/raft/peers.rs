@@ -4,7 +4,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
-use std::os::fd::AsRawFd;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -237,18 +236,7 @@ impl Peer {
 /// `silence_ms`, instead of ever more rarely.
 fn prepare(stream: &TcpStream, silence_ms: u64) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let silence_ms = libc::c_int::try_from(silence_ms).unwrap_or(libc::c_int::MAX);
-    // SAFETY: the descriptor is open as long as `stream`, and the option's value is the four bytes pointed to.
-    let done = unsafe {
-        libc::setsockopt(
-            stream.as_raw_fd(),
-            libc::IPPROTO_TCP,
-            libc::TCP_USER_TIMEOUT,
-            (&raw const silence_ms).cast(),
-            size_of::<libc::c_int>() as libc::socklen_t,
-        )
-    };
-    if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    flott_host::limit_silence(stream, Duration::from_millis(silence_ms))
 }
 
 /// Ends the tasks of a connection that did not come about.

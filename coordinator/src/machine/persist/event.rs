@@ -23,6 +23,10 @@ impl Wire for Event {
                 form.set_worker(worker.0);
                 profile.write(form.init_profile())
             }
+            Event::WorkerDraining { worker, .. } => {
+                form.init_worker_draining().set_worker(worker.0);
+                Ok(())
+            }
             Event::WorkerLost { worker, .. } => {
                 form.init_worker_lost().set_worker(worker.0);
                 Ok(())
@@ -122,6 +126,9 @@ impl Wire for Event {
                 profile: fields::required("profile", form.has_profile(), form.get_profile())?,
                 at_ms,
             },
+            event::WorkerDraining(form) => {
+                Event::WorkerDraining { worker: WorkerId(form.get_worker()), at_ms }
+            }
             event::WorkerLost(form) => Event::WorkerLost { worker: WorkerId(form.get_worker()), at_ms },
             event::WorkerReturned(form) => Event::WorkerReturned {
                 worker: WorkerId(form.get_worker()),

@@ -24,7 +24,7 @@ use crate::rest::error::ApiError;
 use crate::rest::gate::Api;
 use crate::rest::path::Parameters;
 use crate::rest::route::SnapshotPart;
-use crate::service::SnapshotRequest;
+use crate::service::{CoordinatorError, SnapshotRequest};
 
 /// How long a look at the storage of snapshots may take.
 const STORAGE_DEADLINE: Duration = Duration::from_secs(5);
@@ -155,8 +155,21 @@ fn format_of(given: Option<&str>) -> Result<SavepointFormat, ApiError> {
 
 async fn request(api: &Api, job: JobId, request: SnapshotRequest) -> Result<HttpResponse, ApiError> {
     let operation = request.operation;
-    api.services.handle.request_snapshot(job, request).await?;
+    begin(api, job, request).await?;
     Ok(begun(operation, StatusCode::ACCEPTED))
+}
+
+/// A rescale waits some seconds for workers that are started for it; after that the client has to repeat it.
+async fn begin(api: &Api, job: JobId, request: SnapshotRequest) -> Result<(), CoordinatorError> {
+    const PAUSE: Duration = Duration::from_millis(100);
+    const ATTEMPTS: u32 = 50;
+    for _ in 1..ATTEMPTS {
+        match api.services.handle.request_snapshot(job, request.clone()).await {
+            Err(CoordinatorError::AwaitsWorkers { .. }) => tokio::time::sleep(PAUSE).await,
+            answer => return answer,
+        }
+    }
+    api.services.handle.request_snapshot(job, request).await
 }
 
 /// The number by which what came of a request is asked for.
@@ -314,7 +327,7 @@ async fn require(api: &Api, job: JobId, mut asked: Asked<'_>) -> Result<HttpResp
             false => accepted(StatusCode::OK),
         });
     }
-    api.services.handle.request_snapshot(job, rescaling(wanted, operation)).await?;
+    begin(api, job, rescaling(wanted, operation)).await?;
     Ok(begun(operation, StatusCode::OK))
 }
 

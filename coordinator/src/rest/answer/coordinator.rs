@@ -73,13 +73,10 @@ pub(super) fn environment() -> Body {
 
 /// The threads of this process, as `/proc` tells.
 fn own_threads() -> Vec<ThreadInfo> {
-    let folders = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    let thread = |folder: std::fs::DirEntry| {
-        let read = |name: &str| std::fs::read_to_string(folder.path().join(name));
-        let wchan = read("wchan").unwrap_or_default();
-        ThreadInfo::parse(std::process::id(), None, &read("stat").ok()?, &wchan)
-    };
-    folders.filter_map(thread).collect()
+    let process = std::process::id();
+    flott_host::thread_states(process)
+        .filter_map(|(stat, wchan)| ThreadInfo::parse(process, None, &stat, &wchan))
+        .collect()
 }
 
 /// The metrics of the coordinator by Flink's names.

@@ -112,6 +112,7 @@ async fn now(
             let jobs = api.services.handle.read("jobs", jobs).await?;
             Ok(json(&jobs))
         }
+        Route::JobsTrends => Ok(json(&api.trends.recent((api.options.now_ms)()))),
         Route::JobsHealth => jobs::health(api, &asked.parameters).await,
         Route::JobsMetrics => jobs::metrics_of_all(api, &asked.parameters).await,
         Route::Submit => submit::submit(api, asked).await,

@@ -10,6 +10,7 @@ use super::jobs::{numbers, of_job};
 use crate::machine::VertexRecord;
 use crate::rest::body::{self as bodies, Body, Hosts, Numbers};
 use crate::rest::error::ApiError;
+use crate::rest::flames;
 use crate::rest::gate::Api;
 use crate::rest::metrics::{self, Metrics};
 use crate::rest::path::Parameters;
@@ -34,6 +35,9 @@ pub(super) async fn told(
     part: VertexPart,
     parameters: &Parameters,
 ) -> Result<Body, ApiError> {
+    if part == VertexPart::FlameGraph {
+        return flame_graph(api, job, vertex, parameters).await;
+    }
     let now_ms = (api.options.now_ms)();
     let numbers = numbers(api, job);
     let parameters = parameters.clone();
@@ -54,7 +58,7 @@ pub(super) async fn told(
             VertexPart::Accumulators => {
                 Body::of(&json!({ "id": vertex.id.to_string(), "user-accumulators": [] }))
             }
-            VertexPart::FlameGraph => Body::of(&json!({ "endTimestamp": FLAME_GRAPHS_DISABLED })),
+            VertexPart::FlameGraph => unreachable!("answered above"),
             VertexPart::SubtasksMetrics => return subtasks_metrics(vertex, &numbers, &parameters),
             VertexPart::SubtasksAccumulators => subtasks_accumulators(vertex, tasks, &hosts),
             VertexPart::Subtask { subtask, attempt } => {
@@ -82,8 +86,20 @@ pub(super) async fn told(
     answer.await?
 }
 
-/// What Flink gives for the end of a flame graph where they are switched off.
-const FLAME_GRAPHS_DISABLED: i64 = -2;
+async fn flame_graph(
+    api: &Api,
+    job: JobId,
+    vertex: VertexId,
+    parameters: &Parameters,
+) -> Result<Body, ApiError> {
+    let subtask = parameters.number("subtaskindex")?;
+    let tasks = of_job(api, job, move |_, record| {
+        let position = record.graph().vertices.iter().position(|known| known.id == vertex);
+        let record = &record.vertices()[position.ok_or_else(|| no_vertex(job, vertex))?];
+        task(record, subtask.unwrap_or(0)).map(|_| flames::tasks_of(record, subtask))
+    });
+    flames::graph(api, (job, vertex, subtask), tasks.await??, parameters.get("type").unwrap_or("full"))
+}
 
 fn no_vertex(job: JobId, vertex: VertexId) -> ApiError {
     ApiError::not_found(format!("No vertex with ID '{vertex}' found in job {job}."))

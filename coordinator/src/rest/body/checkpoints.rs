@@ -93,6 +93,9 @@ fn one(job: &JobRecord, one: &CheckpointRecord, stats: Option<CheckpointStats>, 
         "tasks": {},
     });
     merge(&mut found, numbers(&stats, duration_ms(one, now_ms), one.tasks));
+    if one.purpose == Purpose::Rescale {
+        found["is_rescale"] = true.into();
+    }
     let checkpoints = job.checkpoints();
     match &one.outcome {
         CheckpointOutcome::Pending => {}
@@ -181,6 +184,11 @@ pub(in crate::rest) fn details(
         (vertex.id.to_string(), of_vertex(record, vertex.id, vertex.parallelism, details, now_ms))
     });
     found["tasks"] = Value::Object(vertices.collect());
+    let operators = job.graph().vertices.iter().flat_map(|vertex| &vertex.operators).filter_map(|operator| {
+        let bytes = details?.operator_bytes.get(&operator.id)?;
+        Some(json!({ "id": operator.id.to_string(), "name": operator.name, "state_size": bytes }))
+    });
+    found["operators"] = operators.collect();
     Body::of(&found)
 }
 

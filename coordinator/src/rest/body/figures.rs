@@ -58,6 +58,48 @@ struct VertexFigures {
     pending_records: Option<u64>,
     late_records_dropped: u64,
     undecodable_records: u64,
+    /// Time that a task works on one batch; null: none was read lately.
+    batch_ms: Option<f64>,
+}
+
+/// The queues of an edge, over the tasks that read it.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct EdgeFigures {
+    source: String,
+    target: String,
+    tasks: usize,
+    wait_ms: Spread,
+    /// Share of the credit that the fullest channel of a task uses.
+    fill: Spread,
+}
+
+fn of_edges(job: &JobRecord, numbers: &Numbers) -> Vec<EdgeFigures> {
+    let graph = job.graph();
+    let of_edge = |(index, (source, target)): (usize, (usize, usize))| {
+        let queue = |task: &TaskSamples| {
+            task.latest.value.inputs.iter().find(|input| input.edge as usize == index).copied()
+        };
+        let mut tasks = running(&job.vertices()[target], numbers);
+        tasks.retain(|task| queue(task).is_some());
+        EdgeFigures {
+            source: graph.vertices[source].id.to_string(),
+            target: graph.vertices[target].id.to_string(),
+            tasks: tasks.len(),
+            wait_ms: Spread::of(&tasks, |task| queue(task).unwrap_or_default().wait_us as f64 / 1_000.0),
+            fill: Spread::of(&tasks, |task| f64::from(queue(task).unwrap_or_default().fill_percent) / 100.0),
+        }
+    };
+    edges(graph).into_iter().enumerate().map(of_edge).collect()
+}
+
+fn running<'a>(record: &VertexRecord, numbers: &'a Numbers) -> Vec<&'a TaskSamples> {
+    record
+        .tasks()
+        .iter()
+        .filter(|task| task.state() == TaskState::Running)
+        .filter_map(|task| numbers.of(task))
+        .collect()
 }
 
 /// The part of the time that a number in milliseconds grows by.
@@ -71,13 +113,14 @@ fn pending(samples: &TaskSamples) -> Option<u64> {
 
 impl VertexFigures {
     fn of(id: String, record: &VertexRecord, numbers: &Numbers) -> Self {
-        let running = record.tasks().iter().filter(|task| task.state() == TaskState::Running);
-        let tasks: Vec<&TaskSamples> = running.filter_map(|task| numbers.of(task)).collect();
+        let tasks = running(record, numbers);
         let rate = |of: fn(&TaskStats) -> u64| Spread::of(&tasks, |samples| samples.per_second(of));
         let share = |of: fn(&TaskStats) -> u64| Spread::of(&tasks, |samples| share(samples, of));
         let operators = || tasks.iter().flat_map(|samples| &samples.latest.value.operators);
+        let batches = rate(|stats| stats.batches_in).sum;
         VertexFigures {
             id,
+            batch_ms: (batches > 0.0).then(|| rate(|stats| stats.busy_ms).sum / batches),
             tasks: tasks.len(),
             records_in_per_second: rate(|stats| stats.records_in),
             records_out_per_second: rate(|stats| stats.records_out),
@@ -124,9 +167,13 @@ fn bottleneck(edges: &[(usize, usize)], figures: &[VertexFigures]) -> Option<usi
 pub(in crate::rest) fn figures(job: &JobRecord, numbers: &Numbers, now_ms: u64) -> Body {
     let vertices = of_vertices(job, numbers);
     let bottleneck = bottleneck(&edges(job.graph()), &vertices).map(|place| vertices[place].id.clone());
-    Body::of(
-        &json!({ "now": now_ms, "restarts": job.restarts(), "bottleneck": bottleneck, "vertices": vertices }),
-    )
+    Body::of(&json!({
+        "now": now_ms,
+        "restarts": job.restarts(),
+        "bottleneck": bottleneck,
+        "vertices": vertices,
+        "edges": of_edges(job, numbers),
+    }))
 }
 
 /// What the rows of [`subtask_figures`] hold.

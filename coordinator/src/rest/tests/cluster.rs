@@ -67,6 +67,7 @@ impl ReadStats for Played {
         let sample = |task: TaskId, at_ms: u64| {
             let grown = (at_ms - START_MS) / 1_000;
             let value = TaskStats {
+                inputs: vec![flott_schema::stats::InputStats { edge: 0, wait_us: 2_500, fill_percent: 50 }],
                 job,
                 attempt: flott_schema::ids::AttemptId { task, job_epoch: 0, attempt: 0 },
                 records_in: 1_000 * grown,

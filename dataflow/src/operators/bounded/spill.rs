@@ -3,9 +3,8 @@
 //! A file is a row of blocks, each the wire form of a batch. Where a block lies and its CRC-32C stay in memory: the
 //! file is worth nothing without its operator, and what stays in memory cannot be damaged with it.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{ErrorKind as IoErrorKind, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -61,7 +60,7 @@ impl SpillFile {
             let number = FILES.fetch_add(1, Ordering::Relaxed);
             let subtask = ctx.task.subtask;
             let path = scratch.join(format!("{name}-{subtask}-{}-{number}.spill", std::process::id()));
-            let opened = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
+            let opened = flott_host::private_file().read(true).append(true).create_new(true).open(&path);
             match opened {
                 Ok(file) => return Ok(SpillFile { file, path, len: 0, bytes: Vec::new() }),
                 // Left behind by a process of the same number that was killed.
@@ -89,8 +88,7 @@ impl SpillFile {
     /// Reads a block.
     pub fn read<T: Record>(&self, block: Block) -> Result<Batch<T>> {
         let mut bytes = vec![0; block.len];
-        self.file
-            .read_exact_at(&mut bytes, block.offset)
+        flott_host::read_exact_at(&self.file, &mut bytes, block.offset)
             .map_err(|error| failed("reading", &self.path, error))?;
         let checksum = crc32c::crc32c(&bytes);
         if checksum != block.checksum {

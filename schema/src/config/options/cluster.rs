@@ -31,6 +31,9 @@ options! {
     REGISTRATION_TIMEOUT: Duration = "worker.registration.timeout", default("5 min"),
         also(&["taskmanager.registration.timeout"]), check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
+    /// How long a worker that gets SIGTERM waits for its jobs to move to other workers. 0: it ends at once, and they restart.
+    WORKER_DRAIN_TIMEOUT: Duration = "worker.drain-timeout", default("0 s");
+
     /// Time between two attempts to make a cancelled task end.
     TASK_CANCELLATION_INTERVAL: Duration = "task.cancellation.interval", default("30 s"),
         deprecated(&["task.cancellation-interval"]), check(checks::longer_than_zero, checks::LONGER_THAN_ZERO),

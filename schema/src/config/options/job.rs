@@ -33,6 +33,10 @@ options! {
     /// Name of the job; where it is not set, the program gives one.
     PIPELINE_NAME: Option<String> = "pipeline.name";
 
+    /// Id of the job on a cluster: 32 hexadecimal digits, or a UUID. A submission that is repeated with it starts no second job. Use a
+    /// new one for each new job, since checkpoints are stored under it. Not set: random.
+    PIPELINE_JOB_ID: Option<String> = "pipeline.job-id";
+
     /// Number of parallel subtasks of an operator for which the job gives none.
     PARALLELISM_DEFAULT: u32 = "parallelism.default", default("1"), check(is_parallelism, "a whole number from 1 to 32768");
 

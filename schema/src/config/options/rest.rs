@@ -64,9 +64,8 @@ options! {
         fallback(&["web.refresh-interval", "jobmanager.web.refresh-interval"]),
         no_effect("answers are not kept, and always tell how it is now");
 
-    /// Whether flame graphs of running tasks can be asked for.
-    REST_FLAMEGRAPH_ENABLED: bool = "rest.flamegraph.enabled", default("false"),
-        no_effect("there are no flame graphs; use `perf` on the executor's process");
+    /// Whether flame graphs of running tasks can be asked for. Sampling interrupts their threads with the signal SIGPROF.
+    REST_FLAMEGRAPH_ENABLED: bool = "rest.flamegraph.enabled", default("false");
 
     /// Whether profiles of processes can be asked for.
     REST_PROFILING_ENABLED: bool = "rest.profiling.enabled", default("false"),

@@ -20,6 +20,13 @@ options! {
     /// `flott-audit.log` in `env.log.dir`.
     COORDINATOR_AUDIT_LOG: Option<String> = "coordinator.audit-log";
 
+    /// Keytab with which Flott logs in to a Hadoop cluster that asks for Kerberos, for as long as it runs. On YARN it is sent to all
+    /// containers. Not set: the delegation token in `HADOOP_TOKEN_FILE_LOCATION`, else the tickets of `kinit`.
+    KERBEROS_KEYTAB: Option<String> = "security.kerberos.login.keytab";
+
+    /// Principal to log in as. Not set: the first one in the keytab or ticket cache.
+    KERBEROS_PRINCIPAL: Option<String> = "security.kerberos.login.principal";
+
     /// Whether coordinators, workers and the processes of jobs speak TLS with each other. Each side shows its certificate.
     SSL_INTERNAL_ENABLED: bool = "security.ssl.internal.enabled", default("false");
 

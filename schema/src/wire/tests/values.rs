@@ -502,6 +502,11 @@ fn operator_stats() -> impl Strategy<Value = OperatorStats> {
 fn task_stats() -> impl Strategy<Value = TaskStats> {
     (job_id(), attempt(), any::<[u64; 9]>(), option::of(any::<i64>()), vec(operator_stats(), 0..3)).prop_map(
         |(job, attempt, counts, input_watermark_ms, operators)| TaskStats {
+            inputs: vec![crate::stats::InputStats {
+                edge: counts[0] as u32,
+                wait_us: counts[1],
+                fill_percent: counts[2] as u8,
+            }],
             job,
             attempt,
             records_in: counts[0],

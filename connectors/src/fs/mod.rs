@@ -1,0 +1,145 @@
+//! File operations on local paths and on `file://`, `hdfs://` and `s3://` URIs alike.
+//!
+//! Who may call it: the file sources and sinks. All calls block. What must never happen here: a URI that is taken for a relative path.
+
+mod input;
+mod output;
+mod read_ahead;
+
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use flott_schema::Result;
+use flott_storage::remote::{Status, Target};
+
+pub use input::InputFile;
+pub use output::OutputFile;
+
+/// What a path leads to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    File,
+    Folder,
+    /// A device, pipe or socket.
+    Other,
+}
+
+/// What is known of a path, with links followed.
+#[derive(Clone, Copy, Debug)]
+pub struct Metadata {
+    pub kind: Kind,
+    pub length: u64,
+    /// Nanoseconds since the epoch; 0 if unknown.
+    pub modified_ns: u128,
+}
+
+impl From<std::fs::Metadata> for Metadata {
+    fn from(local: std::fs::Metadata) -> Self {
+        let modified = local.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let kind = match (local.is_file(), local.is_dir()) {
+            (true, _) => Kind::File,
+            (_, true) => Kind::Folder,
+            _ => Kind::Other,
+        };
+        Metadata { kind, length: local.len(), modified_ns: modified.map_or(0, |since| since.as_nanos()) }
+    }
+}
+
+impl From<Status> for Metadata {
+    fn from(remote: Status) -> Self {
+        let kind = if remote.is_folder { Kind::Folder } else { Kind::File };
+        Metadata { kind, length: remote.length, modified_ns: u128::from(remote.modified_ms) * 1_000_000 }
+    }
+}
+
+/// An entry of a folder.
+pub struct Child {
+    pub name: OsString,
+    pub path: PathBuf,
+    /// False for a link to a folder.
+    pub is_folder: bool,
+    /// Remote listings include it, which saves a request per file.
+    listed: Option<Metadata>,
+}
+
+impl Child {
+    pub fn metadata(&self) -> io::Result<Metadata> {
+        self.listed.map_or_else(|| metadata(&self.path), Ok)
+    }
+}
+
+fn parse(path: &Path) -> Result<Target> {
+    path.to_str().map_or_else(|| Ok(Target::Local(path.into())), Target::parse)
+}
+
+fn target(path: &Path) -> io::Result<Target> {
+    parse(path).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string()))
+}
+
+/// The path on this host; `None` for a remote one. Refuses a malformed URI.
+///
+/// Checks before a job starts go no further for remote paths: only the cluster needs access to them, not the client.
+pub fn local(path: &Path) -> Result<Option<PathBuf>> {
+    Ok(match parse(path)? {
+        Target::Local(path) => Some(path),
+        Target::Remote(_) => None,
+    })
+}
+
+/// Whether it is in an object store: there a rename is not atomic, and an empty folder does not exist.
+pub fn is_object(path: &Path) -> bool {
+    matches!(parse(path), Ok(Target::Remote(remote)) if remote.is_object())
+}
+
+pub fn metadata(path: &Path) -> io::Result<Metadata> {
+    match target(path)? {
+        Target::Local(path) => std::fs::metadata(path).map(Metadata::from),
+        Target::Remote(remote) => remote.status().map(Metadata::from),
+    }
+}
+
+/// The same; `None` if the path does not exist.
+pub fn find(path: &Path) -> io::Result<Option<Metadata>> {
+    match metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// The entries of a folder, in no order.
+pub fn children(folder: &Path) -> io::Result<Vec<Child>> {
+    let child =
+        |name: OsString, is_folder, listed| Child { path: folder.join(&name), name, is_folder, listed };
+    match target(folder)? {
+        Target::Local(path) => {
+            let of = |entry: std::fs::DirEntry| {
+                child(entry.file_name(), entry.file_type().is_ok_and(|kind| kind.is_dir()), None)
+            };
+            std::fs::read_dir(path)?.map(|entry| entry.map(of)).collect()
+        }
+        Target::Remote(remote) => {
+            let listed = remote.list()?.into_iter();
+            Ok(listed
+                .map(|(name, status)| child(name.into(), status.is_folder, Some(status.into())))
+                .collect())
+        }
+    }
+}
+
+/// Renames a file within its folder, replacing `to`.
+pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    match (target(from)?, target(to)?) {
+        (Target::Local(from), Target::Local(to)) => std::fs::rename(from, to),
+        (Target::Remote(from), Target::Remote(to)) => from.rename(&to),
+        _ => Err(io::ErrorKind::CrossesDevices.into()),
+    }
+}
+
+pub fn remove_file(path: &Path) -> io::Result<()> {
+    match target(path)? {
+        Target::Local(path) => std::fs::remove_file(path),
+        Target::Remote(remote) => remote.remove(),
+    }
+}

@@ -1,0 +1,48 @@
+//! Moves jobs off a worker that is about to end.
+//!
+//! A move is a rescale to the same parallelism: the job stops at a checkpoint and continues on other slots, without a restart and without
+//! processing a record twice. Batch tasks run to their end. Each heartbeat of the worker drives one step, so a new leader simply continues.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flott_schema::ids::{JobId, WorkerId};
+use flott_schema::snapshot::SnapshotKind;
+
+use super::error::CoordinatorError;
+use super::handle::Handle;
+use super::snapshots::SnapshotRequest;
+use crate::machine::{ClusterState, Event, OperationId, Purpose};
+
+impl Handle {
+    /// Takes the next step in draining a worker. True: it may end.
+    pub async fn drain_worker(&self, worker: WorkerId) -> Result<bool, CoordinatorError> {
+        let takes_tasks = move |state: &ClusterState| {
+            state.workers().get(&worker).is_some_and(|record| !record.is_draining())
+        };
+        if self.read("drain", takes_tasks).await? {
+            tracing::info!(worker = worker.0, "worker is draining");
+            self.write("drain", move |at_ms| Event::WorkerDraining { worker, at_ms }).await?;
+        }
+        if let Some((job, request)) = self.read("drain", move |state| next_move(state, worker)).await? {
+            self.request_snapshot(job, request).await?;
+        }
+        self.read("drain", move |state| state.is_drained(worker)).await
+    }
+}
+
+/// One job at a time, so that no two count on the same free slots.
+fn next_move(state: &ClusterState, worker: WorkerId) -> Option<(JobId, SnapshotRequest)> {
+    let mut closing = state.open_jobs().filter_map(|job| state.job(job)?.checkpoints().closing());
+    if closing.any(|closing| closing.purpose == Purpose::Rescale && closing.parallelism.is_empty()) {
+        return None;
+    }
+    let parallelism = BTreeMap::new();
+    let owners = state.workers().get(&worker)?.owners().iter().flatten();
+    let jobs: BTreeSet<JobId> = owners.map(|owner| owner.job).collect();
+    let job = jobs.into_iter().filter_map(|job| state.job(job)).find(|job| {
+        job.snapshot_obstacle().or_else(|| job.rescale_obstacle(&parallelism, state.slots())).is_none()
+    })?;
+    let operation = OperationId(u128::from(worker.0) << 64 | u128::from(job.checkpoints().last_id()));
+    let (kind, purpose) = (SnapshotKind::Checkpoint, Purpose::Rescale);
+    Some((job.id(), SnapshotRequest { kind, purpose, target: None, parallelism, operation }))
+}

@@ -1,0 +1,142 @@
+//! Linux and macOS.
+
+use std::fs::{File, Metadata, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::{Command, ExitStatus};
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::EndSignal;
+
+/// Listens for requests to end the process, in place of their default action.
+pub struct EndSignals {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl EndSignals {
+    /// Must be called inside a tokio runtime.
+    pub fn listen() -> io::Result<Self> {
+        Ok(EndSignals {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+        })
+    }
+
+    /// Waits for the next one.
+    pub async fn next(&mut self) -> EndSignal {
+        tokio::select! {
+            _ = self.interrupt.recv() => EndSignal::Interrupt,
+            _ = self.terminate.recv() => EndSignal::Terminate,
+        }
+    }
+}
+
+/// Reads at an offset.
+pub fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+    file.read_at(buffer, offset)
+}
+
+/// Writes at an offset.
+pub fn write_all_at(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
+    file.write_all_at(bytes, offset)
+}
+
+/// Makes a folder's entries durable.
+pub fn sync_folder(folder: &Path) -> io::Result<()> {
+    File::open(folder)?.sync_all()
+}
+
+/// Options for a file that only its owner may read.
+pub fn private_file() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.mode(0o600);
+    options
+}
+
+/// Creates a folder, and those above it, for its owner alone.
+pub fn create_private_folder(folder: &Path) -> io::Result<()> {
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
+}
+
+/// Whether every user may read the file.
+pub fn is_world_readable(file: &Metadata) -> bool {
+    file.mode() & 0o004 != 0
+}
+
+/// Whether the file may be run.
+pub fn is_executable(file: &Metadata) -> bool {
+    file.mode() & 0o111 != 0
+}
+
+/// Changes when the file is replaced by another.
+pub fn file_identity(file: &Metadata) -> u64 {
+    file.ino()
+}
+
+/// The user who owns the file.
+pub fn owner(file: &Metadata) -> Option<u32> {
+    Some(file.uid())
+}
+
+/// Gives `new` the owner and permissions of `old`.
+pub fn copy_access(old: &Metadata, new: &File) -> io::Result<()> {
+    let own = new.metadata()?;
+    if (old.uid(), old.gid()) != (own.uid(), own.gid()) {
+        fchown(new, Some(old.uid()), Some(old.gid()))?;
+    }
+    new.set_permissions(old.permissions())
+}
+
+/// Raises the limit of open files as far as allowed, and returns it.
+pub fn raise_open_files() -> io::Result<u64> {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the limit is written, and nothing else.
+    checked(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) })?;
+    // macOS reports no hard limit, and refuses more than OPEN_MAX.
+    let most = if cfg!(target_os = "macos") { limit.rlim_max.min(10_240) } else { limit.rlim_max };
+    if limit.rlim_cur < most {
+        limit.rlim_cur = most;
+        // SAFETY: the limit is read, and nothing else.
+        checked(unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &limit) })?;
+    }
+    Ok(limit.rlim_cur)
+}
+
+/// Has the child sent SIGTERM when this process dies. Only Linux can.
+pub fn end_with_this_process(command: &mut Command) {
+    #[cfg(target_os = "linux")]
+    // SAFETY: between fork and exec it makes one system call with numbers, and allocates nothing.
+    unsafe {
+        let prepare =
+            || checked(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGTERM as libc::c_ulong, 0, 0, 0));
+        std::os::unix::process::CommandExt::pre_exec(command, prepare);
+    }
+    let _ = command;
+}
+
+/// Sends a signal on to a child that has not been waited for.
+pub fn pass_on(signal: EndSignal, child: u32) {
+    let Ok(child) = libc::pid_t::try_from(child) else { return };
+    let number = if signal == EndSignal::Interrupt { libc::SIGINT } else { libc::SIGTERM };
+    // SAFETY: takes numbers only.
+    unsafe { libc::kill(child, number) };
+}
+
+/// The signal that ended a process.
+pub fn killed_by(status: ExitStatus) -> Option<i32> {
+    status.signal()
+}
+
+/// Lets a write to a closed pipe end the process silently.
+pub fn end_on_closed_pipe() {
+    // SAFETY: the default action needs no handler.
+    unsafe { libc::signal(libc::SIGPIPE, libc::SIG_DFL) };
+}
+
+fn checked(result: libc::c_int) -> io::Result<()> {
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}

@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Type-checks the library and the command for macOS and Windows. Nothing is linked or run, and C libraries are not compiled.
+# The Rust toolchain must have both targets: rustup target add aarch64-apple-darwin x86_64-pc-windows-msvc
+set -euo pipefail
+
+# Stands in for the C compilers and archivers of these systems.
+nothing=$CARGO_TARGET_DIR/no-compiler
+cat >"$nothing" <<'SCRIPT'
+#!/bin/sh
+for word; do case $word in *.o | *.a | *.lib) word=${word#-out:}; word=${word#-Fo}; [ -e "$word" ] || : >"$word" ;; esac; done
+SCRIPT
+chmod +x "$nothing"
+for target in aarch64-apple-darwin x86_64-pc-windows-msvc; do
+  TARGET_CC=$nothing TARGET_CXX=$nothing TARGET_AR=$nothing CRATE_CC_NO_DEFAULTS=1 BINDGEN_EXTRA_CLANG_ARGS=-ffreestanding \
+    cargo check --locked --quiet --target "$target" --lib --bin flott --example word_count
+done

@@ -1,0 +1,46 @@
+//! What containers on a Kerberos cluster are given: a delegation token for HDFS, and the user's keytab if there is one.
+
+use std::collections::BTreeMap;
+
+use flott::{Error, Result};
+use flott_yarn::credentials::Token;
+use flott_yarn::hdfs::Hdfs;
+use flott_yarn::kerberos::Login;
+use flott_yarn::site::Site;
+use serde::{Deserialize, Serialize};
+
+/// How an application gets tokens.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Delegation {
+    renewer: String,
+    service: String,
+    /// Without it the application has HDFS only until its first token reaches its maximum lifetime.
+    pub keytab: Option<Vec<u8>>,
+}
+
+/// Without the keytab.
+impl std::fmt::Debug for Delegation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Delegation").field("service", &self.service).finish_non_exhaustive()
+    }
+}
+
+impl Delegation {
+    /// `None` on a cluster without Kerberos.
+    pub fn of(site: &Site, login: &Login) -> Result<Option<Self>> {
+        if !site.is_secure()? {
+            return Ok(None);
+        }
+        let read = |path: &String| std::fs::read(path).map_err(|error| Error::io(path, error));
+        Ok(Some(Delegation {
+            renewer: site.token_renewer()?,
+            service: site.token_service(&site.file_system()?.authority)?,
+            keytab: login.keytab.as_ref().map(read).transpose()?,
+        }))
+    }
+
+    /// New tokens for a container.
+    pub fn tokens(&self, hdfs: &Hdfs) -> Result<BTreeMap<String, Token>> {
+        Ok([(self.service.clone(), hdfs.delegation_token(&self.renewer, &self.service)?)].into())
+    }
+}

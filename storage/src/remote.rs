@@ -1,0 +1,152 @@
+//! Files in HDFS and S3 behind the operations of a file system, for the file sources and sinks.
+
+use std::fs::File;
+use std::io::{self, Seek};
+use std::path::PathBuf;
+
+use flott_schema::{Error, Result};
+
+use crate::hdfs::Place;
+use crate::location::{self, Location};
+use crate::s3::Bucket;
+
+/// The largest object that S3 copies in one request, and so the largest that can be renamed.
+pub const OBJECT_BYTES_MAX: u64 = 5 << 30;
+
+/// What a path or URI names.
+pub enum Target {
+    /// A path on this host.
+    Local(PathBuf),
+    /// A file or folder in HDFS or S3.
+    Remote(Remote),
+}
+
+impl Target {
+    /// Reads a URI; anything else is a local path, and stays as it is. No server is contacted.
+    pub fn parse(text: &str) -> Result<Self> {
+        // What `Path::parent` leaves of `hdfs:///name`.
+        if matches!(text, "hdfs:" | "file:") {
+            return Self::parse(&format!("{text}/"));
+        }
+        if location::scheme_of(text).is_none() {
+            return Ok(Target::Local(text.into()));
+        }
+        Ok(match location::parse(text)? {
+            Location::Local(path) => Target::Local(path),
+            Location::Hdfs(place) => Target::Remote(Remote(System::Hdfs(place))),
+            Location::Bucket(object) => Target::Remote(Remote(System::S3(object))),
+        })
+    }
+}
+
+/// What a server knows about a file or folder.
+#[derive(Clone, Copy, Debug)]
+pub struct Status {
+    /// Whether it is a folder.
+    pub is_folder: bool,
+    /// Bytes.
+    pub length: u64,
+    /// Milliseconds since the epoch.
+    pub modified_ms: u64,
+}
+
+impl Status {
+    pub(crate) const FOLDER: Status = Status { is_folder: true, length: 0, modified_ms: 0 };
+
+    fn of(entry: &flott_hadoop::hdfs::Entry) -> Self {
+        Status { is_folder: entry.is_folder(), length: entry.length, modified_ms: entry.modified_ms }
+    }
+}
+
+/// A file or folder in HDFS or S3. Calls block; errors have the kinds of the local file system's.
+#[derive(Clone, Debug)]
+pub struct Remote(System);
+
+#[derive(Clone, Debug)]
+enum System {
+    Hdfs(Place),
+    S3(Bucket),
+}
+
+impl Remote {
+    /// Whether it is in an object store, where a rename is a copy and a deletion.
+    pub fn is_object(&self) -> bool {
+        matches!(self.0, System::S3(_))
+    }
+
+    /// Its kind, length and age.
+    pub fn status(&self) -> io::Result<Status> {
+        as_io(match &self.0 {
+            System::Hdfs(place) => place.with(|files, path| Ok(Status::of(&files.look(path)?))),
+            System::S3(object) => object.status(),
+        })
+    }
+
+    /// The entries of the folder, by name.
+    pub fn list(&self) -> io::Result<Vec<(String, Status)>> {
+        as_io(match &self.0 {
+            System::Hdfs(place) => place.with(|files, path| {
+                Ok(files.list(path)?.iter().map(|entry| (entry.name.clone(), Status::of(entry))).collect())
+            }),
+            System::S3(folder) => folder.statuses(),
+        })
+    }
+
+    /// Exactly `length` bytes of the file.
+    pub fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        as_io(match &self.0 {
+            System::Hdfs(place) => place.with(|files, path| {
+                let mut bytes = vec![0; length];
+                flott_hadoop::hdfs::Reader::new(files.clone(), path, u64::MAX)
+                    .read_exact_at(&mut bytes, offset)?;
+                Ok(bytes)
+            }),
+            System::S3(object) => object.get_piece(offset, length),
+        })
+    }
+
+    /// Creates the file, and the folders above it, with the content of `source`. It is durable when this returns.
+    pub fn upload(&self, mut source: &File) -> io::Result<()> {
+        let length = source.metadata()?.len();
+        source.rewind()?;
+        as_io(match &self.0 {
+            System::Hdfs(place) => place.above().create().and_then(|()| {
+                place.with(|files, path| {
+                    files.create(path, length, &mut || {
+                        source.rewind()?;
+                        Ok(Box::new(source))
+                    })
+                })
+            }),
+            System::S3(object) => object.put_from(length, source),
+        })
+    }
+
+    /// Renames the file within its file system or bucket, replacing `to`.
+    pub fn rename(&self, to: &Remote) -> io::Result<()> {
+        as_io(match (&self.0, &to.0) {
+            (System::Hdfs(from), System::Hdfs(to)) => {
+                from.with(|files, path| files.rename_over(path, to.full_path()))
+            }
+            (System::S3(from), System::S3(to)) => from.copy_to(to).and_then(|()| from.delete().map(drop)),
+            _ => return Err(io::ErrorKind::CrossesDevices.into()),
+        })
+    }
+
+    /// Removes the file, if it exists.
+    pub fn remove(&self) -> io::Result<()> {
+        let removed = match &self.0 {
+            System::Hdfs(place) => place.delete(),
+            System::S3(object) => object.delete(),
+        };
+        as_io(removed.map(drop))
+    }
+}
+
+/// Keeps the kind of the cause, and drops the path, which callers add.
+fn as_io<T>(result: Result<T>) -> io::Result<T> {
+    result.map_err(|error: Error| match error.source().and_then(|cause| cause.downcast_ref::<io::Error>()) {
+        Some(cause) => io::Error::new(cause.kind(), cause.to_string()),
+        None => io::Error::other(error.to_string()),
+    })
+}

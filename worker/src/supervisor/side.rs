@@ -1,0 +1,85 @@
+//! What the session with the cluster asks of the worker process.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use flott_schema::answer::{FilePart, ProgramRun};
+use flott_schema::ids::{AttemptId, JobId};
+use flott_schema::job::ProgramRef;
+use flott_schema::stats::{LogFile, SampledStack, ThreadInfo, WorkerStats};
+use flott_schema::{Error, ErrorKind, Result};
+use futures_util::future::BoxFuture;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::session::WorkerSide;
+use crate::supervisor::clients::ClientRun;
+use crate::supervisor::inspect::{self, Sampling};
+use crate::supervisor::logs::LogFolder;
+use crate::supervisor::statistics::Statistics;
+
+/// What coordinators ask of the worker.
+pub(super) struct Side {
+    pub logs: LogFolder,
+    pub statistics: Statistics,
+    pub clients: mpsc::Sender<ClientRun>,
+    pub samplings: mpsc::Sender<Sampling>,
+    pub is_leaving: AtomicBool,
+}
+
+impl WorkerSide for Side {
+    fn stats(&self) -> WorkerStats {
+        self.statistics.take()
+    }
+
+    fn last_stats(&self, tasks: &[(JobId, AttemptId)]) -> WorkerStats {
+        self.statistics.of(tasks)
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::Relaxed)
+    }
+
+    fn list_threads(&self) -> Vec<ThreadInfo> {
+        inspect::threads(&self.statistics)
+    }
+
+    fn sample_stacks(
+        &self,
+        job: JobId,
+        tasks: Vec<AttemptId>,
+    ) -> BoxFuture<'static, Result<Vec<SampledStack>>> {
+        let samplings = self.samplings.clone();
+        Box::pin(async move {
+            let (answer, answered) = oneshot::channel();
+            samplings.send(Sampling { job, tasks, answer }).await.map_err(|_| stopping())?;
+            answered.await.map_err(|_| stopping())?
+        })
+    }
+
+    fn list_logs(&self) -> Result<Vec<LogFile>> {
+        self.logs.list()
+    }
+
+    fn read_log(&self, name: &str, offset: u64, length_max: u32) -> Result<FilePart> {
+        let (bytes, size) = self.logs.read(name, offset, length_max)?;
+        Ok(FilePart { bytes, size })
+    }
+
+    fn run_program(
+        &self,
+        program: ProgramRef,
+        rest_address: String,
+        plan_only: bool,
+    ) -> BoxFuture<'static, Result<ProgramRun>> {
+        let clients = self.clients.clone();
+        Box::pin(async move {
+            let (answer, answered) = oneshot::channel();
+            let wish = ClientRun { program, rest_address, plan_only, answer };
+            clients.send(wish).await.map_err(|_| stopping())?;
+            answered.await.map_err(|_| stopping())?
+        })
+    }
+}
+
+fn stopping() -> Error {
+    Error::new(ErrorKind::Cancelled, "the worker is ending")
+}
