@@ -177,6 +177,10 @@
 # `10 s`. Also read: `taskmanager.registration.timeout`.
 #worker.registration.timeout: 5 min
 
+# How long a worker that gets SIGTERM waits for its jobs to move to other workers. 0: it ends at once, and
+# they restart.
+#worker.drain-timeout: 0 ms
+
 # Time between two attempts to make a cancelled task end. Expects a duration longer than zero such as `10 s`.
 # Old names: `task.cancellation-interval`. It has no effect: a task is told once, and after
 # `task.cancellation.timeout` its executor is killed.
@@ -216,6 +220,10 @@
 
 # Name of the job; where it is not set, the program gives one.
 #pipeline.name:
+
+# Id of the job on a cluster: 32 hexadecimal digits, or a UUID. A submission that is repeated with it starts
+# no second job. Use a new one for each new job, since checkpoints are stored under it. Not set: random.
+#pipeline.job-id:
 
 # Number of parallel subtasks of an operator for which the job gives none. Expects a whole number from 1 to
 # 32768.
@@ -519,8 +527,8 @@
 # `jobmanager.web.refresh-interval`. It has no effect: answers are not kept, and always tell how it is now.
 #rest.cache.checkpoint-statistics.timeout: 3 s
 
-# Whether flame graphs of running tasks can be asked for. It has no effect: there are no flame graphs; use
-# `perf` on the executor's process.
+# Whether flame graphs of running tasks can be asked for. Sampling interrupts their threads with the signal
+# SIGPROF.
 #rest.flamegraph.enabled: false
 
 # Whether profiles of processes can be asked for. It has no effect: there are no profiles; use `perf` on the
@@ -611,6 +619,14 @@
 # File in which coordinators note each request for a change: who, what, when, from where, with what result.
 # Not set: `flott-audit.log` in `env.log.dir`.
 #coordinator.audit-log:
+
+# Keytab with which Flott logs in to a Hadoop cluster that asks for Kerberos, for as long as it runs. On YARN
+# it is sent to all containers. Not set: the delegation token in `HADOOP_TOKEN_FILE_LOCATION`, else the
+# tickets of `kinit`.
+#security.kerberos.login.keytab:
+
+# Principal to log in as. Not set: the first one in the keytab or ticket cache.
+#security.kerberos.login.principal:
 
 # Whether coordinators, workers and the processes of jobs speak TLS with each other. Each side shows its
 # certificate.

@@ -16,7 +16,8 @@ for host in $(host_lines "$FLOTT_CONFIG_DIR/workers" | sort -u); do
   is_here "$host" || on "$host" worker.sh stop-all
 done
 for instance in $(instances worker); do
-  "$FLOTT_ROOT/scripts/worker.sh" stop "$instance" &
+  # Not TERM, on which a worker may wait for its jobs to move.
+  end worker "$instance" INT &
   ending+=($!)
 done
 for process in "${ending[@]}"; do wait "$process"; done

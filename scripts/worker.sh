@@ -4,7 +4,7 @@
 # usage: scripts/worker.sh start [INSTANCE] [-D key=value]...             in the background
 #        scripts/worker.sh start-foreground [INSTANCE] [-D key=value]...  here, until Ctrl-C
 #        scripts/worker.sh stop [INSTANCE]
-#        scripts/worker.sh stop-all
+#        scripts/worker.sh stop-all     without draining
 #        scripts/worker.sh status [INSTANCE]
 #        scripts/worker.sh check [INSTANCE]     fails, with what it said last, if it has ended after its start
 #
@@ -31,7 +31,7 @@ case "$action" in
     exec "$FLOTT_BIN" "${arguments[@]}" "$@"
     ;;
   stop) end worker "$instance" ;;
-  stop-all) for instance in $(instances worker); do end worker "$instance"; done ;;
+  stop-all) for instance in $(instances worker); do end worker "$instance" INT; done ;;
   status)
     pid=$(living worker "$instance") || { say "worker $instance does not run"; exit 1; }
     say "worker $instance runs (process $pid)"

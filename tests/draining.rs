@@ -10,7 +10,8 @@ use chaos_support::{finish, get, judge, submit};
 use cluster_support::Cluster;
 use process::run;
 
-const CHECKPOINTS: &[&str] = &["execution.checkpointing.interval=300 ms"];
+const SETTINGS: &[&str] =
+    &["execution.checkpointing.interval=300 ms", "pipeline.job-id=0f8fad5bd9cb469fa16570867728950e"];
 
 fn start(workers: usize, properties: &[&str]) -> Cluster {
     let cluster = Cluster::prepare(workers).with(properties);
@@ -31,11 +32,12 @@ fn a_job_grows_onto_a_new_worker_and_leaves_both_without_a_restart() {
         &["coordinator.launcher=local", "worker.drain-timeout=5 min", "slotmanager.number-of-slots.max=4"],
     );
     let (folder, started) = (tempfile::tempdir().unwrap(), Instant::now());
-    let job = submit(&cluster, folder.path(), CHECKPOINTS);
+    let job = submit(&cluster, folder.path(), SETTINGS);
     cluster.wait_for(&job, "RUNNING");
     let refused = run(&mut cluster.flott(&["rescale", &job, "-p", "5"])).stderr;
     assert!(refused.contains("would need 5 slots"), "{refused}");
     run(&mut cluster.flott(&["rescale", &job, "-p", "4"])).succeeded();
+    assert_eq!(submit(&cluster, folder.path(), SETTINGS), job, "a repeated submission is no error");
 
     let mut workers = cluster.processes();
     workers.retain(|(_, line)| line.contains("worker.id="));
@@ -55,7 +57,7 @@ fn a_job_grows_onto_a_new_worker_and_leaves_both_without_a_restart() {
 fn without_other_slots_a_worker_ends_at_its_timeout() {
     let cluster = start(1, &["worker.drain-timeout=2 s"]);
     let folder = tempfile::tempdir().unwrap();
-    cluster.wait_for(&submit(&cluster, folder.path(), CHECKPOINTS), "RUNNING");
+    cluster.wait_for(&submit(&cluster, folder.path(), SETTINGS), "RUNNING");
     evict(&cluster, cluster.process("worker-1"));
     assert!(cluster.log("worker-1").contains("have not moved within worker.drain-timeout"));
     cluster.stop();

@@ -76,6 +76,9 @@ fn in_s3_where_a_commit_may_stop_between_copy_and_deletion() {
         folder.put_atomic(name, b"7\n").unwrap();
     }
     assert!(committable(root, "half").commit(false).is_err(), "a first attempt writes over nothing");
+    folder.put_atomic(".half", b"8\n").unwrap();
+    assert!(committable(root, "half").commit(true).is_err(), "nor a later one over another job's file");
+    folder.put_atomic(".half", b"7\n").unwrap();
     committable(root, "half").commit(true).unwrap();
     assert!(folder.exists("half").unwrap() && !folder.exists(".half").unwrap());
 }

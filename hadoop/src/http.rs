@@ -218,12 +218,11 @@ fn place(url: &str) -> &str {
 }
 
 fn away(url: &str, error: ureq::Error) -> Error {
+    if error.to_string().contains("invalid peer certificate") {
+        let remedy = "its authority must be trusted by this host, or be in the PEM file flink.hadoop.";
+        return Error::configuration(format!("{}: {error}; {remedy}{}", place(url), trust::TRUSTSTORE));
+    }
     match error {
-        error if error.to_string().contains("invalid peer certificate") => Error::configuration(format!(
-            "{}: {error}; its authority must be trusted by this host, or be in the PEM file flink.hadoop.{}",
-            place(url),
-            trust::TRUSTSTORE
-        )),
         ureq::Error::Io(error) => Error::io(place(url), error),
         ureq::Error::Timeout(_) => Error::io(place(url), io::ErrorKind::TimedOut.into()),
         other => Error::new(ErrorKind::Io, format!("{}: {other}", place(url))),
@@ -255,8 +254,10 @@ impl Answer {
         match self.exception() {
             Some(exception) if exception.message.is_empty() => exception.class,
             Some(exception) => exception.message,
-            None if self.status == 401 => "it asks for Kerberos (HTTP status 401); set hadoop.security.authentication to kerberos in core-site.xml".into(),
-None => format!("it answered with HTTP status {}", self.status),
+            None if self.status == 401 => {
+                "it asks for Kerberos; set hadoop.security.authentication in core-site.xml".into()
+            }
+            None => format!("it answered with HTTP status {}", self.status),
         }
     }
 }

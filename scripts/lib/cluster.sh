@@ -105,7 +105,7 @@ check_alive() {
   fail "$role $instance has ended; its log is $FLOTT_LOG_DIR/$role-$instance"
 }
 
-# end ROLE INSTANCE: asks a process to end, and kills it if it does not.
+# end ROLE INSTANCE [SIGNAL]: asks a process to end, and kills it if it does not.
 end() {
   local role=$1 instance=$2 pid_file pid deadline
   pid_file=$FLOTT_PID_DIR/flott-$role-$instance.pid
@@ -114,7 +114,7 @@ end() {
     rm -f "$pid_file"
     return
   fi
-  kill -TERM "$pid" 2>/dev/null || true
+  kill "-${3:-TERM}" "$pid" 2>/dev/null || true
   deadline=$((SECONDS + END_SECONDS))
   while exists "$pid"; do
     if [ "$SECONDS" -ge "$deadline" ]; then

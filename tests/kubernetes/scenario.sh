@@ -79,7 +79,8 @@ goes_on
 
 step "every record was written once, and idle workers go"
 flott stop "$job" --savepoint-path /shared/savepoints
-cut -d ' ' -f 1 "$shared"/out/part-* | sort -n | awk '$1 != NR - 1 { print "lost or repeated:", $1; exit 1 } END { print NR, "records" }'
+# Each source task stops at a number of its own.
+cut -d ' ' -f 1 "$shared"/out/part-* | sort -n | awk '$1 != 4 * seen[$1 % 4]++ + $1 % 4 { print "lost or repeated:", $1; exit 1 } END { print NR, "records" }'
 soon has_workers 0
 
 step "the cluster takes other jobs too, and leaves nothing behind"

@@ -55,7 +55,7 @@ test.each([
   ['job/running/JOB/overview/VERTEX/taskmanagers', /Endpoint.*RUNNING/s],
   ['job/running/JOB/overview/VERTEX/watermarks', /Datetime.*\d{13}/s],
   ['job/running/JOB/overview/VERTEX/accumulators', /SubTask Accumulators/],
-  ['job/running/JOB/overview/VERTEX/backpressure', /\d+%\s*\/\s*\d+%/],
+  ['job/running/JOB/overview/VERTEX/backpressure', /\d+%\s*\d+%\s*\d+%/],
   ['job/running/JOB/overview/VERTEX/metrics', /Add Metric/],
   ['job/running/JOB/overview/VERTEX/flamegraph', /root/],
   ['job/completed/FAILED/exceptions', /no\sanswer\son\spayment/],

@@ -89,10 +89,10 @@ test('the graph marks the bottleneck, with the figures of the API', async () => 
 
 test('latency and the flame graph show where the time goes', async () => {
   await page.getByRole('link', { name: 'Flame graph' }).click();
-  await see('.flames button.own', /slow_service::Check.*process/);
+  await see('.flames button', /slow_service::.*process/);
   await shown('flames');
-  await page.locator('.flames button.own').filter({ hasText: 'slow_service::Check' }).first().click();
-  await see('.flames > li > button', /slow_service::Check.*100 %/);
+  await page.locator('.flames button').filter({ hasText: /^<?slow_service::/ }).first().click();
+  await see('.flames > li > button', /slow_service::.*100 %/);
   await page.getByRole('link', { name: 'Latency' }).click();
   await see('table[aria-label="Latency by edge"] tr', /Payments.*Fraud service([5-9]\d|100) %/s);
   await see('.facts', /slowest path from source to sink ([\d.]+ s|\d{3} ms)/);

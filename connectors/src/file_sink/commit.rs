@@ -38,10 +38,15 @@ impl FileCommittable {
     /// The same, and says whether another attempt may help.
     pub(super) fn try_commit(&self, may_be_gone: bool) -> CommitResult {
         let FileCommittable { in_progress, finished, replace, superseded } = self;
-        if !replace && let Some(taken) = find(finished)? && let Some(own) = find(in_progress)?
-// An earlier attempt has copied the object and not deleted it yet.
-&& !(may_be_gone && fs::is_object(finished) && taken.length == own.length)
-        {
+        if !replace && exists(finished)? && exists(in_progress)? {
+            // An earlier attempt has copied the object and not deleted it yet.
+            if may_be_gone
+                && fs::is_object(finished)
+                && fs::are_equal(in_progress, finished).map_err(|error| failed(finished, error))?
+            {
+                remove_if_there(in_progress)?;
+                return Ok(Committed::AlreadyDone);
+            }
             return Err(never(format!(
                 "'{}' is there already and is not written over; do two jobs write to one folder? The new file is '{}'",
                 finished.display(),
@@ -94,13 +99,9 @@ fn never(message: String) -> NotCommitted {
     NotCommitted::for_good(Error::new(ErrorKind::Io, message))
 }
 
-fn find(path: &Path) -> Result<Option<fs::Metadata>> {
-    fs::find(path).map_err(|error| failed(path, error))
-}
-
 /// Whether there is a file or folder.
 pub fn exists(path: &Path) -> Result<bool> {
-    Ok(find(path)?.is_some())
+    Ok(fs::find(path).map_err(|error| failed(path, error))?.is_some())
 }
 
 /// The entries of an output folder; none if it does not exist yet.

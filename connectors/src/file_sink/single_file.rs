@@ -78,7 +78,10 @@ impl<F: Function> SingleFile<EncodeWith<F>> {
 impl<E> SingleFile<E> {
     /// A file with an encoder of the caller's.
     pub fn new(path: impl Into<PathBuf>, encoder: E) -> Self {
-        SingleFile { path: path.into(), encoder, replace: true }
+        let path = path.into();
+        // A `file://` URI gets the checks of a local path.
+        let path = crate::fs::local(&path).ok().flatten().unwrap_or(path);
+        SingleFile { path, encoder, replace: true }
     }
 
     /// Fails, before the job runs, if there is a file of that name.
@@ -125,6 +128,12 @@ impl<E> SingleFile<E> {
                 "'{}' is one remote file, which cannot be appended to after a checkpoint; write part files (FileSink), or run the job in \
                  batch mode",
                 self.path.display()
+            )));
+        }
+        if !self.replace && crate::fs::local(&self.path)?.is_none() && super::commit::exists(&self.path)? {
+            let path = self.path.display();
+            return Err(Error::configuration(format!(
+                "output file '{path}' is there already; remove it first"
             )));
         }
         if self.encoder.has_footer() && ctx.state.is_some() {

@@ -62,7 +62,17 @@ impl FileEnumerator {
 
     /// The files there are now. What is left out of them is said once.
     fn list(&mut self) -> Result<Vec<FileEntry>> {
-        let listing = list(&self.root)?;
+        let is_missing = |error: &flott_schema::Error| {
+            let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
+            cause.is_some_and(|cause| cause.kind() == std::io::ErrorKind::NotFound)
+        };
+        let listing = match list(&self.root) {
+            // An object store has no empty folders, and a watched one may well be empty.
+            Err(error) if self.watch.is_some() && crate::fs::is_object(&self.root) && is_missing(&error) => {
+                return Ok(Vec::new());
+            }
+            listed => listed?,
+        };
         if let Some(notice) = listing.notice(&self.root).filter(|_| !self.has_told) {
             self.has_told = true;
             notices::say(&notice);

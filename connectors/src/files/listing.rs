@@ -87,7 +87,7 @@ fn is_leftover(name: &str) -> bool {
         "system volume information",
     ];
     // Not `.bak` and `.tmp`: people give these names to data, too.
-    const ENDS: [&str; 5] = ["~", ".swp", ".swo", ".crdownload", ":zone.identifier"];
+    const ENDS: [&str; 6] = ["._copying_", "~", ".swp", ".swo", ".crdownload", ":zone.identifier"];
     let name = name.to_lowercase();
     NAMES.contains(&name.as_str())
         || ENDS.iter().any(|end| name.ends_with(end))
@@ -247,5 +247,10 @@ mod tests {
         std::os::unix::fs::symlink(folder.path(), folder.path().join("again")).unwrap();
         let error = list_files(folder.path()).unwrap_err().to_string();
         assert!(error.contains("symbolic link") || error.contains("symbolic links"), "{error}");
+    }
+
+    #[test]
+    fn a_file_that_hdfs_is_still_uploading_is_left_out() {
+        assert!(is_leftover("day.csv._COPYING_"));
     }
 }

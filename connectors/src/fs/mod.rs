@@ -7,7 +7,7 @@ mod output;
 mod read_ahead;
 
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -141,5 +141,19 @@ pub fn remove_file(path: &Path) -> io::Result<()> {
     match target(path)? {
         Target::Local(path) => std::fs::remove_file(path),
         Target::Remote(remote) => remote.remove(),
+    }
+}
+
+/// Whether two files have the same content.
+pub fn are_equal(one: &Path, other: &Path) -> io::Result<bool> {
+    let mut files = [InputFile::open(one)?, InputFile::open(other)?];
+    loop {
+        let mut pieces = [Vec::new(), Vec::new()];
+        for (file, piece) in files.iter_mut().zip(&mut pieces) {
+            file.take(1 << 20).read_to_end(piece)?;
+        }
+        if pieces[0] != pieces[1] || pieces[0].is_empty() {
+            return Ok(pieces[0] == pieces[1]);
+        }
     }
 }

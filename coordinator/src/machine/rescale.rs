@@ -41,16 +41,17 @@ impl JobRecord {
         parallelism: &BTreeMap<VertexId, u32>,
         slots: &SlotTable,
     ) -> Option<String> {
-        match self.slots_for(parallelism, slots) {
-Err(obstacle) => Some(obstacle),
-Ok((needed, held)) => (needed > slots.free() + held).then(|| {
+        let (needed, held) = match self.slots_for(parallelism, slots) {
+            Ok(counted) => counted,
+            Err(obstacle) => return Some(obstacle),
+        };
+        (needed > slots.free() + held).then(|| {
             format!(
                 "it would need {needed} slots; it has {held}, and {} more are free: start workers or choose a lower \
                  parallelism",
                 slots.free()
             )
-}),
-}
+        })
     }
 
     /// The slots that the job needs with this parallelism, and those that it holds and can keep.

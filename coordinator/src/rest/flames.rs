@@ -26,8 +26,8 @@ const FRESH_MS: u64 = 15_000;
 const GRAPHS_MAX: usize = 16;
 /// Of a wider vertex, evenly spaced tasks are sampled.
 const TASKS_MAX: usize = 32;
-/// Flink's default; parsers of JSON limit nesting.
-const DEPTH_MAX: usize = 100;
+/// A frame is two levels of JSON, and some parsers stop at 128.
+const DEPTH_MAX: usize = 60;
 
 /// A vertex, or one of its subtasks.
 type Subject = (JobId, VertexId, Option<u32>);

@@ -264,7 +264,10 @@ impl Session {
             caller.close();
         }
         if let (Some(reason), true) = (lost, was_connected) {
-            tracing::warn!(worker = self.worker.0, reason, "worker lost");
+            match self.drained.get() {
+                Some(true) => tracing::info!(worker = self.worker.0, "worker drained; its jobs have moved"),
+                _ => tracing::warn!(worker = self.worker.0, reason, "worker lost"),
+            }
             give_up(&self.server, self.worker, self.term).await;
         }
     }

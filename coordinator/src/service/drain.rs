@@ -39,8 +39,12 @@ fn next_move(state: &ClusterState, worker: WorkerId) -> Option<(JobId, SnapshotR
     let parallelism = BTreeMap::new();
     let owners = state.workers().get(&worker)?.owners().iter().flatten();
     let jobs: BTreeSet<JobId> = owners.map(|owner| owner.job).collect();
-    let job = jobs.into_iter().filter_map(|job| state.job(job)).find(|job| {
+    let movable = jobs.into_iter().filter_map(|job| state.job(job)).filter(|job| {
         job.snapshot_obstacle().or_else(|| job.rescale_obstacle(&parallelism, state.slots())).is_none()
+    });
+    // A job whose checkpoints fail must not keep the others from their turn.
+    let job = movable.min_by_key(|job| {
+        job.checkpoints().history().rfind(|one| one.purpose == Purpose::Rescale).map(|one| one.triggered_ms)
     })?;
     let operation = OperationId(u128::from(worker.0) << 64 | u128::from(job.checkpoints().last_id()));
     let (kind, purpose) = (SnapshotKind::Checkpoint, Purpose::Rescale);

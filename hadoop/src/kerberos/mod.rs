@@ -52,8 +52,10 @@ impl Login {
             None => gssapi::token(principal, &[], &service)
                 .map_err(|reason| format!("{reason}; run `kinit`, or set {}", KERBEROS_KEYTAB.key())),
         };
-        let token = token
-            .map_err(|reason| Error::configuration(format!("Kerberos login for {host} failed: {reason}")))?;
+        let token = token.map_err(|reason| {
+            let who = principal.map_or(String::new(), |name| format!(" as {name}"));
+            Error::configuration(format!("Kerberos login{who} for {host} failed: {reason}"))
+        })?;
         Ok(format!("Negotiate {}", STANDARD.encode(token)))
     }
 }

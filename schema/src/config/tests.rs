@@ -171,7 +171,7 @@ fn no_two_options_share_a_name_except_for_old_ones() {
 fn own_keys_name_a_role_or_the_token_and_all_others_are_flinks() {
     let flink: Vec<&str> = include_str!("flink_keys.txt").lines().collect();
     for option in options::all() {
-        let own = ["coordinator.", "worker.", "security.token"]
+        let own = ["coordinator.", "worker.", "security.token", "pipeline.job-id"]
             .iter()
             .any(|prefix| option.key().starts_with(prefix));
         // Flink's too, but for the name of a reporter, which its users choose.

@@ -121,7 +121,9 @@ impl Wire for TaskStats {
             form.set_has_input_watermark(true);
             form.set_input_watermark_ms(watermark_ms);
         }
-        write_list("inputs", &self.inputs, |length| form.reborrow().init_inputs(length))?;
+        if !self.inputs.is_empty() {
+            write_list("inputs", &self.inputs, |length| form.reborrow().init_inputs(length))?;
+        }
         write_list("operators", &self.operators, |length| form.init_operators(length))
     }
 

@@ -1,6 +1,7 @@
 //! Workers in containers of YARN, as the coordinator wants them.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use flott::internal::coordinator::launch::{Ending, KnownWorker, LaunchReport, Launcher, WorkerRequest};
 use flott::schema::config::{Configuration, options};
@@ -14,6 +15,8 @@ use super::container::{Container, FLOTT, HANDED, environment};
 
 /// Reports that may wait to be read; the thread of the master waits for room.
 const REPORTS_MAX: usize = 1_024;
+/// Workers that start together share their tokens: fetching them blocks the master.
+const TOKENS_KEPT: Duration = Duration::from_secs(10);
 /// Memory of a worker where nothing is said.
 const MEMORY_DEFAULT_MB: u64 = 1_024;
 
@@ -117,7 +120,11 @@ impl Shared {
         let (shared, handed) = (self.clone(), container.handed.clone());
         let secret = serde_json::to_vec(&handed).unwrap_or_default();
         let container = container.clone();
+        let latest = Mutex::new(None);
         move |worker| {
+            let mut latest = latest.lock().unwrap_or_else(PoisonError::into_inner);
+            latest.take_if(|(_, at): &mut (_, Instant)| at.elapsed() > TOKENS_KEPT);
+            let (tokens, _) = latest.get_or_insert_with(|| (container.worker_tokens(), Instant::now()));
             let control = shared.state().control.clone();
             let (host, port) = control.rsplit_once(':').unwrap_or((&control, "0"));
             Launch {
@@ -129,7 +136,7 @@ impl Shared {
                      >{LOG_FOLDER}/flott-worker.out 2>&1",
                     worker.name
                 ),
-                tokens: container.worker_tokens(),
+                tokens: tokens.clone(),
                 secrets: [(HANDED.into(), secret.clone())].into(),
             }
         }

@@ -61,7 +61,7 @@ interface CallProperties {
 function Call({ frame, parent, total, zoom }: CallProperties) {
   const callees = frame.children.filter(callee => callee.value >= total * SHARE_MIN);
   const text = `${frame.name}: ${whole(frame.value)} samples, ${percent(frame.value / (total || 1))}`;
-  const tone = frame.name.startsWith('(') ? 'waits' : /^<?(root$|flott_|std::|core::|alloc::)/.test(frame.name) ? 'engine' : 'own';
+  const tone = frame.name.startsWith('(') ? 'waits' : undefined;
   return (
     <li style={{ width: `${parent ? (100 * frame.value) / parent : 100}%` }}>
       <button class={tone} title={text} onClick={() => zoom(frame)}>

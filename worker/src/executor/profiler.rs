@@ -53,7 +53,13 @@ pub fn sample(tasks: &[Arc<TaskMetrics>]) -> Result<Vec<SampledStack>> {
 fn functions_at(address: usize) -> Vec<String> {
     let mut names = Vec::new();
     backtrace::resolve(std::ptr::without_provenance_mut(address), |symbol| {
-        names.extend(symbol.name().map(|name| format!("{name:#}")));
+        let Some(name) = symbol.name().map(|name| format!("{name:#}")) else { return };
+        // Line tables give an inlined function no path; its file stands in for the module.
+        let is_bare = name.split('<').next().is_some_and(|front| !front.is_empty() && !front.contains("::"));
+        names.push(match symbol.filename().and_then(|file| file.file_stem()).filter(|_| is_bare) {
+            Some(module) => format!("{}::{name}", module.display()),
+            None => name,
+        });
     });
     names.iter_mut().for_each(|name| name.truncate(name.floor_char_boundary(NAME_BYTES_MAX)));
     if names.is_empty() { vec!["(no symbol)".into()] } else { names }

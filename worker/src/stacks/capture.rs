@@ -54,11 +54,16 @@ pub struct Capture(());
 impl Capture {
     /// The handler stays for good, since a late signal would end the process.
     pub fn install() -> Result<Self> {
+        // SAFETY: looks up a name, and calls nothing.
+        if unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"_dl_find_object".as_ptr()) }.is_null() {
+            // Without it the unwinder takes the loader's lock, which the interrupted code may hold.
+            return Err(Error::configuration("flame graphs need glibc 2.35 or later on the workers"));
+        }
         static INSTALLED: OnceLock<bool> = OnceLock::new();
         let installed = INSTALLED.get_or_init(|| {
             // The unwinder initialises itself on first use, which must not happen in the handler.
             backtrace::trace(|_| true);
-            // SAFETY: all zeros is a valid `sigaction`, and the handler is async-signal-safe.
+            // SAFETY: all zeros is a valid `sigaction`, and the handler neither allocates nor locks.
             unsafe {
                 let mut action: libc::sigaction = std::mem::zeroed();
                 libc::sigaction(libc::SIGPROF, std::ptr::null(), &mut action);

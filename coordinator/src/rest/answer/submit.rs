@@ -60,6 +60,11 @@ fn look(mut spec: JobSpec) -> Result<JobSpec, Error> {
     Ok(spec)
 }
 
+/// The job may have been rescaled since.
+fn is_repeated(known: &JobSpec, submitted: &JobSpec) -> bool {
+    *known == JobSpec { parallelism: known.parallelism.clone(), ..submitted.clone() }
+}
+
 /// `POST /jobs`.
 pub(super) async fn submit(api: &Api, mut asked: Asked<'_>) -> Result<HttpResponse, ApiError> {
     let kind = asked.request.headers().get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
@@ -91,7 +96,7 @@ pub(super) async fn submit(api: &Api, mut asked: Asked<'_>) -> Result<HttpRespon
         Ok(()) => {}
         // A client that did not get the first answer asks again.
         Err(CoordinatorError::DuplicateJob(_))
-            if of_job(api, job, move |_, record| *record.spec() == spec).await? => {}
+            if of_job(api, job, move |_, record| is_repeated(record.spec(), &spec)).await? => {}
         Err(other) => return Err(other.into()),
     }
     Ok(with_status(StatusCode::ACCEPTED, Body::of(&json!({ "jobUrl": format!("/jobs/{job}") }))))

@@ -32,7 +32,7 @@ options! {
         also(&["taskmanager.registration.timeout"]), check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
     /// How long a worker that gets SIGTERM waits for its jobs to move to other workers. 0: it ends at once, and they restart.
-    WORKER_DRAIN_TIMEOUT: Duration = "worker.drain-timeout", default("0 s");
+    WORKER_DRAIN_TIMEOUT: Duration = "worker.drain-timeout", default("0 ms");
 
     /// Time between two attempts to make a cancelled task end.
     TASK_CANCELLATION_INTERVAL: Duration = "task.cancellation.interval", default("30 s"),
