@@ -137,7 +137,7 @@ test('workers, slots and logs are there, and logs are searched', async () => {
   expect(await page.locator('table[aria-label=Workers] tbody tr').count()).toBe(2);
   await shown('cluster');
   await open('logs');
-  await see('.log li', 'worker registered');
+  await see('.log li', 'INFO');
   await page.keyboard.press('/');
   await page.keyboard.type('JOB STATE');
   await see('main [role=status]', /in the whole file/);

@@ -25,7 +25,8 @@ const RECENT_SECONDS: usize = 5;
 pub struct Recent {
     /// The job.
     pub jid: String,
-    rows: Vec<(u64, Vec<Option<f32>>)>,
+    seconds: Vec<u64>,
+    rows: Vec<Vec<Option<f32>>>,
 }
 
 /// The trends. Clones share them.
@@ -57,13 +58,16 @@ impl Trends {
         let jobs = self.lock();
         let sampled = jobs.iter().filter(|(_, known)| known.last + RECENT_SECONDS as u64 >= now_ms / 1_000);
         sampled
-            .map(|(job, known)| Recent { jid: job.to_string(), rows: known.ring.last_rows(RECENT_SECONDS) })
+            .map(|(job, known)| {
+                let (seconds, rows) = known.ring.last_rows(RECENT_SECONDS).into_iter().unzip();
+                Recent { jid: job.to_string(), seconds, rows }
+            })
             .collect()
     }
 
     /// Takes in rows of the leader.
     pub fn copy(&self, job: JobId, graph: &JobGraph, recent: &Recent) {
-        for (second, row) in &recent.rows {
+        for (second, row) in recent.seconds.iter().zip(&recent.rows) {
             let columns = 0..OF_JOB.len() + graph.vertices.len() * OF_VERTEX.len();
             let numbers: Vec<f32> =
                 columns.map(|at| row.get(at).copied().flatten().unwrap_or(f32::NAN)).collect();

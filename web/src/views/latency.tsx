@@ -3,6 +3,7 @@
 import { hopsOf, slowestPath } from '../latency';
 import { Table } from '../list';
 import { Figure } from '../parts';
+import { to } from '../place';
 import type { Figures, Job } from '../types';
 import { chain, delay, percent } from '../words';
 
@@ -25,17 +26,19 @@ export function Latency({ job, figures }: { job: Job; figures: Figures | undefin
           <tr>
             <th scope="col">From</th>
             <th scope="col">To</th>
-            <th scope="col" class="number">Queue fill</th>
-            <th scope="col" class="number">Queued, mean</th>
-            <th scope="col" class="number">Queued, slowest task</th>
+            <th scope="col" class="number">Fill</th>
+            <th scope="col" class="number">Queued</th>
+            <th scope="col" class="number">At most</th>
             <th scope="col" class="number">Processing</th>
-            <th scope="col">Share of the slowest path</th>
+            <th scope="col">Share of path</th>
           </tr>
         }
         row={hop => (
           <>
             <td class="name">{names.get(hop.edge.source)}</td>
-            <th scope="row" class="name">{names.get(hop.edge.target)}</th>
+            <th scope="row" class="name">
+              <a href={to(['jobs', job.jid], { vertex: hop.edge.target })}>{names.get(hop.edge.target)}</a>
+            </th>
             <td class="number">{percent(hop.edge.fill.most)}</td>
             <td class="number">{delay(hop.edge['wait-ms'].sum / hop.edge.tasks)}</td>
             <td class="number">{delay(hop.queueMs)}</td>

@@ -86,7 +86,7 @@ pub(super) async fn watch(
     // The number may be given to another process at any time, so it is looked at before each use.
     while worker_of(found.id).is_some_and(|(known, _)| known == name) {
         if *released.borrow_and_update() && kill_at.is_none() {
-            send_signal(found.id, END);
+            send_signal(found.id, libc::SIGTERM);
             kill_at = Some(Instant::now() + TERMINATE_MAX);
         } else if kill_at.is_some_and(|at| at <= Instant::now()) {
             send_signal(found.id, libc::SIGKILL);
@@ -154,7 +154,7 @@ impl Start {
 #[cfg(target_os = "linux")]
 fn end_with(parent: u32) -> std::io::Result<()> {
     // SAFETY: prctl with these arguments takes numbers only.
-    if unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, END as libc::c_ulong, 0, 0, 0) } != 0 {
+    if unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGTERM as libc::c_ulong, 0, 0, 0) } != 0 {
         return Err(std::io::Error::last_os_error());
     }
     // The coordinator may have ended before this was set.
@@ -189,7 +189,7 @@ async fn ended(child: &mut Child, released: &mut watch::Receiver<bool>) -> Strin
             _ = children.recv() => {}
             // Nobody holds the other end any more only when the coordinator is gone.
             _ = released.wait_for(|released| *released), if kill_at.is_none() => {
-                send_signal(child.id(), END);
+                send_signal(child.id(), libc::SIGTERM);
                 kill_at = Some(Instant::now() + TERMINATE_MAX);
             }
             () = sleep_until(kill_at.unwrap_or_else(Instant::now)), if kill_at.is_some() => {
@@ -201,9 +201,6 @@ async fn ended(child: &mut Child, released: &mut watch::Receiver<bool>) -> Strin
 }
 
 /// Sends a signal to a process that is known to be a worker: a child not waited for yet, or one just looked at.
-/// Not SIGTERM, on which a worker may wait for its jobs to move.
-const END: i32 = libc::SIGINT;
-
 fn send_signal(process: u32, signal: i32) {
     if let Ok(process) = libc::pid_t::try_from(process) {
         // SAFETY: kill takes numbers only.

@@ -83,7 +83,6 @@ async fn answers_have_the_shapes_of_flink() {
         ("config", "/config".into()),
         ("jobs", "/jobs".into()),
         ("jobs_overview", "/jobs/overview".into()),
-        ("jobs_trends", "/jobs/trends".into()),
         ("jobs_health", "/jobs/health".into()),
         ("jobs_health_of_one", format!("/jobs/health?jobs={}", JobId(4))),
         ("jobs_metrics", "/jobs/metrics".into()),

@@ -25,6 +25,7 @@ async fn the_numbers_of_a_running_job_are_sampled() {
     timeout(Duration::from_secs(20), known).await.expect("a sample");
     for (name, path) in [
         ("job_trends", path.clone()),
+        ("jobs_trends", "/jobs/trends".into()),
         ("vertex_trends", format!("{path}?vertex={}&span=60&points=10", graph(2).vertices[1].id)),
     ] {
         let answer = cluster.call("GET", &path).await;
