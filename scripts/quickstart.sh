@@ -16,7 +16,7 @@ input=${1:-$FLOTT_ROOT/docs}
 # Relative to where the caller stands, not to the project.
 input=$(cd "$(dirname "$input")" && pwd)/$(basename "$input")
 
-say "1 of 3: building (the first time 15 to 20 minutes on two cores; kept in $CARGO_TARGET_DIR)"
+say "1 of 3: building (the first time 11 to 20 minutes on two cores; kept in $CARGO_TARGET_DIR)"
 cd "$FLOTT_ROOT"
 # A release build takes twice as long. The tests build most of this in the same way; what jobs spend their time in is optimised here.
 optimised=()

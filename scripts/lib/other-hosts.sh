@@ -11,6 +11,6 @@ for word; do case $word in *.o | *.a | *.lib) word=${word#-out:}; word=${word#-F
 SCRIPT
 chmod +x "$nothing"
 for target in aarch64-apple-darwin x86_64-pc-windows-msvc; do
-  TARGET_CC=$nothing TARGET_CXX=$nothing TARGET_AR=$nothing CRATE_CC_NO_DEFAULTS=1 BINDGEN_EXTRA_CLANG_ARGS=-ffreestanding \
+  TARGET_CC=$nothing TARGET_CXX=$nothing TARGET_AR=$nothing CRATE_CC_NO_DEFAULTS=1 BINDGEN_EXTRA_CLANG_ARGS="-ffreestanding -I$(cc -print-file-name=include)" \
     cargo check --locked --quiet --target "$target" --lib --bin flott --example word_count
 done
