@@ -2,6 +2,7 @@
 //!
 //! `cargo build --release --bin flott --example test_job && cargo bench -p flott-benches --bench cluster` prints the figures beside their
 //! targets, with machine and settings. Ports are free ones, files are in a temporary folder, and nothing is left behind.
+//! `-- dashboard` adds the cost of the dashboard, which takes minutes.
 
 mod dashboard;
 
@@ -57,7 +58,9 @@ fn main() -> Result<()> {
     cluster.cancel(&job)?;
     drop(cluster);
 
-    figures.extend(dashboard::measure()?);
+    if std::env::args().any(|argument| argument == "dashboard") {
+        figures.extend(dashboard::measure()?);
+    }
 
     println!("{:<56} {:>10} {:>14}", "figure", "measured", "target");
     for figure in &figures {
