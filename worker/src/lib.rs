@@ -14,6 +14,7 @@ pub mod executor;
 pub mod fd_passing;
 pub mod frame;
 pub mod gate;
+#[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only the supervisor holds folders"))]
 mod leftovers;
 mod links;
 pub mod metrics;

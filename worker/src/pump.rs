@@ -279,15 +279,19 @@ impl Pump {
 
     /// Works for up to a quantum. After `Pending` the task's waker will be woken.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Result<Progress> {
-        self.metrics.running.enter();
-        let progress = self.run_quantum(cx);
-        self.metrics.running.leave();
-        progress
+        self.run_quantum(cx)
     }
 
     /// The root of sampled stacks.
     #[inline(never)]
     fn run_quantum(&mut self, cx: &mut Context<'_>) -> Result<Progress> {
+        self.metrics.running.enter();
+        let progress = self.work(cx);
+        self.metrics.running.leave();
+        progress
+    }
+
+    fn work(&mut self, cx: &mut Context<'_>) -> Result<Progress> {
         let started = Instant::now();
         self.metrics.waited(started);
         self.asked_twice = false;

@@ -169,7 +169,7 @@ impl ProgramCache {
             return Err(Error::new(ErrorKind::Io, message));
         }
         let path = path.to_path_buf();
-        let finished = tokio::task::spawn_blocking(move || finish(fragment, &path)).await;
+        let finished = tokio::task::spawn_blocking(move || finish(fragment, &path, digest)).await;
         let finished = finished.map_err(|error| Error::internal(format!("writing a program: {error}")))?;
         finished.map_err(|error| Error::io(self.folder.display(), error))?;
         self.checked.borrow_mut().insert(digest);
@@ -245,12 +245,17 @@ fn digest_of_file(path: &Path) -> std::io::Result<ProgramDigest> {
 }
 
 /// Makes a complete file executable, forces it to disk and gives it its name.
-fn finish(fragment: tempfile::NamedTempFile, path: &Path) -> std::io::Result<()> {
+fn finish(fragment: tempfile::NamedTempFile, path: &Path, digest: ProgramDigest) -> std::io::Result<()> {
     fragment.as_file().set_permissions(Permissions::from_mode(0o755))?;
     fragment.as_file().sync_all()?;
     // The file must not be open for writing when it is executed, so it is closed here.
     let written = fragment.into_temp_path();
-    written.persist(path).map_err(|error| error.error)?;
+    // Another worker may run its copy already, and a process whose file is replaced finds no symbols for its stacks.
+    if let Err(taken) = written.persist_noclobber(path)
+        && digest_of_file(path).ok() != Some(digest)
+    {
+        taken.path.persist(path).map_err(|error| error.error)?;
+    }
     match path.parent() {
         Some(folder) => File::open(folder)?.sync_all(),
         None => Ok(()),
@@ -324,6 +329,19 @@ mod tests {
         assert_eq!(again.path(), held.path());
         assert_eq!(programs.calls.get(), calls);
         assert_eq!(std::fs::read_dir(folder.path().join("cache")).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_program_that_another_worker_has_fetched_meanwhile_is_not_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("program");
+        let [first, second] = [(); 2].map(|()| {
+            let mut fragment = tempfile::NamedTempFile::new_in(folder.path()).unwrap();
+            fragment.write_all(b"same").unwrap();
+            finish(fragment, &path, digest_of(b"same")).unwrap();
+            flott_host::file_identity(&path.metadata().unwrap())
+        });
+        assert_eq!(first, second);
     }
 
     #[test]
