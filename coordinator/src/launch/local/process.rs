@@ -214,9 +214,16 @@ pub(super) fn find(logs: &Path) -> BTreeMap<String, Found> {
     let numbers = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let ours = numbers.filter_map(|id| {
         let (name, folder) = worker_of(id)?;
-        (folder == logs.join(&name)).then_some((name, Found { id }))
+        // Between fork and exec, a child of a worker has the worker's command line.
+        let is_fork = worker_of(parent_of(id)?).is_some_and(|(parent, _)| parent == name);
+        (folder == logs.join(&name) && !is_fork).then_some((name, Found { id }))
     });
     ours.collect()
+}
+
+fn parent_of(process: u32) -> Option<u32> {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
 }
 
 /// Name and log folder of a process, if it is a worker that was started by a launcher.

@@ -19,11 +19,15 @@ fn launcher(folder: &TempDir, script: &str) -> LocalLauncher {
 }
 
 fn of_program(folder: &Path, program: PathBuf) -> LocalLauncher {
+    leading(folder, program, Vec::new())
+}
+
+fn leading(folder: &Path, program: PathBuf, known: Vec<KnownWorker>) -> LocalLauncher {
     let pairs =
         [format!("env.log.dir={}", folder.join("log").display()), "security.token=not-to-be-seen".into()];
     let configuration = Configuration::from_pairs(pairs).unwrap();
     let mut launcher = LocalLauncher::new(&configuration, program).unwrap();
-    launcher.lead("localhost:7000", Vec::new());
+    launcher.lead("localhost:7000", known);
     launcher
 }
 
@@ -33,6 +37,20 @@ fn wanted(name: &str) -> WorkerRequest {
 
 async fn next(launcher: &mut LocalLauncher) -> LaunchReport {
     timeout(Duration::from_secs(30), launcher.next()).await.expect("it says something")
+}
+
+/// The output of a worker, once it has so many lines.
+async fn printed(folder: &TempDir, name: &str, lines: usize) -> String {
+    let output = folder.path().join("log").join(name).join("flott-worker.out");
+    let began = std::time::Instant::now();
+    loop {
+        let said = std::fs::read_to_string(&output).unwrap_or_default();
+        if said.lines().count() >= lines {
+            return said;
+        }
+        assert!(began.elapsed() < Duration::from_secs(30), "{name} has printed only: {said}");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
 }
 
 #[tokio::test]
@@ -66,26 +84,19 @@ async fn a_worker_is_found_again_by_another_launcher_and_ends_when_it_may_go() {
     for _ in 0..2 {
         assert!(matches!(next(&mut first).await, LaunchReport::Started { .. }));
     }
-    let output = folder.path().join("log/launched-1-a/flott-worker.out");
-    let said = loop {
-        let said = std::fs::read_to_string(&output).unwrap_or_default();
-        if said.lines().count() == 2 {
-            break said;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    };
+    printed(&folder, "launched-2-a", 2).await;
+    let said = printed(&folder, "launched-1-a", 2).await;
     let (arguments, properties) = said.split_once('\n').unwrap();
     assert!(arguments.starts_with("worker -D worker.id=launched-1-a -D env.log.dir="), "{arguments}");
     assert!(arguments.ends_with("-D coordinator.host=localhost -D coordinator.port=7000"), "{arguments}");
     assert!(properties.contains("security.token=not-to-be-seen"), "{properties}");
 
-    let mut second = of_program(folder.path(), "/no/such/flott".into());
     // The one that nobody knows of is told to end; so is the other when it is released.
     let known =
         |name: &str, id: Option<&str>| KnownWorker { request: wanted(name), id: id.map(str::to_string) };
-    second.workers.clear();
-    second.lead(
-        "localhost:7000",
+    let mut second = leading(
+        folder.path(),
+        "/no/such/flott".into(),
         vec![known("launched-1-a", Some("process 1")), known("launched-9-a", Some("process 9"))],
     );
     let mut ended = Vec::new();
@@ -107,4 +118,19 @@ async fn a_worker_is_found_again_by_another_launcher_and_ends_when_it_may_go() {
     assert_eq!(ended[2].1, "process 9 is not there any more");
     Box::new(first).end(Ending::Cluster).await;
     assert!(process::find(&folder.path().join("log")).is_empty());
+}
+
+#[tokio::test]
+async fn a_forked_child_is_not_taken_for_its_worker() {
+    let folder = tempfile::tempdir().unwrap();
+    // The subshell keeps the worker's command line, as an executor does between fork and exec.
+    let mut first = launcher(&folder, "(echo forked; while kill -0 $$; do sleep 0.02; done) & wait");
+    first.start(vec![wanted("launched-1-a")]);
+    let LaunchReport::Started { id, .. } = next(&mut first).await else { panic!("it does not start") };
+    printed(&folder, "launched-1-a", 1).await;
+
+    let mut second = of_program(folder.path(), "/no/such/flott".into());
+    let LaunchReport::Started { id: found, .. } = next(&mut second).await else { panic!("it is not found") };
+    assert_eq!(found, id);
+    Box::new(first).end(Ending::Cluster).await;
 }
