@@ -179,7 +179,12 @@ fn files_are_on_the_disk_and_safe_mode_is_named() {
     let Some(server) = server::start(server::HDFS) else { return };
     let root = Storage::open(&format!("webhdfs://{}", server.web)).unwrap();
     root.put_atomic("file", b"1").unwrap();
-    assert!(synced(&server) > 0, "the DataNode has not brought it to its disk");
+    // The DataNode caches its metrics for ten seconds.
+    let began = Instant::now();
+    while synced(&server) == 0 {
+        assert!(began.elapsed() < Duration::from_secs(60), "the DataNode has not synced the block");
+        std::thread::sleep(Duration::from_millis(200));
+    }
     tool(&server, "org.apache.hadoop.hdfs.tools.DFSAdmin", &["-safemode", "enter"]);
     let folder = Storage::open(&format!("webhdfs://{}/safe", server.web)).unwrap();
     let error = folder.create().unwrap_err().to_string();
