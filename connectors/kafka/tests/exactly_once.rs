@@ -13,6 +13,7 @@ use flott::connectors::message::{MessageEncoder, Taken};
 use flott::prelude::*;
 use flott::schema::job::JobSettings;
 use flott::schema::snapshot::RestoreFrom;
+use flott_connector_kit::Server;
 use flott_kafka::sink::{DeliveryGuarantee, KafkaSink, RecordSerializer};
 use serde::{Deserialize, Serialize};
 use support::{Broker, broker};
@@ -57,22 +58,30 @@ impl Job {
         }
     }
 
-    fn run(&self) -> flott::Result<()> {
-        let env = StreamEnv::new();
-        env.set_parallelism(self.parallelism).enable_checkpointing(Duration::from_millis(50));
-        env.set("execution.checkpointing.dir", &self.folder);
-        env.set("execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION");
-        let sink = KafkaSink::builder()
+    fn sink(&self) -> KafkaSink<RecordSerializer<Digits>> {
+        KafkaSink::builder()
             .bootstrap_servers(&self.servers)
             .record_serializer(RecordSerializer::new(&self.topic, Digits))
             .delivery_guarantee(DeliveryGuarantee::ExactlyOnce)
             .transactional_id_prefix(&self.topic)
             .transaction_timeout(Duration::from_millis(self.timeout_ms))
-            .accept_lost_transactions(self.accepts_losses);
+            .accept_lost_transactions(self.accepts_losses)
+            .build()
+    }
+
+    fn run(&self) -> flott::Result<()> {
+        let folder = Path::new(&self.folder);
+        self.run_from(newest_checkpoint(folder), folder)
+    }
+
+    fn run_from(&self, restore: Option<RestoreFrom>, folder: &Path) -> flott::Result<()> {
+        let env = StreamEnv::new();
+        env.set_parallelism(self.parallelism).enable_checkpointing(Duration::from_millis(50));
+        env.set("execution.checkpointing.dir", &folder.display().to_string());
+        env.set("execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION");
         let numbers = Generator::new(|n| n).count(self.count).rate_per_second(2000.0);
-        env.add_source(numbers, "Numbers").uid("numbers").sink_to(sink.build(), "Kafka").uid("kafka");
+        env.add_source(numbers, "Numbers").uid("numbers").sink_to(self.sink(), "Kafka").uid("kafka");
         let settings = JobSettings::from_configuration(&env.options().configuration)?;
-        let restore = newest_checkpoint(Path::new(&self.folder));
         env.execute_with("numbers", EmbeddedOptions { settings, restore, ..EmbeddedOptions::default() })
             .map(drop)
     }
@@ -208,5 +217,65 @@ fn a_transaction_that_took_too_long_fails_the_job_with_the_remedy() {
         found.len() < job.count as usize && found.is_sorted_by(|one, other| one < other),
         "{}",
         found.len()
+    );
+}
+
+#[test]
+fn an_attempt_that_ended_during_an_outage_leaves_the_transactions_of_its_successor_alone() {
+    let Some(broker) = broker() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let job = Job::new(broker, folder.path());
+    // This attempt fails while its sink still tries to reach the broker.
+    broker.line().take_away();
+    let env = StreamEnv::new();
+    env.set_parallelism(job.parallelism);
+    let failing = Generator::new(|_| -> u64 { panic!("the attempt fails") });
+    let sink = Job { servers: broker.detour.clone(), ..job.clone() }.sink();
+    env.add_source(failing, "Numbers").sink_to(sink, "Kafka");
+    env.execute_with("numbers", EmbeddedOptions::default()).unwrap_err();
+
+    job.killed_at("sink.commit");
+    broker.line().give_back();
+    // Time for any thread of the first attempt to get through.
+    std::thread::sleep(Duration::from_secs(2));
+    job.run().unwrap();
+    let found = committed(broker, &job.topic);
+    assert!(found.iter().copied().eq(0..job.count), "{} of {} records", found.len(), job.count);
+}
+
+#[test]
+fn the_topic_tells_how_a_transaction_ended_whose_id_another_job_has_used_since() {
+    let Some(broker) = broker() else { return };
+    for (point, is_lost) in [("sink.commit", true), ("sink.committed", false)] {
+        let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let job = Job { parallelism: 1, count: 6000, ..Job::new(broker, folder.path()) };
+        job.killed_at(point);
+        if !is_lost {
+            // Commits what else the checkpoint holds.
+            job.run_from(newest_checkpoint(folder.path()), elsewhere.path()).unwrap();
+        }
+        job.run_from(None, elsewhere.path()).unwrap();
+        match job.run() {
+            Ok(()) => assert!(!is_lost, "records are lost in silence"),
+            Err(error) => {
+                assert!(is_lost && error.to_string().contains("`transactional_id_prefix`"), "{error}")
+            }
+        }
+    }
+}
+
+#[test]
+fn a_checkpoint_with_committables_of_the_first_version_is_restored() {
+    let Some(broker) = broker() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let job = Job { count: 20_000, ..Job::new(broker, folder.path()) };
+    let frozen = newest_checkpoint(&Path::new(env!("CARGO_MANIFEST_DIR")).join("samples")).unwrap();
+    job.run_from(Some(RestoreFrom { own: false, ..frozen }), folder.path()).unwrap();
+    let found = committed(broker, &job.topic);
+    assert!(
+        found[0] > 0 && found.last() == Some(&(job.count - 1)),
+        "from {} to {:?}",
+        found[0],
+        found.last()
     );
 }

@@ -162,6 +162,33 @@ fn whole(bytes: &[u8]) -> Result<Option<usize>, Damage> {
 }
 
 /// The head of a batch, and its records as they were sent.
+/// How a transaction ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Marker {
+    Abort,
+    Commit,
+}
+
+/// A batch without its records.
+#[derive(Debug)]
+pub struct Outline {
+    pub base_offset: i64,
+    pub last_offset: i64,
+    pub producer_id: i64,
+    pub marker: Option<Marker>,
+}
+
+/// The whole batches in an answer, markers included.
+pub fn outlines(mut bytes: Bytes) -> Result<Vec<Outline>, Damage> {
+    let mut outlines = Vec::new();
+    while let Some(length) = whole(&bytes)? {
+        let head = Head::read(bytes.split_to(length))?;
+        let Head { base_offset, last_offset, producer_id, .. } = head;
+        outlines.push(Outline { base_offset, last_offset, producer_id, marker: head.marker()? });
+    }
+    Ok(outlines)
+}
+
 struct Head {
     base_offset: i64,
     last_offset: i64,
@@ -206,6 +233,20 @@ impl Head {
             count: u32::try_from(i32::from_be_bytes(part(head, 57)))
                 .map_err(|_| "a batch has a negative number of records".to_string())?,
             records: bytes.slice(HEAD..),
+        })
+    }
+
+    fn marker(self) -> Result<Option<Marker>, Damage> {
+        if !self.is_control || self.count == 0 {
+            return Ok(None);
+        }
+        let mut chunk = Chunk { batches: vec![self.unpack()?].into_iter(), ..Chunk::default() };
+        chunk.next_batch();
+        // The key of a control record is a version and a type, of 16 bits each.
+        Ok(match chunk.next()?.and_then(|(record, _)| record.key) {
+            Some([_, _, 0, 0, ..]) => Some(Marker::Abort),
+            Some([_, _, 0, 1, ..]) => Some(Marker::Commit),
+            _ => None,
         })
     }
 

@@ -8,6 +8,6 @@ mod compression;
 mod old_batches;
 mod pack;
 
-pub use batches::{Chunk, Damage, Read, headers};
+pub use batches::{Chunk, Damage, Marker, Read, headers, outlines};
 pub use compression::Compression;
 pub use pack::{Identity, NO_HEADERS, Pack, Stamp, put_header, put_number};

@@ -9,6 +9,7 @@ use flott_schema::{Error, ErrorKind};
 use super::transactions::{KafkaCommittable, LONGER, Transactions};
 use super::wire::Described;
 use crate::client::Alive;
+use crate::records::Marker;
 
 /// How long one attempt may take; the engine repeats it.
 const ATTEMPT: Duration = Duration::from_secs(30);
@@ -24,22 +25,19 @@ enum Standing {
     Committed,
     /// It is aborted: its records are lost.
     Aborted,
-    /// The broker has forgotten its id, a week after its last use.
-    Forgotten,
+    /// Another producer has taken its id, or the broker has forgotten the id, a week after its last use.
+    Unknown,
 }
 
-impl Described {
-    /// Whether this is the transaction that was prepared, and not a later one of the same id.
-    pub fn is(&self, prepared: &KafkaCommittable) -> bool {
-        (self.producer_id, self.started_ms) == (prepared.producer_id, prepared.started_ms)
-    }
-}
-
-/// An id is used again only when its last transaction is committed.
-fn standing(prepared: &KafkaCommittable, described: Option<&Described>) -> Standing {
+fn standing(committable: &KafkaCommittable, described: Option<&Described>) -> Standing {
     match described {
-        None => Standing::Forgotten,
-        Some(described) if !described.is(prepared) => Standing::Committed,
+        None => Standing::Unknown,
+        // A producer begins its next transaction only when the last one is committed.
+        Some(later) if !later.is(&committable.prepared()) => match later.identity() == committable.identity()
+        {
+            true => Standing::Committed,
+            false => Standing::Unknown,
+        },
         Some(described) => match described.state.as_str() {
             "Ongoing" => Standing::Open,
             "PrepareCommit" | "CompleteCommit" => Standing::Committed,
@@ -61,17 +59,25 @@ impl BlockingCommitter for KafkaCommitter {
             Err(error) => tracing::debug!(?committable, %error, "a commit has failed, or its answer is lost"),
         }
         let described = transactions.describe(committable, deadline)?;
-        let committed = match standing(committable, described.as_ref()) {
+        let standing = match standing(committable, described.as_ref()) {
+            Standing::Unknown => match transactions.marker(committable, deadline)? {
+                Some(Marker::Commit) => Standing::Committed,
+                Some(Marker::Abort) => Standing::Aborted,
+                None => Standing::Unknown,
+            },
+            known => known,
+        };
+        let committed = match standing {
             Standing::Open => {
                 transactions.commit(committable, deadline)?;
                 Committed::Done
             }
             Standing::Committed => Committed::AlreadyDone,
-            Standing::Forgotten => {
+            Standing::Unknown => {
                 let id = &committable.transactional_id;
                 tracing::warn!(
                     id,
-                    "the brokers have forgotten a transaction; it is taken for committed, as it must be by now"
+                    "neither the brokers nor the topic tell how a transaction ended; it is taken for committed"
                 );
                 Committed::AlreadyDone
             }
@@ -80,7 +86,7 @@ impl BlockingCommitter for KafkaCommitter {
                     id = committable.transactional_id,
                     "the records of a transaction are lost, which is accepted"
                 );
-                transactions.lost(committable);
+                transactions.retire(committable);
                 Committed::AlreadyDone
             }
             Standing::Aborted => return Err(NotCommitted::for_good(self.lost())),
@@ -105,7 +111,8 @@ impl KafkaCommitter {
         Error::new(
             ErrorKind::Configuration,
             format!(
-                "the brokers have aborted it, {timeout} s after it began, and its records are lost: start from an earlier checkpoint, or go \
+                "the brokers have aborted it, {timeout} s after it began or for another job with the same \
+             `transactional_id_prefix`, and its records are lost: start from an earlier checkpoint, or go \
              on without them (`accept_lost_transactions`). For the future, {LONGER}"
             ),
         )
@@ -123,6 +130,7 @@ mod tests {
             producer_id: 7,
             producer_epoch: 3,
             started_ms: 100,
+            last_batch: None,
         };
         let stands = |state: &str, started_ms| {
             // Brokers raise the epoch when they abort.
@@ -133,9 +141,10 @@ mod tests {
         assert_eq!(stands("CompleteCommit", 100), Standing::Committed);
         assert_eq!(stands("CompleteAbort", 100), Standing::Aborted);
         assert_eq!(stands("PrepareEpochFence", 100), Standing::Aborted);
-        assert_eq!(stands("Ongoing", 101), Standing::Committed);
-        assert_eq!(stands("CompleteAbort", 101), Standing::Committed);
-        assert_eq!(stands("Empty", -1), Standing::Committed);
-        assert_eq!(standing(&prepared, None), Standing::Forgotten);
+        assert_eq!(stands("Ongoing", 101), Standing::Unknown);
+        assert_eq!(stands("Empty", -1), Standing::Unknown);
+        assert_eq!(standing(&prepared, None), Standing::Unknown);
+        let next = Described { state: "Ongoing".into(), producer_id: 7, producer_epoch: 3, started_ms: 101 };
+        assert_eq!(standing(&prepared, Some(&next)), Standing::Committed);
     }
 }

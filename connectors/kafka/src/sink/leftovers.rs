@@ -9,8 +9,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::transactions::KafkaCommittable;
-
 /// A task of a sink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskName {
@@ -35,13 +33,22 @@ impl TaskName {
     }
 }
 
+/// Identifies a prepared transaction in the state of a writer; frozen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prepared {
+    pub transactional_id: String,
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    pub started_ms: i64,
+}
+
 /// What a writer leaves in a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Left {
     pub prefix: String,
     pub task: TaskName,
     /// Not yet committed.
-    pub prepared: Vec<KafkaCommittable>,
+    pub prepared: Vec<Prepared>,
 }
 
 /// From what a task starts.
@@ -61,7 +68,7 @@ pub enum Fate<'a> {
     /// Abort it.
     Abort,
     /// Abort it if it is not this one, which somebody commits.
-    AbortUnless(&'a KafkaCommittable),
+    AbortUnless(&'a Prepared),
 }
 
 impl Start {
@@ -106,8 +113,8 @@ mod tests {
         TaskName { parallelism, subtask }
     }
 
-    fn prepared(id: &str) -> KafkaCommittable {
-        KafkaCommittable { transactional_id: id.into(), producer_id: 1, producer_epoch: 0, started_ms: 5 }
+    fn prepared(id: &str) -> Prepared {
+        Prepared { transactional_id: id.into(), producer_id: 1, producer_epoch: 0, started_ms: 5 }
     }
 
     /// The fates of an id in all tasks.

@@ -1,7 +1,7 @@
 //! The sink: at least once, and exactly once by transactions.
 //!
 //! What lives here: [`KafkaSink`] and how records become messages ([`serializer`]); a client that writes ([`producer`]); the writer of a task; the
-//! transactions of a task, from their first record to their end ([`transactions`], [`committer`]); and requests about them ([`wire`]). Who may call it: job authors. What must never happen here: a wait on the thread of a task.
+//! transactions of a task, from their first record to their end ([`transactions`], [`committer`]); and requests about them ([`wire`], [`markers`]). Who may call it: job authors. What must never happen here: a wait on the thread of a task.
 //!
 //! **Exactly once.** Each task writes in a transaction, which ends with a checkpoint: when the checkpoint is complete the transaction is committed, by the
 //! same client, which stayed open, or after a failure by the transaction's id, its producer's id and epoch, which are in the checkpoint. Then
@@ -11,6 +11,7 @@ mod builder;
 mod committer;
 mod failures;
 mod leftovers;
+mod markers;
 mod producer;
 mod record;
 mod serializer;

@@ -9,19 +9,20 @@ use serde::{Deserialize, Serialize};
 
 use flott_schema::{Error, ErrorKind, Result};
 
-use super::leftovers::{Fate, Left, Start, TaskName};
+use super::leftovers::{Fate, Left, Prepared, Start, TaskName};
+use super::markers::Position;
 use super::producer::Producer;
-use super::wire::Described;
+use super::wire::{Described, Requests};
 use crate::client::Doing;
 use crate::client::wire::Cluster;
-use crate::records::Identity;
+use crate::records::{Identity, Marker};
 
 /// Clients that wait for their next transaction; those beyond are closed.
 const IDLE_MAX: usize = 2;
 /// How long the end of a task may spend on an abort, so that readers need not wait for the next start.
 const ABORT: Duration = Duration::from_secs(10);
 
-/// A transaction that is to be committed. Checkpoints hold it. A field may be added, which needs a new form of the writer's state.
+/// A transaction that is to be committed. Checkpoints hold it. Fields may be added.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KafkaCommittable {
@@ -33,6 +34,9 @@ pub struct KafkaCommittable {
     pub producer_epoch: i16,
     /// When the broker saw it begin: an id, and a producer, have many, one after the other.
     pub started_ms: i64,
+    /// Its last batch. None in checkpoints of the first version.
+    #[serde(default)]
+    pub(super) last_batch: Option<Position>,
 }
 
 /// How a sink uses transactions.
@@ -104,27 +108,31 @@ impl Transactions {
     }
 
     /// Aborts what earlier runs have left, and begins the first transaction. Waits.
-    pub fn begin_first(&self, start: &Start) -> Result<Open> {
-        self.abort_leftovers(start)?;
-        self.begin()
+    pub fn begin_first(&self, start: &Start, is_wanted: &dyn Fn() -> bool) -> Result<Open> {
+        self.abort_leftovers(start, is_wanted)?;
+        self.begin(is_wanted)
     }
 
-    fn abort_leftovers(&self, start: &Start) -> Result<()> {
+    fn abort_leftovers(&self, start: &Start, is_wanted: &dyn Fn() -> bool) -> Result<()> {
         let (deadline, own) = (self.deadline(), self.settings.prefix.as_str());
         self.with_cluster(|cluster| {
             for prefix in start.prefixes(own) {
                 for id in cluster.open_transactions(prefix, deadline)? {
-                    let is_left = match start.fate(self.task, own, prefix, &id) {
-                        Fate::Leave => false,
-                        Fate::Abort => true,
-                        Fate::AbortUnless(prepared) => {
-                            !cluster.describe(&id, deadline)?.is_some_and(|described| described.is(prepared))
-                        }
+                    let spared = match start.fate(self.task, own, prefix, &id) {
+                        Fate::Leave => continue,
+                        Fate::Abort => None,
+                        Fate::AbortUnless(prepared) => Some(prepared),
                     };
-                    if is_left {
-                        tracing::info!(%id, "aborting a transaction that an earlier run has left open");
-                        cluster.abort(&id, self.settings.timeout, deadline)?;
-                    }
+                    // What is open after this task has ended may be its successor's.
+                    let is_left = |now: &Described| {
+                        let is_left =
+                            now.is_open() && !spared.is_some_and(|spared| now.is(spared)) && is_wanted();
+                        if is_left {
+                            tracing::info!(%id, "aborting a transaction that an earlier run has left open");
+                        }
+                        is_left
+                    };
+                    cluster.abort(&id, is_left, self.settings.timeout, deadline)?;
                 }
             }
             Ok(())
@@ -132,7 +140,7 @@ impl Transactions {
     }
 
     /// Begins a transaction with a client of its own. Waits.
-    pub fn begin(&self) -> Result<Open> {
+    pub fn begin(&self, is_wanted: &dyn Fn() -> bool) -> Result<Open> {
         let slot = {
             let mut held = lock(&self.held);
             held.free.pop().unwrap_or_else(|| {
@@ -145,7 +153,7 @@ impl Transactions {
         config.set("transactional.id", &id);
         // Brokers may take a while to end what another has begun: commits do not wait for it.
         let mut cluster = Cluster::of(&config, Doing::Writing)?;
-        let identity = cluster.take_over(&id, self.settings.timeout, self.deadline())?;
+        let identity = cluster.take_over(&id, is_wanted, self.settings.timeout, self.deadline())?;
         let producer = Producer::new(&config)?;
         producer.write_as(identity);
         Ok(Open { id, producer, identity, slot })
@@ -181,7 +189,13 @@ impl Transactions {
                 if state == "Ongoing"
                     && (producer_id, producer_epoch) == (open.identity.producer_id, open.identity.epoch) =>
             {
-                Ok(KafkaCommittable { transactional_id: id.into(), producer_id, producer_epoch, started_ms })
+                Ok(KafkaCommittable {
+                    transactional_id: id.into(),
+                    producer_id,
+                    producer_epoch,
+                    started_ms,
+                    last_batch: open.producer.last_batch(),
+                })
             }
             other => {
                 let state = other.map_or_else(|| "forgotten".into(), |described| described.state);
@@ -202,13 +216,8 @@ impl Transactions {
         // What it still sends is of no use.
         drop(producer);
         let (timeout, deadline) = (self.settings.timeout, Instant::now() + ABORT);
-        let aborted = self.with_cluster(|cluster| match cluster.describe(&id, deadline)? {
-            // With a new epoch, so that nothing of it can come later.
-            Some(now) if (now.producer_id, now.producer_epoch) == (identity.producer_id, identity.epoch) => {
-                cluster.abort(&id, timeout, deadline)
-            }
-            _ => Ok(()),
-        });
+        let aborted = self
+            .with_cluster(|cluster| cluster.abort(&id, |now| now.identity() == identity, timeout, deadline));
         if let Err(error) = aborted {
             tracing::debug!(id, %error, "a transaction is left to the next start");
         }
@@ -223,7 +232,7 @@ impl Transactions {
 
     /// What a later writer has to know.
     pub fn left(&self) -> Left {
-        let prepared = lock(&self.held).uncommitted.values().cloned().collect();
+        let prepared = lock(&self.held).uncommitted.values().map(KafkaCommittable::prepared).collect();
         Left { prefix: self.settings.prefix.clone(), task: self.task, prepared }
     }
 
@@ -240,11 +249,12 @@ impl Transactions {
             }
             let ended = cluster.commit(&committable.transactional_id, committable.identity(), deadline);
             match &ended {
-                Ok(()) => self.committed(committable),
+                Ok(Requests::AllAnswered) => self.committed(committable),
+                Ok(Requests::InFlight) => self.retire(committable),
                 // It may yet take effect: nobody writes on under this identity.
                 Err(_) => drop(lock(&self.held).prepared.remove(&committable.transactional_id)),
             }
-            ended.map(|()| true)
+            ended.map(|_| true)
         })
     }
 
@@ -265,8 +275,8 @@ impl Transactions {
         }
     }
 
-    /// Its records are lost, and its client is shut out.
-    pub fn lost(&self, committable: &KafkaCommittable) {
+    /// It has ended, and its client must not write on: the next transaction of its id gets a new epoch.
+    pub fn retire(&self, committable: &KafkaCommittable) {
         let mut held = lock(&self.held);
         if held.uncommitted.get(&committable.transactional_id).is_some_and(|now| now != committable) {
             return;
@@ -284,13 +294,24 @@ impl Transactions {
     /// Commits it, whoever has written.
     pub fn commit(&self, committable: &KafkaCommittable, deadline: Instant) -> Result<()> {
         self.with_cluster(|cluster| {
-            cluster.commit(&committable.transactional_id, committable.identity(), deadline)
+            cluster.commit(&committable.transactional_id, committable.identity(), deadline).map(drop)
         })
+    }
+
+    /// How it ended according to its topic; none if that cannot tell.
+    pub fn marker(&self, committable: &KafkaCommittable, deadline: Instant) -> Result<Option<Marker>> {
+        let Some(batch) = &committable.last_batch else { return Ok(None) };
+        self.with_cluster(|cluster| cluster.marker_behind(batch, committable.producer_id, deadline))
     }
 }
 
 impl KafkaCommittable {
-    fn identity(&self) -> Identity {
+    pub(super) fn prepared(&self) -> Prepared {
+        let KafkaCommittable { producer_id, producer_epoch, started_ms, .. } = *self;
+        Prepared { transactional_id: self.transactional_id.clone(), producer_id, producer_epoch, started_ms }
+    }
+
+    pub(super) fn identity(&self) -> Identity {
         Identity { producer_id: self.producer_id, epoch: self.producer_epoch }
     }
 }

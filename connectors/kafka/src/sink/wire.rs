@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
-use kafka_protocol::messages::describe_transactions_response::TransactionState;
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ApiKey, DescribeTransactionsRequest,
     DescribeTransactionsResponse, EndTxnRequest, EndTxnResponse, InitProducerIdRequest,
@@ -18,16 +17,27 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use flott_schema::{Context as _, Error, Result};
+use flott_schema::{Context as _, Error, ErrorKind, Result};
 
 use super::failures::refused;
-use crate::client::wire::{Cluster, Coordinated, code_of, topic_name};
+use super::leftovers::Prepared;
+use crate::client::wire::{Cluster, Connection, Coordinated, code_of, topic_name};
 use crate::records::Identity;
 
 /// The last versions for transactions that keep their epoch from one to the next, and are told of their partitions.
 const END_TXN: i16 = 4;
 const ADD_PARTITIONS: i16 = 3;
 const INIT_PRODUCER_ID: i16 = 4;
+/// An older description of a transaction is no ground for an abort.
+const STALE: Duration = Duration::from_secs(1);
+
+/// What became of the requests of a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Requests {
+    AllAnswered,
+    /// One may still arrive, and would commit the next transaction of the same epoch.
+    InFlight,
+}
 
 /// How a transaction stands at its broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,81 +49,91 @@ pub struct Described {
     pub started_ms: i64,
 }
 
+impl Described {
+    /// Whether this is the transaction that was prepared, and not a later one of the same id.
+    pub fn is(&self, prepared: &Prepared) -> bool {
+        (self.producer_id, self.started_ms) == (prepared.producer_id, prepared.started_ms)
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.state == "Ongoing"
+    }
+
+    pub fn identity(&self) -> Identity {
+        Identity { producer_id: self.producer_id, epoch: self.producer_epoch }
+    }
+}
+
 impl Cluster {
     /// How the last transaction of an id stands; `None` if no broker knows the id.
     pub fn describe(&mut self, id: &str, deadline: Instant) -> Result<Option<Described>> {
-        let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![name(id)]);
         let described =
             self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
-                let answer: DescribeTransactionsResponse =
-                    connection.ask(ApiKey::DescribeTransactions, 0, &request, deadline)?;
-                let Some(state) = answer.transaction_states.into_iter().next() else {
-                    return Ok((ResponseError::UnknownServerError.code(), TransactionState::default()));
-                };
-                Ok((state.error_code, state))
+                describe(connection, id, deadline)
             })?;
-        match described {
-            Ok(TransactionState {
-                transaction_state,
-                transaction_start_time_ms,
-                producer_id,
-                producer_epoch,
-                ..
-            }) => Ok(Some(Described {
-                state: transaction_state.to_string(),
-                producer_id: producer_id.0,
-                producer_epoch,
-                started_ms: transaction_start_time_ms,
-            })),
-            Err(ResponseError::TransactionalIdNotFound) => Ok(None),
-            Err(error) => Err(because(&format!("transactional id '{id}' cannot be looked up"), error)),
-        }
+        described.map_err(|error| because(&format!("transactional id '{id}' cannot be looked up"), error))
     }
 
     /// Commits the transaction that this producer has begun. An error of the broker says nothing for certain: see how it stands.
-    pub fn commit(&mut self, id: &str, identity: Identity, deadline: Instant) -> Result<()> {
+    pub fn commit(&mut self, id: &str, identity: Identity, deadline: Instant) -> Result<Requests> {
         let request = EndTxnRequest::default()
             .with_transactional_id(name(id))
             .with_producer_id(ProducerId(identity.producer_id))
             .with_producer_epoch(identity.epoch)
             .with_committed(true);
+        let mut requests = Requests::AllAnswered;
         let ended =
             self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
-                let answer: EndTxnResponse = connection.ask(ApiKey::EndTxn, END_TXN, &request, deadline)?;
+                let answer = connection.ask(ApiKey::EndTxn, END_TXN, &request, deadline);
+                let answer: EndTxnResponse = answer.inspect_err(|_| requests = Requests::InFlight)?;
                 Ok((answer.error_code, ()))
             })?;
-        ended.map_err(|error| because(&format!("the transaction of '{id}' cannot be committed"), error))
+        ended.map_err(|error| because(&format!("the transaction of '{id}' cannot be committed"), error))?;
+        Ok(requests)
     }
 
-    /// Aborts what is open of an id, and shuts out whoever began it.
-    pub fn abort(&mut self, id: &str, timeout: Duration, deadline: Instant) -> Result<()> {
-        let aborted = self.become_producer(id, timeout, deadline)?;
-        let what = || format!("the open transaction of '{id}' cannot be aborted");
-        aborted.map(drop).map_err(|error| because(&what(), error))
-    }
-
-    /// Takes an id: whoever had it before can write no more, and what he left open is aborted.
-    pub fn take_over(&mut self, id: &str, timeout: Duration, deadline: Instant) -> Result<Identity> {
-        let what = || format!("transactional id '{id}' cannot be had");
-        let taken = self.become_producer(id, timeout, deadline).at(what)?;
-        taken.map_err(|error| because(&what(), error))
-    }
-
-    fn become_producer(
+    /// Aborts the open transaction of an id and fences its producer, if `is_meant` says so.
+    ///
+    /// The request hits whatever is open when it arrives, so every attempt looks first.
+    pub fn abort(
         &mut self,
         id: &str,
+        is_meant: impl Fn(&Described) -> bool,
         timeout: Duration,
         deadline: Instant,
-    ) -> Result<Result<Identity, ResponseError>> {
-        let request = InitProducerIdRequest::default()
-            .with_transactional_id(Some(name(id)))
-            .with_transaction_timeout_ms(i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX))
-            .with_producer_id(ProducerId(-1))
-            .with_producer_epoch(-1);
-        // While it aborts, the broker answers that another transaction is under way.
-        self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
-            identity(connection.ask(ApiKey::InitProducerId, INIT_PRODUCER_ID, &request, deadline)?)
-        })
+    ) -> Result<()> {
+        let aborted =
+            self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
+                let asked = Instant::now();
+                let (code, described) = describe(connection, id, deadline)?;
+                if !described.is_some_and(|described| is_meant(&described)) {
+                    return Ok((code, ()));
+                }
+                if asked.elapsed() > STALE {
+                    return Ok((ResponseError::RequestTimedOut.code(), ()));
+                }
+                become_producer(connection, id, timeout, deadline).map(|(code, _)| (code, ()))
+            })?;
+        aborted.map_err(|error| because(&format!("the open transaction of '{id}' cannot be aborted"), error))
+    }
+
+    /// Takes an id: its last producer is fenced, and what that left open is aborted. Gives up when the task has ended, whose successor uses the same ids.
+    pub fn take_over(
+        &mut self,
+        id: &str,
+        is_wanted: &dyn Fn() -> bool,
+        timeout: Duration,
+        deadline: Instant,
+    ) -> Result<Identity> {
+        let what = || format!("transactional id '{id}' cannot be had");
+        let taken =
+            self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
+                if !is_wanted() {
+                    return Err(Error::new(ErrorKind::Cancelled, "the task has ended"));
+                }
+                become_producer(connection, id, timeout, deadline)
+            });
+        taken.at(what)?.map_err(|error| because(&what(), error))
     }
 
     /// An identity without a transactional id, so that repeated requests write nothing twice. The inner error is the brokers' refusal.
@@ -187,6 +207,41 @@ impl Cluster {
         }
         Ok(open)
     }
+}
+
+fn describe(connection: &mut Connection, id: &str, deadline: Instant) -> Result<(i16, Option<Described>)> {
+    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![name(id)]);
+    let answer: DescribeTransactionsResponse =
+        connection.ask(ApiKey::DescribeTransactions, 0, &request, deadline)?;
+    Ok(match answer.transaction_states.first() {
+        None => (ResponseError::UnknownServerError.code(), None),
+        Some(found) if found.error_code == ResponseError::TransactionalIdNotFound.code() => (0, None),
+        Some(found) if found.error_code != 0 => (found.error_code, None),
+        Some(found) => {
+            let described = Described {
+                state: found.transaction_state.to_string(),
+                producer_id: found.producer_id.0,
+                producer_epoch: found.producer_epoch,
+                started_ms: found.transaction_start_time_ms,
+            };
+            (0, Some(described))
+        }
+    })
+}
+
+/// While it aborts what is open, the broker answers that another transaction is under way.
+fn become_producer(
+    connection: &mut Connection,
+    id: &str,
+    timeout: Duration,
+    deadline: Instant,
+) -> Result<(i16, Identity)> {
+    let request = InitProducerIdRequest::default()
+        .with_transactional_id(Some(name(id)))
+        .with_transaction_timeout_ms(i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX))
+        .with_producer_id(ProducerId(-1))
+        .with_producer_epoch(-1);
+    identity(connection.ask(ApiKey::InitProducerId, INIT_PRODUCER_ID, &request, deadline)?)
 }
 
 fn identity(answer: InitProducerIdResponse) -> Result<(i16, Identity)> {

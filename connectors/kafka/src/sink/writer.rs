@@ -123,7 +123,7 @@ impl<T, S: KafkaRecordSerializer<T>> KafkaWriter<T, S> {
         start: Start,
     ) -> Result<Self> {
         let first = all.clone();
-        let now = Now::Beginning(Call::begin(move |_| first.begin_first(&start))?);
+        let now = Now::Beginning(Call::begin(move |is_wanted| first.begin_first(&start, is_wanted))?);
         Ok(Self::to(ctx, serializer, Output::Transactions(InTransactions { all, now, prepared: None })))
     }
 
@@ -290,8 +290,8 @@ impl<T: 'static, S: KafkaRecordSerializer<T>> SinkWriter<T> for KafkaWriter<T, S
         self.output.begin_prepare(end_of_input)?;
         match self.output.poll(cx) {
             Poll::Ready(result) => result.map(Poll::Ready),
-            // Nothing is written yet that could be prepared.
-            Poll::Pending if self.output.is_beginning() => Ok(Poll::Ready(())),
+            // Nothing is written yet that could be prepared. At the end it waits, so that leftovers are aborted.
+            Poll::Pending if self.output.is_beginning() && !end_of_input => Ok(Poll::Ready(())),
             Poll::Pending => Ok(Poll::Pending),
         }
     }
@@ -305,7 +305,7 @@ impl<T: 'static, S: KafkaRecordSerializer<T>> SinkWriter<T> for KafkaWriter<T, S
                 Some(open) => Now::Writing(open),
                 None => {
                     let all = output.all.clone();
-                    Now::Beginning(Call::begin(move |_| all.begin())?)
+                    Now::Beginning(Call::begin(move |is_wanted| all.begin(is_wanted))?)
                 }
             };
         }
@@ -338,6 +338,7 @@ mod tests {
     use super::*;
     use crate::frozen_tests::{self as frozen, check_item};
     use crate::sink::leftovers::TaskName;
+    use crate::sink::markers::Position;
 
     #[test]
     fn what_the_sink_leaves_in_checkpoints_is_read_for_ever() {
@@ -346,10 +347,11 @@ mod tests {
             producer_id: 7001,
             producer_epoch: 3,
             started_ms: 1_700_000_000_000,
+            last_batch: Some(Position { topic: "totals".into(), partition: 2, offset: 50 }),
         };
-        check_item("committable", &committable);
+        check_item("located-committable", &committable);
         let task = TaskName { parallelism: 4, subtask: 1 };
-        let left = Left { prefix: "totals".into(), task, prepared: vec![committable] };
+        let left = Left { prefix: "totals".into(), task, prepared: vec![committable.prepared()] };
         let sample = frozen::stored("writer.v1");
         assert_eq!(restored(std::slice::from_ref(&sample)).unwrap(), Start::Restored(vec![left.clone()]));
         assert_eq!(stored(left).unwrap(), sample);

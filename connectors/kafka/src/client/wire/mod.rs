@@ -144,6 +144,7 @@ impl Cluster {
         deadline: Instant,
         mut attempt: impl FnMut(&mut Cluster, Instant) -> Result<(i16, A)>,
     ) -> Result<Result<A, ResponseError>> {
+        let mut earlier = None;
         loop {
             let failure = match attempt(self, deadline.min(Instant::now() + ATTEMPT)) {
                 Ok((code, answer)) => match ResponseError::try_from_code(code) {
@@ -153,7 +154,9 @@ impl Cluster {
                     }
                     Some(error) => Failure::Final(error),
                 },
-                Err(error) if error.kind() == ErrorKind::Configuration => return Err(error),
+                Err(error) if matches!(error.kind(), ErrorKind::Configuration | ErrorKind::Cancelled) => {
+                    return Err(error);
+                }
                 Err(error) => {
                     // A connection that fails is not used again.
                     self.connections.clear();
@@ -162,8 +165,14 @@ impl Cluster {
             };
             match failure {
                 Failure::Final(error) => return Ok(Err(error)),
-                Failure::Passing(error) if Instant::now() + PAUSE >= deadline => return Err(error),
-                Failure::Passing(_) => std::thread::sleep(PAUSE),
+                // The deadline may have cut the last attempt short: the one before knows the cause.
+                Failure::Passing(error) if Instant::now() + PAUSE >= deadline => {
+                    return Err(earlier.unwrap_or(error));
+                }
+                Failure::Passing(error) => {
+                    earlier = Some(error);
+                    std::thread::sleep(PAUSE);
+                }
             }
         }
     }

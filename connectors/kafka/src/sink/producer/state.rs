@@ -76,6 +76,8 @@ pub struct Parcel {
 #[derive(Clone, Debug, Default)]
 pub struct Answer {
     pub code: i16,
+    /// Where the batch begins in its partition.
+    pub offset: Option<i64>,
     /// The record that is to blame.
     pub record: Option<u32>,
     pub text: Option<String>,
@@ -108,6 +110,8 @@ pub struct State {
     failure: Option<(ErrorKind, String)>,
     /// What went wrong last, until something is confirmed.
     trouble: Option<String>,
+    /// Topic, partition and offset of the batch that was confirmed last in this transaction.
+    pub last_batch: Option<(Arc<str>, i32, i64)>,
 }
 
 impl State {
@@ -127,6 +131,7 @@ impl State {
             looked: None,
             failure: None,
             trouble: None,
+            last_batch: None,
         }
     }
 
@@ -281,6 +286,7 @@ impl State {
 
     /// The last transaction has ended, and nothing waits.
     pub fn begin_transaction(&mut self) {
+        self.last_batch = None;
         let partitions = self.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         partitions.for_each(|one| one.member = Member::No);
     }
@@ -407,6 +413,9 @@ impl State {
             None | Some(DuplicateSequenceNumber) => {
                 (partition.under_way, self.trouble) = (None, None);
                 partition.rest.end();
+                if let Some(offset) = answer.offset {
+                    self.last_batch = Some((parcel.name, parcel.partition as i32, offset));
+                }
                 partition.next.1 = partition.next.1.wrapping_add(count as i32) & i32::MAX;
                 self.waiting_messages -= u64::from(count);
                 self.waiting_bytes -= parcel.waiting.pack.len_bytes();

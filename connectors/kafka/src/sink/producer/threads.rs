@@ -14,6 +14,7 @@ use rdkafka::ClientConfig;
 
 use flott_schema::{Error, ErrorKind, Result};
 
+use super::super::markers::Position;
 use super::super::record::ProducerRecord;
 use super::Sent;
 use super::settings::Settings;
@@ -113,6 +114,12 @@ impl Producer {
     /// Messages that no broker has confirmed yet.
     pub fn in_flight(&self) -> u64 {
         self.shared.lock().state.waiting_messages()
+    }
+
+    /// The batch that was confirmed last in this transaction.
+    pub fn last_batch(&self) -> Option<Position> {
+        let (topic, partition, offset) = self.shared.lock().state.last_batch.clone()?;
+        Some(Position { topic: topic.to_string(), partition, offset })
     }
 
     /// Whether anything was written since this was last asked.
@@ -373,6 +380,7 @@ impl Shared {
         let of = |parcel: &Parcel| match all.get(&(&*parcel.name, parcel.partition)) {
             Some(one) => Answer {
                 code: one.error_code,
+                offset: Some(one.base_offset).filter(|offset| *offset >= 0),
                 record: one.record_errors.first().map(|record| record.batch_index.unsigned_abs()),
                 text: one.error_message.as_ref().map(|text| text.to_string()),
             },
