@@ -10,6 +10,7 @@
 # It needs Java 17 or later; Maven fetches Kafka when it is first used. Where one of them or the network is missing, the exit code is 77,
 # and the reason is printed.
 #
+# KAFKA_VERSION          default 4.4.0
 # KAFKA_PORT             where clients connect; default 9092
 # KAFKA_CONTROLLER_PORT  where the broker speaks to itself; default KAFKA_PORT + 1
 # KAFKA_SETTINGS         more lines of server.properties; they win over those below
@@ -17,7 +18,7 @@
 
 set -euo pipefail
 
-VERSION=4.4.0
+VERSION=${KAFKA_VERSION:-4.4.0}
 CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 JARS=$CACHE/kafka-$VERSION
 PORT=${KAFKA_PORT:-9092}

@@ -24,7 +24,7 @@ use cluster_support::{Cluster, kill};
 use flott_connector_kit::Server;
 use lanes::Lanes;
 use process::{example_text, run};
-use support::{Broker, broker};
+use support::{Broker, broker_to_kill};
 
 /// How long the job may make no progress, on a machine that does other work and with a broker that has to come back.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -206,7 +206,7 @@ fn is_of_files(line: &str) -> bool {
 
 #[test]
 fn whoever_reads_what_is_committed_sees_each_record_once_whatever_fails() {
-    let Some(broker) = broker() else { return };
+    let Some(broker) = broker_to_kill() else { return };
     let plan = Plan::or("12 7 2");
     let (from, to) = (broker.topic("numbers", LANES as i32), broker.topic("lines", LANES as i32));
     let lanes = Lanes::start(broker, &from, LANES as i32);

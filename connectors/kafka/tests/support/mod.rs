@@ -64,7 +64,13 @@ impl Script {
 /// The broker of this test binary. Nothing where Kafka cannot be had; the reason is printed.
 pub fn broker() -> Option<&'static Broker> {
     static BROKER: OnceLock<Option<Broker>> = OnceLock::new();
-    BROKER.get_or_init(start).as_ref()
+    BROKER.get_or_init(|| start(None)).as_ref()
+}
+
+/// A broker to be killed during transactions. Kafka 4.3 and 4.4 then lose commits of any client: see `lost_markers`. `KAFKA_VERSION` overrides it.
+pub fn broker_to_kill() -> Option<&'static Broker> {
+    static BROKER: OnceLock<Option<Broker>> = OnceLock::new();
+    BROKER.get_or_init(|| start(std::env::var_os("KAFKA_VERSION").is_none().then_some("4.2.2"))).as_ref()
 }
 
 /// A name that no other test uses.
@@ -77,7 +83,7 @@ fn script() -> Command {
     Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/lib/kafka.sh"))
 }
 
-fn start() -> Option<Broker> {
+fn start(version: Option<&str>) -> Option<Broker> {
     let [plain, detour, guarded, controller] = [(); 4].map(|()| flott_ports::port());
     let line = Proxy::to(SocketAddr::from(([127, 0, 0, 1], detour)));
     let by_detour = line.address().port();
@@ -107,6 +113,7 @@ fn start() -> Option<Broker> {
     ];
     let mut process = script()
         .arg("serve")
+        .envs(version.map(|version| ("KAFKA_VERSION", version)))
         .env("KAFKA_PORT", plain.to_string())
         .env("KAFKA_CONTROLLER_PORT", controller.to_string())
         .env("KAFKA_SETTINGS", settings.join("\n"))
