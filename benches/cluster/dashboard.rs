@@ -1,7 +1,5 @@
 //! What the dashboard costs a coordinator with 1,000 jobs, one of which runs 10,000 subtasks.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Instant;
 
 use serde_json::Value;
@@ -16,14 +14,14 @@ const REFRESH_MS: f64 = 3_000.0;
 
 pub fn measure() -> Result<Vec<Figure>> {
     let cluster = Cluster::start(4, PARALLELISM / 4)?;
-    let (job, started) = cluster.submit(PARALLELISM, "wide")?;
-    cluster.until_running(&job, 5 * PARALLELISM as u64, started)?;
+    let (job, started) = cluster.client.submit(PARALLELISM, "wide")?;
+    cluster.client.until_running(&job, 5 * PARALLELISM as u64, started)?;
     // These wait for slots.
     for _ in 1..JOBS {
-        cluster.submit(1, "wide")?;
+        cluster.client.submit(1, "wide")?;
     }
     let job = format!("/jobs/{job}");
-    let detail: Value = serde_json::from_str(&get(&cluster, &job)?)?;
+    let detail: Value = serde_json::from_str(&cluster.client.get(&job)?)?;
     let vertex = detail["vertices"][1]["id"].as_str().ok_or("a job without vertices")?;
     let of_job = ["", "/figures", "/trends", &format!("/vertices/{vertex}/figures")]
         .map(|part| format!("{job}{part}"));
@@ -49,19 +47,11 @@ pub fn measure() -> Result<Vec<Figure>> {
 fn p99_ms(cluster: &Cluster, path: &str) -> Result<f64> {
     let timed = |_| {
         let begun = Instant::now();
-        get(cluster, path).map(|_| begun.elapsed())
+        cluster.client.get(path).map(|_| begun.elapsed())
     };
     let mut times = (0..REQUESTS).map(timed).collect::<Result<Vec<_>>>()?;
     times.sort();
     Ok(times[REQUESTS * 99 / 100 - 1].as_secs_f64() * 1e3)
-}
-
-fn get(cluster: &Cluster, path: &str) -> Result<String> {
-    let (mut stream, mut answer) = (TcpStream::connect(&cluster.address)?, String::new());
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
-    stream.read_to_string(&mut answer)?;
-    let found = answer.split_once("\r\n\r\n").filter(|(head, _)| head.contains(" 200 "));
-    Ok(found.ok_or_else(|| format!("{path}: {answer}"))?.1.to_string())
 }
 
 /// Of the coordinator, with all else that it does meanwhile.

@@ -2,9 +2,11 @@
 //!
 //! `cargo build --release --bin flott --example test_job && cargo bench -p flott-benches --bench cluster` prints the figures beside their
 //! targets, with machine and settings. Ports are free ones, files are in a temporary folder, and nothing is left behind.
-//! `-- dashboard` adds the cost of the dashboard, which takes minutes.
+//! `-- dashboard` adds the cost of the dashboard, which takes minutes; `-- yarn` a session on a local Hadoop.
 
+mod client;
 mod dashboard;
+mod yarn;
 
 use std::error::Error;
 use std::fs;
@@ -13,7 +15,7 @@ use std::process::{Command, Output};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use client::Client;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -36,30 +38,33 @@ fn main() -> Result<()> {
         figures.push(Figure::new(format!("idle resident memory, {what}"), resident, "MB", target));
     }
     // The program is uploaded by the first submission.
-    cluster.cancel(&cluster.submit(1, "endless")?.0)?;
+    cluster.client.cancel(&cluster.client.submit(1, "endless")?.0)?;
     let mut running = Vec::new();
     for _ in 0..ROUNDS {
-        let (job, started) = cluster.submit(1, "endless")?;
-        running.push(cluster.until_running(&job, 1, started)?);
-        cluster.cancel(&job)?;
+        let (job, started) = cluster.client.submit(1, "endless")?;
+        running.push(cluster.client.until_running(&job, 1, started)?);
+        cluster.client.cancel(&job)?;
     }
     figures.push(Figure::new("client start to RUNNING, program uploaded", best(&running), "ms", 300.0));
     drop(cluster);
 
     let cluster = Cluster::start(2, 100)?;
-    let (job, started) = cluster.submit(200, "wide")?;
-    let deployed = cluster.until_running(&job, 1_000, started)?;
+    let (job, started) = cluster.client.submit(200, "wide")?;
+    let deployed = cluster.client.until_running(&job, 1_000, started)?;
     figures.push(Figure::new(
         "1,000 subtasks in 200 slots: client start to RUNNING",
         deployed,
         "ms",
         5_000.0,
     ));
-    cluster.cancel(&job)?;
+    cluster.client.cancel(&job)?;
     drop(cluster);
 
     if std::env::args().any(|argument| argument == "dashboard") {
         figures.extend(dashboard::measure()?);
+    }
+    if std::env::args().any(|argument| argument == "yarn") {
+        figures.extend(yarn::measure()?);
     }
 
     println!("{:<56} {:>10} {:>14}", "figure", "measured", "target");
@@ -94,24 +99,12 @@ impl std::fmt::Display for Figure {
 /// Started by the scripts; ends with the value.
 struct Cluster {
     folder: PathBuf,
-    address: String,
-    flott: PathBuf,
-    program: PathBuf,
+    client: Client,
     ready_ms: f64,
 }
 
 impl Cluster {
     fn start(workers: usize, slots: usize) -> Result<Self> {
-        // target/release/deps/cluster-HASH
-        let release = std::env::current_exe()?;
-        let release = release.ancestors().nth(2).ok_or("the benchmark is not where cargo builds it")?;
-        let (flott, program) = (release.join("flott"), release.join("examples/test_job"));
-        for file in [&flott, &program] {
-            if !file.exists() {
-                let build = "cargo build --release --bin flott --example test_job";
-                return Err(format!("{} is missing; run: {build}", file.display()).into());
-            }
-        }
         let (rest, control) = (flott_ports::port(), flott_ports::port());
         let folder = std::env::temp_dir().join(format!("flott-bench-{}-{rest}", std::process::id()));
         fs::create_dir_all(folder.join("conf"))?;
@@ -119,7 +112,7 @@ impl Cluster {
         fs::write(folder.join("conf/coordinators"), "localhost\n")?;
         fs::write(folder.join("conf/workers"), "localhost\n".repeat(workers))?;
         let mut cluster =
-            Cluster { folder, address: format!("127.0.0.1:{rest}"), flott, program, ready_ms: 0.0 };
+            Cluster { folder, client: Client::new(format!("127.0.0.1:{rest}"))?, ready_ms: 0.0 };
         let folder = cluster.folder.display();
         let properties = [
             format!("coordinator.port={control}"),
@@ -141,45 +134,11 @@ impl Cluster {
         let mut command = Command::new(root.join(name));
         command
             .args(arguments)
-            .env("FLOTT_BIN", &self.flott)
+            .env("FLOTT_BIN", &self.client.flott)
             .env("FLOTT_CONFIG_DIR", self.folder.join("conf"))
             .env("FLOTT_LOG_DIR", self.folder.join("log"))
             .env_remove("FLOTT_PID_DIR");
         text(command.output()?, name)
-    }
-
-    fn flott(&self, arguments: &[&str]) -> Result<String> {
-        let mut command = Command::new(&self.flott);
-        command.args(arguments).env("FLOTT_COORDINATOR", &self.address);
-        text(command.output()?, arguments[0])
-    }
-
-    /// Submits the test job that ends as `how` says; its id, and when the client was started.
-    fn submit(&self, parallelism: usize, how: &str) -> Result<(String, Instant)> {
-        let started = Instant::now();
-        let program = self.program.to_string_lossy();
-        let said = self.flott(&["run", "-d", "--json", "-p", &parallelism.to_string(), &program, how])?;
-        let summary: Value = serde_json::from_str(said.lines().next().ok_or("no summary")?)?;
-        Ok((summary["job"].as_str().ok_or("a summary without job")?.to_string(), started))
-    }
-
-    /// Waits until so many tasks of a job run; milliseconds since `started`.
-    fn until_running(&self, job: &str, tasks: u64, started: Instant) -> Result<f64> {
-        loop {
-            let overview: Value = serde_json::from_str(&self.flott(&["list", "-a", "--json"])?)?;
-            let jobs = overview["jobs"].as_array().ok_or("no jobs")?;
-            let found = jobs.iter().find(|known| known["jid"] == job).ok_or("the job is not known")?;
-            if found["tasks"]["running"] == tasks {
-                return Ok(started.elapsed().as_secs_f64() * 1e3);
-            }
-            if started.elapsed() > DEADLINE {
-                return Err(format!("the job does not run: {found}").into());
-            }
-        }
-    }
-
-    fn cancel(&self, job: &str) -> Result<()> {
-        self.flott(&["cancel", job]).map(drop)
     }
 
     /// Resident memory of a process of the scripts.
