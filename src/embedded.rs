@@ -10,6 +10,7 @@ use flott_coordinator::machine::{ClusterState, JobException};
 use flott_coordinator::{Coordinator, CoordinatorError, Handle, InMemoryLink, JobOutcome, JobState};
 use flott_dataflow::notices::Listener;
 use flott_dataflow::program::Program;
+use flott_runtime::{JobMetrics, Worker, WorkerHandle};
 use flott_schema::config::options::CheckpointRetention;
 use flott_schema::config::{Configuration, options};
 use flott_schema::control::{TaskState, ToCoordinator};
@@ -18,7 +19,6 @@ use flott_schema::job::{CheckpointSettings, JobSettings, JobSpec};
 use flott_schema::snapshot::{MANIFEST_FILE, RestoreFrom};
 use flott_schema::{Error, ErrorKind, Result};
 use flott_storage::Storage;
-use flott_worker::{JobMetrics, Worker, WorkerHandle};
 use tokio::sync::mpsc;
 
 use crate::interrupt::Interrupts;
@@ -134,7 +134,7 @@ impl EmbeddedCluster {
         }
         check_folders(&spec.settings.checkpoints)?;
         // A job that needs more will say so when it fails.
-        let _ = flott_worker::open_files::raise_limit();
+        let _ = flott_runtime::open_files::raise_limit();
         // A thread of its own: the caller may be inside another runtime.
         let thread = std::thread::Builder::new().name("flott-cluster".into()).spawn(move || {
             let system = actix::System::new();
@@ -188,12 +188,15 @@ async fn run_job(program: Arc<Program>, spec: JobSpec, options: EmbeddedOptions)
     let (coordinator, handle) = Coordinator::new(coordinator_options, link);
     let service = actix::spawn(coordinator.run());
 
-    let worker_options = flott_worker::Options {
+    let worker_options = flott_runtime::Options {
         channel_capacity: options.channel_capacity,
         spool_memory_bytes: options.spool_memory_bytes,
         scratch: options.scratch.clone(),
         encode_local: options.encode_local,
-        ..flott_worker::Options::new(worker_id, options.slots.unwrap_or_else(|| program.graph.slots_needed()))
+        ..flott_runtime::Options::new(
+            worker_id,
+            options.slots.unwrap_or_else(|| program.graph.slots_needed()),
+        )
     };
     let (reports, mut inbox) = mpsc::channel(QUEUE_CAPACITY);
     let (worker, worker_handle) = Worker::start(worker_options, reports);

@@ -55,8 +55,8 @@ pub use flott_kafka as kafka;
 /// Protobuf messages: the feature `protobuf`.
 #[cfg(feature = "protobuf")]
 pub use flott_protobuf as protobuf;
+pub use flott_runtime::metrics::VertexSummary;
 pub use flott_schema::{Context, Error, ErrorKind, Result};
-pub use flott_worker::metrics::VertexSummary;
 /// An allocator that is good at batches which cross threads. The library leaves the choice to the program, which makes this one its own with
 ///
 /// ```

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
+use flott_runtime::JobMetrics;
 use flott_schema::graph::JobGraph;
-use flott_worker::JobMetrics;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::result::grouped;

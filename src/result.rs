@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use flott_runtime::metrics::VertexSummary;
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::JobId;
-use flott_worker::metrics::VertexSummary;
 use serde_json::json;
 
 /// The result of a job that finished.

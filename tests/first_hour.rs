@@ -58,7 +58,7 @@ fn a_panic_shows_the_code_of_the_job_and_ends_with_the_reason() {
     let stderr = run(&mut flott(&["run", "-p", "1", &example_text("test_job"), "panic"])).failed_with(1);
     let lines: Vec<&str> = stderr.lines().collect();
     assert!(stderr.contains("test_job::rule"), "{stderr}");
-    for foreign in [" core::", " std::", "flott_worker::"] {
+    for foreign in [" core::", " std::", "flott_runtime::"] {
         assert!(!stderr.contains(foreign), "{foreign} in {stderr}");
     }
     assert!(lines.len() < 10, "{stderr}");

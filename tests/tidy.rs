@@ -28,6 +28,19 @@ const ARROWS: &[(&str, &[&str])] = &[
             "flott-dataflow",
             "flott-storage",
             "flott-state",
+            "flott-runtime",
+        ],
+    ),
+    (
+        "flott-runtime",
+        &[
+            "flott-host",
+            "flott-faults",
+            "flott-schema",
+            "flott-security",
+            "flott-dataflow",
+            "flott-storage",
+            "flott-state",
         ],
     ),
     ("flott-coordinator", &["flott-host", "flott-faults", "flott-schema", "flott-security", "flott-storage"]),
@@ -44,6 +57,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "flott-connectors",
             "flott-storage",
             "flott-state",
+            "flott-runtime",
             "flott-worker",
             "flott-coordinator",
             "flott-yarn",
@@ -276,7 +290,10 @@ fn every_queue_has_a_bound() {
 #[test]
 fn few_parts_of_the_worker_know_actix() {
     let mut files = source_files();
-    files.retain(|path, _| path.strip_prefix("worker/src/").is_some_and(|file| !KNOW_ACTIX.contains(&file)));
+    files.retain(|path, _| {
+        path.starts_with("worker/")
+            && path.split_once("src/").is_some_and(|(_, file)| !KNOW_ACTIX.contains(&file))
+    });
     assert!(files.len() > 5, "the worker's files are not found");
     let words = ["use actix", "actix::", "actix_rt"];
     refuse("only the actors and what starts them may know actix", places(&files, &words));

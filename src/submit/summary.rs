@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use flott_runtime::metrics::VertexSummary;
 use flott_schema::graph::{JobGraph, Vertex};
 use flott_schema::ids::JobId;
-use flott_worker::metrics::VertexSummary;
 
 use crate::client::metrics::{metric, read_by_source};
 use crate::client::views::JobDetails;

@@ -139,4 +139,12 @@ mod tests {
         log.write_all(b"after").unwrap();
         assert_eq!(std::fs::read_to_string(log.path()).unwrap(), "before after");
     }
+
+    /// NFS gives a shared lock only on a file that is open for reading.
+    #[test]
+    fn a_locked_log_is_open_for_reading() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = open_locked(&folder.path().join("a.log")).unwrap();
+        assert_eq!(std::io::read_to_string(log).unwrap(), "");
+    }
 }

@@ -8,8 +8,8 @@ use flott_schema::wire::from_bytes;
 use flott_schema::{Error, Result};
 use tokio::sync::mpsc;
 
-use crate::exchange::{Handshake, Incoming};
 use crate::fd_passing;
+use flott_runtime::exchange::{Handshake, Incoming};
 
 /// Connections that may wait to be taken in.
 const CONNECTIONS_MAX: usize = 64;

@@ -12,8 +12,6 @@ pub mod environment;
 #[cfg(target_os = "linux")]
 pub mod incoming;
 #[cfg(target_os = "linux")]
-mod profiler;
-#[cfg(target_os = "linux")]
 mod run;
 #[cfg(target_os = "linux")]
 mod session;

@@ -14,13 +14,13 @@ use flott_security::Tls;
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::exchange::{self, Compression, Exchange};
 use crate::executor::environment::Environment;
 use crate::executor::incoming::incoming;
 use crate::executor::session::{Session, Speaker};
-use crate::metrics::JobMetrics;
-use crate::open_files;
-use crate::service::{Options, Worker};
+use flott_runtime::exchange::{self, Compression, Exchange};
+use flott_runtime::metrics::JobMetrics;
+use flott_runtime::open_files;
+use flott_runtime::service::{Options, Worker};
 
 /// Reports of tasks that may wait to be sent.
 const REPORTS_MAX: usize = 1024;

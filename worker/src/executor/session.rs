@@ -20,9 +20,9 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking, spawn_local};
 use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
-use crate::executor::profiler;
-use crate::metrics::JobMetrics;
 use crate::supervisor::control_socket::{PROTOCOL, reader_options};
+use flott_runtime::metrics::JobMetrics;
+use flott_runtime::stacks::profiler;
 
 /// Orders that may wait for the task runtime.
 const ORDERS_MAX: usize = 256;

@@ -19,11 +19,11 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-use crate::exchange::{Handshake, HandshakeReply, handshake};
 use crate::fd_passing;
 use crate::supervisor::control_socket::pause;
 use crate::supervisor::links::Links;
 use crate::supervisor::machine::Machine;
+use flott_runtime::exchange::{Handshake, HandshakeReply, handshake};
 
 /// How long a connection may take to say what it wants.
 const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
@@ -210,12 +210,12 @@ mod tests {
     use tokio::task::LocalSet;
 
     use super::*;
-    use crate::exchange::handshake::PROTOCOL;
     use crate::executor::incoming::incoming;
     use crate::supervisor::control_socket::listen;
     use crate::supervisor::links::Known;
     use crate::supervisor::machine::{Action, Deadlines, Event};
     use crate::supervisor::statistics::Statistics;
+    use flott_runtime::exchange::handshake::PROTOCOL;
 
     const JOB: JobId = JobId(7);
     const WORKER: WorkerId = WorkerId(2);

@@ -7,7 +7,7 @@ use std::fs::TryLockError;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::leftovers::open_to_lock;
+use flott_runtime::leftovers::open_to_lock;
 
 /// The log files of one job, or of one program that was run as a client.
 struct Group {

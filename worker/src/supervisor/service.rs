@@ -19,7 +19,6 @@ use tokio::task::{JoinHandle, spawn_blocking, spawn_local};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
 
 use crate::executor::environment::{Environment, RuntimeOptions, VARIABLE};
-use crate::leftovers;
 use crate::rotate::Rotation;
 use crate::supervisor::child::{self, Process, Start, describe};
 use crate::supervisor::clients::Clients;
@@ -32,6 +31,7 @@ use crate::supervisor::machine::{Action, Deadlines, Event, ExecutorNumber, Machi
 use crate::supervisor::old_logs::remove_old;
 use crate::supervisor::program_cache::{ProgramCache, ProgramSource};
 use crate::supervisor::statistics::{Statistics, usage};
+use flott_runtime::leftovers;
 
 /// Incidents that may wait for the loop.
 const EVENTS_MAX: usize = 1024;

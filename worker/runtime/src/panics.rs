@@ -81,7 +81,7 @@ impl Frame<'_> {
 
     /// Whether the task begins here, whose frames are the same for all jobs.
     fn is_task(&self) -> bool {
-        self.name.contains("flott_worker::pump::") || self.place.contains("/worker/src/pump.rs")
+        self.name.contains("flott_runtime::pump::") || self.place.contains("/worker/runtime/src/pump.rs")
     }
 
     /// Whether the function belongs to one of these crates: `core::option::unwrap_failed`, `<alloc::boxed::Box<F> as Fn>::call`.
@@ -134,7 +134,7 @@ mod tests {
     fn a_panic_becomes_an_error_with_message_place_and_backtrace() {
         install_hook();
         let error = guard::<()>(|| panic!("no rule for {}", 7)).unwrap_err();
-        assert!(error.message().starts_with("panicked at worker/src/panics.rs:"), "{error}");
+        assert!(error.message().starts_with("panicked at worker/runtime/src/panics.rs:"), "{error}");
         assert!(error.message().ends_with("no rule for 7"), "{error}");
         assert!(error.backtrace().unwrap().ends_with(error.message()), "{error:?}");
     }
@@ -154,8 +154,8 @@ mod tests {
    6: read<flott_connectors::sequence::SequenceReader<u64>>
              at /flott/dataflow/src/source/task.rs:254:27
    7: step
-             at /flott/worker/src/pump.rs:407:39
-   8: flott_worker::subtask::poll";
+             at /flott/worker/runtime/src/pump.rs:407:39
+   8: flott_runtime::subtask::poll";
         let kept = "   0: my_job::rule
              at ./src/main.rs:35:9
    1: <flott_dataflow::operators::basic::Map<F> as flott_dataflow::operator::Operator>::process

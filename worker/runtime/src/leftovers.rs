@@ -165,8 +165,6 @@ mod tests {
         assert!(can_lock(&held.0, libc::F_WRLCK));
         drop(held);
         assert!(can_lock(&open_to_lock(&parent.path().join(LOCK)).unwrap(), libc::F_WRLCK));
-        let log = crate::rotate::open_locked(&parent.path().join("a.log")).unwrap();
-        assert!(can_lock(&log, libc::F_RDLCK));
     }
 
     #[test]

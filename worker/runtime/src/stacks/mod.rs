@@ -1,9 +1,11 @@
 //! Which thread runs a task at this moment, and that thread's call stack, for flame graphs.
 //!
-//! Who may call it: the pump, and the executor's profiler. What must never happen here: an allocation or a lock in a signal handler.
+//! Who may call it: the pump, and the executor. What must never happen here: an allocation or a lock in a signal handler.
 
 #[cfg(target_os = "linux")]
-pub(crate) mod capture;
+mod capture;
+#[cfg(target_os = "linux")]
+pub mod profiler;
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicI32, Ordering};

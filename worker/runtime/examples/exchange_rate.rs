@@ -1,6 +1,6 @@
 //! A keyed sum in one executor, and the same over two that exchange their records over TCP: events per CPU-second of each.
 //!
-//! `nice -n -10 cargo run --release -p flott-worker --example exchange_rate [EVENTS [local|split|split tls|split lz4|split zstd|mixed]]`,
+//! `nice -n -10 cargo run --release -p flott-runtime --example exchange_rate [EVENTS [local|split|split tls|split lz4|split zstd|mixed]]`,
 //! on a machine that has nothing else to do. Both executors are in this process, so its CPU time is that of both, with all
 //! that the kernel does for the connection. *split*: the sources in one executor, the sums in the other, so that every record
 //! crosses; *split tls*: the same over encrypted connections, with what that costs beside *split*; *mixed*: both in both, so that
@@ -18,14 +18,14 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::program::{Program, RuntimeMode};
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
 use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
+use flott_runtime::exchange::{Compression, Exchange, Options, handshake};
+use flott_runtime::{Worker, WorkerHandle};
 use flott_schema::control::{Placement, TaskState, ToCoordinator, ToWorker, WorkerHost};
 use flott_schema::ids::{AttemptId, JobId, SlotId, TaskId, WorkerId};
 use flott_schema::job::JobSpec;
 use flott_schema::{Error, Result};
 use flott_security::issue::Authority;
 use flott_security::{Files, Tls};
-use flott_worker::exchange::{Compression, Exchange, Options, handshake};
-use flott_worker::{Worker, WorkerHandle};
 use tokio::sync::mpsc;
 
 /// What the programs of users run with.
@@ -204,7 +204,7 @@ async fn start(worker: WorkerId, way: Way, reports: mpsc::Sender<ToCoordinator>)
     let options = Options { compression, tls, ..Options::new(JOB, worker) };
     let exchange = Exchange::start(options, accepted)?;
     let (orders, inbox) = mpsc::channel(8);
-    let (service, handle) = Worker::start(flott_worker::Options::new(worker, PARALLELISM), reports);
+    let (service, handle) = Worker::start(flott_runtime::Options::new(worker, PARALLELISM), reports);
     actix::spawn(service.with_exchange(exchange).run(inbox));
     Ok(Executor { orders, handle, host: WorkerHost { worker, data_address } })
 }
