@@ -1,4 +1,4 @@
-//! Operators with one input, and the stage that runs one inside a chain.
+//! Operators with one input, and the collector of their results. `runner` runs operators of any number of inputs.
 
 use std::any::Any;
 use std::fmt;
@@ -12,6 +12,10 @@ use crate::batch::{Batch, NO_TIMESTAMP};
 use crate::context::{OperatorContext, count};
 use crate::element::{Barrier, Signal};
 use crate::stage::{Flow, Stage};
+
+mod runner;
+
+pub use runner::{MultiInput, MultiInputTask, OperatorStage};
 
 /// A typed operator that reads batches of `In` and emits `Out`.
 ///
@@ -33,6 +37,11 @@ pub trait Operator {
     /// Processes a signal and passes it on with `out.signal(signal)` when its own work for it is done.
     fn signal(&mut self, signal: Signal, out: &mut Collector<Self::Out>) -> Result<Flow> {
         out.signal(signal)
+    }
+
+    /// Emits what is held back and is not part of its state. Called once a barrier, before `snapshot`.
+    fn before_snapshot(&mut self, _out: &mut Collector<Self::Out>) -> Result<()> {
+        Ok(())
     }
 
     /// Hands in its state, to the `state` of the context it was opened with: lists, and the frozen parts of all tables. Called once a barrier,
@@ -347,7 +356,6 @@ impl<S: 'static> SideStage for Collector<S> {
 }
 
 /// What lies behind an operator: its collector, driven through the calls that pass the whole chain.
-/// Shared by the stages of one-input and two-input operators.
 impl<T: 'static> Collector<T> {
     /// Opens what lies behind.
     #[doc(hidden)]
@@ -416,98 +424,6 @@ impl<T: 'static> Collector<T> {
     /// The context of the operator this collector belongs to.
     pub fn context(&self) -> &OperatorContext {
         &self.ctx
-    }
-}
-
-/// Where an error happened: an operator could not hand in its state.
-pub(crate) fn not_in_snapshot(ctx: &OperatorContext) -> String {
-    format!("snapshot of operator '{}'", ctx.name)
-}
-
-/// Runs an operator as a stage.
-pub struct OperatorStage<Op: Operator> {
-    operator: Op,
-    out: Collector<Op::Out>,
-    /// The last snapshot that the operator has handed its state in for.
-    snapshot: u64,
-    /// Whether a barrier has come that has not passed the whole chain yet.
-    in_barrier: bool,
-}
-
-impl<Op: Operator> OperatorStage<Op> {
-    /// A stage around `operator`.
-    pub fn new(operator: Op, out: Collector<Op::Out>) -> Self {
-        OperatorStage { operator, out, snapshot: 0, in_barrier: false }
-    }
-
-    /// Whether the operator has let a barrier pass that something behind it keeps waiting. What it did now, because time has come for it, would
-    /// go ahead of the barrier and not be in the snapshot.
-    fn is_past_barrier(&self) -> bool {
-        self.in_barrier && self.out.signal_waits()
-    }
-}
-
-impl<Op: Operator> Stage<Batch<Op::In>> for OperatorStage<Op> {
-    fn open(&mut self) -> Result<()> {
-        self.out.open_next()?;
-        let ctx = self.out.context().clone();
-        self.operator.open(&ctx)
-    }
-
-    fn push(&mut self, batch: Batch<Op::In>) -> Result<()> {
-        if batch.is_empty() {
-            return Ok(());
-        }
-        count(&self.out.ctx.metrics.records_in, batch.len());
-        self.operator.process(batch, &mut self.out)?;
-        self.out.hand_on_buffer()
-    }
-
-    fn signal(&mut self, signal: Signal) -> Result<Flow> {
-        if let Signal::Watermark(watermark) = signal {
-            self.out.ctx.metrics.watermark_ms.0.store(watermark, std::sync::atomic::Ordering::Relaxed);
-        }
-        if self.out.ctx.task.snapshots.had_finished() {
-            return self.out.signal(signal);
-        }
-        if let Signal::Barrier(barrier) = signal
-            && std::mem::replace(&mut self.snapshot, barrier.checkpoint) != barrier.checkpoint
-        {
-            self.operator.snapshot(&barrier).map_err(|error| error.at(not_in_snapshot(&self.out.ctx)))?;
-        }
-        let flow = self.operator.signal(signal, &mut self.out)?;
-        self.out.hand_on_buffer()?;
-        self.in_barrier = flow == Flow::Again && matches!(signal, Signal::Barrier(_));
-        Ok(flow)
-    }
-
-    fn flush(&mut self) -> Result<()> {
-        if !self.is_past_barrier() {
-            self.operator.flush(&mut self.out)?;
-        }
-        self.out.flush_next()
-    }
-
-    fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow> {
-        let flow = match self.is_past_barrier() {
-            true => Flow::Done,
-            false => self.operator.poll(now_ms, cx, &mut self.out)?,
-        };
-        Ok(flow.and(self.out.poll_behind(flow, now_ms, cx)?))
-    }
-
-    fn next_deadline_ms(&self) -> i64 {
-        let own_ms = if self.is_past_barrier() { i64::MAX } else { self.operator.next_deadline_ms() };
-        own_ms.min(self.out.next_deadline_ms())
-    }
-
-    fn is_blocked(&self) -> bool {
-        self.operator.is_blocked() || self.out.is_blocked_next()
-    }
-
-    fn close(&mut self) -> Result<()> {
-        let result = self.operator.close();
-        result.and(self.out.close_next())
     }
 }
 

@@ -52,6 +52,37 @@ pub trait Stage<B> {
     fn close(&mut self) -> Result<()>;
 }
 
+/// The methods that [`Stage`] and `Task` have in common, passed on to the stage in a field.
+macro_rules! delegate_to_stage {
+    ($field:tt) => {
+        fn open(&mut self) -> Result<()> {
+            self.$field.open()
+        }
+
+        fn signal(&mut self, signal: Signal) -> Result<Flow> {
+            self.$field.signal(signal)
+        }
+
+        fn flush(&mut self) -> Result<()> {
+            self.$field.flush()
+        }
+
+        fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow> {
+            self.$field.poll(now_ms, cx)
+        }
+
+        fn next_deadline_ms(&self) -> i64 {
+            self.$field.next_deadline_ms()
+        }
+
+        fn close(&mut self) -> Result<()> {
+            self.$field.close()
+        }
+    };
+}
+
+pub(crate) use delegate_to_stage;
+
 /// A `Box<dyn Stage<B>>` whose `B` the graph does not know.
 pub struct StageBox(Box<dyn Any>);
 

@@ -7,7 +7,7 @@ use flott_schema::{Error, Result};
 use crate::batch::{Batch, DataBatch, ErasedBatch};
 use crate::element::Signal;
 use crate::source::SplitQuestion;
-use crate::stage::{Flow, Stage};
+use crate::stage::{Flow, Stage, delegate_to_stage};
 
 /// The operators of one subtask. The rules of [`Stage`] hold.
 pub trait Task {
@@ -92,37 +92,15 @@ pub fn typed_batch<B: DataBatch>(batch: Box<dyn ErasedBatch>) -> Result<B> {
 }
 
 impl<B: DataBatch> Task for OneInputTask<B> {
-    fn open(&mut self) -> Result<()> {
-        self.stage.open()
-    }
-
     fn push(&mut self, _input: u16, batch: Box<dyn ErasedBatch>) -> Result<()> {
         self.stage.push(typed_batch(batch)?)
-    }
-
-    fn signal(&mut self, signal: Signal) -> Result<Flow> {
-        self.stage.signal(signal)
-    }
-
-    fn flush(&mut self) -> Result<()> {
-        self.stage.flush()
-    }
-
-    fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow> {
-        self.stage.poll(now_ms, cx)
-    }
-
-    fn next_deadline_ms(&self) -> i64 {
-        self.stage.next_deadline_ms()
     }
 
     fn is_strictly_aligned(&self) -> bool {
         self.strictly_aligned
     }
 
-    fn close(&mut self) -> Result<()> {
-        self.stage.close()
-    }
+    delegate_to_stage!(stage);
 }
 
 /// Erases a typed batch.

@@ -1,18 +1,17 @@
 //! Operators with two inputs, and the task that runs one. They head their chain: their inputs come from channels.
 
-use std::sync::atomic::Ordering;
 use std::task::Context;
 
 use flott_schema::{Error, Result};
 
 use crate::batch::{Batch, DataBatch, ErasedBatch};
-use crate::context::{OperatorContext, count};
+use crate::context::OperatorContext;
 use crate::element::{Barrier, Signal};
-use crate::operator::{Collector, not_in_snapshot};
+use crate::operator::{Collector, MultiInput, MultiInputTask, Operator, OperatorStage};
 use crate::stage::Flow;
-use crate::task::{Task, typed_batch};
+use crate::task::typed_batch;
 
-/// A typed operator that reads batches of `Left` and of `Right`. The rules of [`Operator`](crate::operator::Operator)
+/// A typed operator that reads batches of `Left` and of `Right`. The rules of [`Operator`]
 /// hold; watermarks, idleness, barriers and the end of input come combined over both inputs.
 pub trait TwoInputOperator {
     /// Records of the first input.
@@ -65,96 +64,71 @@ pub trait TwoInputOperator {
 }
 
 /// Runs a two-input operator at the head of a task.
-pub struct TwoInputTask<Op: TwoInputOperator> {
-    operator: Op,
-    out: Collector<Op::Out>,
-    /// The last snapshot that the operator has handed its state in for.
-    snapshot: u64,
-    /// Whether a barrier has come that has not passed the whole chain yet.
-    in_barrier: bool,
-}
+pub type TwoInputTask<Op> = MultiInputTask<TwoInputs<Op>>;
 
 impl<Op: TwoInputOperator> TwoInputTask<Op> {
     /// A task around `operator`.
     pub fn new(operator: Op, out: Collector<Op::Out>) -> Self {
-        TwoInputTask { operator, out, snapshot: 0, in_barrier: false }
-    }
-
-    /// See `OperatorStage`: what the operator did now would go ahead of the barrier, and not be in the snapshot.
-    fn is_past_barrier(&self) -> bool {
-        self.in_barrier && self.out.signal_waits()
+        MultiInputTask(OperatorStage::new(TwoInputs(operator), out))
     }
 }
 
-impl<Op: TwoInputOperator> Task for TwoInputTask<Op>
+/// Adapts a [`TwoInputOperator`] to the runner.
+#[doc(hidden)]
+pub struct TwoInputs<Op>(Op);
+
+impl<Op: TwoInputOperator> MultiInput for TwoInputs<Op>
 where
     Batch<Op::Left>: DataBatch,
     Batch<Op::Right>: DataBatch,
 {
-    fn open(&mut self) -> Result<()> {
-        self.out.open_next()?;
-        let ctx = self.out.context().clone();
-        self.operator.open(&ctx)
-    }
-
-    fn push(&mut self, input: u16, batch: Box<dyn ErasedBatch>) -> Result<()> {
-        count(&self.out.context().metrics.records_in, batch.record_count());
+    fn process_input(
+        &mut self,
+        input: u16,
+        batch: Box<dyn ErasedBatch>,
+        out: &mut Collector<Op::Out>,
+    ) -> Result<()> {
         match input {
-            0 => self.operator.process_left(typed_batch(batch)?, &mut self.out)?,
-            1 => self.operator.process_right(typed_batch(batch)?, &mut self.out)?,
-            other => {
-                return Err(Error::internal(format!("a two-input operator got a batch for input {other}")));
-            }
+            0 => self.process(typed_batch(batch)?, out),
+            1 => self.0.process_right(typed_batch(batch)?, out),
+            other => Err(Error::internal(format!("a two-input operator got a batch for input {other}"))),
         }
-        self.out.hand_on_buffer()
     }
 
-    fn signal(&mut self, signal: Signal) -> Result<Flow> {
-        if let Signal::Watermark(watermark) = signal {
-            self.out.context().metrics.watermark_ms.0.store(watermark, Ordering::Relaxed);
-        }
-        if self.out.context().task.snapshots.had_finished() {
-            return self.out.signal(signal);
-        }
-        if let Signal::Barrier(barrier) = signal
-            && std::mem::replace(&mut self.snapshot, barrier.checkpoint) != barrier.checkpoint
-        {
-            let handed_in = self.operator.snapshot(&barrier);
-            handed_in.map_err(|error| error.at(not_in_snapshot(self.out.context())))?;
-        }
-        let flow = self.operator.signal(signal, &mut self.out)?;
-        self.out.hand_on_buffer()?;
-        self.in_barrier = flow == Flow::Again && matches!(signal, Signal::Barrier(_));
-        Ok(flow)
+    fn input_ended(&mut self, input: u16, out: &mut Collector<Op::Out>) -> Result<()> {
+        self.0.input_ended(input, out)
+    }
+}
+
+impl<Op: TwoInputOperator> Operator for TwoInputs<Op> {
+    type In = Op::Left;
+    type Out = Op::Out;
+
+    fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
+        self.0.open(ctx)
     }
 
-    fn input_ended(&mut self, input: u16) -> Result<()> {
-        if self.out.context().task.snapshots.had_finished() {
-            return Ok(());
-        }
-        self.operator.input_ended(input, &mut self.out)?;
-        self.out.hand_on_buffer()
+    fn process(&mut self, batch: Batch<Op::Left>, out: &mut Collector<Op::Out>) -> Result<()> {
+        self.0.process_left(batch, out)
     }
 
-    fn flush(&mut self) -> Result<()> {
-        self.out.flush_next()
+    fn signal(&mut self, signal: Signal, out: &mut Collector<Op::Out>) -> Result<Flow> {
+        self.0.signal(signal, out)
     }
 
-    fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow> {
-        let flow = match self.is_past_barrier() {
-            true => Flow::Done,
-            false => self.operator.poll(now_ms, cx, &mut self.out)?,
-        };
-        Ok(flow.and(self.out.poll_behind(flow, now_ms, cx)?))
+    fn snapshot(&mut self, barrier: &Barrier) -> Result<()> {
+        self.0.snapshot(barrier)
+    }
+
+    fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>, out: &mut Collector<Op::Out>) -> Result<Flow> {
+        self.0.poll(now_ms, cx, out)
     }
 
     fn next_deadline_ms(&self) -> i64 {
-        let own_ms = if self.is_past_barrier() { i64::MAX } else { self.operator.next_deadline_ms() };
-        own_ms.min(self.out.next_deadline_ms())
+        self.0.next_deadline_ms()
     }
 
     fn close(&mut self) -> Result<()> {
-        let result = self.operator.close();
-        result.and(self.out.close_next())
+        self.0.close()
     }
 }

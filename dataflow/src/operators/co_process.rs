@@ -15,7 +15,7 @@ use crate::operators::keyed::KeyedCore;
 use crate::operators::keyed_process::KeyedContext;
 use crate::operators::list_state::SnapshotContext;
 use crate::operators::open::OpenContext;
-use crate::operators::process::ProcessContext;
+use crate::operators::process::{PlainCore, ProcessContext};
 use crate::stage::Flow;
 use crate::state::Timer;
 use crate::two_input::TwoInputOperator;
@@ -158,15 +158,14 @@ where
 /// Runs a [`CoProcessFunction`].
 pub struct CoProcess<L, R, O, F> {
     function: F,
-    ctx: OperatorContext,
-    watermark_ms: i64,
+    core: PlainCore,
     records: PhantomData<fn(L, R) -> O>,
 }
 
 impl<L, R, O, F> CoProcess<L, R, O, F> {
     /// An operator around `function`.
     pub fn new(function: F, ctx: &OperatorContext) -> Self {
-        CoProcess { function, ctx: ctx.clone(), watermark_ms: i64::MIN, records: PhantomData }
+        CoProcess { function, core: PlainCore::new(ctx), records: PhantomData }
     }
 }
 
@@ -186,32 +185,19 @@ where
     }
 
     fn process_left(&mut self, batch: Batch<L>, out: &mut Collector<O>) -> Result<()> {
-        let now_ms = self.ctx.task.now_ms();
-        for (record, timestamp) in batch {
-            out.set_timestamp(timestamp);
-            self.function.process_left(record, &mut ProcessContext::new(out, self.watermark_ms, now_ms))?;
-        }
-        Ok(())
+        self.core.process(batch, out, |record, mut ctx| self.function.process_left(record, &mut ctx))
     }
 
     fn process_right(&mut self, batch: Batch<R>, out: &mut Collector<O>) -> Result<()> {
-        let now_ms = self.ctx.task.now_ms();
-        for (record, timestamp) in batch {
-            out.set_timestamp(timestamp);
-            self.function.process_right(record, &mut ProcessContext::new(out, self.watermark_ms, now_ms))?;
-        }
-        Ok(())
+        self.core.process(batch, out, |record, mut ctx| self.function.process_right(record, &mut ctx))
     }
 
     fn signal(&mut self, signal: Signal, out: &mut Collector<O>) -> Result<Flow> {
-        if let Signal::Watermark(watermark) = signal {
-            self.watermark_ms = watermark;
-        }
-        out.signal(signal)
+        self.core.signal(signal, out)
     }
 
     fn snapshot(&mut self, barrier: &Barrier) -> Result<()> {
-        self.function.snapshot(&mut SnapshotContext::new(&self.ctx, barrier))
+        self.function.snapshot(&mut SnapshotContext::new(&self.core.ctx, barrier))
     }
 
     fn close(&mut self) -> Result<()> {

@@ -74,18 +74,51 @@ impl<'a, O: 'static> ProcessContext<'a, O> {
     }
 }
 
+/// What operators of process functions without keys share; the keyed ones share `KeyedCore`.
+pub(crate) struct PlainCore {
+    pub ctx: OperatorContext,
+    watermark_ms: i64,
+}
+
+impl PlainCore {
+    pub fn new(ctx: &OperatorContext) -> Self {
+        PlainCore { ctx: ctx.clone(), watermark_ms: i64::MIN }
+    }
+
+    #[inline]
+    pub fn process<I, O: 'static>(
+        &self,
+        batch: Batch<I>,
+        out: &mut Collector<O>,
+        mut process: impl FnMut(I, ProcessContext<'_, O>) -> Result<()>,
+    ) -> Result<()> {
+        let now_ms = self.ctx.task.now_ms();
+        for (record, timestamp) in batch {
+            out.set_timestamp(timestamp);
+            process(record, ProcessContext::new(out, self.watermark_ms, now_ms))?;
+        }
+        Ok(())
+    }
+
+    pub fn signal<O: 'static>(&mut self, signal: Signal, out: &mut Collector<O>) -> Result<Flow> {
+        if let Signal::Watermark(watermark) = signal {
+            self.watermark_ms = watermark;
+        }
+        out.signal(signal)
+    }
+}
+
 /// Runs a [`ProcessFunction`].
 pub struct Process<I, O, F> {
     function: F,
-    ctx: OperatorContext,
-    watermark_ms: i64,
+    core: PlainCore,
     records: PhantomData<fn(I) -> O>,
 }
 
 impl<I, O, F> Process<I, O, F> {
     /// An operator around `function`.
     pub fn new(function: F, ctx: &OperatorContext) -> Self {
-        Process { function, ctx: ctx.clone(), watermark_ms: i64::MIN, records: PhantomData }
+        Process { function, core: PlainCore::new(ctx), records: PhantomData }
     }
 }
 
@@ -98,23 +131,15 @@ impl<I: 'static, O: 'static, F: ProcessFunction<I, O>> Operator for Process<I, O
     }
 
     fn process(&mut self, batch: Batch<I>, out: &mut Collector<O>) -> Result<()> {
-        let now_ms = self.ctx.task.now_ms();
-        for (record, timestamp) in batch {
-            out.set_timestamp(timestamp);
-            self.function.process(record, &mut ProcessContext::new(out, self.watermark_ms, now_ms))?;
-        }
-        Ok(())
+        self.core.process(batch, out, |record, mut ctx| self.function.process(record, &mut ctx))
     }
 
     fn signal(&mut self, signal: Signal, out: &mut Collector<O>) -> Result<Flow> {
-        if let Signal::Watermark(watermark) = signal {
-            self.watermark_ms = watermark;
-        }
-        out.signal(signal)
+        self.core.signal(signal, out)
     }
 
     fn snapshot(&mut self, barrier: &Barrier) -> Result<()> {
-        self.function.snapshot(&mut SnapshotContext::new(&self.ctx, barrier))
+        self.function.snapshot(&mut SnapshotContext::new(&self.core.ctx, barrier))
     }
 
     fn close(&mut self) -> Result<()> {

@@ -13,7 +13,7 @@ use crate::key::Key;
 use crate::operator::{Collector, OutputTag};
 use crate::operators::list_state::SnapshotContext;
 use crate::operators::open::OpenContext;
-use crate::operators::process::ProcessContext;
+use crate::operators::process::{PlainCore, ProcessContext};
 use crate::stage::Flow;
 use crate::two_input::TwoInputOperator;
 
@@ -102,8 +102,7 @@ impl<O: 'static> BroadcastContext<'_, O> {
 pub struct BroadcastProcess<I, B, O, F> {
     function: F,
     states: BroadcastStates,
-    ctx: OperatorContext,
-    watermark_ms: i64,
+    core: PlainCore,
     records: PhantomData<fn(I, B) -> O>,
 }
 
@@ -113,8 +112,7 @@ impl<I, B, O, F> BroadcastProcess<I, B, O, F> {
         BroadcastProcess {
             function,
             states: BroadcastStates::new(declared, &ctx.name),
-            ctx: ctx.clone(),
-            watermark_ms: i64::MIN,
+            core: PlainCore::new(ctx),
             records: PhantomData,
         }
     }
@@ -137,36 +135,24 @@ where
     }
 
     fn process_left(&mut self, batch: Batch<I>, out: &mut Collector<O>) -> Result<()> {
-        let now_ms = self.ctx.task.now_ms();
-        for (record, timestamp) in batch {
-            out.set_timestamp(timestamp);
-            let inner = ProcessContext::new(out, self.watermark_ms, now_ms);
-            self.function.process(record, &mut ReadOnlyContext { inner, states: &self.states })?;
-        }
-        Ok(())
+        self.core.process(batch, out, |record, inner| {
+            self.function.process(record, &mut ReadOnlyContext { inner, states: &self.states })
+        })
     }
 
     fn process_right(&mut self, batch: Batch<B>, out: &mut Collector<O>) -> Result<()> {
-        let now_ms = self.ctx.task.now_ms();
-        for (record, timestamp) in batch {
-            out.set_timestamp(timestamp);
-            let inner = ProcessContext::new(out, self.watermark_ms, now_ms);
-            self.function
-                .process_broadcast(record, &mut BroadcastContext { inner, states: &mut self.states })?;
-        }
-        Ok(())
+        self.core.process(batch, out, |record, inner| {
+            self.function.process_broadcast(record, &mut BroadcastContext { inner, states: &mut self.states })
+        })
     }
 
     fn signal(&mut self, signal: Signal, out: &mut Collector<O>) -> Result<Flow> {
-        if let Signal::Watermark(watermark) = signal {
-            self.watermark_ms = watermark;
-        }
-        out.signal(signal)
+        self.core.signal(signal, out)
     }
 
     fn snapshot(&mut self, barrier: &Barrier) -> Result<()> {
-        self.states.snapshot(&self.ctx)?;
-        self.function.snapshot(&mut SnapshotContext::new(&self.ctx, barrier))
+        self.states.snapshot(&self.core.ctx)?;
+        self.function.snapshot(&mut SnapshotContext::new(&self.core.ctx, barrier))
     }
 
     fn close(&mut self) -> Result<()> {
