@@ -17,6 +17,8 @@ pub struct Client {
     pub address: String,
     pub flott: PathBuf,
     program: PathBuf,
+    /// The secret of a cluster that has one.
+    pub token: Option<String>,
 }
 
 impl Client {
@@ -31,12 +33,17 @@ impl Client {
                 return Err(format!("{} is missing; run: {build}", file.display()).into());
             }
         }
-        Ok(Client { address, flott, program })
+        Ok(Client { address, flott, program, token: None })
+    }
+
+    pub fn token_variable(&self) -> Option<(&str, &str)> {
+        self.token.as_deref().map(|token| ("FLOTT_CONF_SECURITY_TOKEN", token))
     }
 
     pub fn flott(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.flott);
         command.args(arguments).env("FLOTT_COORDINATOR", &self.address);
+        command.envs(self.token_variable());
         text(command.output()?, arguments[0])
     }
 
@@ -82,7 +89,9 @@ impl Client {
 
     pub fn get(&self, path: &str) -> Result<String> {
         let (mut stream, mut answer) = (TcpStream::connect(&self.address)?, String::new());
-        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+        let header =
+            self.token.as_ref().map(|token| format!("Authorization: Bearer {token}\r\n")).unwrap_or_default();
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n{header}\r\n").as_bytes())?;
         stream.read_to_string(&mut answer)?;
         let found = answer.split_once("\r\n\r\n").filter(|(head, _)| head.contains(" 200 "));
         Ok(found.ok_or_else(|| format!("{path}: {answer}"))?.1.to_string())

@@ -26,7 +26,9 @@ pub fn measure() -> Result<Vec<Figure>> {
 
 fn round(conf: &Path) -> Result<(f64, f64)> {
     let (mut client, home) = (Client::new(String::new())?, tempfile::tempdir()?);
+    client.token = Some(std::fs::read_to_string("/proc/sys/kernel/random/uuid")?.trim().into());
     let mut session = script("yarn-session.sh");
+    session.envs(client.token_variable());
     session
         .args(["-n", "1", "-jm", "256m", "-tm", "512m"])
         .env("HADOOP_CONF_DIR", conf)
