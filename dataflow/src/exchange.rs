@@ -8,7 +8,7 @@ use flott_schema::Result;
 use flott_schema::graph::Partitioning;
 use flott_schema::key_group::{key_group_of, owner_of};
 
-use crate::batch::{Batch, Record, Timestamps};
+use crate::batch::{Batch, DataBatch, Record, Timestamps};
 use crate::context::{TaskContext, count};
 use crate::element::{Element, Signal};
 use crate::function::Prototype;
@@ -103,22 +103,50 @@ impl<T: Record> Channels<T> {
         }
         Ok(())
     }
+}
 
-    fn send_signal(&mut self, signal: Signal) -> Result<()> {
-        self.send_partials()?;
-        self.channels.iter_mut().try_for_each(|channel| channel.writer.send(Element::Signal(signal)))
+/// The channels of an edge with their partial batches, for one kind of batch.
+pub trait EdgeBuffers {
+    /// What the edge carries.
+    type Batch: DataBatch;
+    /// Adds each record to its channel, and sends the batches that are full.
+    fn spread(&mut self, batch: Self::Batch) -> Result<()>;
+    /// Whether no partial batch waits.
+    fn is_empty(&self) -> bool;
+    /// Sends the partial batches.
+    fn flush(&mut self) -> Result<()>;
+    /// Sends a signal on every channel; called after `flush`.
+    fn signal(&mut self, signal: Signal) -> Result<()>;
+}
+
+/// The buffers of an edge with typed records.
+pub struct RowBuffers<T, P> {
+    partitioner: P,
+    channels: Channels<T>,
+}
+
+impl<T: Record, P: Partitioner<T>> EdgeBuffers for RowBuffers<T, P> {
+    type Batch = Batch<T>;
+
+    fn spread(&mut self, batch: Batch<T>) -> Result<()> {
+        self.partitioner.spread(batch, &mut self.channels)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.channels.held == 0
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.channels.send_partials()
+    }
+
+    fn signal(&mut self, signal: Signal) -> Result<()> {
+        self.channels.channels.iter_mut().try_for_each(|channel| channel.writer.send(Element::Signal(signal)))
     }
 }
 
-/// The last stage of a task for one edge.
-pub struct EdgeOutput<T, P> {
-    partitioner: P,
-    channels: Channels<T>,
-    task: Rc<TaskContext>,
-    timeout_ms: i64,
-    /// When the oldest partial batch must be sent.
-    due_ms: i64,
-}
+/// The last stage of a task for an edge with typed records.
+pub type EdgeOutput<T, P> = EdgeStage<RowBuffers<T, P>>;
 
 impl<T: Record, P: Partitioner<T>> EdgeOutput<T, P> {
     /// An output over `writers`, in target order.
@@ -130,22 +158,32 @@ impl<T: Record, P: Partitioner<T>> EdgeOutput<T, P> {
     ) -> Self {
         let channels =
             writers.into_iter().map(|writer| Channel { writer, partial: Batch::default() }).collect();
+        let channels = Channels { channels, limit: task.settings.batch_size, held: 0 };
+        EdgeStage::over(RowBuffers { partitioner, channels }, task, buffer_timeout_ms)
+    }
+}
+
+/// The last stage of a task for one edge: decides when partial batches and signals are sent.
+pub struct EdgeStage<B> {
+    buffers: B,
+    task: Rc<TaskContext>,
+    timeout_ms: i64,
+    /// When the oldest partial batch must be sent.
+    due_ms: i64,
+}
+
+impl<B: EdgeBuffers> EdgeStage<B> {
+    /// Without a buffer timeout of its own it has the job's.
+    pub fn over(buffers: B, task: Rc<TaskContext>, buffer_timeout_ms: Option<i64>) -> Self {
         let timeout_ms = buffer_timeout_ms.unwrap_or(task.settings.buffer_timeout_ms);
-        let limit = task.settings.batch_size;
-        EdgeOutput {
-            partitioner,
-            channels: Channels { channels, limit, held: 0 },
-            task,
-            timeout_ms,
-            due_ms: i64::MAX,
-        }
+        EdgeStage { buffers, task, timeout_ms, due_ms: i64::MAX }
     }
 
     fn note_partials(&mut self) -> Result<()> {
-        if self.channels.held == 0 {
+        if self.buffers.is_empty() {
             self.due_ms = i64::MAX;
         } else if self.timeout_ms == 0 {
-            return self.channels.send_partials();
+            return self.buffers.flush();
         } else if self.timeout_ms > 0 && self.due_ms == i64::MAX {
             self.due_ms = self.task.now_ms().saturating_add(self.timeout_ms);
         }
@@ -153,14 +191,14 @@ impl<T: Record, P: Partitioner<T>> EdgeOutput<T, P> {
     }
 }
 
-impl<T: Record, P: Partitioner<T>> Stage<Batch<T>> for EdgeOutput<T, P> {
+impl<B: EdgeBuffers> Stage<B::Batch> for EdgeStage<B> {
     fn open(&mut self) -> Result<()> {
         Ok(())
     }
 
-    fn push(&mut self, batch: Batch<T>) -> Result<()> {
-        count(&self.task.records_sent, batch.len());
-        self.partitioner.spread(batch, &mut self.channels)?;
+    fn push(&mut self, batch: B::Batch) -> Result<()> {
+        count(&self.task.records_sent, batch.record_count());
+        self.buffers.spread(batch)?;
         self.note_partials()
     }
 
@@ -168,14 +206,14 @@ impl<T: Record, P: Partitioner<T>> Stage<Batch<T>> for EdgeOutput<T, P> {
         if self.task.congestion.is_congested() && !matches!(signal, Signal::Barrier(_) | Signal::Idle(_)) {
             return Ok(Flow::Again);
         }
-        self.channels.send_signal(signal)?;
-        self.due_ms = i64::MAX;
+        self.flush()?;
+        self.buffers.signal(signal)?;
         Ok(Flow::Done)
     }
 
     fn flush(&mut self) -> Result<()> {
         self.due_ms = i64::MAX;
-        self.channels.send_partials()
+        self.buffers.flush()
     }
 
     fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>) -> Result<Flow> {

@@ -81,6 +81,10 @@ pub struct NodeOutputs {
 }
 
 impl NodeOutputs {
+    pub(crate) fn of(main: StageBox) -> Self {
+        NodeOutputs { main: vec![main], sides: Vec::new() }
+    }
+
     /// What lies behind the main output.
     pub fn next<B: DataBatch>(self) -> Result<Box<dyn Stage<B>>> {
         join_stages(self.main)

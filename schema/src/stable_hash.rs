@@ -19,7 +19,16 @@ const STEP: u64 = 0xa076_1d64_78bd_642f;
 /// If the key's own `Serialize` returns an error: such a type cannot be a key.
 #[inline]
 pub fn stable_hash<K: Serialize + ?Sized>(key: &K) -> u64 {
-    let mut hasher = StableHasher(SEED);
+    extend_hash(SEED, key)
+}
+
+/// The stable hash of a tuple, from the hash of its first parts and its last part. `stable_hash(&())` is that of no parts.
+///
+/// # Panics
+/// As [`stable_hash`].
+#[inline]
+pub fn extend_hash<K: Serialize + ?Sized>(hash: u64, key: &K) -> u64 {
+    let mut hasher = StableHasher(hash);
     if let Err(Refused(message)) = key.serialize(&mut hasher) {
         panic!("the key cannot be hashed, its Serialize says: {message}");
     }

@@ -129,7 +129,8 @@ impl StreamEnv {
         DataStream::of(self.clone(), node)
     }
 
-    pub(crate) fn add_node(&self, name: &str, inputs: Vec<Upstream>, factory: Arc<dyn NodeFactory>) -> usize {
+    /// Adds an operator that `factory` builds, for crates with nodes of their own. Gives its number.
+    pub fn add_node(&self, name: &str, inputs: Vec<Upstream>, factory: Arc<dyn NodeFactory>) -> usize {
         let shared = &mut *self.shared.borrow_mut();
         if inputs.iter().any(|upstream| upstream.node < shared.gone) {
             shared.builder.errors.push(stream_is_gone(&format!("operator '{name}'")));
@@ -151,7 +152,7 @@ impl StreamEnv {
     }
 
     /// Changes a node, and the source that it belongs to.
-    pub(crate) fn with_node(&self, node: usize, mut change: impl FnMut(&mut Node)) {
+    pub fn with_node(&self, node: usize, mut change: impl FnMut(&mut Node)) {
         let shared = &mut *self.shared.borrow_mut();
         let nodes = &mut shared.builder.nodes;
         let Some((before, node)) = node

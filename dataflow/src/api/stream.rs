@@ -44,7 +44,7 @@ impl<T: Record> DataStream<T> {
     operator_settings!();
 
     /// The main output of `node`.
-    pub(crate) fn of(env: StreamEnv, node: usize) -> Self {
+    pub fn of(env: StreamEnv, node: usize) -> Self {
         Self::of_port(env, node, Port::Main)
     }
 
@@ -59,7 +59,8 @@ impl<T: Record> DataStream<T> {
         &self.env
     }
 
-    pub(crate) fn upstreams(&self) -> &[Upstream] {
+    /// Where its records come from: the inputs of a node behind it ([`StreamEnv::add_node`]).
+    pub fn upstreams(&self) -> &[Upstream] {
         &self.upstreams
     }
 
@@ -202,9 +203,17 @@ impl<T: Record> DataStream<T> {
         partitioning: Partitioning,
         output: Arc<dyn OutputFactory>,
     ) -> DataStream<T> {
+        self.with_output(Some(partitioning), output)
+    }
+
+    pub(super) fn with_output(
+        &self,
+        partitioning: Option<Partitioning>,
+        output: Arc<dyn OutputFactory>,
+    ) -> DataStream<T> {
         let mut stream = self.clone();
         for upstream in &mut stream.upstreams {
-            upstream.partitioning = Some(partitioning);
+            upstream.partitioning = partitioning;
             upstream.output = output.clone();
         }
         stream
@@ -280,7 +289,7 @@ pub struct StreamSink {
 impl StreamSink {
     operator_settings!();
 
-    fn set(self, _setting: &str, mut change: impl FnMut(&mut Node)) -> Self {
+    pub(super) fn set(self, _setting: &str, mut change: impl FnMut(&mut Node)) -> Self {
         let mut uid = None;
         self.env.with_node(self.node, |node| {
             change(node);

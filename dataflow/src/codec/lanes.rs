@@ -51,13 +51,13 @@ impl Scratch {
 
 /// Small numbers of either sign to small lanes.
 #[inline(always)]
-pub(super) fn zigzag(value: i64) -> u64 {
+pub fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)) as u64
 }
 
 /// What [`zigzag`] was given.
 #[inline(always)]
-pub(super) fn unzigzag(lane: u64) -> i64 {
+pub fn unzigzag(lane: u64) -> i64 {
     (lane >> 1) as i64 ^ -((lane & 1) as i64)
 }
 
@@ -89,7 +89,7 @@ pub(super) fn read_varint(input: &mut &[u8]) -> Result<u64> {
 
 /// Appends a column: the number of low bytes in which its lanes differ (0, 1, 2, 4 or 8), the bits above, which all share,
 /// and those low bytes of each lane. `least` is the number that it takes at any rate.
-pub(super) fn pack(lanes: &[u64], least: u8, bytes: &mut Vec<u8>) {
+pub fn pack(lanes: &[u64], least: u8, bytes: &mut Vec<u8>) {
     let first = lanes.first().copied().unwrap_or(0);
     let differing = lanes.iter().fold(0, |differing, lane| differing | (lane ^ first));
     let needed = match 64 - differing.leading_zeros() {
@@ -120,7 +120,7 @@ fn store<const WIDTH: usize>(packed: &mut [u8], lanes: &[u64], low: impl Fn(u64)
 }
 
 /// Reads a column of [`pack`] into all of `lanes`.
-pub(super) fn unpack(input: &mut &[u8], lanes: &mut [u64]) -> Result<()> {
+pub fn unpack(input: &mut &[u8], lanes: &mut [u64]) -> Result<()> {
     let width = take(input, 1)?[0];
     if !matches!(width, 0 | 1 | 2 | 4 | 8) {
         return Err(corrupt(&format!("a column of {width} bytes a value")));

@@ -7,7 +7,7 @@
 //! Who may call it: all that moves or keeps batches. What must never happen here: I/O; a form that is no longer read.
 
 mod columns;
-mod lanes;
+pub mod lanes;
 mod read;
 #[cfg(test)]
 mod tests;
@@ -142,11 +142,11 @@ fn undecodable<T>(error: &dyn std::error::Error) -> Error {
     Error::bad_input(format!("bytes do not decode as {}: {error}", std::any::type_name::<T>()))
 }
 
-fn corrupt(what: &str) -> Error {
+pub(crate) fn corrupt(what: &str) -> Error {
     Error::bad_input(format!("corrupt batch: {what}"))
 }
 
-fn take<'a>(input: &mut &'a [u8], count: usize) -> Result<&'a [u8]> {
+pub(crate) fn take<'a>(input: &mut &'a [u8], count: usize) -> Result<&'a [u8]> {
     let (taken, rest) = input.split_at_checked(count).ok_or_else(|| corrupt("it ends early"))?;
     *input = rest;
     Ok(taken)

@@ -1,4 +1,4 @@
-//! The second kind of batch: Arrow columns, moved by the same channels as typed rows.
+//! An Arrow record batch, with Arrow IPC as its wire form.
 
 use arrow_array::RecordBatch;
 use arrow_ipc::reader::StreamReader;
@@ -6,9 +6,10 @@ use arrow_ipc::writer::StreamWriter;
 
 use flott_schema::{Error, Result};
 
+use super::batch::arrow_error;
 use crate::batch::{DataBatch, Timestamps};
 
-/// Arrow columns with event timestamps.
+/// Arrow columns with event timestamps. Streams of columns carry a [`ChangeBatch`](super::ChangeBatch), which also has row kinds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ColumnarBatch {
     /// The columns.
@@ -77,10 +78,6 @@ impl DataBatch for ColumnarBatch {
 
 fn corrupt(what: &str) -> Error {
     Error::bad_input(format!("corrupt columnar batch: {what}"))
-}
-
-fn arrow_error(error: arrow_schema::ArrowError) -> Error {
-    Error::bad_input(format!("columnar batch: {error}"))
 }
 
 #[cfg(test)]

@@ -1,0 +1,188 @@
+//! A stream of columnar batches.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use flott_schema::graph::Partitioning;
+use flott_schema::{Error, Result};
+
+use super::env::StreamEnv;
+use super::settings::operator_settings;
+use super::stream::{DataStream, StreamSink};
+use crate::batch::{Batch, Record};
+use crate::columnar::exchange::ChangeOutput;
+use crate::columnar::node::{Sides, over_batches};
+use crate::columnar::operator::ColumnarFactory;
+use crate::columnar::{ChangeBatch, ColumnarOperator, KeyColumn};
+use crate::context::OperatorContext;
+use crate::function::{Function, Prototype};
+use crate::operator::{Collector, Operator};
+use crate::program::{Node, Upstream};
+use crate::sink::Sink;
+use crate::source::Source;
+use crate::time::WatermarkStrategy;
+
+/// Inputs of one operator, at most.
+const INPUTS_MAX: usize = 64;
+
+/// Changes to a table, in [`ChangeBatch`]es. Partitioning and metrics go by rows.
+#[derive(Clone)]
+pub struct ChangeStream(DataStream<ChangeBatch>);
+
+impl StreamEnv {
+    /// A source whose records are whole batches; its reader's `max_records` counts rows. The strategy sees each batch as one record, so its timestamp
+    /// function gives the latest event time in the batch.
+    pub fn from_change_source<S: Source<Record = ChangeBatch>>(
+        &self,
+        source: S,
+        strategy: WatermarkStrategy<ChangeBatch>,
+        name: &str,
+    ) -> ChangeStream {
+        let stream = self.from_source(source, strategy, name);
+        // The edge to the watermark operator, for jobs without chaining.
+        let stream = stream.set(name, |node| {
+            node.inputs.iter_mut().for_each(|input| input.output = output(Partitioning::Rebalance, &[]))
+        });
+        ChangeStream::of(stream, Sides::Both)
+    }
+}
+
+impl<T: Record> DataStream<T> {
+    /// Turns each batch of records into columns. The rows have the timestamps that `convert` gives them.
+    pub fn to_changes(
+        &self,
+        convert: impl FnMut(Batch<T>) -> Result<ChangeBatch> + Function,
+    ) -> ChangeStream {
+        let convert = Prototype::new(convert);
+        let stream = self.transform("To Changes", move |_| {
+            let mut convert = convert.get();
+            Ok(PerBatch::new(move |batch, out| out.push_batch(Batch::of(vec![convert(batch)?]))))
+        });
+        ChangeStream::of(stream, Sides::Output)
+    }
+}
+
+impl ChangeStream {
+    operator_settings!();
+
+    fn of(stream: DataStream<ChangeBatch>, sides: Sides) -> Self {
+        let stream = stream.set("changes", |node| over_batches::<ChangeBatch>(node, sides));
+        ChangeStream(stream.with_output(None, output(Partitioning::Rebalance, &[])))
+    }
+
+    fn set(self, setting: &str, change: impl FnMut(&mut Node)) -> Self {
+        ChangeStream(self.0.set(setting, change))
+    }
+
+    /// Adds an operator.
+    pub fn transform<Op: ColumnarOperator>(
+        &self,
+        name: &str,
+        make: impl Fn(&OperatorContext) -> Result<Op> + Send + Sync + 'static,
+    ) -> ChangeStream {
+        self.transform_with(&[], name, make)
+    }
+
+    /// Adds an operator with up to 64 inputs: this stream is input 0, and `others` follow.
+    pub fn transform_with<Op: ColumnarOperator>(
+        &self,
+        others: &[&ChangeStream],
+        name: &str,
+        make: impl Fn(&OperatorContext) -> Result<Op> + Send + Sync + 'static,
+    ) -> ChangeStream {
+        let (env, inputs) = (self.0.env(), others.len() + 1);
+        let mut upstreams = self.0.upstreams().to_vec();
+        if inputs > INPUTS_MAX {
+            env.add_error(Error::graph(format!(
+                "operator '{name}' has {inputs} inputs, and may have {INPUTS_MAX}"
+            )));
+        } else if others.iter().any(|other| !env.is_same(other.0.env())) {
+            env.add_error(Error::graph(format!("operator '{name}' reads streams of different environments")));
+        } else {
+            for (other, logical_input) in others.iter().zip(1..) {
+                upstreams
+                    .extend(other.0.upstreams().iter().map(|one| Upstream { logical_input, ..one.clone() }));
+            }
+        }
+        let node = env.add_node(name, upstreams, Arc::new(ColumnarFactory { make, inputs }));
+        ChangeStream::of(DataStream::of(env.clone(), node), Sides::Both)
+    }
+
+    /// The rows of both streams, which have the same types of columns.
+    #[must_use]
+    pub fn union(&self, other: &ChangeStream) -> ChangeStream {
+        ChangeStream(self.0.union(&[&other.0]))
+    }
+
+    /// Sends each row to the task that owns its key: the one that a typed stream picks for the same key as a tuple.
+    #[must_use]
+    pub fn key_by(&self, key: &[KeyColumn]) -> ChangeStream {
+        self.partitioned(Partitioning::KeyGroup, key)
+    }
+
+    /// Sends batches to the tasks in turn.
+    #[must_use]
+    pub fn rebalance(&self) -> ChangeStream {
+        self.partitioned(Partitioning::Rebalance, &[])
+    }
+
+    /// Sends every row to every task.
+    #[must_use]
+    pub fn broadcast(&self) -> ChangeStream {
+        self.partitioned(Partitioning::Broadcast, &[])
+    }
+
+    /// Sends every row to the first task.
+    #[must_use]
+    pub fn global(&self) -> ChangeStream {
+        self.partitioned(Partitioning::Global, &[])
+    }
+
+    fn partitioned(&self, partitioning: Partitioning, key: &[KeyColumn]) -> ChangeStream {
+        ChangeStream(self.0.partitioned(partitioning, output(partitioning, key)))
+    }
+
+    /// Turns each batch into records, with the timestamps that `convert` gives them.
+    pub fn to_records<T: Record>(
+        &self,
+        convert: impl FnMut(ChangeBatch) -> Result<Batch<T>> + Function,
+    ) -> DataStream<T> {
+        let convert = Prototype::new(convert);
+        let stream = self.0.transform("To Records", move |_| {
+            let mut convert = convert.get();
+            Ok(PerBatch::new(move |batches, out| {
+                batches.records.into_iter().try_for_each(|batch| out.push_batch(convert(batch)?))
+            }))
+        });
+        stream.set("to_records", |node| over_batches::<ChangeBatch>(node, Sides::Input))
+    }
+
+    /// Writes to a sink whose records are whole batches.
+    pub fn sink_to<S: Sink<ChangeBatch>>(&self, sink: S, name: &str) -> StreamSink {
+        self.0.sink_to(sink, name).set(name, |node| over_batches::<ChangeBatch>(node, Sides::Input))
+    }
+}
+
+fn output(partitioning: Partitioning, key: &[KeyColumn]) -> Arc<ChangeOutput> {
+    Arc::new(ChangeOutput { partitioning, key: key.to_vec() })
+}
+
+/// Calls a function with each batch.
+struct PerBatch<I, O, F>(F, PhantomData<fn(I) -> O>);
+
+impl<I, O, F: FnMut(Batch<I>, &mut Collector<O>) -> Result<()>> PerBatch<I, O, F> {
+    fn new(function: F) -> Self {
+        PerBatch(function, PhantomData)
+    }
+}
+
+impl<I: 'static, O: 'static, F: FnMut(Batch<I>, &mut Collector<O>) -> Result<()>> Operator
+    for PerBatch<I, O, F>
+{
+    type In = I;
+    type Out = O;
+
+    fn process(&mut self, batch: Batch<I>, out: &mut Collector<O>) -> Result<()> {
+        (self.0)(batch, out)
+    }
+}

@@ -1,0 +1,155 @@
+//! The sending side of an edge with columnar batches: splits them by target, and merges small pieces.
+
+use std::rc::Rc;
+
+use flott_schema::Result;
+use flott_schema::graph::Partitioning;
+use flott_schema::key_group::{key_group_of, owner_of};
+
+use super::batch::{ChangeBatch, ROWS_MAX};
+use super::key::{KeyColumn, key_hashes};
+use crate::context::TaskContext;
+use crate::element::{Element, Signal};
+use crate::exchange::{ChannelWriter, EdgeBuffers, EdgeStage, OutputFactory};
+use crate::stage::StageBox;
+
+/// Heavier batches are split. Credit within a process counts batches, so this bounds the bytes in a channel.
+const BYTES_MAX: usize = 1 << 20;
+/// Pieces that wait for one channel, at most: each has an overhead, and may keep a larger buffer alive.
+const PIECES_MAX: usize = 64;
+
+/// Builds the outputs of one edge.
+pub struct ChangeOutput {
+    pub partitioning: Partitioning,
+    /// For partitioning by key group.
+    pub key: Vec<KeyColumn>,
+}
+
+impl OutputFactory for ChangeOutput {
+    fn build(
+        &self,
+        task: Rc<TaskContext>,
+        writers: Vec<Box<dyn ChannelWriter>>,
+        max_parallelism: u32,
+        timeout: Option<i64>,
+    ) -> Result<StageBox> {
+        let (targets, rows_max) = (writers.len() as u32, task.settings.batch_size.min(ROWS_MAX));
+        let route = match self.partitioning {
+            Partitioning::KeyGroup => {
+                let owners =
+                    (0..max_parallelism).map(|group| owner_of(group, max_parallelism, targets) as u16);
+                Route::ByKey { key: self.key.clone(), owners: owners.collect(), hashes: Vec::new() }
+            }
+            Partitioning::Global => Route::ToFirst,
+            Partitioning::Broadcast => Route::ToAll,
+            _ => Route::RoundRobin(task.subtask as usize),
+        };
+        let channels = writers.into_iter().map(|writer| Channel {
+            writer,
+            pieces: Vec::new(),
+            rows: 0,
+            bytes: 0,
+            rows_max,
+        });
+        let buffers = ChangeBuffers { route, channels: channels.collect() };
+        Ok(StageBox::new::<ChangeBatch>(Box::new(EdgeStage::over(buffers, task, timeout))))
+    }
+}
+
+enum Route {
+    ToFirst,
+    ToAll,
+    /// Whole batches; the channel of the last one.
+    RoundRobin(usize),
+    ByKey {
+        key: Vec<KeyColumn>,
+        owners: Vec<u16>,
+        hashes: Vec<u64>,
+    },
+}
+
+struct ChangeBuffers {
+    route: Route,
+    channels: Vec<Channel>,
+}
+
+impl EdgeBuffers for ChangeBuffers {
+    type Batch = ChangeBatch;
+
+    fn spread(&mut self, batch: ChangeBatch) -> Result<()> {
+        let count = self.channels.len();
+        match &mut self.route {
+            Route::ToFirst => self.channels[0].push(batch),
+            Route::ToAll => self.channels.iter_mut().try_for_each(|channel| channel.push(batch.clone())),
+            Route::RoundRobin(last) => {
+                *last = (*last + 1) % count;
+                self.channels[*last].push(batch)
+            }
+            Route::ByKey { key, owners, hashes } => {
+                // Also for one target, so that a wrong key does not first show after a rescale.
+                key_hashes(&batch, key, hashes)?;
+                if count == 1 {
+                    return self.channels[0].push(batch);
+                }
+                let mut rows = vec![Vec::new(); count];
+                for (hash, row) in hashes.iter().zip(0..) {
+                    rows[usize::from(owners[key_group_of(*hash, owners.len() as u32) as usize])].push(row);
+                }
+                let mut targets = self.channels.iter_mut().zip(rows).filter(|(_, rows)| !rows.is_empty());
+                targets.try_for_each(|(channel, rows)| channel.push(batch.take(rows)?))
+            }
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.channels.iter().all(|channel| channel.pieces.is_empty())
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.channels.iter_mut().try_for_each(Channel::flush)
+    }
+
+    fn signal(&mut self, signal: Signal) -> Result<()> {
+        self.channels.iter_mut().try_for_each(|channel| channel.writer.send(Element::Signal(signal)))
+    }
+}
+
+struct Channel {
+    writer: Box<dyn ChannelWriter>,
+    pieces: Vec<ChangeBatch>,
+    rows: usize,
+    bytes: usize,
+    rows_max: usize,
+}
+
+impl Channel {
+    fn push(&mut self, piece: ChangeBatch) -> Result<()> {
+        let (rows, bytes) = (piece.len(), piece.bytes());
+        if bytes > BYTES_MAX && rows > 1 {
+            let halves = [piece.slice(0, rows / 2), piece.slice(rows / 2, rows - rows / 2)];
+            // Not if both halves refer to most of it, as to a dictionary.
+            if halves[0].bytes() + halves[1].bytes() < bytes + bytes / 2 {
+                return halves.into_iter().try_for_each(|half| self.push(half));
+            }
+        }
+        if self.rows + rows > self.rows_max || self.bytes + bytes > BYTES_MAX {
+            self.flush()?;
+        }
+        self.pieces.push(piece);
+        (self.rows, self.bytes) = (self.rows + rows, self.bytes + bytes);
+        let is_full =
+            self.rows * 2 > self.rows_max || self.bytes * 2 > BYTES_MAX || self.pieces.len() == PIECES_MAX;
+        if is_full { self.flush() } else { Ok(()) }
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        let batch = match self.pieces.len() {
+            0 => return Ok(()),
+            1 => self.pieces.remove(0),
+            _ => ChangeBatch::concat(&self.pieces)?,
+        };
+        self.pieces.clear();
+        (self.rows, self.bytes) = (0, 0);
+        self.writer.send(Element::Batch(Box::new(batch)))
+    }
+}

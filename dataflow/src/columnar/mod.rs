@@ -1,0 +1,20 @@
+//! Changelogs as Arrow columns: the second kind of batch, moved by the same channels as typed rows.
+//!
+//! What lives here: the batch and its wire form, keys, operators, edges, and `node`, which lets any source, sink or operator work on whole batches.
+//! Who may call it: programs, through [`ChangeStream`](crate::api::ChangeStream). What must never happen here: an allocation or a virtual call per row.
+
+mod batch;
+pub(crate) mod exchange;
+mod key;
+pub(crate) mod node;
+pub(crate) mod operator;
+mod record_batch;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+pub use batch::{ChangeBatch, Kinds, ROWS_MAX, RowKind};
+pub use key::{KeyColumn, key_hashes};
+pub use operator::{ColumnarOperator, ColumnarOutput};
+pub use record_batch::ColumnarBatch;
+pub use {arrow_array, arrow_schema};
