@@ -51,6 +51,19 @@ const shown = async (name: string): Promise<void> => {
 };
 const open = (path: string) => page.goto(`${base}#/${path}`);
 
+test('the first view is there soon, with an empty cache', async () => {
+  const times = [];
+  for (let round = 0; round < 5; round += 1) {
+    const fresh = await browser.newPage();
+    await fresh.goto(base, { waitUntil: 'commit' });
+    const shownAt = await fresh.waitForFunction(() => document.querySelector('.job') && performance.now());
+    times.push(Math.round(Number(await shownAt.jsonValue())));
+    await fresh.close();
+  }
+  console.log(`first view after ${times.join(', ')} ms`);
+  expect(Math.min(...times)).toBeLessThan(3_000);
+});
+
 test('jobs stand in order of trouble, each with the reason', async () => {
   await see('.job', /words.*finished/s);
   await see('.job', /payments.*too slow: those in front of it wait/s);

@@ -13,6 +13,9 @@ import { ago, bytes } from '../words';
 /** How the coordinator is called among the processes. */
 const COORDINATOR = 'coordinator';
 
+/** The audit log is shown only when it is chosen. */
+const AUDIT = 'flott-audit';
+
 const pathOf = (process: string): string =>
   process === COORDINATOR ? 'jobmanager/logs' : `taskmanagers/${encodeURIComponent(process)}/logs`;
 
@@ -27,7 +30,7 @@ export function Logs({ process = COORDINATOR, file, job }: Properties) {
   const workers = usePoll<{ taskmanagers: Worker[] }>('taskmanagers', 5).data?.taskmanagers ?? [];
   const { data, error } = usePoll<{ logs: LogFile[] }>(pathOf(process));
   const files = data?.logs ?? [];
-  const newest = files.filter(file => file.size > 0).sort((one, other) => other.mtime - one.mtime);
+  const newest = files.filter(file => file.size > 0 && !file.name.startsWith(AUDIT)).sort((one, other) => other.mtime - one.mtime);
   const latest = newest.find(file => file.name.includes(job)) ?? newest[0];
   const shown = file ? files.find(one => one.name === file) : latest;
   const names = [COORDINATOR, ...workers.map(worker => worker.id)];
