@@ -59,8 +59,9 @@ way_git() {
 
 way_package() {
   local archive patches=
-  cd "$FLOTT_ROOT"
-  CARGO_TARGET_DIR=$work/target cargo package --quiet --locked --workspace --exclude flott-benches --exclude flott-connector-kit --no-verify
+  git clone --quiet "$repository" "$work/clone"
+  cd "$work/clone"
+  CARGO_TARGET_DIR=$work/target cargo package --quiet --locked --workspace --exclude flott-benches --exclude flott-connector-kit --exclude flott-ports --no-verify
   mkdir "$work/packages"
   for archive in "$work"/target/package/*.crate; do tar -xzf "$archive" -C "$work/packages"; done
   for archive in "$work"/packages/*; do
