@@ -139,14 +139,14 @@ where
         entries
     }
 
-    /// Forgets so many entries, those first that were not used for a while; what the backend has not is written. Adds the key groups of the
-    /// keys that are only there then.
-    pub(crate) fn forget<P: Prefix>(
+    /// Evicts so many entries, the least used first, and writes the dirty ones. Adds their key groups to `stored`, and shows each to `on_evict`.
+    pub(crate) fn evict<P: Prefix>(
         &mut self,
         count: usize,
         prefix: &P,
         rows: &mut Outgoing<P, K, V>,
         stored: &mut Groups,
+        mut on_evict: impl FnMut(u64, &K, &V),
     ) -> Result<()> {
         let mut left = count.min(self.len());
         // As often around as an entry may be passed by before it goes.
@@ -167,6 +167,7 @@ where
             let key = self.keys.entries()[self.hand].0.clone();
             let hash = stable_hash(&key);
             let Some((key, value)) = self.keys.remove(hash, &key) else { continue };
+            on_evict(hash, &key, &value);
             stored.insert(rows.group_of(hash));
             dirty.extend(rows.forget(mark, Row { prefix: prefix.clone(), key, value: Some(value) }));
         }

@@ -42,21 +42,23 @@ pub(crate) trait Holder<K, T, A: WindowAssigner<T>, Tr, L: WindowLogic<K, T, A::
         out: &mut Collector<L::Out>,
     ) -> Result<Option<T>>;
 
-    /// Before records are added, whose hashes these are: gets what is kept of their keys, if it is not in memory.
-    fn begin<S: KeySelector<T, Key = K>>(
-        &mut self,
-        _rules: &mut Rules<T, A, Tr, L>,
-        _selector: &S,
-        _hashes: &[u64],
-        _records: &[T],
-    ) -> Result<()> {
-        Ok(())
+    /// Whether `begin` needs the windows of the records.
+    fn fetches_by_window(&self) -> bool {
+        false
     }
 
-    /// So many records were added: forgets what memory has no room for.
-    fn end(&mut self, _rules: &mut Rules<T, A, Tr, L>, _records: usize) -> Result<()> {
-        Ok(())
-    }
+    /// Fetches the evicted state that a batch needs. `assigned` holds the index of a record with each of its windows, if they are needed.
+    fn begin<S: KeySelector<T, Key = K>>(
+        &mut self,
+        rules: &mut Rules<T, A, Tr, L>,
+        selector: &S,
+        hashes: &[u64],
+        records: &[T],
+        assigned: &[(usize, A::Window)],
+    ) -> Result<()>;
+
+    /// A record was added to a window so many times: evicts what exceeds the budget.
+    fn end(&mut self, rules: &mut Rules<T, A, Tr, L>, added: usize) -> Result<()>;
 
     /// Gets what is due next on a clock up to `until_ms`, if it is not in memory, nor anything that is due before.
     /// Says whether there was anything to get.
@@ -181,10 +183,16 @@ where
         }
     }
 
+    #[inline]
+    fn assign(&mut self, record: &T, timestamp_ms: i64) -> Result<()> {
+        let time_ms = self.rules.time_of(timestamp_ms);
+        self.rules.assigner.assign(record, time_ms, &mut self.windows)
+    }
+
+    /// Adds a record to `self.windows`.
     fn add(&mut self, index: usize, record: T, timestamp_ms: i64, out: &mut Collector<L::Out>) -> Result<()> {
         let GeneralWindows { selector, rules, holder, hashes, windows, .. } = self;
         let time_ms = rules.time_of(timestamp_ms);
-        rules.assigner.assign(&record, time_ms, windows)?;
         let last = windows.pop();
         let mut in_time = false;
         for window in windows.drain(..) {
@@ -297,12 +305,27 @@ where
     fn process(&mut self, batch: Batch<T>, out: &mut Collector<L::Out>) -> Result<()> {
         self.rules.now_ms = self.ctx.task.now_ms();
         hash_keys(&self.selector, &batch.records, &mut self.hashes);
-        self.holder.begin(&mut self.rules, &self.selector, &self.hashes, &batch.records)?;
-        let count = batch.len();
+        let (is_assigned, mut assigned) = (self.holder.fetches_by_window(), Vec::new());
+        if is_assigned {
+            for (index, (record, timestamp_ms)) in batch.iter().enumerate() {
+                self.assign(record, timestamp_ms)?;
+                assigned.extend(self.windows.drain(..).map(|window| (index, window)));
+            }
+        }
+        self.holder.begin(&mut self.rules, &self.selector, &self.hashes, &batch.records, &assigned)?;
+        let (mut assigned, mut added) = (assigned.into_iter().peekable(), 0);
         for (index, (record, timestamp_ms)) in batch.into_iter().enumerate() {
+            if is_assigned {
+                while let Some((_, window)) = assigned.next_if(|(of, _)| *of == index) {
+                    self.windows.push(window);
+                }
+            } else {
+                self.assign(&record, timestamp_ms)?;
+            }
+            added += self.windows.len();
             self.add(index, record, timestamp_ms, out)?;
         }
-        self.holder.end(&mut self.rules, count)
+        self.holder.end(&mut self.rules, added)
     }
 
     fn signal(&mut self, signal: Signal, out: &mut Collector<L::Out>) -> Result<Flow> {

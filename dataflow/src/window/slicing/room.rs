@@ -98,7 +98,7 @@ where
             self.forget_slice(number, count)?;
         }
         if live > 0 {
-            self.live.forget(share(live), &(), &mut self.live_rows, &mut self.live_stored)?;
+            self.live.evict(share(live), &(), &mut self.live_rows, &mut self.live_stored, |_, _, _| ())?;
         }
         Ok(())
     }
@@ -139,7 +139,7 @@ where
         let SlicingWindows { tables, rows, .. } = self;
         let SliceTable { end, keys, stored, .. } = tables.get_untouched(number);
         let before = keys.len();
-        keys.forget(count, end, rows, stored)?;
+        keys.evict(count, end, rows, stored, |_, _, _| ())?;
         Ok(before - keys.len())
     }
 

@@ -12,8 +12,8 @@ use crate::harness::memory::MemoryKind;
 use crate::key::{KeySelector, stable_hash};
 use crate::window::{
     ContinuousEventTimeTrigger, CountTrigger, EventTimeSessionWindows, ProcessingTimeSessionWindows,
-    SlidingEventTimeWindows, SlidingProcessingTimeWindows, TimeEvictor, TumblingEventTimeWindows,
-    TumblingProcessingTimeWindows,
+    ProcessingTimeoutTrigger, PurgingTrigger, SlidingEventTimeWindows, SlidingProcessingTimeWindows,
+    TimeEvictor, TumblingEventTimeWindows, TumblingProcessingTimeWindows,
 };
 
 type Build = fn(&DataStream<Rec>) -> DataStream<Vec<u32>>;
@@ -70,6 +70,28 @@ fn builds() -> Vec<(&'static str, Build)> {
             let windows = keyed(stream).window(EventTimeSessionWindows::with_gap(TEN));
             windows.trigger(ContinuousEventTimeTrigger::of(TEN / 2)).allowed_lateness(TEN).aggregate(Numbers)
         }),
+        ("count windows", |stream| keyed(stream).count_window(30).aggregate(Numbers)),
+        ("sliding count windows", |stream| keyed(stream).count_window_sliding(3, 2).aggregate(Numbers)),
+        ("sliding with an evictor", |stream| {
+            let windows = keyed(stream).window(SlidingEventTimeWindows::of(TEN, TEN / 2));
+            windows.evictor(TimeEvictor::of(TEN / 2)).aggregate(Numbers)
+        }),
+        ("an evictor and lateness", |stream| {
+            let windows = keyed(stream).window(TumblingEventTimeWindows::of(TEN)).allowed_lateness(TEN);
+            windows.evictor(TimeEvictor::of(TEN / 2)).aggregate(Numbers)
+        }),
+        ("an evictor in processing time", |stream| {
+            let windows = keyed(stream).window(TumblingProcessingTimeWindows::of(TEN));
+            windows.evictor(TimeEvictor::of(TEN)).aggregate(Numbers)
+        }),
+        ("continuous with lateness", |stream| {
+            let windows = keyed(stream).window(TumblingEventTimeWindows::of(TEN * 2)).allowed_lateness(TEN);
+            windows.trigger(ContinuousEventTimeTrigger::of(TEN / 2)).aggregate(Numbers)
+        }),
+        ("purged by count or timeout", |stream| {
+            let trigger = PurgingTrigger::of(ProcessingTimeoutTrigger::of(CountTrigger::of(3), TEN));
+            keyed(stream).window(TumblingEventTimeWindows::of(TEN * 2)).trigger(trigger).aggregate(Numbers)
+        }),
         ("tumbling, processing time", |stream| {
             keyed(stream).window(TumblingProcessingTimeWindows::of(TEN)).aggregate(Numbers)
         }),
@@ -102,7 +124,7 @@ fn inputs() -> impl Strategy<Value = Vec<Input>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
     fn windows_larger_than_memory_give_what_others_give(
         build in 0..builds().len(),

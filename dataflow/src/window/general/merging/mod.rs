@@ -374,6 +374,7 @@ where
         selector: &Se,
         hashes: &[u64],
         records: &[T],
+        _assigned: &[(usize, A::Window)],
     ) -> Result<()> {
         self.load_keys(rules, selector, hashes, records)
     }

@@ -1,13 +1,16 @@
-//! For each window a table of the keys that it has records of.
+//! For each window a table of the keys that it has records of. `paging` keeps the tables within the memory budget.
+
+mod paging;
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
 use flott_schema::Result;
-use flott_schema::key_group::key_group_of;
 
+use self::paging::{Evicted, Paging};
 use super::rules::Kept;
 use super::{Adding, FiredTimer, Holder, Rules};
 use crate::batch::Record;
@@ -15,6 +18,8 @@ use crate::context::OperatorContext;
 use crate::key::{Key, KeySelector, key_of, stable_hash};
 use crate::operator::Collector;
 use crate::operators::bounded::ending::Pace;
+use crate::state::KeyTable;
+use crate::window::beyond::{Groups, Scan};
 use crate::window::clocks::SavedClocks;
 use crate::window::logic::WindowLogic;
 use crate::window::marked::MarkedTable;
@@ -22,7 +27,11 @@ use crate::window::saving::{OfWindow, Outgoing};
 use crate::window::trigger::{TimerRequest, Trigger, TriggerResult};
 use crate::window::{Window, WindowAssigner};
 
+/// Name of the table in snapshots; frozen.
+const TABLE: &str = "windows";
 const NO_SLOT: u32 = u32::MAX;
+
+type Rows<K, W, S, TS> = Outgoing<OfWindow<W>, K, Entry<S, TS>>;
 
 fn no_slot() -> u32 {
     NO_SLOT
@@ -30,22 +39,36 @@ fn no_slot() -> u32 {
 
 /// Windows with their keys. `S` is what the logic keeps of a key and window, `TS` what the trigger keeps.
 pub(crate) struct ByWindow<K, W, S, TS> {
-    rows: Outgoing<OfWindow<W>, K, Entry<S, TS>>,
-    windows: Vec<Option<Held<K, W, S, TS>>>,
+    rows: Rows<K, W, S, TS>,
+    paging: Paging,
+    windows: Vec<Option<WindowTable<K, W, S, TS>>>,
     free: Vec<u32>,
     numbers: BTreeMap<W, u32>,
     /// The window of the last record, which is most likely that of the next one.
     latest: Option<(W, u32)>,
     /// When windows fire (if they do so all keys at once) and when they are dropped.
     due: BTreeSet<(i64, W)>,
-    /// The window that is firing, and the key it has come to.
-    firing: Option<(i64, u32, usize)>,
+    sweep: Option<Sweep>,
     slots: Slots<K, W>,
 }
 
-struct Held<K, W, S, TS> {
+/// A pass over all keys of a window, which may pause: first those in memory, then the backend's, a page at a time.
+struct Sweep {
+    time_ms: i64,
+    number: u32,
+    fires: bool,
+    drops: bool,
+    /// Entries in memory that have yet to fire.
+    page: Range<usize>,
+    scan: Scan,
+}
+
+struct WindowTable<K, W, S, TS> {
     window: OfWindow<W>,
     keys: MarkedTable<K, Entry<S, TS>>,
+    /// Key groups with evicted entries.
+    stored: Groups,
+    evicted: KeyTable<K, Evicted>,
     /// The clock has passed the end, and the trigger knows.
     ended: bool,
 }
@@ -76,7 +99,8 @@ impl<K, W: Ord, S, TS> Default for ByWindow<K, W, S, TS> {
             numbers: BTreeMap::new(),
             latest: None,
             due: BTreeSet::new(),
-            firing: None,
+            sweep: None,
+            paging: Paging::default(),
             slots: Slots { slots: Vec::new(), free: Vec::new() },
         }
     }
@@ -128,8 +152,8 @@ impl<K: Clone, W: Clone> Slots<K, W> {
 }
 
 impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
-    fn held(&mut self, number: u32) -> &mut Held<K, W, S, TS> {
-        self.windows[number as usize].as_mut().expect("the number of a window that is held")
+    fn table(&mut self, number: u32) -> &mut WindowTable<K, W, S, TS> {
+        self.windows[number as usize].as_mut().expect("the number of a window that is open")
     }
 
     /// The number of a window, which is made if it is new.
@@ -166,27 +190,79 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         if let Some(drop_ms) = rules.drop_ms(window) {
             self.due.insert((drop_ms, window.clone()));
         }
-        let held = Held { window: OfWindow(window.clone()), keys: MarkedTable::default(), ended };
+        let table = WindowTable {
+            window: OfWindow(window.clone()),
+            keys: MarkedTable::default(),
+            stored: Groups::default(),
+            evicted: KeyTable::default(),
+            ended,
+        };
         let number = self.free.pop().unwrap_or_else(|| {
             self.windows.push(None);
             self.windows.len() as u32 - 1
         });
-        self.windows[number as usize] = Some(held);
+        self.windows[number as usize] = Some(table);
         self.numbers.insert(window.clone(), number);
         number
     }
 
-    fn drop_window<T, A, Tr, L>(&mut self, rules: &mut Rules<T, A, Tr, L>, window: &W)
+    /// Begins to fire or drop the next window that is due.
+    fn begin_sweep<T, A, Tr, L>(&mut self, rules: &Rules<T, A, Tr, L>) -> Result<()>
     where
         T: Record,
         A: WindowAssigner<T, Window = W>,
         Tr: Trigger<T, W, State = TS>,
     {
-        let Some(number) = self.numbers.remove(window) else { return };
-        self.latest = None;
-        self.free.push(number);
-        let Some(mut held) = self.windows[number as usize].take() else { return };
-        for (_, entry) in held.keys.take_entries(&held.window, &mut self.rows) {
+        let Some((time_ms, window)) = self.due.pop_first() else { return Ok(()) };
+        let Some(number) = self.numbers.get(&window).copied() else { return Ok(()) };
+        let table = self.table(number);
+        let fires = rules.shares_end_timer && !table.ended;
+        let drops = !fires || rules.drop_ms(&window) == Some(time_ms);
+        table.ended |= fires;
+        // Entries that stay would fire again when the scan finds their rows; so all of them come from the scan.
+        if !drops && !table.stored.is_empty() {
+            self.evict(number, usize::MAX)?;
+        }
+        let table = self.table(number);
+        let (page, scan) = (0..table.keys.len(), Scan::of(table.stored.clone(), &table.window)?);
+        self.sweep = Some(Sweep { time_ms, number, fires, drops, page, scan });
+        Ok(())
+    }
+
+    /// Adds an entry of the snapshot that the operator starts from.
+    fn restore<T, A, Tr, L>(
+        &mut self,
+        rules: &mut Rules<T, A, Tr, L>,
+        saved: &SavedClocks,
+        rows: &Rows<K, W, S, TS>,
+        (window, key, mut entry): (OfWindow<W>, K, Entry<S, TS>),
+    ) where
+        T: Record,
+        A: WindowAssigner<T, Window = W>,
+        Tr: Trigger<T, W, State = TS>,
+    {
+        let number = self.number_of(rules, &window.0);
+        let table = self.windows[number as usize].as_mut().expect("the window was just added");
+        let hash = stable_hash(&key);
+        let was_at_ms = saved.of_group(rows.group_of(hash).into()).clock_ms;
+        entry.has_fired = !table.ended && window.0.max_timestamp() <= was_at_ms;
+        if !entry.kept.timers.is_empty() {
+            entry.slot = self.slots.add(&key, &window.0);
+            *self.slots.timers(entry.slot) = rules.timers.restore(entry.slot, &entry.kept.timers);
+        }
+        table.keys.insert_restored(hash, key, entry, rows);
+    }
+
+    /// Drops the entries of a window that are in memory.
+    fn drop_entries<T, A, Tr, L>(&mut self, rules: &mut Rules<T, A, Tr, L>, number: u32)
+    where
+        T: Record,
+        A: WindowAssigner<T, Window = W>,
+        Tr: Trigger<T, W, State = TS>,
+    {
+        let Some(table) = &mut self.windows[number as usize] else { return };
+        let window = &table.window.0;
+        for (_, entry) in table.keys.take_entries(&table.window, &mut self.rows) {
             let Entry { mut kept, slot, .. } = entry;
             rules.ask(window, &mut kept.trigger, |trigger, ctx| trigger.clear(window, ctx));
             if slot == NO_SLOT {
@@ -235,21 +311,21 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         Tr: Trigger<T, W, State = TS>,
         L: WindowLogic<K, T, W, State = S>,
     {
-        let held = self.windows[number as usize].as_mut().expect("the window of the key is held");
-        let (key, entry) = held.keys.unchanged_mut(index);
-        let window = &held.window.0;
+        let table = self.windows[number as usize].as_mut().expect("the window of the key is open");
+        let (key, entry) = table.keys.unchanged_mut(index);
+        let window = &table.window.0;
         Self::apply_requests(&mut self.slots, rules, key, window, entry);
         if result == TriggerResult::Continue {
             return Ok(());
         }
-        let last = held.ended && rules.is_over(window.max_timestamp());
+        let last = table.ended && rules.is_over(window.max_timestamp());
         rules.settle(result, key, window, &mut entry.kept.contents, last, out)?;
         let bare = entry.kept.contents.is_none() && entry.kept.trigger.is_none();
         let timers = if entry.slot == NO_SLOT { 0 } else { *self.slots.timers(entry.slot) };
         // Removing moves another key, which a window in the middle of firing might then miss.
-        if bare && timers == 0 && self.firing.is_none() {
+        if bare && timers == 0 && self.sweep.is_none() {
             let (key, slot) = (key.clone(), entry.slot);
-            held.keys.remove(stable_hash(&key), &key, &held.window, &mut self.rows);
+            table.keys.remove(stable_hash(&key), &key, &table.window, &mut self.rows);
             if slot != NO_SLOT {
                 self.slots.release(slot);
             }
@@ -278,14 +354,14 @@ where
         }
         let number = self.number_of(rules, &window);
         let ByWindow { windows, rows, .. } = self;
-        let held = windows[number as usize].as_mut().expect("the number of a window that is held");
-        let keys = &mut held.keys;
+        let table = windows[number as usize].as_mut().expect("the number of a window that is open");
+        let keys = &mut table.keys;
         keys.keys().prefetch_ahead(hashes, index);
         let found = keys.keys().find(hashes[index], selector.key(&record).borrow());
         let entry = found.unwrap_or_else(|| {
             keys.insert_new(hashes[index], key_of(selector, &record), Entry::default(), rows)
         });
-        let kept = &mut keys.value_mut(entry, &held.window, rows).kept;
+        let kept = &mut keys.value_mut(entry, &table.window, rows).kept;
         let result = rules.ask(&window, &mut kept.trigger, |trigger, ctx| {
             trigger.on_element(&record, timestamp_ms, &window, ctx)
         });
@@ -296,9 +372,28 @@ where
         Ok(None)
     }
 
+    fn fetches_by_window(&self) -> bool {
+        self.paging.is_partial
+    }
+
+    fn begin<Se: KeySelector<T, Key = K>>(
+        &mut self,
+        _rules: &mut Rules<T, A, Tr, L>,
+        selector: &Se,
+        hashes: &[u64],
+        records: &[T],
+        assigned: &[(usize, A::Window)],
+    ) -> Result<()> {
+        self.fetch_batch(selector, hashes, records, assigned)
+    }
+
+    fn end(&mut self, _rules: &mut Rules<T, A, Tr, L>, added: usize) -> Result<()> {
+        self.keep_within_budget(added)
+    }
+
     fn next_due_ms(&self) -> Option<i64> {
         let first = self.due.first().map(|(due_ms, _)| *due_ms);
-        self.firing.map(|(time_ms, ..)| time_ms).or(first)
+        self.sweep.as_ref().map(|sweep| sweep.time_ms).or(first)
     }
 
     fn on_due(
@@ -308,38 +403,45 @@ where
         pace: &mut Pace,
         out: &mut Collector<L::Out>,
     ) -> Result<()> {
-        if self.firing.is_none() {
-            let Some((time_ms, window)) = self.due.pop_first() else { return Ok(()) };
-            let Some(number) = self.numbers.get(&window).copied() else { return Ok(()) };
-            let held = self.held(number);
-            if held.ended || !rules.shares_end_timer {
-                self.drop_window(rules, &window);
-                return Ok(());
-            }
-            held.ended = true;
-            self.firing = Some((time_ms, number, 0));
+        if self.sweep.is_none() {
+            self.begin_sweep(rules)?;
         }
-        let Some((time_ms, number, mut index)) = self.firing else { return Ok(()) };
-        while index < self.held(number).keys.len() {
-            if pace.must_pause(1, out) {
-                self.firing = Some((time_ms, number, index));
-                return Ok(());
-            }
-            let ByWindow { windows, rows, .. } = &mut *self;
-            let held = windows[number as usize].as_mut().expect("the window that fires is held");
-            let entry = held.keys.value_mut(index, &held.window, rows);
-            index += 1;
-            if std::mem::take(&mut entry.has_fired) {
+        while let Some(sweep) = &mut self.sweep {
+            let Sweep { number, fires, drops, .. } = *sweep;
+            if fires && !sweep.page.is_empty() {
+                if pace.must_pause(1, out) {
+                    return Ok(());
+                }
+                let index = sweep.page.start;
+                sweep.page.start += 1;
+                let table = self.windows[number as usize].as_mut().expect("the window that fires is open");
+                let entry = table.keys.value_mut(index, &table.window, &mut self.rows);
+                if !std::mem::take(&mut entry.has_fired) {
+                    let result = rules.ask_at_end(&table.window.0, &mut entry.kept.trigger);
+                    self.settle(rules, number, index, result, out)?;
+                }
                 continue;
             }
-            let result = rules.ask_at_end(&held.window.0, &mut entry.kept.trigger);
-            self.settle(rules, number, index - 1, result, out)?;
-        }
-        self.firing = None;
-        let window = &self.held(number).window.0;
-        if rules.drop_ms(window) == Some(time_ms) {
-            let window = window.clone();
-            self.drop_window(rules, &window);
+            let Some(mut sweep) = self.sweep.take() else { break };
+            if drops {
+                self.drop_entries(rules, number);
+            } else if !sweep.scan.is_done() {
+                self.evict(number, usize::MAX)?;
+            }
+            if !sweep.scan.is_done() {
+                self.load_page(number, &mut sweep.scan)?;
+                let len = self.table(number).keys.len();
+                self.sweep = Some(Sweep { page: 0..len, ..sweep });
+                if !fires && pace.must_pause(len, out) {
+                    return Ok(());
+                }
+            } else if drops && let Some(table) = self.windows[number as usize].take() {
+                self.numbers.remove(&table.window.0);
+                self.latest = None;
+                self.free.push(number);
+            } else {
+                self.keep_within_budget(sweep.page.end)?;
+            }
         }
         Ok(())
     }
@@ -357,10 +459,18 @@ where
             return Ok(());
         };
         let Some(number) = self.numbers.get(&window).copied() else { return Ok(()) };
+        if self.table(number).keys.keys().find(stable_hash(&key), &key).is_none() {
+            self.keep_within_budget(1)?;
+            self.fetch(&[(number, OfWindow(window.clone()), key.clone())])?;
+            // It must not be dropped with a page that has fired without it.
+            if let Some(sweep) = self.sweep.as_mut().filter(|sweep| sweep.number == number && sweep.drops) {
+                sweep.page.end = self.windows[number as usize].as_ref().map_or(0, |table| table.keys.len());
+            }
+        }
         let ByWindow { windows, rows, .. } = &mut *self;
-        let held = windows[number as usize].as_mut().expect("a window with a number is held");
-        let Some(entry) = held.keys.keys().find(stable_hash(&key), &key) else { return Ok(()) };
-        let kept = &mut held.keys.value_mut(entry, &held.window, rows).kept;
+        let table = windows[number as usize].as_mut().expect("a window with a number is open");
+        let Some(entry) = table.keys.keys().find(stable_hash(&key), &key) else { return Ok(()) };
+        let kept = &mut table.keys.value_mut(entry, &table.window, rows).kept;
         kept.timers.remove(timer.domain, timer.time_ms);
         let result = rules.ask_on_timer(&window, &mut kept.trigger, timer);
         self.settle(rules, number, entry, result, out)
@@ -373,26 +483,33 @@ where
         saved: &SavedClocks,
     ) -> Result<()> {
         let mut rows = std::mem::take(&mut self.rows);
-        rows.open(ctx, "windows", |rows, window, key, mut entry| {
-            let number = self.number_of(rules, &window.0);
-            let held = self.windows[number as usize].as_mut().expect("the window was just added");
-            let hash = stable_hash(&key);
-            let was_at_ms = saved.of_group(key_group_of(hash, ctx.task.max_parallelism)).clock_ms;
-            entry.has_fired = !held.ended && window.0.max_timestamp() <= was_at_ms;
-            if !entry.kept.timers.is_empty() {
-                entry.slot = self.slots.add(&key, &window.0);
-                *self.slots.timers(entry.slot) = rules.timers.restore(entry.slot, &entry.kept.timers);
-            }
-            held.keys.insert_restored(hash, key, entry, rows);
-            Ok(())
-        })?;
-        self.rows = rows;
+        let Some(state) = ctx.state.as_ref().filter(|state| state.can_fetch()) else {
+            rows.open(ctx, TABLE, |rows, window, key, entry| {
+                self.restore(rules, saved, rows, (window, key, entry));
+                Ok(())
+            })?;
+            self.rows = rows;
+            return Ok(());
+        };
+        self.rows.register(ctx, TABLE)?;
+        // Every row is read, for its window and its timers.
+        let mut scan = Scan::of_all(ctx.task.key_groups());
+        while state.is_restored() && !scan.is_done() {
+            let (mut rows, mut count) = (std::mem::take(&mut self.rows), 0);
+            rows.page(&mut scan, |rows, window, key, entry| {
+                self.restore(rules, saved, rows, (window, key, entry));
+                count += 1;
+                true
+            })?;
+            self.rows = rows;
+            self.keep_within_budget(count)?;
+        }
         Ok(())
     }
 
     fn freeze(&mut self) -> Result<()> {
         self.rows.freeze();
-        self.windows.iter_mut().flatten().for_each(|held| held.keys.begin_drain());
+        self.windows.iter_mut().flatten().for_each(|table| table.keys.begin_drain());
         Ok(())
     }
 
@@ -403,7 +520,7 @@ where
     fn drain(&mut self, mut budget: usize) {
         let ByWindow { windows, rows, .. } = self;
         if rows.is_draining()
-            && windows.iter_mut().flatten().all(|held| held.keys.drain(&held.window, rows, &mut budget))
+            && windows.iter_mut().flatten().all(|table| table.keys.drain(&table.window, rows, &mut budget))
         {
             rows.finish();
         }

@@ -1,0 +1,149 @@
+//! Evicts entries over the memory budget, and fetches them again.
+//!
+//! An entry comes back before its next record, when a timer of its trigger fires, or with a page of its window when that fires or is dropped. Timers
+//! stay in memory.
+
+use std::borrow::Borrow;
+
+use flott_schema::Result;
+
+use super::{ByWindow, Entry, NO_SLOT, Rows, WindowTable};
+use crate::batch::Record;
+use crate::key::{Key, KeySelector, key_of, stable_hash};
+use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
+use crate::window::Window;
+use crate::window::beyond::Scan;
+use crate::window::saving::OfWindow;
+
+/// An entry's share of buckets and marks.
+const INDEX_BYTES: usize = 12;
+/// Nothing is evicted while entries are larger on average: each record would read and write a whole one.
+const ENTRY_BYTES_MAX: usize = 128 << 10;
+
+/// When the budget is checked, and whether it was ever exceeded.
+#[derive(Default)]
+pub(super) struct Paging {
+    /// Whether an entry that is not in memory may be in the backend.
+    pub is_partial: bool,
+    /// Records and loaded entries until the next check.
+    until_check: usize,
+    checks: usize,
+}
+
+/// The parts of an evicted entry that are not in its row.
+pub(super) struct Evicted {
+    slot: u32,
+    has_fired: bool,
+}
+
+impl<K: Key, W: Window, S: Record, TS: Record + Default> WindowTable<K, W, S, TS> {
+    /// Takes a row of the backend, unless its key is in memory, which is newer.
+    fn load(&mut self, key: K, mut entry: Entry<S, TS>, rows: &Rows<K, W, S, TS>) {
+        let hash = stable_hash(&key);
+        if self.keys.keys().find(hash, &key).is_none() {
+            if let Some((_, Evicted { slot, has_fired })) = self.evicted.remove(hash, &key) {
+                (entry.slot, entry.has_fired) = (slot, has_fired);
+            }
+            self.keys.insert_restored(hash, key, entry, rows);
+        }
+    }
+}
+
+impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
+    /// Fetches the entries that a batch needs; `assigned` holds the index of a record with each of its windows.
+    pub(super) fn fetch_batch<T, Se: KeySelector<T, Key = K>>(
+        &mut self,
+        selector: &Se,
+        hashes: &[u64],
+        records: &[T],
+        assigned: &[(usize, W)],
+    ) -> Result<()> {
+        let mut missing = Vec::new();
+        for (index, window) in assigned {
+            let Some(number) = self.numbers.get(window).copied() else { continue };
+            let (hash, record) = (hashes[*index], &records[*index]);
+            let group = self.rows.group_of(hash);
+            let table = self.table(number);
+            if table.stored.contains(group)
+                && table.keys.keys().find(hash, selector.key(record).borrow()).is_none()
+            {
+                missing.push((number, table.window.clone(), key_of(selector, record)));
+            }
+        }
+        self.fetch(&missing)
+    }
+
+    pub(super) fn fetch(&mut self, missing: &[(u32, OfWindow<W>, K)]) -> Result<()> {
+        self.rows.fetch(missing.iter().map(|(_, window, key)| (window, key)), |rows, position, entry| {
+            let (number, _, key) = &missing[position];
+            if let Some(table) = &mut self.windows[*number as usize] {
+                table.load(key.clone(), entry, rows);
+            }
+        })
+    }
+
+    /// Loads the next page of a window's rows.
+    pub(super) fn load_page(&mut self, number: u32, scan: &mut Scan) -> Result<()> {
+        let Some(table) = &mut self.windows[number as usize] else { return Ok(()) };
+        self.rows.page(scan, |rows, _, key, entry| {
+            table.load(key, entry, rows);
+            true
+        })
+    }
+
+    /// Evicts up to `count` entries of a window, the least used first.
+    pub(super) fn evict(&mut self, number: u32, count: usize) -> Result<()> {
+        let Some(WindowTable { window, keys, stored, evicted, .. }) = &mut self.windows[number as usize]
+        else {
+            return Ok(());
+        };
+        self.paging.is_partial = true;
+        keys.evict(count, window, &mut self.rows, stored, |hash, key, entry| {
+            let Entry { mut slot, has_fired, .. } = *entry;
+            if slot != NO_SLOT && *self.slots.timers(slot) == 0 {
+                self.slots.release(std::mem::replace(&mut slot, NO_SLOT));
+            }
+            if slot != NO_SLOT || has_fired {
+                evicted.insert_new(hash, key.clone(), Evicted { slot, has_fired });
+            }
+        })
+    }
+
+    /// After so many entries were added, loaded or grown: over the budget, evicts the same share of every window, down to seven eighths.
+    pub(super) fn keep_within_budget(&mut self, touched: usize) -> Result<()> {
+        if !self.rows.can_fetch() {
+            return Ok(());
+        }
+        if let Some(left) = self.paging.until_check.checked_sub(touched) {
+            self.paging.until_check = left;
+            return self.rows.tell_gone();
+        }
+        let entries: usize = self.windows.iter().flatten().map(|table| table.keys.len()).sum();
+        let entry_bytes = self.entry_bytes(entries);
+        let allowed = self.rows.budget_bytes() / entry_bytes;
+        // A check visits every window and encodes its sample: enough work comes between two of them to pay for that.
+        self.paging.until_check = (allowed / 8).max(self.windows.len() / 8).max(entry_bytes / 256);
+        if entries <= allowed || entry_bytes > ENTRY_BYTES_MAX {
+            return self.rows.tell_gone();
+        }
+        let (excess, mut owed) = (entries - (allowed - allowed / 8), 0);
+        for number in 0..self.windows.len() as u32 {
+            owed += excess * self.windows[number as usize].as_ref().map_or(0, |table| table.keys.len());
+            // A sweep goes through its window by position.
+            if owed >= entries && self.sweep.as_ref().is_none_or(|sweep| sweep.number != number) {
+                self.evict(number, owed / entries)?;
+            }
+            owed %= entries;
+        }
+        Ok(())
+    }
+
+    /// Mean size of an entry, by a sample. Vectors grow to twice what they hold.
+    fn entry_bytes(&mut self, entries: usize) -> usize {
+        self.paging.checks = self.paging.checks.wrapping_add(1);
+        let step = entries.div_ceil(SAMPLED_OF_SLICE).max(1);
+        let all = self.windows.iter().flatten().flat_map(|table| table.keys.keys().entries());
+        let owned_bytes = mean_owned_bytes_of(all.skip(self.paging.checks % step).step_by(step));
+        2 * size_of::<(K, Entry<S, TS>)>() + INDEX_BYTES + owned_bytes
+    }
+}
