@@ -22,7 +22,9 @@ use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceR
 use flott_dataflow::stage::Flow;
 use flott_dataflow::task::Task;
 use flott_dataflow::time::AggregateFunction;
-use flott_dataflow::window::{EventTimeSessionWindows, SlidingEventTimeWindows, TumblingEventTimeWindows};
+use flott_dataflow::window::{
+    EventTimeSessionWindows, EventTimeTrigger, SlidingEventTimeWindows, TumblingEventTimeWindows,
+};
 use flott_schema::Result;
 use flott_schema::ids::{AttemptId, JobId, OperatorId, TaskId, VertexId};
 use flott_schema::snapshot::{
@@ -316,7 +318,7 @@ fn expected(windows: &[(i64, &[u64])]) -> BTreeMap<(i64, u64), u64> {
         .collect()
 }
 
-fn check(build: Build, expected_at: &[(i64, &[(i64, &[u64])])]) {
+fn check(loaded_max: usize, build: Build, expected_at: &[(i64, &[(i64, &[u64])])]) {
     assert_eq!(HELD.load(Ordering::Relaxed), 0);
     let mut job = Job::new(build);
     let mut running = job.start(None);
@@ -327,7 +329,7 @@ fn check(build: Build, expected_at: &[(i64, &[(i64, &[u64])])]) {
     drop(running);
     // What came behind the checkpoint comes again.
     let mut running = job.start(Some(&first));
-    assert_eq!(HELD.load(Ordering::Relaxed), 0, "a restart loads nothing");
+    assert!(HELD.load(Ordering::Relaxed) <= loaded_max, "a restart has loaded {HELD:?} keys");
     running.push_all(2000, 300);
     let mut later: Option<RestoreFrom> = None;
     for (number, (watermark_ms, windows)) in (2..).zip(expected_at) {
@@ -351,6 +353,7 @@ fn windows_of_more_than_ten_times_the_memory_fire_exactly_and_do_not_grow() {
     // Two slices of as many states as there are keys.
     assert!(2 * KEYS as usize * PADDING_BYTES > 10 * (MEMORY_BYTES - MEMORY_BYTES / 4));
     check(
+        0,
         |stream| {
             let windows =
                 stream.key_by(|record| Counted::new(record.0)).window(TumblingEventTimeWindows::of(TEN));
@@ -359,6 +362,7 @@ fn windows_of_more_than_ten_times_the_memory_fire_exactly_and_do_not_grow() {
         &[(9_999, &[(10_000, &[1, 300])]), (19_999, &[(20_000, &[20])])],
     );
     check(
+        0,
         |stream| {
             let windows = SlidingEventTimeWindows::of(TEN * 2, TEN);
             let windows = stream.key_by(|record| Counted::new(record.0)).window(windows);
@@ -371,11 +375,23 @@ fn windows_of_more_than_ten_times_the_memory_fire_exactly_and_do_not_grow() {
         ],
     );
     check(
+        0,
         |stream| {
             let windows = EventTimeSessionWindows::with_gap(TEN / 2);
             let windows = stream.key_by(|record| Counted::new(record.0)).window(windows);
             windows.aggregate_with(Large, |key: &Counted, window, sum| (key.0, window.end_ms, sum))
         },
         &[(6_999, &[(7000, &[1, 300])]), (15_999, &[(16_000, &[20])])],
+    );
+    // With a trigger a restart reads all rows, and keeps what there is room for.
+    check(
+        5000,
+        |stream| {
+            let windows =
+                stream.key_by(|record| Counted::new(record.0)).window(TumblingEventTimeWindows::of(TEN));
+            let windows = windows.trigger(EventTimeTrigger).allowed_lateness(TEN / 2);
+            windows.aggregate_with(Large, |key: &Counted, window, sum| (key.0, window.end_ms, sum))
+        },
+        &[(9_999, &[(10_000, &[1, 300])]), (19_999, &[(20_000, &[20])])],
     );
 }

@@ -11,7 +11,7 @@ use flott_schema::Result;
 use super::keyed::KeyedState;
 use super::timers::TimeDomain;
 use crate::codec::encode_value;
-use crate::key::Key;
+use crate::key::{Key, stable_hash};
 use crate::snapshot::WantedKey;
 
 /// The key of the slot is in memory with all of its states.
@@ -22,6 +22,8 @@ const TOUCHED: u8 = 2;
 const DUE_AT_ONCE: usize = 512;
 /// Keys forgotten at once beyond what is needed: a pause that many writes share, and that nobody notices.
 const FORGOTTEN_AHEAD: usize = 2048;
+/// Keys loaded one by one between two checks of the budget.
+const SINGLES_AT_ONCE: usize = if cfg!(test) { 2 } else { 1024 };
 /// Keys measured for each batch.
 const SAMPLED: usize = 4;
 
@@ -36,6 +38,8 @@ pub(super) struct Fetching {
     /// What a key and its states own besides their own size: a moving mean, bytes.
     pub owned_bytes: usize,
     sampled: usize,
+    /// Keys that were loaded one by one.
+    singles: usize,
     scratch: Vec<u8>,
 }
 
@@ -94,6 +98,28 @@ impl<K: Key> KeyedState<K> {
         self.found = found;
         self.fetch(missing)?;
         Ok(true)
+    }
+
+    /// Gets one key, for callers that learn of their keys one by one. Nothing is looked up unless a state is registered.
+    #[inline]
+    pub(crate) fn load_one(&mut self, key: &K, now_ms: i64) -> Result<()> {
+        let Some(fetching) = self.fetching.as_mut().filter(|_| !self.store.tables.is_empty()) else {
+            return Ok(());
+        };
+        fetching.singles = fetching.singles.wrapping_add(1);
+        self.store.set_now_ms(now_ms);
+        if fetching.singles.is_multiple_of(SINGLES_AT_ONCE) {
+            self.end();
+            self.make_room(SINGLES_AT_ONCE)?;
+        }
+        if !self.fetching.as_ref().is_some_and(|fetching| fetching.partial) {
+            return Ok(());
+        }
+        let slot = self.find_or_add(stable_hash(key), key);
+        match self.fetching.as_ref().is_some_and(|fetching| fetching.is_loaded(slot as usize)) {
+            true => Ok(()),
+            false => self.fetch(vec![slot]),
+        }
     }
 
     /// Makes the key at `index` of the batch that was loaded last the current one, giving its slot.

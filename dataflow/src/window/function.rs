@@ -166,6 +166,7 @@ impl<K: Key, W: Window> WindowStates<K, W> {
     /// Has the states go into snapshots; called before they are registered.
     fn attach(&mut self, ctx: &OperatorContext) -> Result<()> {
         self.global.attach(ctx, KEY_STATES)?;
+        self.global.fetch_keys();
         match &mut self.window {
             // What decides the key group is the key.
             Some(states) => states.attach_by(ctx, WINDOW_STATES, |(key, _)| stable_hash(key)),
@@ -264,6 +265,7 @@ impl<K: Key, W: Window, F> Runner<K, W, F> {
         F: ProcessWindowFunction<K, I, O, W>,
     {
         let Firing { key, window, clocks } = firing;
+        self.states.global.load_one(key, clocks.now_ms)?;
         let ctx = &mut WindowContext { key, window, clocks, states: &mut self.states };
         self.function.process(key, ctx, elements, out)?;
         self.states.leave();
@@ -282,6 +284,7 @@ impl<K: Key, W: Window, F> Runner<K, W, F> {
             }
             let window = window.clone();
             for (key, ()) in first.remove().entries() {
+                self.states.global.load_one(key, clocks.now_ms)?;
                 let ctx = &mut WindowContext { key, window: &window, clocks, states: &mut self.states };
                 self.function.clear(key, ctx)?;
                 self.states.leave();

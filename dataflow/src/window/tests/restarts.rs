@@ -161,7 +161,7 @@ fn builds() -> Vec<(&'static str, Build)> {
 
 /// Gives the key, how often it was called for the key, how often for the key and window, and how many records it was given.
 #[derive(Clone, Default)]
-struct Counting {
+pub struct Counting {
     of_key: ValueState<u32>,
     of_window: ValueState<u32>,
 }

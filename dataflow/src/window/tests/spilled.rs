@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::driver::{Conditions, Driver, sorted};
 use super::fixed_model::{Numbers, Rec};
-use super::restarts::{act, acts};
+use super::restarts::{Counting, act, acts};
 use crate::api::{DataStream, KeyedStream};
 use crate::harness::memory::MemoryKind;
 use crate::key::{KeySelector, stable_hash};
@@ -69,6 +69,12 @@ fn builds() -> Vec<(&'static str, Build)> {
         ("continuous in sessions with lateness", |stream| {
             let windows = keyed(stream).window(EventTimeSessionWindows::with_gap(TEN));
             windows.trigger(ContinuousEventTimeTrigger::of(TEN / 2)).allowed_lateness(TEN).aggregate(Numbers)
+        }),
+        ("state of a function", |stream| {
+            keyed(stream)
+                .window(TumblingEventTimeWindows::of(TEN))
+                .allowed_lateness(TEN)
+                .process(Counting::default())
         }),
         ("count windows", |stream| keyed(stream).count_window(30).aggregate(Numbers)),
         ("sliding count windows", |stream| keyed(stream).count_window_sliding(3, 2).aggregate(Numbers)),
@@ -231,4 +237,21 @@ fn sessions_are_found_in_snapshots_of_backends_that_keep_no_index_of_them() {
             assert_eq!(sorted(second.end()), sorted(plain.end()), "{name}: {from:?}, {to:?}");
         }
     }
+}
+
+#[test]
+fn the_per_key_state_of_a_window_function_is_evicted_and_comes_back() {
+    let conditions =
+        Conditions { snapshots: Some(MemoryKind::Fetching { budget_bytes: 2000 }), ..Conditions::default() };
+    let mut driver = Driver::<Rec, Vec<u32>>::under(conditions, |stream| {
+        keyed(stream).window(TumblingEventTimeWindows::of(TEN)).process(Counting::default())
+    });
+    // One record a window: only the function's state grows.
+    for number in 0..600u32 {
+        let (key, start) = (number % 200, i64::from(number) * 10);
+        driver.push([((key as u8, number), start)]);
+        assert_eq!(driver.watermark(start + 9), [(vec![key, number / 200 + 1, 1, 1], start + 9)]);
+    }
+    let (fetched, written) = driver.fetched_and_written();
+    assert!(fetched >= 300 && written >= 300, "{fetched} fetched, {written} written");
 }
