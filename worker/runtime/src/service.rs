@@ -159,7 +159,16 @@ impl Worker {
     }
 
     /// Registers, then obeys until `orders` ends; then stops everything.
-    pub async fn run(mut self, mut orders: mpsc::Receiver<ToWorker>) {
+    pub async fn run(self, orders: mpsc::Receiver<ToWorker>) {
+        self.run_until(orders, None).await;
+    }
+
+    /// Like [`Self::run`], and also ends when `job` is released: the life of an executor.
+    pub async fn run_job(self, orders: mpsc::Receiver<ToWorker>, job: JobId) {
+        self.run_until(orders, Some(job)).await;
+    }
+
+    async fn run_until(mut self, mut orders: mpsc::Receiver<ToWorker>, last: Option<JobId>) {
         let profile = WorkerProfile { slots: self.options.slots, ..WorkerProfile::default() };
         let register = ToCoordinator::Register { worker: self.options.worker, profile };
         if self.coordinator.send(register).await.is_ok() {
@@ -172,6 +181,7 @@ impl Worker {
                 };
                 tokio::select! {
                     order = orders.recv() => match order {
+                        Some(ToWorker::Release { job }) if Some(job) == last => break,
                         Some(order) => self.obey(order).await,
                         None => break,
                     },

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flott_dataflow::program::Program;
 use flott_schema::Result;
 use flott_schema::config::options::ExchangeCompression;
-use flott_schema::control::{Report, SnapshotReport, ToCoordinator, ToWorker};
+use flott_schema::control::{Report, SnapshotReport, ToCoordinator};
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::snapshot::TaskSnapshot;
 use flott_security::Tls;
@@ -105,29 +105,12 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
     let (runtime, handle) = Worker::start(options, reports);
     let metrics = handle.add_program(job, program);
     sampled.get_or_init(|| metrics.clone());
-    let (to_runtime, runtime_orders) = mpsc::channel(1);
     actix::spawn(forward_reports(outbox, speaker.clone(), metrics.clone(), job));
     actix::spawn(send_stats(speaker.clone(), metrics.clone(), job));
-    actix::spawn(forward_orders(orders, to_runtime, job));
-    runtime.with_exchange(exchange).run(runtime_orders).await;
+    runtime.with_exchange(exchange).run_job(orders, job).await;
     // The last numbers of tasks that were short-lived; not worth a wait if the worker does not take them.
     let _ = timeout(LAST_STATS_DEADLINE, speaker.stats(&metrics.stats(job))).await;
     Ok(())
-}
-
-/// Hands orders to the task runtime, up to the release of the job: then the runtime ends, and with it the
-/// executor.
-async fn forward_orders(
-    mut orders: mpsc::Receiver<ToWorker>,
-    to_runtime: mpsc::Sender<ToWorker>,
-    job: JobId,
-) {
-    while let Some(order) = orders.recv().await {
-        let is_last = matches!(&order, ToWorker::Release { job: released } if *released == job);
-        if to_runtime.send(order).await.is_err() || is_last {
-            return;
-        }
-    }
 }
 
 /// Tells the worker what becomes of the tasks, in order, everything that waits at once.
