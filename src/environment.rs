@@ -5,7 +5,7 @@ use flott_dataflow::program::JobOptions;
 use flott_schema::config::{Configuration, options};
 use flott_schema::{Error, Result, variables};
 
-use crate::place::Place;
+use crate::role::ProcessRole;
 
 /// An environment configured by the process environment: `FLOTT_CONF_PARALLELISM_DEFAULT=4` sets
 /// `parallelism.default`, and `flott run -D key=value` sets any key. What the program sets itself counts more.
@@ -46,7 +46,7 @@ fn job_options(configuration: &Configuration) -> Result<JobOptions> {
     let mut options =
         JobOptions { mode: configuration.get(&options::RUNTIME_MODE)?, ..JobOptions::default() };
     // A program run alone uses the machine it is on, as Flink's local environment does; on a cluster all hosts must agree.
-    let alone = Place::of_this_process()?.is_alone();
+    let alone = ProcessRole::of_this_process()?.is_alone();
     options.parallelism = match configuration.is_set(&options::PARALLELISM_DEFAULT) || !alone {
         true => configuration.get(&options::PARALLELISM_DEFAULT)?,
         false => std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32),

@@ -15,9 +15,9 @@ use tracing_subscriber::EnvFilter;
 
 use crate::embedded::{EmbeddedCluster, EmbeddedOptions, new_job_id};
 use crate::environment::{process_configuration, wants_json_summary};
-use crate::place::{Place, next_execution};
 use crate::restore::{note_plan, restore_from};
 use crate::result::JobResult;
+use crate::role::{ProcessRole, next_execution};
 use crate::submit::{note_run, parallelism_of, submit};
 use crate::unnamed;
 
@@ -42,8 +42,8 @@ impl Execute for StreamEnv {
         let configuration = process_configuration()?.overlaid_with(self.options().configuration);
         flott_storage::configure(&flott_storage::keys_of(&configuration))?;
         let name = configuration.get(&options::PIPELINE_NAME)?.unwrap_or_else(|| name.to_string());
-        let result = match Place::of_this_process()? {
-            Place::Embedded => {
+        let result = match ProcessRole::of_this_process()? {
+            ProcessRole::Embedded => {
                 let program = Arc::new(compile(self, &name, &configuration)?);
                 unnamed::warn(&program, &configuration)?;
                 let restore = restore_from(&configuration, &program, true)?;
@@ -54,17 +54,17 @@ impl Execute for StreamEnv {
                 note_run(result.job);
                 result
             }
-            Place::Client(target) => {
+            ProcessRole::Client(target) => {
                 let program = Arc::new(compile(self, &name, &configuration)?);
                 unnamed::warn(&program, &configuration)?;
                 submit(&target, &program, next_execution(), &configuration)?
             }
-            Place::Planner { notes, .. } => {
+            ProcessRole::Planner { notes, .. } => {
                 let program = Arc::new(compile(self, &name, &configuration)?);
                 note_plan(&notes, &configuration, &program)?;
                 return Ok(JobResult::without_numbers(new_job_id(), &program.graph));
             }
-            Place::Executor(environment) => {
+            ProcessRole::Executor(environment) => {
                 let program = compile(self, &name, &configuration)?;
                 if next_execution() == environment.execution {
                     start_log();
@@ -85,12 +85,12 @@ impl Execute for StreamEnv {
         let configuration = process_configuration()?.overlaid_with(self.options().configuration);
         flott_storage::configure(&flott_storage::keys_of(&configuration))?;
         let program = compile(self, name, &configuration)?;
-        match Place::of_this_process()? {
-            Place::Executor(environment) => {
+        match ProcessRole::of_this_process()? {
+            ProcessRole::Executor(environment) => {
                 Ok(JobResult::without_numbers(environment.job()?, &program.graph))
             }
-            Place::Planner { .. } => Ok(JobResult::without_numbers(new_job_id(), &program.graph)),
-            Place::Embedded | Place::Client(_) => EmbeddedCluster::new(options).run(program),
+            ProcessRole::Planner { .. } => Ok(JobResult::without_numbers(new_job_id(), &program.graph)),
+            ProcessRole::Embedded | ProcessRole::Client(_) => EmbeddedCluster::new(options).run(program),
         }
     }
 }

@@ -29,11 +29,11 @@ mod embedded;
 mod environment;
 mod execute;
 mod interrupt;
-mod place;
 mod progress;
 mod restarts;
 mod restore;
 mod result;
+mod role;
 mod submit;
 mod unnamed;
 

@@ -9,7 +9,7 @@ use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
 use crate::Result;
 use crate::broker::PARTITIONS;
 use crate::order::Order;
-use crate::work::Place;
+use crate::work::Topic;
 
 /// As Flott's source has them; with its own defaults the client pauses whenever its queue was full.
 const SETTINGS: [(&str, &str); 7] = [
@@ -23,7 +23,7 @@ const SETTINGS: [(&str, &str); 7] = [
 ];
 
 /// A consumer of a whole topic.
-pub fn consumer(from: &Place) -> Result<BaseConsumer> {
+pub fn consumer(from: &Topic) -> Result<BaseConsumer> {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", &from.servers);
     for (key, value) in SETTINGS {
@@ -39,7 +39,7 @@ pub fn consumer(from: &Place) -> Result<BaseConsumer> {
 }
 
 /// Reads a topic to its end; gives the sum of what `take` makes of its messages.
-pub fn read(from: &Place, take: impl Fn(&[u8]) -> Result<u64>) -> Result<u64> {
+pub fn read(from: &Topic, take: impl Fn(&[u8]) -> Result<u64>) -> Result<u64> {
     let consumer = consumer(from)?;
     let (mut sum, mut ended) = (0u64, 0);
     while ended < PARTITIONS {
@@ -54,12 +54,12 @@ pub fn read(from: &Place, take: impl Fn(&[u8]) -> Result<u64>) -> Result<u64> {
 }
 
 /// How many messages a topic has.
-pub fn count(from: &Place) -> Result<u64> {
+pub fn count(from: &Topic) -> Result<u64> {
     read(from, |message| Ok(u64::from(!message.is_empty())))
 }
 
 /// The same, of those that are orders.
-pub fn count_orders(from: &Place) -> Result<u64> {
+pub fn count_orders(from: &Topic) -> Result<u64> {
     read(from, |message| {
         let order: Order = serde_json::from_slice(message)?;
         Ok(u64::from(order.count > 0))

@@ -12,13 +12,13 @@ use flott::{EmbeddedOptions, Execute};
 
 use crate::Result;
 use crate::order::Order;
-use crate::work::Place;
+use crate::work::Topic;
 
 /// How long checkpoints are apart.
 pub const CHECKPOINTS: Duration = Duration::from_secs(10);
 
 /// Reads a topic to its present end, or on and on.
-fn source(from: &Place, ends: bool) -> KafkaSource<ValueOnly<JsonMessages<Order>>> {
+fn source(from: &Topic, ends: bool) -> KafkaSource<ValueOnly<JsonMessages<Order>>> {
     let source = KafkaSource::builder()
         .bootstrap_servers(&from.servers)
         .topics([from.topic.as_str()])
@@ -33,7 +33,7 @@ fn execute(env: &StreamEnv) -> Result<()> {
 }
 
 /// Reads a topic and drops what it holds; gives how much that was.
-pub fn to_blackhole(from: &Place) -> Result<u64> {
+pub fn to_blackhole(from: &Topic) -> Result<u64> {
     let (env, blackhole) = (StreamEnv::new(), Blackhole::new());
     env.set_parallelism(1);
     env.add_source(source(from, true), "Orders").sink_to(blackhole.clone(), "Dropped");
@@ -42,7 +42,7 @@ pub fn to_blackhole(from: &Place) -> Result<u64> {
 }
 
 /// Reads a topic and writes it to another one, of the same brokers or of others.
-pub fn to_topic(from: &Place, to: &Place, guarantee: DeliveryGuarantee, ends: bool) -> Result<()> {
+pub fn to_topic(from: &Topic, to: &Topic, guarantee: DeliveryGuarantee, ends: bool) -> Result<()> {
     let env = StreamEnv::new();
     let folder = tempfile::tempdir()?;
     env.set_parallelism(1).enable_checkpointing(CHECKPOINTS);

@@ -10,7 +10,7 @@ use crate::Result;
 use crate::bare::consumer;
 use crate::broker::Broker;
 use crate::order::{Order, now_us};
-use crate::work::{Place, Work};
+use crate::work::{Topic, Work};
 
 const EVENTS_PER_SECOND: u64 = 10_000;
 /// Events are written in groups, a millisecond apart.
@@ -29,7 +29,7 @@ pub struct Latency {
 
 /// Of a job between two topics; without one, of writing and reading a single topic.
 pub fn measure(broker: &Broker, with_job: bool, time: Duration) -> Result<Latency> {
-    let place = |topic: &str| Place { servers: broker.address.clone(), topic: topic.into() };
+    let place = |topic: &str| Topic { servers: broker.address.clone(), topic: topic.into() };
     let (from, to) = (place("paced"), place("paced-copies"));
     broker.create(&[&from.topic, &to.topic])?;
     let job = Work::CopyAtLeastOnce { from: from.clone(), to: to.clone(), ends: false };
@@ -68,7 +68,7 @@ fn write(broker: &Broker, topic: &str, time: Duration) -> Result<()> {
 }
 
 /// The latencies of all records but those of the warm-up, in microseconds.
-fn read(from: &Place, time: Duration) -> Result<Vec<u64>> {
+fn read(from: &Topic, time: Duration) -> Result<Vec<u64>> {
     let consumer = consumer(from)?;
     let (first, count) = (EVENTS_PER_SECOND * WARM_UP.as_secs(), EVENTS_PER_SECOND * time.as_secs());
     let (began, mut latencies_us) = (Instant::now(), Vec::new());

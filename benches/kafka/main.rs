@@ -21,7 +21,7 @@ use clap::Parser;
 
 use broker::Broker;
 use table::{Row, Table, met};
-use work::{Place, Sample, Work};
+use work::{Sample, Topic, Work};
 
 /// Of the whole process, so of the bare loops too.
 #[global_allocator]
@@ -66,7 +66,7 @@ fn main() -> Result<()> {
     let is_wanted = |what: &str| options.what.is_empty() || options.what.iter().any(|one| one == what);
     println!("{}", table::machine());
     let broker = Broker::start()?;
-    let orders = Place { servers: broker.address.clone(), topic: "orders".into() };
+    let orders = Topic { servers: broker.address.clone(), topic: "orders".into() };
     if is_wanted("read") || is_wanted("write") || is_wanted("memory") {
         broker.create(&[&orders.topic])?;
         order::fill(&broker, &orders.topic, options.count())?;
@@ -115,7 +115,7 @@ impl Options {
         self.count() / 5
     }
 
-    fn flink(&self, from: &Place, to: Option<Place>) -> Option<Work> {
+    fn flink(&self, from: &Topic, to: Option<Topic>) -> Option<Work> {
         (!self.without_flink).then(|| Work::Flink { from: from.clone(), to, warm_up: self.warm_up() })
     }
 
@@ -130,7 +130,7 @@ impl Options {
     }
 }
 
-fn read(options: &Options, from: &Place) -> Result<()> {
+fn read(options: &Options, from: &Topic) -> Result<()> {
     let mut table = Table::default();
     for _ in 0..options.rounds {
         options.note(&mut table, "rdkafka, nothing parsed", &Work::Bare { from: from.clone() })?;
@@ -153,9 +153,9 @@ fn read(options: &Options, from: &Place) -> Result<()> {
     Ok(())
 }
 
-fn write(options: &Options, broker: &Broker, from: &Place) -> Result<()> {
+fn write(options: &Options, broker: &Broker, from: &Topic) -> Result<()> {
     let mut table = Table::default();
-    let to = Place { servers: broker.address.clone(), topic: "copies".into() };
+    let to = Topic { servers: broker.address.clone(), topic: "copies".into() };
     let flink = options.flink(from, Some(to.clone()));
     let flott = Work::Copy { from: from.clone(), to: to.clone() };
     for _ in 0..options.rounds {

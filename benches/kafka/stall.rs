@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::Result;
 use crate::bare;
 use crate::broker::Broker;
-use crate::work::{Place, Work};
+use crate::work::{Topic, Work};
 
 /// The job runs undisturbed before.
 const BEFORE: Duration = Duration::from_secs(3);
@@ -27,9 +27,9 @@ pub struct Memory {
 }
 
 /// Copies `count` records of a topic to a broker that is stopped for a while.
-pub fn measure(from: &Place, count: u64, time: Duration) -> Result<Memory> {
+pub fn measure(from: &Topic, count: u64, time: Duration) -> Result<Memory> {
     let other = Broker::start()?;
-    let to = Place { servers: other.address.clone(), topic: "copies".into() };
+    let to = Topic { servers: other.address.clone(), topic: "copies".into() };
     other.create(&[&to.topic])?;
     let job = Work::CopyAtLeastOnce { from: from.clone(), to: to.clone(), ends: true }.start()?;
     sleep(BEFORE);

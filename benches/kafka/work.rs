@@ -21,7 +21,7 @@ const LEFT_OUT: i32 = 77;
 
 /// A topic.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Place {
+pub struct Topic {
     pub servers: String,
     pub topic: String,
 }
@@ -29,17 +29,17 @@ pub struct Place {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Work {
     /// The client alone.
-    Bare { from: Place },
+    Bare { from: Topic },
     /// The client, and a parser.
-    BareOrders { from: Place },
+    BareOrders { from: Topic },
     /// Flott, to a blackhole.
-    Read { from: Place },
+    Read { from: Topic },
     /// Flott, from topic to topic, exactly once.
-    Copy { from: Place, to: Place },
+    Copy { from: Topic, to: Topic },
     /// The same, at least once; it ends only where it is told to.
-    CopyAtLeastOnce { from: Place, to: Place, ends: bool },
+    CopyAtLeastOnce { from: Topic, to: Topic, ends: bool },
     /// Flink, to a blackhole, or from topic to topic.
-    Flink { from: Place, to: Option<Place>, warm_up: u64 },
+    Flink { from: Topic, to: Option<Topic>, warm_up: u64 },
 }
 
 /// What a piece of work came to; Flink's job prints the same.

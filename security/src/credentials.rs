@@ -33,7 +33,7 @@ pub struct Credentials {
 
 #[derive(Debug)]
 struct State {
-    held: Arc<Held>,
+    held: Arc<KeyMaterial>,
     /// Of the files when they were read last, well or badly.
     stamps: Vec<Stamp>,
     looked: Instant,
@@ -41,7 +41,7 @@ struct State {
 
 /// What the files hold.
 #[derive(Debug)]
-pub struct Held {
+pub struct KeyMaterial {
     /// The own certificate and its key, if there are any.
     pub own: Option<Arc<CertifiedKey>>,
     /// Judges the certificates of servers; nothing: there is no authority to trust.
@@ -69,7 +69,7 @@ impl Credentials {
     }
 
     /// What the files hold now. Files that cannot be used leave it as it was.
-    pub fn current(&self) -> Arc<Held> {
+    pub fn current(&self) -> Arc<KeyMaterial> {
         // The state is whole at every moment, also where a holder of the lock panicked.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.looked.elapsed() < LOOK_EVERY {
@@ -97,13 +97,13 @@ fn stamps(files: &Files) -> Vec<Stamp> {
     files.keystore.iter().chain(&files.truststore).map(stamp).collect()
 }
 
-fn load(files: &Files, provider: &Arc<CryptoProvider>) -> Result<Held> {
+fn load(files: &Files, provider: &Arc<CryptoProvider>) -> Result<KeyMaterial> {
     let own = match files.keystore.is_empty() {
         true => None,
         false => Some(Arc::new(own(files, provider)?)),
     };
     if files.truststore.is_empty() {
-        return Ok(Held { own, servers: None, clients: None });
+        return Ok(KeyMaterial { own, servers: None, clients: None });
     }
     let (key, paths) = (files.truststore_key(), &files.truststore);
     let mut roots = RootCertStore::empty();
@@ -113,7 +113,11 @@ fn load(files: &Files, provider: &Arc<CryptoProvider>) -> Result<Held> {
     let roots = Arc::new(roots);
     let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
     let clients = WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build();
-    Ok(Held { own, servers: Some(servers.map_err(unusable)?), clients: Some(clients.map_err(unusable)?) })
+    Ok(KeyMaterial {
+        own,
+        servers: Some(servers.map_err(unusable)?),
+        clients: Some(clients.map_err(unusable)?),
+    })
 }
 
 /// The own certificate, which must have its key and not have expired.

@@ -33,7 +33,7 @@ pub struct Arguments {
     /// Where the job runs, in Flink's words: yarn-application is a cluster on YARN for this job alone, yarn-session the one that
     /// yarn.application.id names
     #[arg(short = 't', long = "target", value_name = "TARGET")]
-    place: Option<Place>,
+    place: Option<RunTarget>,
 
     /// Submits the job to the cluster and does not wait for its end
     #[arg(short, long)]
@@ -92,7 +92,7 @@ const EXAMPLES: &str = "Examples:
 
 /// Where a job runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Place {
+enum RunTarget {
     YarnApplication,
     YarnSession,
 }
@@ -122,7 +122,7 @@ impl Arguments {
             );
         }
         let program = find_program(&self.program)?;
-        if self.place == Some(Place::YarnApplication) {
+        if self.place == Some(RunTarget::YarnApplication) {
             return self.run_on_yarn(&program, properties);
         }
         properties
@@ -167,7 +167,7 @@ impl Arguments {
 
     /// The cluster that the job is submitted to, if one is named.
     fn addresses(&self, properties: &[String]) -> Result<Option<Addresses>> {
-        if self.place != Some(Place::YarnSession) {
+        if self.place != Some(RunTarget::YarnSession) {
             return Ok(self.target.addresses().cloned());
         }
         let configuration =

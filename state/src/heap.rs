@@ -12,7 +12,7 @@ use flott_schema::{Error, Result};
 use crate::files;
 use crate::layer::Layer;
 use crate::pipeline::{Store, nothing_to_write};
-use crate::place::{Place, discard, put_own};
+use crate::place::{OperatorFiles, discard, put_own};
 use crate::pool::{guarded, lock};
 use crate::rows::{ROWS_FORMAT, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
@@ -23,7 +23,7 @@ const SUPERSEDED_MAX: usize = 16;
 
 /// Writes the rows of one operator.
 pub(crate) struct HeapStore {
-    place: Arc<Place>,
+    place: Arc<OperatorFiles>,
     stored: Arc<Mutex<BTreeMap<u64, Stored>>>,
 }
 
@@ -38,7 +38,7 @@ struct Stored {
 }
 
 impl HeapStore {
-    pub(crate) fn new(place: Arc<Place>) -> Self {
+    pub(crate) fn new(place: Arc<OperatorFiles>) -> Self {
         HeapStore { place, stored: Arc::default() }
     }
 
@@ -108,7 +108,7 @@ impl HeapStore {
 const FILE: &str = "rows-";
 
 /// The working files of a snapshot.
-fn folder_of(place: &Place, checkpoint: u64) -> PathBuf {
+fn folder_of(place: &OperatorFiles, checkpoint: u64) -> PathBuf {
     place.path(&format!("checkpoint-{checkpoint}"))
 }
 
@@ -160,7 +160,7 @@ impl Store for HeapStore {
 
 /// A snapshot whose files go to where it is kept.
 struct Storing {
-    place: Arc<Place>,
+    place: Arc<OperatorFiles>,
     pending: Arc<Pending>,
     tables: Vec<TableSnapshot>,
     folder: PathBuf,

@@ -14,7 +14,7 @@ use crate::layer::Layer;
 use crate::memory::TaskMemory;
 use crate::options::Backend;
 use crate::pipeline::{Pipeline, Store};
-use crate::place::{Place, discard};
+use crate::place::{OperatorFiles, discard};
 use crate::restored::RestoredPart;
 #[cfg(test)]
 use crate::rocks::RocksStore;
@@ -27,7 +27,7 @@ use crate::source::RowSource;
 pub(crate) struct Keyed {
     pub(crate) pipeline: Arc<Pipeline>,
     store: Kept,
-    place: Arc<Place>,
+    place: Arc<OperatorFiles>,
 }
 
 enum Kept {
@@ -44,7 +44,7 @@ enum Kept {
 impl Keyed {
     /// Fetches the parts of a snapshot to start with, if there are any.
     pub(crate) fn open(
-        place: Arc<Place>,
+        place: Arc<OperatorFiles>,
         from: Option<(&RestoreFrom, Vec<RestoredPart>)>,
         memory: Arc<TaskMemory>,
     ) -> Result<Self> {
@@ -241,7 +241,11 @@ impl Keyed {
     }
 }
 
-fn sources(place: &Arc<Place>, from: &RestoreFrom, parts: Vec<RestoredPart>) -> Result<Vec<RowSource>> {
+fn sources(
+    place: &Arc<OperatorFiles>,
+    from: &RestoreFrom,
+    parts: Vec<RestoredPart>,
+) -> Result<Vec<RowSource>> {
     let (at, from) = (place.clone(), from.clone());
     place.service.transfer.for_each(parts.into_iter().enumerate().collect(), move |(index, part)| {
         RowSource::fetch(&at.service, &from, part, &at.path(&format!("part-{index}")))

@@ -19,7 +19,7 @@ use crate::layer::Layer;
 use crate::memory::TaskMemory;
 use crate::options::{Backend, TaskIdentity};
 use crate::pipeline::Pipeline;
-use crate::place::Place;
+use crate::place::OperatorFiles;
 use crate::pool::guarded;
 use crate::restored::{Restored, RestoredOperator};
 use crate::service::StateService;
@@ -99,7 +99,7 @@ fn open_keyed(
     operator: OperatorId,
     of_operator: &RestoredOperator,
 ) -> Result<Keyed> {
-    let place = Arc::new(Place::new(service, task, operator)?);
+    let place = Arc::new(OperatorFiles::new(service, task, operator)?);
     let from = restored.map(|restored| (&restored.from, of_operator.parts.clone()));
     memory.add_operator();
     Keyed::open(place, from, memory.clone())

@@ -14,7 +14,7 @@ use crate::service::{StateService, WorkDirectory, range_name, range_of};
 use crate::snapshot::SnapshotTarget;
 
 /// An operator in a task, and its working files.
-pub(crate) struct Place {
+pub(crate) struct OperatorFiles {
     pub(crate) service: Arc<StateService>,
     pub(crate) operator: OperatorId,
     pub(crate) key_groups: KeyGroupRange,
@@ -28,13 +28,13 @@ pub(crate) struct Place {
     of_task: KeyGroupRange,
 }
 
-impl Place {
+impl OperatorFiles {
     pub(crate) fn new(
         service: &Arc<StateService>,
         task: &TaskIdentity,
         operator: OperatorId,
     ) -> Result<Self> {
-        Ok(Place {
+        Ok(OperatorFiles {
             service: service.clone(),
             operator,
             key_groups: task.key_groups(),
@@ -48,7 +48,7 @@ impl Place {
     /// A place beside this one for some of its key groups; `number` tells it from others.
     pub(crate) fn member(&self, number: usize, key_groups: KeyGroupRange) -> Result<Self> {
         let stem = format!("{}.{number}", self.stem);
-        Ok(Place {
+        Ok(OperatorFiles {
             service: self.service.clone(),
             operator: self.operator,
             key_groups,
@@ -77,7 +77,7 @@ impl Place {
     }
 }
 
-impl Place {
+impl OperatorFiles {
     /// Deletes backups of the task that are in the way: of key groups that it shares out in another way now, or does not have any more.
     fn discard_other_backups(&self) {
         let (own, task) = (self.key_groups, self.of_task);

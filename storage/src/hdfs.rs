@@ -19,14 +19,14 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// A folder or file in HDFS.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct HdfsPath {
     /// Of the cluster; empty: the one that Hadoop's configuration names.
     authority: String,
     /// With a slash in front and none behind; empty: the whole file system.
     path: String,
 }
 
-impl Place {
+impl HdfsPath {
     /// What the part of a URI behind `hdfs:` or `webhdfs:` names. An error says what is wrong with it.
     pub(crate) fn parse(scheme: &str, rest: &str) -> std::result::Result<Self, String> {
         let (authority, path) = match rest.strip_prefix("//") {
@@ -42,7 +42,7 @@ impl Place {
             return Err("write webhdfs://HOST:PORT/PATH".into());
         }
         let authority = if is_web { format!("webhdfs://{authority}") } else { authority.to_string() };
-        let root = Place { authority, path: String::new() };
+        let root = HdfsPath { authority, path: String::new() };
         root.at(path).ok_or_else(|| "its path leads out of the file system".to_string())
     }
 
@@ -57,7 +57,7 @@ impl Place {
             }
         }
         let path = parts.iter().map(|part| format!("/{part}")).collect();
-        Some(Place { authority: self.authority.clone(), path })
+        Some(HdfsPath { authority: self.authority.clone(), path })
     }
 
     /// Its URI, the same for all ways of writing it.
@@ -77,9 +77,9 @@ impl Place {
         if self.path.is_empty() { "/" } else { &self.path }
     }
 
-    pub(crate) fn above(&self) -> Place {
+    pub(crate) fn above(&self) -> HdfsPath {
         let path = self.path.rsplit_once('/').map_or("", |(above, _)| above);
-        Place { authority: self.authority.clone(), path: path.into() }
+        HdfsPath { authority: self.authority.clone(), path: path.into() }
     }
 
     fn files(&self) -> Result<Hdfs> {
@@ -100,12 +100,12 @@ impl Place {
     }
 
     /// Writes the file that this names, below `root`, which has to be there: what was in it would be missing in a new one.
-    pub(crate) fn put(&self, root: &Place, bytes: &[u8]) -> Result<()> {
+    pub(crate) fn put(&self, root: &HdfsPath, bytes: &[u8]) -> Result<()> {
         self.write(root, bytes.len() as u64, &mut || Ok(Box::new(bytes)))
     }
 
     /// The same from a local file.
-    pub(crate) fn put_file(&self, root: &Place, source: &Path) -> Result<Sum> {
+    pub(crate) fn put_file(&self, root: &HdfsPath, source: &Path) -> Result<Sum> {
         let length = std::fs::metadata(source).map_err(|error| Error::io(source.display(), error))?.len();
         let sum = Cell::new(Sum::default());
         self.write(root, length, &mut || {
@@ -117,7 +117,7 @@ impl Place {
         Ok(sum.get())
     }
 
-    fn write(&self, root: &Place, length: u64, source: &mut hdfs::Source<'_>) -> Result<()> {
+    fn write(&self, root: &HdfsPath, length: u64, source: &mut hdfs::Source<'_>) -> Result<()> {
         let (files, folder) = (self.files()?, self.above());
         let is_there = files.exists(folder.full_path()).map_err(|error| folder.failed(error))?;
         if !is_there {
@@ -223,7 +223,7 @@ mod tests {
     fn a_folder_has_one_name() {
         let uri = |uri: &str| {
             let (scheme, rest) = uri.split_once(':').unwrap();
-            Place::parse(scheme, rest).map(|place| place.uri())
+            HdfsPath::parse(scheme, rest).map(|place| place.uri())
         };
         for same in ["hdfs://nn:8020/a/b", "hdfs://nn:8020//a/./b/", "hdfs://nn:8020/a/c/../b"] {
             assert_eq!(uri(same).unwrap(), "hdfs://nn:8020/a/b");
@@ -234,7 +234,7 @@ mod tests {
         assert_eq!(uri("webhdfs://nn:9870/a").unwrap(), "webhdfs://nn:9870/a");
         assert!(uri("hdfs://nn/../a").unwrap_err().contains("out of the file system"));
         assert!(uri("hdfs://ann@nn/a").unwrap_err().contains("no name of a NameNode"));
-        let checkpoint = Place::parse("hdfs", "//nn/job/chk-1").unwrap();
+        let checkpoint = HdfsPath::parse("hdfs", "//nn/job/chk-1").unwrap();
         assert_eq!(checkpoint.at("../shared/x").unwrap().uri(), "hdfs://nn/job/shared/x");
         assert!(checkpoint.above().above().is_root());
     }

@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
 
-use crate::hdfs::Place;
+use crate::hdfs::HdfsPath;
 use crate::s3::Bucket;
 
 /// Schemes that this build can read and write.
@@ -21,7 +21,7 @@ pub(crate) enum Location {
     /// A path of the file system, absolute and without `.` and `..`.
     Local(PathBuf),
     /// A folder in HDFS.
-    Hdfs(Place),
+    Hdfs(HdfsPath),
     /// A folder in a bucket of S3.
     Bucket(Bucket),
 }
@@ -49,7 +49,7 @@ pub(crate) fn parse(uri: &str) -> Result<Location> {
             None => wrong("write file:///PATH"),
         },
         scheme @ ("hdfs" | "webhdfs") => {
-            Place::parse(scheme, rest).map(Location::Hdfs).or_else(|reason| wrong(&reason))
+            HdfsPath::parse(scheme, rest).map(Location::Hdfs).or_else(|reason| wrong(&reason))
         }
         "s3" | "s3a" | "s3p" => match rest.strip_prefix("//") {
             Some(rest) => Bucket::parse(rest).map(Location::Bucket).or_else(|reason| wrong(&reason)),

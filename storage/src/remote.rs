@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use flott_schema::{Error, Result};
 
-use crate::hdfs::Place;
+use crate::hdfs::HdfsPath;
 use crate::location::{self, Location};
 use crate::s3::Bucket;
 
@@ -64,7 +64,7 @@ pub struct Remote(System);
 
 #[derive(Clone, Debug)]
 enum System {
-    Hdfs(Place),
+    Hdfs(HdfsPath),
     S3(Bucket),
 }
 

@@ -32,12 +32,12 @@ struct OpenFile<O> {
     binding: Binding,
     /// Their columns are those that are read.
     filters: Vec<BoundFilter>,
-    blocks: Vec<Place>,
+    blocks: Vec<BlockPosition>,
     current: Option<Current>,
 }
 
 /// A block among those of its file.
-struct Place {
+struct BlockPosition {
     block: Block,
     /// By which the block is known: its offset, or a byte more if that was taken.
     offset: u64,
@@ -82,7 +82,7 @@ impl<K: Kind, R: Records> ColumnDecoder<K, R> {
     }
 }
 
-fn places<O: Opened>(opened: &O, filters: &[BoundFilter]) -> Vec<Place> {
+fn places<O: Opened>(opened: &O, filters: &[BoundFilter]) -> Vec<BlockPosition> {
     let (mut next, mut rows_before) = (0, 0);
     let blocks = opened.blocks().into_iter().enumerate();
     let places = blocks.map(|(index, block)| {
@@ -90,7 +90,7 @@ fn places<O: Opened>(opened: &O, filters: &[BoundFilter]) -> Vec<Place> {
             let extremes = opened.extremes(index, filter.column);
             extremes.is_none_or(|(least, greatest)| filter.may_take(least.borrowed(), greatest.borrowed()))
         };
-        let place = Place {
+        let place = BlockPosition {
             block,
             offset: block.offset.max(next),
             rows_before,
@@ -123,7 +123,7 @@ impl<K: Kind, R: Records> BlockDecoder for ColumnDecoder<K, R> {
         // One that was begun is read on, also if the filters are others by now.
         let wanted = file.blocks[first..].iter().position(|place| skip > 0 || place.is_wanted);
         let Some(index) = wanted.map(|index| first + index) else { return Ok(None) };
-        let Place { block, offset, .. } = file.blocks[index];
+        let BlockPosition { block, offset, .. } = file.blocks[index];
         let row_bytes = (block.bytes / block.rows.max(1)).max(1);
         let batch_rows = (BATCH_BYTES / row_bytes).clamp(1, BATCH_ROWS) as usize;
         let batches = without_panic(|| file.opened.batches(index, skip, batch_rows))?;

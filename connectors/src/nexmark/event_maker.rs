@@ -7,7 +7,7 @@ use super::model::{Auction, Bid, Event, Person};
 use super::price::price;
 use super::random::{Random, below};
 use super::text::Text;
-use super::timeline::{Place, Stride, Timeline};
+use super::timeline::{EventPosition, Stride, Timeline};
 use super::word_pools::WordPools;
 
 /// Ids do not begin at 0, so that queries for a given id find something in short streams too.
@@ -100,13 +100,13 @@ impl EventMaker {
     }
 
     #[inline]
-    pub fn is_bid(&self, place: Place) -> bool {
+    pub fn is_bid(&self, place: EventPosition) -> bool {
         place.offset >= self.bid_offset
     }
 
     /// The event at a place. Always inlined, as is [`Self::bid`]: it is then written where it will stay, not copied there.
     #[inline(always)]
-    pub fn event(&self, place: Place, timeline: &Timeline) -> Event {
+    pub fn event(&self, place: EventPosition, timeline: &Timeline) -> Event {
         if self.is_bid(place) {
             Event::Bid(self.bid(place))
         } else if place.offset >= self.auction_offset {
@@ -118,7 +118,7 @@ impl EventMaker {
 
     /// The bid at a place that is one's.
     #[inline(always)]
-    pub fn bid(&self, place: Place) -> Bid {
+    pub fn bid(&self, place: EventPosition) -> Bid {
         let mut random = Random::new(self.seed, place.number);
 
         let last_auction = (place.epoch as i64 + 1) * self.auctions_per_epoch - 1;
@@ -150,7 +150,7 @@ impl EventMaker {
         }
     }
 
-    fn auction(&self, place: Place, timeline: &Timeline) -> Auction {
+    fn auction(&self, place: EventPosition, timeline: &Timeline) -> Auction {
         let mut random = Random::new(self.seed, place.number);
         let (hot_draw, draw) = random.pair();
         let last_person = (place.epoch as i64 + 1) * self.people_per_epoch - 1;
@@ -181,7 +181,7 @@ impl EventMaker {
         }
     }
 
-    fn person(&self, place: Place) -> Person {
+    fn person(&self, place: EventPosition) -> Person {
         let mut random = Random::new(self.seed, place.number);
         let (name_draw, email_draw) = random.pair();
         let (card_draw, city_draw) = random.pair();

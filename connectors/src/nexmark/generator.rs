@@ -6,7 +6,7 @@ use std::iter::FusedIterator;
 use super::config::{LAST_EVENT_NUMBER, NexmarkConfig, NexmarkError};
 use super::event_maker::EventMaker;
 use super::model::{Bid, Event};
-use super::timeline::{Place, Stride, Timeline};
+use super::timeline::{EventPosition, Stride, Timeline};
 
 /// Makes the events `first`, `first + step`, `first + 2 step` and so on of a Nexmark stream.
 ///
@@ -22,7 +22,7 @@ pub struct Generator {
     stride: Stride,
     step: u64,
     /// The next event; of no meaning when none remain.
-    next: Place,
+    next: EventPosition,
     /// Events not yet made.
     remaining: u64,
     /// Events from `first` on.
@@ -151,7 +151,7 @@ impl Generator {
 
     /// The place of the next event, and on to the one after it. Only while some remain.
     #[inline]
-    fn take_place(&mut self) -> Place {
+    fn take_place(&mut self) -> EventPosition {
         let due = self.next;
         self.remaining -= 1;
         self.next = self.timeline.advance(due, &self.stride);

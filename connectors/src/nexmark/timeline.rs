@@ -14,7 +14,7 @@ pub(super) struct Timeline {
 
 /// Where one event number lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct EventPosition {
     /// The event number.
     pub number: u64,
     /// Whole patterns of kinds before it.
@@ -27,7 +27,7 @@ pub(super) struct Place {
     remainder: u64,
 }
 
-/// The distance between two event numbers. Adding it to a [`Place`] takes no division.
+/// The distance between two event numbers. Adding it to a [`EventPosition`] takes no division.
 #[derive(Clone, Debug)]
 pub(super) struct Stride {
     numbers: u64,
@@ -48,9 +48,9 @@ impl Timeline {
     }
 
     /// The place of an event number, up to [`super::LAST_EVENT_NUMBER`].
-    pub fn place(&self, number: u64) -> Place {
+    pub fn place(&self, number: u64) -> EventPosition {
         let stride = self.stride(number);
-        Place {
+        EventPosition {
             number,
             epoch: stride.epochs,
             offset: stride.offset,
@@ -71,10 +71,10 @@ impl Timeline {
 
     /// The place of `place.number + stride.numbers`.
     #[inline]
-    pub fn advance(&self, place: Place, stride: &Stride) -> Place {
+    pub fn advance(&self, place: EventPosition, stride: &Stride) -> EventPosition {
         let offset = place.offset + stride.offset;
         let next_epoch = offset >= self.epoch_events;
-        Place {
+        EventPosition {
             number: place.number + stride.numbers,
             epoch: place.epoch + stride.epochs + u64::from(next_epoch),
             offset: if next_epoch { offset - self.epoch_events } else { offset },
@@ -92,7 +92,7 @@ impl Timeline {
 
     /// The time between the event at `place` and the one `stride` further on.
     #[inline]
-    pub fn passing_ms(&self, place: Place, stride: &Stride) -> i64 {
+    pub fn passing_ms(&self, place: EventPosition, stride: &Stride) -> i64 {
         stride.whole_ms as i64 + i64::from(place.remainder + stride.remainder >= self.events_per_second)
     }
 

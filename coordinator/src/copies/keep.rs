@@ -10,7 +10,7 @@ use flott_storage::Storage;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use super::{Copies, Fence, KEY, Place, entries_of};
+use super::{Copies, CopyId, Fence, KEY, entries_of};
 use crate::journal::raft::{Group, seal};
 use crate::machine::ClusterState;
 use crate::machine::persist::encode_state;
@@ -29,7 +29,7 @@ const OLDER_KEPT: usize = 1;
 /// What this coordinator has copied since it began to lead.
 #[derive(Debug, Default)]
 struct Kept {
-    place: Option<Place>,
+    place: Option<CopyId>,
     /// When it was last looked for a successor.
     looked: Option<Instant>,
     /// Programs that are there; nothing: it is yet to be seen.
@@ -90,7 +90,7 @@ impl Copies {
         kept: &mut Kept,
     ) -> ControlFlow<(), Duration> {
         let own = group.own();
-        let place = Place { term, entries: own.applied };
+        let place = CopyId { term, entries: own.applied };
         if kept.place == Some(place) {
             if kept.looked.is_some_and(|looked| looked.elapsed() < WATCH) {
                 return ControlFlow::Continue(PAUSE);
@@ -141,7 +141,7 @@ impl Copies {
     /// Writes a copy, after the programs that it names. `known`: programs that are there. `leader`: id and address of this coordinator.
     fn write(
         &self,
-        place: Place,
+        place: CopyId,
         state: &ClusterState,
         programs: &Programs,
         known: &mut Option<BTreeSet<ProgramDigest>>,
@@ -189,7 +189,7 @@ impl Copies {
         known.retain(|digest| !unneeded.contains(digest));
         let unneeded: Vec<String> = unneeded.iter().map(ProgramDigest::to_string).collect();
         let older = before.iter().rev().filter(|before| **before != place).skip(OLDER_KEPT);
-        let older: Vec<String> = older.map(Place::to_string).collect();
+        let older: Vec<String> = older.map(CopyId::to_string).collect();
         for (folder, names) in [(&folder, older), (&shelf, unneeded)] {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             if let Some((_, error)) = folder.delete_all(&names) {

@@ -45,21 +45,21 @@ pub struct Copies {
 
 /// The place of a copy among the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct CopyId {
     term: u64,
     entries: u64,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for CopyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{PREFIX}{:020}-{:020}", self.term, self.entries)
     }
 }
 
-impl Place {
-    fn parse(name: &str) -> Option<Place> {
+impl CopyId {
+    fn parse(name: &str) -> Option<CopyId> {
         let (term, entries) = name.strip_prefix(PREFIX)?.split_once('-')?;
-        Some(Place { term: term.parse().ok()?, entries: entries.parse().ok()? })
+        Some(CopyId { term: term.parse().ok()?, entries: entries.parse().ok()? })
     }
 
     /// Whether another cluster than that of `term` has written it, and has gone on from its copies.
@@ -138,7 +138,7 @@ impl Copies {
     /// The cluster has ended for good: nobody is to go on from it. Checkpoints stay, as the jobs have wanted it. May block.
     pub(crate) fn remove(&self) -> Result<()> {
         let folder = Storage::open(&self.folder)?;
-        let copies: Vec<String> = self.list()?.iter().map(Place::to_string).collect();
+        let copies: Vec<String> = self.list()?.iter().map(CopyId::to_string).collect();
         let names: Vec<&str> = copies.iter().map(String::as_str).chain([LEADER]).collect();
         if let Some((_, error)) = folder.delete_all(&names) {
             return Err(error);
@@ -151,9 +151,9 @@ impl Copies {
     }
 
     /// The copies that are there, the newest last.
-    fn list(&self) -> Result<Vec<Place>> {
+    fn list(&self) -> Result<Vec<CopyId>> {
         let entries = entries_of(&Storage::open(&self.folder)?)?;
-        let mut places: Vec<Place> = entries.iter().filter_map(|entry| Place::parse(&entry.name)).collect();
+        let mut places: Vec<CopyId> = entries.iter().filter_map(|entry| CopyId::parse(&entry.name)).collect();
         places.sort_unstable();
         Ok(places)
     }

@@ -7,7 +7,7 @@ use flott_schema::error::{Error, ErrorKind, Result};
 use flott_schema::snapshot::MANIFEST_FILE;
 use flott_storage::Storage;
 
-use super::{Copies, KEY, Place, TERMS_OF_GENERATION, entries_of, is_missing};
+use super::{Copies, CopyId, KEY, TERMS_OF_GENERATION, entries_of, is_missing};
 use crate::checkpoints::Places;
 use crate::journal::raft::open_record;
 use crate::machine::persist::decode_state;
@@ -36,9 +36,9 @@ impl Copies {
         let generation = newest.term / TERMS_OF_GENERATION + 1 + id % GENERATIONS_APART_MAX;
         let term = generation.saturating_mul(TERMS_OF_GENERATION);
         // The word to the others, see `fence`: before it is looked what they have stored.
-        let own = Place { term, entries: id };
+        let own = CopyId { term, entries: id };
         folder.put_atomic(&own.to_string(), &copy)?;
-        let is_of_another = |it: &Place| it.term / TERMS_OF_GENERATION == generation && *it != own;
+        let is_of_another = |it: &CopyId| it.term / TERMS_OF_GENERATION == generation && *it != own;
         if self.list()?.iter().any(is_of_another) {
             return Err(Error::new(
                 ErrorKind::Io,
@@ -57,7 +57,7 @@ impl Copies {
     }
 
     /// The newest copy that is whole.
-    fn read_newest(&self, folder: &Storage, places: &[Place]) -> Result<(Place, Vec<u8>, ClusterState)> {
+    fn read_newest(&self, folder: &Storage, places: &[CopyId]) -> Result<(CopyId, Vec<u8>, ClusterState)> {
         let mut failed = None;
         for place in places.iter().rev() {
             let name = || format!("the copy of the metadata '{}/{place}'", self.folder);

@@ -138,7 +138,7 @@ async fn who_has_a_successor_completes_no_checkpoint_and_deletes_nothing() {
     fence.lead(3);
     let (keeper, mut done) = Keeper::start(fence);
     let path = folder.path().display().to_string();
-    for (id, successor) in [(1, None), (2, Some(Place { term: TERMS_OF_GENERATION, entries: 0 }))] {
+    for (id, successor) in [(1, None), (2, Some(CopyId { term: TERMS_OF_GENERATION, entries: 0 }))] {
         if let Some(successor) = successor {
             storage.put_atomic(&successor.to_string(), b"").unwrap();
         }
@@ -164,10 +164,10 @@ fn a_damaged_copy_gives_way_to_the_one_before_and_nothing_readable_is_an_error()
     let frozen = include_bytes!("../../samples/metadata-copy.bin");
     let mut damaged = frozen.to_vec();
     damaged[9] ^= 1;
-    storage.put_atomic(&Place { term: 3, entries: 110 }.to_string(), &damaged).unwrap();
+    storage.put_atomic(&CopyId { term: 3, entries: 110 }.to_string(), &damaged).unwrap();
     let error = copies.recover(1).unwrap_err().to_string();
     assert!(error.contains("damaged"), "{error}");
-    storage.put_atomic(&Place { term: 3, entries: 40 }.to_string(), frozen).unwrap();
+    storage.put_atomic(&CopyId { term: 3, entries: 40 }.to_string(), frozen).unwrap();
     let first = copies.recover(1).unwrap().unwrap();
     assert!(first.term > 3 && first.state.jobs().count() > 0);
     // It was lost before it had written a copy of its own.
@@ -177,12 +177,12 @@ fn a_damaged_copy_gives_way_to_the_one_before_and_nothing_readable_is_an_error()
 
 #[test]
 fn the_newest_copy_has_the_last_name() {
-    let place = |term, entries| Place { term, entries };
+    let place = |term, entries| CopyId { term, entries };
     let mut names = [place(2, 9), place(1, 100), place(10, 1), place(2, 10)].map(|place| place.to_string());
     names.sort();
-    let sorted: Vec<_> = names.iter().filter_map(|name| Place::parse(name)).collect();
+    let sorted: Vec<_> = names.iter().filter_map(|name| CopyId::parse(name)).collect();
     assert_eq!(sorted, [place(1, 100), place(2, 9), place(2, 10), place(10, 1)]);
-    assert_eq!(Place::parse("metadata-x-1"), None);
+    assert_eq!(CopyId::parse("metadata-x-1"), None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -36,7 +36,7 @@ pub struct SinkStage<W, C: Committer> {
     has_prepared: bool,
     ctx: OperatorContext,
     /// What the writer gets when it is made.
-    held: Option<Held<W>>,
+    held: Option<Backlog<W>>,
     /// Whether the writer has said that it takes no more for now, or waits itself.
     blocked: bool,
     /// Whether it said so without knowing whom to wake.
@@ -56,7 +56,7 @@ enum Readiness {
 }
 
 /// What waits for a writer.
-struct Held<W> {
+struct Backlog<W> {
     /// What writers have left in the snapshot.
     restored: Vec<Vec<u8>>,
     /// Batches of operators in front, which emit though the task takes no input.
@@ -193,7 +193,7 @@ where
             self.commits.borrow_mut().prepared_last(Vec::new(), restored);
             return Ok(());
         }
-        self.held = Some(Held { restored, writes: Vec::new() });
+        self.held = Some(Backlog { restored, writes: Vec::new() });
         self.start_writer()
     }
 

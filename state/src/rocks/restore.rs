@@ -15,7 +15,7 @@ use flott_schema::{Context, Error, Result};
 use super::ROCKSDB_FORMAT;
 use super::database::{Database, SortedFiles};
 use crate::checks::Unchecked;
-use crate::place::Place;
+use crate::place::OperatorFiles;
 use crate::restored::RestoredPart;
 use crate::rows::RowRef;
 use crate::service::StateService;
@@ -27,7 +27,7 @@ const MEMBERS_MAX: usize = 8;
 /// A database that has begun.
 pub(crate) struct Begun {
     /// Its place, with the key groups that it has from now on.
-    pub(crate) place: Arc<Place>,
+    pub(crate) place: Arc<OperatorFiles>,
     pub(crate) database: Database,
     /// A shared folder, and files of the database in it that may be named again.
     pub(crate) reusable: Option<(String, Vec<SnapshotFile>)>,
@@ -39,7 +39,7 @@ pub(crate) struct Begun {
 
 impl Begun {
     /// A database without rows.
-    pub(crate) fn empty(place: &Arc<Place>) -> Result<Self> {
+    pub(crate) fn empty(place: &Arc<OperatorFiles>) -> Result<Self> {
         let database = Database::open(&place.path("db"), &place.service.tuning)?;
         let (place, unchecked) = (place.clone(), Vec::new());
         Ok(Begun { place, database, reusable: None, unchecked, has_others: false })
@@ -90,7 +90,7 @@ fn group(key_groups: KeyGroupRange, mut parts: Vec<RestoredPart>) -> Vec<Group> 
 
 /// Makes the databases of an operator out of the parts of a snapshot: each in the folder `db` of its place.
 pub(crate) fn restore(
-    place: &Arc<Place>,
+    place: &Arc<OperatorFiles>,
     from: &RestoreFrom,
     parts: Vec<RestoredPart>,
 ) -> Result<Vec<Begun>> {
@@ -106,7 +106,7 @@ pub(crate) fn restore(
 }
 
 /// Begins one database.
-fn begin(place: &Arc<Place>, from: &RestoreFrom, group: &Group) -> Result<Begun> {
+fn begin(place: &Arc<OperatorFiles>, from: &RestoreFrom, group: &Group) -> Result<Begun> {
     let directory = place.path("db");
     let Group { base, key_groups, others } = group;
     let unchecked = match base {
@@ -193,7 +193,7 @@ fn check_name(from: &RestoreFrom, name: &str) -> Result<()> {
 
 /// Writes the rows of a part that belong here into files that can be ingested.
 fn sort_part(
-    place: &Arc<Place>,
+    place: &Arc<OperatorFiles>,
     from: &RestoreFrom,
     index: usize,
     part: &RestoredPart,

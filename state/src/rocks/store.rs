@@ -17,7 +17,7 @@ use crate::checks::Checks;
 use crate::files;
 use crate::layer::Layer;
 use crate::pipeline::{Store, nothing_to_write};
-use crate::place::{Place, discard, put_own};
+use crate::place::{OperatorFiles, discard, put_own};
 use crate::pool::{guarded, lock};
 use crate::rows::{ROWS_FORMAT, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
@@ -26,7 +26,7 @@ use crate::snapshot::{Part, Pending, SnapshotTarget};
 pub(crate) struct RocksStore {
     /// In front of the place: its folder goes last.
     pub(crate) database: Database,
-    place: Arc<Place>,
+    place: Arc<OperatorFiles>,
     uploads: Arc<Mutex<Uploads>>,
     is_closed: Arc<AtomicBool>,
     /// Of the files that the database began with.
@@ -34,8 +34,8 @@ pub(crate) struct RocksStore {
 }
 
 /// A snapshot whose files are held, and which waits to know where they go.
-struct Held {
-    place: Arc<Place>,
+struct PinnedSnapshot {
+    place: Arc<OperatorFiles>,
     pending: Arc<Pending>,
     tables: Vec<TableSnapshot>,
     /// Links to the files of the database at the barrier.
@@ -47,7 +47,7 @@ struct Held {
 
 /// A snapshot being written.
 struct Writing {
-    held: Held,
+    held: PinnedSnapshot,
     target: SnapshotTarget,
 }
 
@@ -55,7 +55,7 @@ impl RocksStore {
     /// `reusable`: a shared folder, and the files in it that the database began with. `awaits_checks`: nothing is
     /// handed in before these have been checked.
     pub(crate) fn new(
-        place: Arc<Place>,
+        place: Arc<OperatorFiles>,
         database: Database,
         reusable: Option<(String, Vec<SnapshotFile>)>,
         awaits_checks: bool,
@@ -66,7 +66,7 @@ impl RocksStore {
         RocksStore { database, place, uploads, is_closed, checks }
     }
 
-    pub(super) fn place(&self) -> &Arc<Place> {
+    pub(super) fn place(&self) -> &Arc<OperatorFiles> {
         &self.place
     }
 
@@ -149,7 +149,7 @@ impl Store for RocksStore {
             nothing_to_write(layer);
             return Ok(());
         }
-        let held = Held {
+        let held = PinnedSnapshot {
             place: self.place.clone(),
             pending: pending.clone(),
             tables: layer.tables.clone(),
@@ -199,7 +199,7 @@ fn list(folder: &Path) -> Result<Files> {
     Ok(Files { sorted, manifest })
 }
 
-impl Held {
+impl PinnedSnapshot {
     fn checkpoint(&self) -> u64 {
         self.pending.barrier.checkpoint
     }

@@ -20,10 +20,10 @@ const OWNER: &str = "owner";
 
 /// Holds a folder for this process.
 #[derive(Debug)]
-pub struct Held(#[allow(dead_code, reason = "it is locked as long as it is open")] File);
+pub struct FolderLock(#[allow(dead_code, reason = "it is locked as long as it is open")] File);
 
 /// Marks a folder as used by this process.
-pub fn hold(folder: &Path) -> Result<Held> {
+pub fn hold(folder: &Path) -> Result<FolderLock> {
     let lock = folder.join(LOCK);
     // Locked before it has its name, so that nobody finds it unlocked meanwhile.
     let unnamed = folder.join(format!("{LOCK}-{}", std::process::id()));
@@ -33,7 +33,7 @@ pub fn hold(folder: &Path) -> Result<Held> {
         fs::rename(&unnamed, &lock)?;
         Ok(file)
     };
-    held().map(Held).map_err(|error: io::Error| Error::io(lock.display(), error))
+    held().map(FolderLock).map_err(|error: io::Error| Error::io(lock.display(), error))
 }
 
 /// Marks a folder as used for as long as the process lives that holds `by`; nothing if nobody holds that.

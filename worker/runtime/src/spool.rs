@@ -142,7 +142,7 @@ pub struct Spool {
 }
 
 /// A batch in memory.
-enum Held {
+enum SpooledBatch {
     Batch(Box<dyn ErasedBatch>),
     Frame(Vec<u8>),
     Taken,
@@ -151,7 +151,7 @@ enum Held {
 #[derive(Default)]
 struct State {
     /// With the bytes each batch takes of the budget.
-    memory: Vec<(Held, usize)>,
+    memory: Vec<(SpooledBatch, usize)>,
     file: Option<Arc<SpoolFile>>,
     blocks: Vec<Block>,
     complete: bool,
@@ -174,7 +174,7 @@ impl Spool {
         let mut state = self.lock();
         // Once some are in the file, all that follow go there: order is kept.
         if state.file.is_none() && self.budget.try_take(bytes) {
-            state.memory.push((frame.map_or(Held::Batch(batch), Held::Frame), bytes));
+            state.memory.push((frame.map_or(SpooledBatch::Batch(batch), SpooledBatch::Frame), bytes));
             return Ok(());
         }
         let file = match &state.file {
@@ -273,15 +273,15 @@ impl SpoolReader {
         let number = self.next;
         self.next += 1;
         if let Some((held, bytes)) = state.memory.get_mut(number) {
-            if let Held::Frame(frame) = held {
+            if let SpooledBatch::Frame(frame) = held {
                 return Ok(Some(Item::Frame(frame.clone())));
             }
             let bytes = std::mem::take(bytes);
-            let taken = std::mem::replace(held, Held::Taken);
+            let taken = std::mem::replace(held, SpooledBatch::Taken);
             drop(state);
             self.spool.budget.give_back(bytes);
             return match taken {
-                Held::Batch(batch) => Ok(Some(Item::Batch(batch))),
+                SpooledBatch::Batch(batch) => Ok(Some(Item::Batch(batch))),
                 _ => Err(Error::internal("a spooled result was read twice in a job that is never restarted")),
             };
         }

@@ -80,7 +80,7 @@ pub struct Options {
 pub struct Supervisor {
     inner: Rc<Inner>,
     events: mpsc::Receiver<Event>,
-    executors: HashMap<ExecutorNumber, Held>,
+    executors: HashMap<ExecutorNumber, Supervised>,
     /// Reports that wait for room in the queue to the coordinator.
     reports: Vec<ToCoordinator>,
     last_term: u64,
@@ -104,7 +104,7 @@ struct Inner {
 }
 
 /// A folder, and what tells other workers that it is used.
-type OwnFolder = (tempfile::TempDir, leftovers::Held);
+type OwnFolder = (tempfile::TempDir, leftovers::FolderLock);
 
 /// Makes a folder that only the owner may enter, and with it reach the sockets.
 fn own_folder(parent: &Path) -> Result<OwnFolder> {
@@ -122,7 +122,7 @@ struct Size {
 }
 
 /// An executor that has not been forgotten.
-struct Held {
+struct Supervised {
     /// Gives its start up, where its process does not run yet.
     give_up: Option<oneshot::Sender<()>>,
     fate: Rc<Fate>,
@@ -308,7 +308,7 @@ impl Supervisor {
             Action::Start { executor, job, worker, program, slots } => {
                 let (give_up, given_up) = oneshot::channel();
                 let fate = Rc::<Fate>::default();
-                let held = Held { give_up: Some(give_up), fate: fate.clone(), timers: Vec::new() };
+                let held = Supervised { give_up: Some(give_up), fate: fate.clone(), timers: Vec::new() };
                 self.executors.insert(executor, held);
                 let size = Size { slots, limit: None, process: None };
                 self.inner.sizes.borrow_mut().insert(executor, size);

@@ -64,11 +64,11 @@ pub struct Transactions {
     task: TaskName,
     /// None before anybody asked something.
     cluster: Mutex<Option<Cluster>>,
-    held: Mutex<Held>,
+    held: Mutex<Pool>,
 }
 
 #[derive(Default)]
-struct Held {
+struct Pool {
     /// Those that wait for their commit, by id. Their number is limited by the checkpoints that may wait for their commits.
     prepared: BTreeMap<String, Open>,
     /// What they are, until they are known to be committed.

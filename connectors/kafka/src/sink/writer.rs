@@ -44,6 +44,7 @@ pub struct KafkaWriter<T, S> {
 }
 
 /// Where messages go.
+#[expect(clippy::large_enum_variant, reason = "a task has one")]
 enum Output {
     Plain { producer: Plain, guarantee: DeliveryGuarantee },
     Transactions(InTransactions),

@@ -18,7 +18,7 @@ use super::{Asked, accepted, json, json_body, silent};
 use crate::machine::programs::StoredProgram;
 use crate::programs::Upload;
 use crate::rest::audit::is_about;
-use crate::rest::body::Held;
+use crate::rest::body::WorkerSlots;
 use crate::rest::error::ApiError;
 use crate::rest::gate::Api;
 use crate::service::CoordinatorError;
@@ -187,7 +187,7 @@ pub(super) async fn run(
         configuration.push(("parallelism.default".into(), parallelism.to_string()));
     }
     let reference = ProgramRef { digest, name: program.name, arguments, execution: 0, configuration };
-    let workers = api.services.handle.read("workers", Held::all).await?;
+    let workers = api.services.handle.read("workers", WorkerSlots::all).await?;
     let Some(worker) = workers.iter().max_by_key(|held| held.record.free_slots()) else {
         return Err(ApiError::unavailable("No worker is registered that could run the program"));
     };

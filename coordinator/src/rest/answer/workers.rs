@@ -6,7 +6,7 @@ use flott_schema::stats::WorkerUsage;
 use super::body;
 use super::files::{self, Files};
 use crate::live::Sample;
-use crate::rest::body::{self as bodies, Held};
+use crate::rest::body::{self as bodies, WorkerSlots};
 use crate::rest::error::ApiError;
 use crate::rest::gate::Api;
 use crate::rest::metrics::{self, Metrics};
@@ -15,14 +15,14 @@ use crate::rest::route::ProcessPart;
 
 /// `/taskmanagers`.
 pub(super) async fn all(api: &Api) -> Result<HttpResponse, ApiError> {
-    let all = api.services.handle.read("workers", Held::all).await?;
+    let all = api.services.handle.read("workers", WorkerSlots::all).await?;
     Ok(body(bodies::workers(&all, &*api.services.stats)))
 }
 
 /// `/taskmanagers/metrics`.
 pub(super) async fn metrics_of_all(api: &Api, parameters: &Parameters) -> Result<HttpResponse, ApiError> {
     let wanted = parameters.list("taskmanagers");
-    let all = api.services.handle.read("workers", Held::all).await?;
+    let all = api.services.handle.read("workers", WorkerSlots::all).await?;
     let wanted =
         all.iter().filter(|held| wanted.as_ref().is_none_or(|names| names.contains(&held.name().as_str())));
     let members: Vec<Metrics> = wanted.map(|held| metrics_of(api, held)).collect();
@@ -37,7 +37,7 @@ pub(super) async fn worker(
     parameters: &Parameters,
     range: Option<&str>,
 ) -> Result<HttpResponse, ApiError> {
-    let all = api.services.handle.read("worker", Held::all).await?;
+    let all = api.services.handle.read("worker", WorkerSlots::all).await?;
     let Some(held) = all.into_iter().find(|held| held.name() == name) else {
         return Err(ApiError::not_found(format!("TaskExecutor not found: {name}")));
     };
@@ -58,11 +58,11 @@ pub(super) async fn worker(
     }
 }
 
-fn usage(api: &Api, held: &Held) -> Option<Sample<WorkerUsage>> {
+fn usage(api: &Api, held: &WorkerSlots) -> Option<Sample<WorkerUsage>> {
     api.services.stats.worker(held.id)
 }
 
-fn metrics_of(api: &Api, held: &Held) -> Metrics {
+fn metrics_of(api: &Api, held: &WorkerSlots) -> Metrics {
     let usage = usage(api, held);
     usage
         .map(|usage| metrics::of_worker(&usage.value, held.record.profile().memory_bytes))

@@ -37,7 +37,7 @@ pub(super) use subtask::{Hosts, subtask, subtask_times};
 pub(super) use threads::threads;
 pub(super) use trends::trends;
 pub(super) use vertex::{backpressure, vertex, vertex_workers};
-pub(super) use worker::{Held, worker, workers};
+pub(super) use worker::{WorkerSlots, worker, workers};
 
 use serde::Serialize;
 

@@ -15,16 +15,16 @@ use crate::machine::slots::WorkerRecord;
 
 /// A worker and what is held of it.
 #[derive(Clone, Debug)]
-pub(in crate::rest) struct Held {
+pub(in crate::rest) struct WorkerSlots {
     pub(in crate::rest) id: WorkerId,
     pub(in crate::rest) record: WorkerRecord,
     /// Tasks that live in its slots, by job and slot index.
     pub(in crate::rest) tasks: BTreeMap<(JobId, u32), u32>,
 }
 
-impl Held {
+impl WorkerSlots {
     /// All workers of a cluster.
-    pub(in crate::rest) fn all(state: &ClusterState) -> Vec<Held> {
+    pub(in crate::rest) fn all(state: &ClusterState) -> Vec<WorkerSlots> {
         let mut tasks: BTreeMap<WorkerId, BTreeMap<(JobId, u32), u32>> = BTreeMap::new();
         for job in state.jobs().filter(|job| !job.state().is_terminal()) {
             let all = job.vertices().iter().flat_map(|vertex| vertex.tasks());
@@ -32,7 +32,7 @@ impl Held {
                 *tasks.entry(slot.worker).or_default().entry((job.id(), slot.index)).or_default() += 1;
             }
         }
-        let held = |(id, record): (&WorkerId, &WorkerRecord)| Held {
+        let held = |(id, record): (&WorkerId, &WorkerRecord)| WorkerSlots {
             id: *id,
             record: record.clone(),
             tasks: tasks.remove(id).unwrap_or_default(),
@@ -95,7 +95,7 @@ impl Resource {
 }
 
 impl Worker {
-    fn of(held: &Held, usage: Option<&Sample<WorkerUsage>>) -> Self {
+    fn of(held: &WorkerSlots, usage: Option<&Sample<WorkerUsage>>) -> Self {
         let (record, profile) = (&held.record, held.record.profile());
         let port = profile.data_address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
         let slots_bytes = u64::from(record.slots()) * profile.slot_memory_bytes;
@@ -134,13 +134,13 @@ impl Worker {
 }
 
 /// `/taskmanagers`.
-pub(in crate::rest) fn workers(all: &[Held], stats: &dyn ReadStats) -> Body {
+pub(in crate::rest) fn workers(all: &[WorkerSlots], stats: &dyn ReadStats) -> Body {
     let workers = all.iter().map(|held| Worker::of(held, stats.worker(held.id).as_ref()));
     Body::of(&json!({ "taskmanagers": workers.collect::<Vec<_>>() }))
 }
 
 /// `/taskmanagers/:taskmanagerid`.
-pub(in crate::rest) fn worker(held: &Held, usage: Option<&Sample<WorkerUsage>>) -> Body {
+pub(in crate::rest) fn worker(held: &WorkerSlots, usage: Option<&Sample<WorkerUsage>>) -> Body {
     #[derive(Serialize)]
     struct Detail {
         #[serde(flatten)]

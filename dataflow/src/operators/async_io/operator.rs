@@ -11,7 +11,7 @@ use flott_schema::{Error, Result};
 
 use super::function::{AsyncFunction, CallTimedOut};
 use super::futures::Futures;
-use super::results::{Order, Place, Results};
+use super::results::{Order, ResultSlot, Results};
 use super::retry::RetryStrategy;
 use crate::batch::{Batch, Record};
 use crate::context::OperatorContext;
@@ -77,7 +77,7 @@ struct Call<I> {
     /// For retries, and for the function when the time is over.
     record: Option<I>,
     timestamp: i64,
-    place: Place,
+    place: ResultSlot,
     attempt: u32,
     last_failure: Option<String>,
 }
@@ -99,7 +99,7 @@ pub struct AsyncWait<I, O, F> {
     /// When to retry, number and slot.
     retries: BinaryHeap<Reverse<(i64, u64, u32)>>,
     /// Records that came while there was no room: the rest of a batch.
-    surplus: VecDeque<(I, i64, Place)>,
+    surplus: VecDeque<(I, i64, ResultSlot)>,
     results: Results<O>,
     /// Whether this operator blocks the task's input.
     blocked: bool,
@@ -153,7 +153,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> AsyncWait<I, O, F> {
         started
     }
 
-    fn start(&mut self, record: I, timestamp: i64, place: Place, now_ms: i64) {
+    fn start(&mut self, record: I, timestamp: i64, place: ResultSlot, now_ms: i64) {
         let slot = self.futures.reserve();
         let number = self.next;
         self.next += 1;

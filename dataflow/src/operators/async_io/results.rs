@@ -82,7 +82,7 @@ struct Segment<O> {
 
 /// A call's place among the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct ResultSlot {
     segment: u64,
     index: u64,
 }
@@ -113,7 +113,7 @@ impl<O: 'static> Results<O> {
     }
 
     /// A place for the next call.
-    pub fn add(&mut self) -> Place {
+    pub fn add(&mut self) -> ResultSlot {
         if self.segments.back().is_none_or(|segment| !segment.then.is_empty()) {
             let (answers, then) = (VecDeque::new(), Waiting::default());
             self.segments.push_back(Segment { missing: 0, answers, first: 0, then });
@@ -126,7 +126,7 @@ impl<O: 'static> Results<O> {
         if self.order == Order::Ordered {
             segment.answers.push_back(None);
         }
-        Place { segment: number, index }
+        ResultSlot { segment: number, index }
     }
 
     /// A signal that must not overtake the calls before it; only if there are any.
@@ -135,7 +135,7 @@ impl<O: 'static> Results<O> {
     }
 
     /// The answer of a call.
-    pub fn answer(&mut self, place: Place, results: Vec<O>, timestamp: i64) {
+    pub fn answer(&mut self, place: ResultSlot, results: Vec<O>, timestamp: i64) {
         let segment = &mut self.segments[(place.segment - self.first) as usize];
         let answer = Some(Answer { results, timestamp });
         segment.missing -= 1;

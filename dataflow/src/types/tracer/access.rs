@@ -11,7 +11,7 @@ use serde::de::{
 
 use super::error::TraceError;
 use super::grammar::{EdgeId, INFINITE, Key, Kind};
-use super::{Frame, Place, Tracer};
+use super::{Frame, Occurrence, Tracer};
 
 /// Elements: all of one slot (a sequence) or one of each slot (a tuple).
 pub(super) struct ElementsAccess<'t> {
@@ -218,7 +218,7 @@ impl<'de, 't> EnumAccess<'de> for VariantsAccess<'t> {
             }
             node.edges[slot].tag = Some(identity);
         }
-        let place = Place {
+        let place = Occurrence {
             edge: (frame.node, slot),
             variation: frame.variation,
             path: tracer.path_below(frame, slot),
@@ -230,7 +230,7 @@ impl<'de, 't> EnumAccess<'de> for VariantsAccess<'t> {
 /// The content of a variant.
 pub(super) struct ContentAccess<'t> {
     tracer: &'t mut Tracer,
-    place: Place,
+    place: Occurrence,
 }
 
 impl ContentAccess<'_> {

@@ -8,7 +8,7 @@ use serde::de::{Deserializer, Visitor};
 use super::access::{ElementsAccess, EntriesAccess, VariantsAccess, visit_fields};
 use super::error::TraceError;
 use super::grammar::{Key, Kind, Target};
-use super::{Place, Tracer, samples};
+use super::{Occurrence, Tracer, samples};
 use crate::types::shape::Shape;
 
 /// Reason of a part that decides by the data what it is.
@@ -21,7 +21,7 @@ const IGNORED: &str = "its content is ignored";
 
 pub(super) struct Tracing<'t> {
     pub tracer: &'t mut Tracer,
-    pub place: Place,
+    pub place: Occurrence,
 }
 
 impl Tracing<'_> {

@@ -76,7 +76,7 @@ struct Tracer {
 
 /// An occurrence of an edge in a run: what the deserialiser that stands there knows.
 #[derive(Clone, Copy)]
-struct Place {
+struct Occurrence {
     edge: EdgeId,
     /// Which samples to use: the refusals counted on the way here.
     variation: u32,
@@ -153,7 +153,8 @@ impl Tracer {
         }
         let edge = (frame.node, slot);
         let attempts = self.grammar.edge(edge).attempts;
-        let place = Place { edge, variation: frame.variation + attempts, path: self.path_below(frame, slot) };
+        let place =
+            Occurrence { edge, variation: frame.variation + attempts, path: self.path_below(frame, slot) };
         self.edges.push(edge);
         let result = read(Tracing { tracer: self, place });
         self.edges.pop();
@@ -186,7 +187,7 @@ impl Tracer {
     }
 
     /// Starts reading a value of the node that `key` names. Pair with [`leave`](Self::leave).
-    fn enter(&mut self, place: Place, key: Key) -> Result<Frame, TraceError> {
+    fn enter(&mut self, place: Occurrence, key: Key) -> Result<Frame, TraceError> {
         if self.stopped {
             return Err(TraceError::Stop);
         }

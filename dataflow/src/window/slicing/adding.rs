@@ -10,7 +10,7 @@ use std::vec::{Drain, IntoIter};
 use flott_schema::Result;
 
 use super::SlicingWindows;
-use super::places::{Fate, Place, REMEMBERED};
+use super::places::{Fate, REMEMBERED, SliceTarget};
 use super::room::fetch_missing;
 use super::tables::{SliceRows, SliceTable};
 use crate::batch::{Record, Timestamps};
@@ -171,7 +171,7 @@ where
 
     fn add_elsewhere_all(
         &mut self,
-        place: Place,
+        place: SliceTarget,
         records: impl Iterator<Item = T>,
         times: &Timestamps,
         first: usize,

@@ -6,7 +6,7 @@ use flott_schema::Result;
 
 use super::SlicingWindows;
 use super::adding::add_to;
-use super::places::{Fate, Place};
+use super::places::{Fate, SliceTarget};
 use super::room::fetch_missing;
 use crate::batch::Record;
 use crate::key::{KeySelector, key_of};
@@ -24,7 +24,7 @@ where
 {
     pub(super) fn add_elsewhere(
         &mut self,
-        place: Place,
+        place: SliceTarget,
         record: T,
         time_ms: i64,
         hash: u64,

@@ -24,7 +24,7 @@ use flott_schema::Result;
 
 use self::adding::Pile;
 use self::fire::Emission;
-use self::places::{Place, Places};
+use self::places::{Places, SliceTarget};
 use self::room::Room;
 use self::saved::Ahead;
 use self::tables::{SliceRows, Tables};
@@ -151,20 +151,20 @@ where
 
     /// What becomes of records with this time.
     #[inline]
-    fn find_place(&mut self, time_ms: i64) -> Result<Place> {
+    fn find_place(&mut self, time_ms: i64) -> Result<SliceTarget> {
         check_timestamp(time_ms)?;
         let slice = self.layout.slice_of(time_ms);
         if let Some(place) = self.places.get(&slice) {
             return Ok(place);
         }
         let place = match slice.last_window_end {
-            None => Place::gap(&slice),
-            Some(last) if self.late.is_over(last - 1, self.clock_ms) => Place::too_late(&slice),
-            Some(last) if slice.end <= self.fired_end => Place::behind(&slice, last),
+            None => SliceTarget::gap(&slice),
+            Some(last) if self.late.is_over(last - 1, self.clock_ms) => SliceTarget::too_late(&slice),
+            Some(last) if slice.end <= self.fired_end => SliceTarget::behind(&slice, last),
             Some(_) => {
                 let tables = &mut self.tables;
                 let table = *self.open.entry(slice.end).or_insert_with(|| tables.add(slice.end));
-                Place::open(&slice, table)
+                SliceTarget::open(&slice, table)
             }
         };
         self.places.put(&slice, place);

@@ -20,7 +20,7 @@ pub(super) enum Fate {
 
 /// A slice and the fate of its records; stays true until the clock moves.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct SliceTarget {
     /// Tells it from its neighbours.
     number: u8,
     start: i64,
@@ -28,10 +28,10 @@ pub(super) struct Place {
     pub(super) fate: Fate,
 }
 
-impl Place {
+impl SliceTarget {
     /// Contains no time.
     pub(super) fn nowhere() -> Self {
-        Place { number: 0, start: 0, end: 0, fate: Fate::Gap }
+        SliceTarget { number: 0, start: 0, end: 0, fate: Fate::Gap }
     }
 
     pub(super) fn open(slice: &Slice, table: u32) -> Self {
@@ -51,7 +51,7 @@ impl Place {
     }
 
     fn of(slice: &Slice, fate: Fate) -> Self {
-        Place { number: number_of(slice) as u8, start: slice.start, end: slice.end, fate }
+        SliceTarget { number: number_of(slice) as u8, start: slice.start, end: slice.end, fate }
     }
 
     #[inline]
@@ -72,23 +72,23 @@ fn number_of(slice: &Slice) -> usize {
 }
 
 /// The places of neighbouring slices.
-pub(super) struct Places([Place; REMEMBERED]);
+pub(super) struct Places([SliceTarget; REMEMBERED]);
 
 impl Default for Places {
     fn default() -> Self {
-        Places([Place::nowhere(); REMEMBERED])
+        Places([SliceTarget::nowhere(); REMEMBERED])
     }
 }
 
 impl Places {
     #[inline]
-    pub(super) fn get(&self, slice: &Slice) -> Option<Place> {
+    pub(super) fn get(&self, slice: &Slice) -> Option<SliceTarget> {
         let place = self.0[number_of(slice)];
         (place.start == slice.start && place.end == slice.end).then_some(place)
     }
 
     #[inline]
-    pub(super) fn put(&mut self, slice: &Slice, place: Place) {
+    pub(super) fn put(&mut self, slice: &Slice, place: SliceTarget) {
         self.0[number_of(slice)] = place;
     }
 

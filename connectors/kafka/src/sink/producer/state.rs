@@ -15,7 +15,7 @@ use super::super::failures::{Refused, overdue, refused};
 use super::super::record::ProducerRecord;
 use super::Sent;
 use super::partitioner::Partitioner;
-use super::topic::{Member, Place, Topic, Waiting};
+use super::topic::{Destination, Member, Topic, Waiting};
 use crate::client::wire::code_of;
 use crate::records::{Identity, NO_HEADERS, Pack, Stamp, put_header, put_number};
 
@@ -156,15 +156,15 @@ impl State {
         };
         let topic = &mut self.topics[self.last];
         let at = match topic.place(message, &self.limits.partitioner) {
-            Place::Partition(at) => at,
-            Place::Any => topic.any_that(takes),
-            Place::NotKnown => {
+            Destination::Partition(at) => at,
+            Destination::Any => topic.any_that(takes),
+            Destination::NotKnown => {
                 if topic.missing_since.is_none() {
                     (topic.missing_since, topic.is_stale, self.is_called) = (Some(now), true, true);
                 }
                 return Ok(Sent::Full);
             }
-            Place::Nowhere => return Err(Refused::of(message).because(Code::UnknownPartition, "")),
+            Destination::Nowhere => return Err(Refused::of(message).because(Code::UnknownPartition, "")),
         };
         topic.missing_since = None;
         let partition = &mut topic.partitions[at];

@@ -91,7 +91,7 @@ pub struct Topic {
 
 /// Where a message goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Destination {
     Partition(usize),
     /// Any partition will do.
     Any,
@@ -129,19 +129,23 @@ impl Topic {
     }
 
     #[inline]
-    pub fn place(&self, message: &ProducerRecord, partitioner: &Partitioner) -> Place {
+    pub fn place(&self, message: &ProducerRecord, partitioner: &Partitioner) -> Destination {
         let count = self.partitions.len();
         if count == 0 {
-            return Place::NotKnown;
+            return Destination::NotKnown;
         }
         match message.partition() {
             Some(number) => match usize::try_from(number) {
-                Ok(number) if number < count => Place::Partition(number),
+                Ok(number) if number < count => Destination::Partition(number),
                 // It may be new.
-                Ok(_) if self.missing_since.is_none_or(|since| self.found < Some(since)) => Place::NotKnown,
-                _ => Place::Nowhere,
+                Ok(_) if self.missing_since.is_none_or(|since| self.found < Some(since)) => {
+                    Destination::NotKnown
+                }
+                _ => Destination::Nowhere,
             },
-            None => partitioner.partition(message.key(), count).map_or(Place::Any, Place::Partition),
+            None => {
+                partitioner.partition(message.key(), count).map_or(Destination::Any, Destination::Partition)
+            }
         }
     }
 

@@ -38,7 +38,7 @@ pub(crate) struct Merging<K, W, S, TS> {
     paging: Option<Paging<K>>,
     /// Windows from this number to that may be frozen.
     frozen: (usize, usize),
-    windows: Vec<Held<K, W, S, TS>>,
+    windows: Vec<OpenWindow<K, W, S, TS>>,
     free: Vec<u32>,
     keys: KeyTable<K, First>,
     /// When windows fire or are dropped. An entry counts if it is the one that its window is waiting for: a window
@@ -56,7 +56,7 @@ struct First {
     is_listed: bool,
 }
 
-struct Held<K, W, S, TS> {
+struct OpenWindow<K, W, S, TS> {
     /// `None` when the window is gone; timers that nobody has deleted are then ignored.
     of: Option<(K, W)>,
     kept: Kept<S, TS>,
@@ -88,7 +88,7 @@ impl<K: Key, W, S, TS> Default for Merging<K, W, S, TS> {
 }
 
 impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
-    fn held(&mut self, number: u32) -> &mut Held<K, W, S, TS> {
+    fn held(&mut self, number: u32) -> &mut OpenWindow<K, W, S, TS> {
         &mut self.windows[number as usize]
     }
 
@@ -126,7 +126,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
 
     /// A new window of a key, in front of its other windows.
     fn add_window(&mut self, hash: u64, key: K, window: W) -> u32 {
-        let held = Held {
+        let held = OpenWindow {
             of: Some((key.clone(), window)),
             kept: Kept::default(),
             next: NONE,
@@ -165,7 +165,9 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
     fn touch(&mut self, number: u32) {
         self.copy_key(number);
         let Merging { rows, windows, .. } = self;
-        let Held { of: Some((key, window)), kept, mark, .. } = &mut windows[number as usize] else { return };
+        let OpenWindow { of: Some((key, window)), kept, mark, .. } = &mut windows[number as usize] else {
+            return;
+        };
         rows.write(mark, || row(key, window, Some(kept)));
     }
 
@@ -173,7 +175,9 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
     fn forget_row(&mut self, number: u32) {
         self.copy_key(number);
         let Merging { rows, index, windows, .. } = self;
-        let Held { of: Some((key, window)), kept, mark, .. } = &mut windows[number as usize] else { return };
+        let OpenWindow { of: Some((key, window)), kept, mark, .. } = &mut windows[number as usize] else {
+            return;
+        };
         index.note_timers_gone(key, window, &kept.timers);
         rows.remove(*mark, |with_value| row(key, window, with_value.then_some(&*kept)));
         *mark = rows.fresh();

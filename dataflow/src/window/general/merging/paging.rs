@@ -9,7 +9,7 @@ use flott_schema::Result;
 use flott_schema::key_group::KeyGroupRange;
 
 use super::index::rows_of;
-use super::{First, Held, Merging, NONE, row};
+use super::{First, Merging, NONE, OpenWindow, row};
 use crate::batch::Record;
 use crate::context::OperatorContext;
 use crate::key::{Key, KeySelector, key_of, stable_hash};
@@ -355,7 +355,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         };
         let owned_bytes = mean_owned_bytes_of(sample().map(|(_, kept)| kept))
             + 2 * mean_owned_bytes_of(sample().map(|(key, _)| key));
-        2 * size_of::<Held<K, W, S, TS>>() + 2 * size_of::<(K, First)>() + INDEX_BYTES + owned_bytes
+        2 * size_of::<OpenWindow<K, W, S, TS>>() + 2 * size_of::<(K, First)>() + INDEX_BYTES + owned_bytes
     }
 
     /// Forgets about so many windows.
@@ -508,7 +508,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         if rules.requests.is_empty() {
             return;
         }
-        let Held { of, kept, timers, .. } = &mut self.windows[number as usize];
+        let OpenWindow { of, kept, timers, .. } = &mut self.windows[number as usize];
         if self.paging.is_some()
             && let Some((key, window)) = of
         {
@@ -525,7 +525,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
     }
 
     /// The windows of a key from one on.
-    fn chain(&self, first: u32) -> impl Iterator<Item = &Held<K, W, S, TS>> {
+    fn chain(&self, first: u32) -> impl Iterator<Item = &OpenWindow<K, W, S, TS>> {
         let mut next = first;
         std::iter::from_fn(move || {
             let held = (next != NONE).then(|| &self.windows[next as usize])?;

@@ -8,7 +8,7 @@ use flott_schema::{Result, variables};
 use crate::submit::Target;
 
 /// What this process is, as its environment says.
-pub enum Place {
+pub enum ProcessRole {
     /// A program on its own: jobs run in an embedded cluster.
     Embedded,
     /// A client: jobs are submitted to a cluster.
@@ -24,22 +24,22 @@ pub enum Place {
     Executor(flott_worker::executor::Environment),
 }
 
-impl Place {
+impl ProcessRole {
     /// What this process is.
     pub fn of_this_process() -> Result<Self> {
         if let Some(environment) = flott_worker::executor::environment()? {
-            return Ok(Place::Executor(environment));
+            return Ok(ProcessRole::Executor(environment));
         }
         let target = Target::of_this_process()?;
         if let Some(notes) = std::env::var_os(variables::RESTORE_PLAN).filter(|path| !path.is_empty()) {
-            return Ok(Place::Planner { notes: notes.into(), alone: target.is_none() });
+            return Ok(ProcessRole::Planner { notes: notes.into(), alone: target.is_none() });
         }
-        Ok(target.map_or(Place::Embedded, Place::Client))
+        Ok(target.map_or(ProcessRole::Embedded, ProcessRole::Client))
     }
 
     /// Whether jobs have the machine for themselves.
     pub fn is_alone(&self) -> bool {
-        matches!(self, Place::Embedded | Place::Planner { alone: true, .. })
+        matches!(self, ProcessRole::Embedded | ProcessRole::Planner { alone: true, .. })
     }
 }
 
