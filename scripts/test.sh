@@ -52,7 +52,7 @@ step_web() {
   (cd web && npm ci --silent) || { say "left out: npm cannot install what the dashboard is built with"; return 0; }
   built=$(mktemp -d)
   (cd web && npm test && npm run build -- --outDir "$built" --emptyOutDir --logLevel warn)
-  diff -rq web/dist "$built" || fail "web/dist is older than its sources; run: cd web && npm run build"
+  diff -rq coordinator/dashboard "$built" || fail "coordinator/dashboard is older than its sources; run: cd web && npm run build"
   rm -rf "$built"
 }
 step_browser() {

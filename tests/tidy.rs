@@ -336,3 +336,28 @@ fn the_rocksdb_that_the_build_asks_for_is_the_one_in_the_lock_file() {
         "state/build.rs does not name {version}"
     );
 }
+
+#[test]
+fn a_package_includes_only_its_own_files() {
+    let package_of = |file: &Path| {
+        let file = file.canonicalize().ok()?;
+        file.ancestors().find(|folder| folder.join("Cargo.toml").exists()).map(Path::to_path_buf)
+    };
+    let mut found = Vec::new();
+    for (path, text) in source_files() {
+        let source = root().join(&path);
+        // Documents are included for their doc tests only.
+        let calls = without_tests(&text)
+            .split("include_")
+            .filter_map(|rest| rest.strip_prefix("str!(\"").or(rest.strip_prefix("bytes!(\"")));
+        for included in calls.filter_map(|rest| rest.split('"').next()).filter(|name| !name.ends_with(".md"))
+        {
+            if package_of(&source.with_file_name(included))
+                .is_some_and(|package| Some(package) != package_of(&source))
+            {
+                found.push(format!("{path}: {included}"));
+            }
+        }
+    }
+    refuse("files that `cargo package` would leave behind", found);
+}

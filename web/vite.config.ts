@@ -7,6 +7,9 @@ export default defineConfig({
   // Below whatever prefix the coordinator serves the page.
   base: './',
   build: {
+    // Inside the package that embeds it.
+    outDir: '../coordinator/dashboard',
+    emptyOutDir: true,
     target: 'es2022',
     modulePreload: false,
     assetsInlineLimit: 0,

@@ -28,19 +28,19 @@ const FILES: [File; 4] = [
     File {
         name: "index.html",
         kind: "text/html; charset=utf-8",
-        text: include_bytes!("../../../web/dist/index.html"),
+        text: include_bytes!("../../dashboard/index.html"),
     },
     File {
         name: "page.js",
         kind: "text/javascript; charset=utf-8",
-        text: include_bytes!("../../../web/dist/page.js"),
+        text: include_bytes!("../../dashboard/page.js"),
     },
     File {
         name: "page.css",
         kind: "text/css; charset=utf-8",
-        text: include_bytes!("../../../web/dist/page.css"),
+        text: include_bytes!("../../dashboard/page.css"),
     },
-    File { name: "icon.svg", kind: "image/svg+xml", text: include_bytes!("../../../web/dist/icon.svg") },
+    File { name: "icon.svg", kind: "image/svg+xml", text: include_bytes!("../../dashboard/icon.svg") },
 ];
 
 /// Each file compressed, with its tag.
