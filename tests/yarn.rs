@@ -192,6 +192,24 @@ fn a_cluster_for_one_program_ends_with_it_and_as_it_does() {
 }
 
 #[test]
+fn a_program_that_gets_no_workers_says_why_and_is_no_success_when_it_is_ended() {
+    let Some(user) = user() else { return };
+    let (job, said) = (example_text("test_job"), user.home.path().join("said"));
+    let mut command = user.flott(&["run", "--target", "yarn-application", "-p", "4", &job, "endless"]);
+    let mut client = command.stderr(std::fs::File::create(&said).unwrap()).spawn().unwrap();
+    let said = || std::fs::read_to_string(&said).unwrap();
+    user.until("no reason is given", || said().contains("YARN has not given a container"));
+    // SAFETY: touches no memory. The process is this test's child.
+    unsafe { libc::kill(client.id().cast_signed(), libc::SIGINT) };
+    assert!(!client.wait().unwrap().success());
+    let report = user.hadoop.manager.report(&application(&said())).unwrap().unwrap();
+    assert!(["FAILED", "KILLED"].contains(&report.final_status.as_str()), "{report:?}");
+    user.until("containers are left", || {
+        user.processes("worker").is_empty() && user.processes("coordinator").is_empty()
+    });
+}
+
+#[test]
 fn what_cannot_run_is_named_at_once_and_leaves_nothing() {
     let Some(user) = user() else { return };
     let refused = |arguments: &[&str], reason: &str| {

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
+use flott::client::views::Overview;
 use flott::client::{Addresses, Client, ClientError};
 use flott::schema::config::{Configuration, MemorySize, options};
 use flott::schema::variables;
@@ -14,7 +15,7 @@ use flott_yarn::master::Verdict;
 use super::container::{JOB, Job};
 use super::deploy::{Hadoop, Plan, why};
 use super::interrupt::Interrupt;
-use super::session::end;
+use super::session::{client_of, end};
 
 /// Between two questions whether it has ended.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -49,6 +50,7 @@ pub fn run(
     if detached {
         return Ok(ExitCode::SUCCESS);
     }
+    tell_obstacles(client_of(&deployed, &configuration)?);
     loop {
         if interrupt.has_come() {
             end(&hadoop, &deployed, &configuration)?;
@@ -67,6 +69,23 @@ pub fn run(
         }
         std::thread::sleep(INTERVAL);
     }
+}
+
+/// Prints why workers do not come. On a thread that ends with the command, since a coordinator that is gone keeps its client waiting.
+fn tell_obstacles(client: Client) {
+    std::thread::spawn(move || {
+        let mut told = None;
+        while let Ok(overview) = client.get::<Overview>("/overview") {
+            if let Some(wanted) = overview
+                .workers_on_demand
+                .filter(|wanted| wanted.obstacle.is_some() && wanted.obstacle != told)
+            {
+                eprintln!("waiting for slots: {wanted}");
+                told = wanted.obstacle;
+            }
+            std::thread::sleep(INTERVAL);
+        }
+    });
 }
 
 /// In the coordinator's container: runs the program to its end, as a client of this cluster. Where a coordinator before this one has

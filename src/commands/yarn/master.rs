@@ -103,6 +103,10 @@ impl ApplicationMaster {
         spawn("flott-announce", announce)?;
         if let Some(job) = self.container.handed.job.clone() {
             let (shared, configuration) = (self.shared.clone(), self.container.handed.configuration.clone());
+            shared.set_verdict(Verdict {
+                succeeded: false,
+                diagnostics: "the cluster was ended before its program".into(),
+            });
             let run = move || {
                 let verdict = run_job(&job, &rest, &configuration)
                     .unwrap_or_else(|error| Verdict { succeeded: false, diagnostics: error.to_string() });

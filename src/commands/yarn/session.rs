@@ -241,10 +241,7 @@ fn stay(
 
 /// Ends a cluster: asks its coordinator, and has YARN end it where that does not help.
 pub(super) fn end(hadoop: &Hadoop, deployed: &Deployed, configuration: &Configuration) -> Result<()> {
-    let addresses: Addresses = deployed.whereabouts.rest.parse()?;
-    let mut own = Configuration::new();
-    own.set_option(&options::SECURITY_TOKEN, Some(deployed.whereabouts.secret.clone()))?;
-    let client = Client::new(addresses, &configuration.clone().overlaid_with(own))?;
+    let client = client_of(deployed, configuration)?;
     let begun = Instant::now();
     let mut is_asked = client.delete("/cluster").is_ok();
     loop {
@@ -259,6 +256,13 @@ pub(super) fn end(hadoop: &Hadoop, deployed: &Deployed, configuration: &Configur
         }
         std::thread::sleep(INTERVAL / 5);
     }
+}
+
+pub(super) fn client_of(deployed: &Deployed, configuration: &Configuration) -> Result<Client> {
+    let addresses: Addresses = deployed.whereabouts.rest.parse()?;
+    let mut own = Configuration::new();
+    own.set_option(&options::SECURITY_TOKEN, Some(deployed.whereabouts.secret.clone()))?;
+    Client::new(addresses, &configuration.clone().overlaid_with(own))
 }
 
 /// What an application that has ended may leave.
