@@ -66,9 +66,11 @@ fn main() -> flott::Result<()> {
     let payments = Generator::new(payment).rate_per_second(4_000.0).timestamps(|_, payment| payment.at_ms);
     let lateness = Duration::from_millis(200);
     env.from_source(payments, WatermarkStrategy::bounded_out_of_orderness(lateness), "Payments")
+        .uid("payments")
         .key_by(|payment| payment.shop)
         .process(check)
         .name("Fraud service")
+        .uid("fraud")
         .key_by(|(shop, _)| *shop)
         .window(TumblingEventTimeWindows::of(Duration::from_secs(5)))
         .reduce_with(
@@ -76,6 +78,7 @@ fn main() -> flott::Result<()> {
             |shop, _: &TimeWindow, (_, payments)| format!("shop {shop}: {payments} payments"),
         )
         .name("Payments by shop")
+        .uid("by-shop")
         .print();
     env.execute("payments")?;
     Ok(())

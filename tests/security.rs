@@ -67,6 +67,15 @@ fn a_job_runs_where_every_connection_is_encrypted_and_strangers_get_nothing() {
         assert!(by("nobody").failed_with(2).contains("not that of this cluster"), "any token will do");
     }
 
+    let of_eve = format!("security.token-file={}", path("eve"));
+    let refused =
+        run(&mut cluster.flott(&["run", "-D", &of_eve, &process::example_text("test_job"), "endless"]))
+            .stderr;
+    assert!(refused.contains("eve has the role 'see'"), "an upload: {refused}");
+    let users = format!("coordinator.users-file={}", path("users"));
+    let refused = run(&mut flott(&["coordinator", "-D", &of_eve, "-D", &users])).stderr;
+    assert!(refused.contains("the personal token of eve"), "{refused}");
+
     let started = Instant::now();
     let job = submit(&cluster, folder.path(), &["execution.checkpointing.interval=300 ms"]);
     cluster.wait_for(&job, "RUNNING");

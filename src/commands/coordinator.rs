@@ -69,6 +69,14 @@ impl Arguments {
                 options::SECURITY_TOKEN_FILE.key()
             )));
         }
+        if let Some(person) = rest.people.as_ref().and_then(|people| people.who(token.reveal())) {
+            return Err(Error::configuration(format!(
+                "the secret of the cluster is the personal token of {}, who would administer it; unset FLOTT_CONF_SECURITY_TOKEN_FILE, or \
+                 set {} to the cluster's own",
+                person.name,
+                options::SECURITY_TOKEN_FILE.key()
+            )));
+        }
         if let Some(audit) = audit(configuration)? {
             rest.audit = audit;
         }

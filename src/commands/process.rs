@@ -12,7 +12,7 @@ use tracing_subscriber::EnvFilter;
 
 use super::yarn::container::Container;
 
-/// The variable that says what is logged, as `tracing` filters are written: `info`, `debug`, `flott_worker=debug,warn`.
+/// The variable that says what is logged, as `tracing` filters are written: `info`, `debug`, `flott_runtime=debug,warn`.
 const FILTER_VARIABLE: &str = "FLOTT_LOG";
 
 /// What is logged if nothing is said. The library of the coordinators' log says many times a second that a member is gone; that

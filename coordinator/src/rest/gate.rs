@@ -7,6 +7,7 @@ use actix_web::http::{Method, StatusCode};
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use flott_security::{Person, Role};
+use futures_util::StreamExt;
 use tokio::time::timeout;
 
 use super::answer::answer;
@@ -27,6 +28,9 @@ use crate::trends::Trends;
 
 /// Tells with `/config` what the caller may do, so that a page offers nothing else.
 const ROLE: HeaderName = HeaderName::from_static("x-flott-role");
+
+/// How long the body of a known caller is read before a refusal.
+const DISCARD_MAX: Duration = Duration::from_secs(30);
 
 /// What the threads of the server share.
 pub(super) struct Api {
@@ -99,7 +103,11 @@ async fn respond(request: &HttpRequest, payload: Payload, api: &Api) -> Result<H
     let answered = check_role(request.method(), &route, &person);
     let mut answered = match answered {
         Ok(()) => pass(request, payload, api, &route, is_change).await,
-        Err(error) => Err(error),
+        Err(error) => {
+            // A client that is still sending would see a broken connection instead of the refusal.
+            let _ = timeout(DISCARD_MAX, payload.all(|chunk| std::future::ready(chunk.is_ok()))).await;
+            Err(error)
+        }
     };
     if let Ok(response) = &mut answered
         && route == Route::Config
