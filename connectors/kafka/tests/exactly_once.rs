@@ -224,7 +224,7 @@ fn a_transaction_that_took_too_long_fails_the_job_with_the_remedy() {
 fn an_attempt_that_ended_during_an_outage_leaves_the_transactions_of_its_successor_alone() {
     let Some(broker) = broker() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let job = Job::new(broker, folder.path());
+    let job = Job { count: 12_000, ..Job::new(broker, folder.path()) };
     // This attempt fails while its sink still tries to reach the broker.
     broker.line().take_away();
     let env = StreamEnv::new();
@@ -248,7 +248,7 @@ fn the_topic_tells_how_a_transaction_ended_whose_id_another_job_has_used_since()
     let Some(broker) = broker() else { return };
     for (point, is_lost) in [("sink.commit", true), ("sink.committed", false)] {
         let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let job = Job { parallelism: 1, count: 6000, ..Job::new(broker, folder.path()) };
+        let job = Job { parallelism: 1, count: 8000, ..Job::new(broker, folder.path()) };
         job.killed_at(point);
         if !is_lost {
             // Commits what else the checkpoint holds.

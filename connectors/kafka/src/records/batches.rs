@@ -161,7 +161,6 @@ fn whole(bytes: &[u8]) -> Result<Option<usize>, Damage> {
     Ok(Some(PREFIX + length).filter(|length| *length <= bytes.len()))
 }
 
-/// The head of a batch, and its records as they were sent.
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marker {
@@ -189,6 +188,7 @@ pub fn outlines(mut bytes: Bytes) -> Result<Vec<Outline>, Damage> {
     Ok(outlines)
 }
 
+/// The head of a batch, and its records as they were sent.
 struct Head {
     base_offset: i64,
     last_offset: i64,

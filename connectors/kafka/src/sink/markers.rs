@@ -1,7 +1,7 @@
 //! Reads from a topic how a transaction ended. Its coordinator knows only the last transaction of each id; the commit or abort marker stays in the log.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
@@ -19,6 +19,10 @@ const FETCH: i16 = 12;
 const FETCH_BYTES: i32 = 1 << 20;
 /// The search ends after so many fetches. A marker follows its last batch by about the duration of a checkpoint.
 const FETCHES_MAX: usize = 256;
+/// Or after this time, well within an attempt to commit.
+const SEARCH: Duration = Duration::from_secs(20);
+/// A topic that stays unknown for so long was deleted. Before, the broker may only be behind.
+const UNKNOWN: Duration = Duration::from_secs(5);
 
 /// Where a batch begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,8 +41,11 @@ impl Cluster {
         deadline: Instant,
     ) -> Result<Option<Marker>> {
         let mut next = batch.clone();
-        for _ in 0..FETCHES_MAX {
-            let fetched = self.repeat(deadline, |cluster, deadline| cluster.fetch(&next, deadline))?;
+        let began = Instant::now();
+        for _ in (0..FETCHES_MAX).take_while(|_| began.elapsed() < SEARCH) {
+            let mut unknown_since = None;
+            let fetched = self
+                .repeat(deadline, |cluster, deadline| cluster.fetch(&next, &mut unknown_since, deadline))?;
             let found = outlines(fetched.unwrap_or_default()).map_err(|damage| {
                 Error::bad_input(format!("topic '{}', partition {}: {damage}", batch.topic, batch.partition))
             })?;
@@ -57,11 +64,19 @@ impl Cluster {
     }
 
     /// The batches from a position on, committed or not, with the broker's error code. None of a partition that is gone.
-    fn fetch(&mut self, from: &Position, deadline: Instant) -> Result<(i16, Bytes)> {
+    fn fetch(
+        &mut self,
+        from: &Position,
+        unknown_since: &mut Option<Instant>,
+        deadline: Instant,
+    ) -> Result<(i16, Bytes)> {
         let known = self.topics(&BTreeSet::from([from.topic.as_str()]), false, deadline)?;
         let mut partitions = known.topics.iter().flat_map(|topic| &topic.partitions);
         let Some(partition) = partitions.find(|one| one.partition_index == from.partition) else {
-            return Ok((0, Bytes::new()));
+            let code = known.topics.first().map_or(0, |topic| topic.error_code);
+            let is_deleted = code == ResponseError::UnknownTopicOrPartition.code()
+                && unknown_since.get_or_insert_with(Instant::now).elapsed() > UNKNOWN;
+            return Ok((if is_deleted { 0 } else { code }, Bytes::new()));
         };
         let Some(leader) = known.brokers.iter().find(|broker| broker.node_id == partition.leader_id) else {
             return Ok((ResponseError::LeaderNotAvailable.code(), Bytes::new()));

@@ -28,7 +28,7 @@ use crate::records::Identity;
 const END_TXN: i16 = 4;
 const ADD_PARTITIONS: i16 = 3;
 const INIT_PRODUCER_ID: i16 = 4;
-/// An older description of a transaction is no ground for an abort.
+/// An older description of a transaction is no ground for an abort, unless the broker stays that slow.
 const STALE: Duration = Duration::from_secs(1);
 
 /// What became of the requests of a commit.
@@ -102,6 +102,7 @@ impl Cluster {
         timeout: Duration,
         deadline: Instant,
     ) -> Result<()> {
+        let mut stale = STALE;
         let aborted =
             self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
                 let asked = Instant::now();
@@ -109,7 +110,8 @@ impl Cluster {
                 if !described.is_some_and(|described| is_meant(&described)) {
                     return Ok((code, ()));
                 }
-                if asked.elapsed() > STALE {
+                if asked.elapsed() > stale {
+                    stale = asked.elapsed() * 2;
                     return Ok((ResponseError::RequestTimedOut.code(), ()));
                 }
                 become_producer(connection, id, timeout, deadline).map(|(code, _)| (code, ()))
