@@ -120,7 +120,7 @@ impl Timers {
     }
 
     /// Slots of some timers at or before `until_ms`, by what stands foremost in the queue.
-    pub(super) fn due_slots(&self, until_ms: i64, wanted: usize) -> impl Iterator<Item = u32> {
+    pub(crate) fn due_slots(&self, until_ms: i64, wanted: usize) -> impl Iterator<Item = u32> {
         let due = self.queue.iter().take(wanted).filter(move |Reverse((time, _))| *time <= until_ms);
         due.map(|Reverse((_, slot))| *slot)
     }

@@ -11,6 +11,15 @@ use crate::key::{Key, stable_hash};
 use crate::state::KeyTable;
 use crate::state::epochs::PASSED_MAX;
 
+/// Which entries to evict.
+#[derive(Clone, Copy)]
+pub(crate) enum Victims {
+    /// So many, by the clock.
+    LeastUsed(usize),
+    /// All from this position on; those in front keep theirs.
+    From(usize),
+}
+
 /// A [`KeyTable`], and a mark for each entry where snapshots are taken: beside it, so that entries stay as dense as they are without.
 pub(crate) struct MarkedTable<K, V> {
     keys: KeyTable<K, V>,
@@ -139,35 +148,36 @@ where
         entries
     }
 
-    /// Evicts so many entries, the least used first, and writes the dirty ones. Adds their key groups to `stored`, and shows each to `on_evict`.
+    /// Evicts entries, and writes the dirty ones. Adds their key groups to `stored`. Each goes only if `goes` agrees, which gets its hash too.
     pub(crate) fn evict<P: Prefix>(
         &mut self,
-        count: usize,
+        victims: Victims,
         prefix: &P,
         rows: &mut Outgoing<P, K, V>,
         stored: &mut Groups,
-        mut on_evict: impl FnMut(u64, &K, &V),
+        mut goes: impl FnMut(u64, &K, &mut V) -> bool,
     ) -> Result<()> {
-        let mut left = count.min(self.len());
+        let (from, goal) = match victims {
+            Victims::LeastUsed(count) => (0, self.len().saturating_sub(count)),
+            Victims::From(position) => (position, position),
+        };
         // As often around as an entry may be passed by before it goes.
         let mut steps = self.len() * PASSED_MAX;
         let mut dirty = Vec::new();
-        while left > 0 && steps > 0 {
+        while self.len() > goal && steps > 0 {
             steps -= 1;
-            if self.hand >= self.len() {
-                self.hand = 0;
+            if !(from..self.len()).contains(&self.hand) {
+                self.hand = from;
             }
-            if rows.pass(&mut self.marks[self.hand]) {
+            let (key, value) = self.keys.entry_mut(self.hand);
+            let hash = (!rows.pass(&mut self.marks[self.hand])).then(|| stable_hash(key));
+            let Some(hash) = hash.filter(|hash| goes(*hash, key, value)) else {
                 self.hand += 1;
                 continue;
-            }
-            left -= 1;
+            };
             // The last entry takes its place.
-            let mark = self.marks.swap_remove(self.hand);
-            let key = self.keys.entries()[self.hand].0.clone();
-            let hash = stable_hash(&key);
+            let (key, mark) = (key.clone(), self.marks.swap_remove(self.hand));
             let Some((key, value)) = self.keys.remove(hash, &key) else { continue };
-            on_evict(hash, &key, &value);
             stored.insert(rows.group_of(hash));
             dirty.extend(rows.forget(mark, Row { prefix: prefix.clone(), key, value: Some(value) }));
         }

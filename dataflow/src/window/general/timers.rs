@@ -99,6 +99,16 @@ impl TriggerTimers {
         Some(FiredTimer { domain, time_ms, slot })
     }
 
+    /// Slots of the next timers up to `until_ms`, so many at most.
+    pub(super) fn due_slots(
+        &mut self,
+        domain: TimeDomain,
+        until_ms: i64,
+        count: usize,
+    ) -> impl Iterator<Item = u32> {
+        self.of(domain).due_slots(until_ms, count)
+    }
+
     /// When the next timer of a clock fires, or `i64::MAX`.
     pub(super) fn next_ms(&self, domain: TimeDomain) -> i64 {
         match domain {

@@ -16,6 +16,7 @@ use crate::key::{Key, KeySelector, key_of};
 use crate::operators::bounded::size::mean_owned_bytes;
 use crate::window::Window;
 use crate::window::logic::SlicedLogic;
+use crate::window::marked::Victims;
 
 /// Bytes of an entry's share of the buckets, and of its mark.
 const INDEX_BYTES: usize = 9;
@@ -98,7 +99,13 @@ where
             self.forget_slice(number, count)?;
         }
         if live > 0 {
-            self.live.evict(share(live), &(), &mut self.live_rows, &mut self.live_stored, |_, _, _| ())?;
+            self.live.evict(
+                Victims::LeastUsed(share(live)),
+                &(),
+                &mut self.live_rows,
+                &mut self.live_stored,
+                |_, _, _| true,
+            )?;
         }
         Ok(())
     }
@@ -139,7 +146,7 @@ where
         let SlicingWindows { tables, rows, .. } = self;
         let SliceTable { end, keys, stored, .. } = tables.get_untouched(number);
         let before = keys.len();
-        keys.evict(count, end, rows, stored, |_, _, _| ())?;
+        keys.evict(Victims::LeastUsed(count), end, rows, stored, |_, _, _| true)?;
         Ok(before - keys.len())
     }
 

@@ -255,3 +255,19 @@ fn the_per_key_state_of_a_window_function_is_evicted_and_comes_back() {
     let (fetched, written) = driver.fetched_and_written();
     assert!(fetched >= 300 && written >= 300, "{fetched} fetched, {written} written");
 }
+
+#[test]
+fn the_large_window_of_a_hot_key_is_never_evicted() {
+    let conditions =
+        Conditions { snapshots: Some(MemoryKind::Fetching { budget_bytes: 0 }), ..Conditions::default() };
+    let mut driver = Driver::<Rec, Vec<u32>>::under(conditions, |stream| {
+        let windows = keyed(stream).window(TumblingEventTimeWindows::of(TEN)).allowed_lateness(TEN);
+        windows.evictor(TimeEvictor::of(TEN)).aggregate(Numbers)
+    });
+    for cold in 1..=20 {
+        driver.push((0..100).map(|number| ((0, number), 5)).chain([((cold, 0), 5)]));
+    }
+    assert_eq!(driver.fetched_and_written().1, 20, "the cold keys are written");
+    let sizes = sorted(driver.watermark(9).into_iter().map(|(numbers, _)| numbers.len()));
+    assert_eq!(sizes, [vec![1; 20], vec![2000]].concat());
+}

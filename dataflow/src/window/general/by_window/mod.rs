@@ -22,13 +22,15 @@ use crate::state::KeyTable;
 use crate::window::beyond::{Groups, Scan};
 use crate::window::clocks::SavedClocks;
 use crate::window::logic::WindowLogic;
-use crate::window::marked::MarkedTable;
+use crate::window::marked::{MarkedTable, Victims};
 use crate::window::saving::{OfWindow, Outgoing};
 use crate::window::trigger::{TimerRequest, Trigger, TriggerResult};
 use crate::window::{Window, WindowAssigner};
 
 /// Name of the table in snapshots; frozen.
 const TABLE: &str = "windows";
+/// Entries with timers of the same time that are fetched together.
+const DUE_AT_ONCE: usize = if cfg!(test) { 3 } else { 512 };
 const NO_SLOT: u32 = u32::MAX;
 
 type Rows<K, W, S, TS> = Outgoing<OfWindow<W>, K, Entry<S, TS>>;
@@ -58,6 +60,8 @@ struct Sweep {
     number: u32,
     fires: bool,
     drops: bool,
+    /// Entries that were in memory at first and stay. They are not evicted meanwhile, or the scan would find them again.
+    resident: usize,
     /// Entries in memory that have yet to fire.
     page: Range<usize>,
     scan: Scan,
@@ -82,11 +86,14 @@ pub(crate) struct Entry<S, TS> {
     /// The window has fired for this key, though not for others: it was restored from a task that was further on.
     #[serde(skip)]
     has_fired: bool,
+    /// It was found too large to be evicted, and has not fired or been purged since.
+    #[serde(skip)]
+    is_large: bool,
 }
 
 impl<S, TS> Default for Entry<S, TS> {
     fn default() -> Self {
-        Entry { kept: Kept::default(), slot: NO_SLOT, has_fired: false }
+        Entry { kept: Kept::default(), slot: NO_SLOT, has_fired: false, is_large: false }
     }
 }
 
@@ -219,13 +226,16 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         let fires = rules.shares_end_timer && !table.ended;
         let drops = !fires || rules.drop_ms(&window) == Some(time_ms);
         table.ended |= fires;
-        // Entries that stay would fire again when the scan finds their rows; so all of them come from the scan.
-        if !drops && !table.stored.is_empty() {
-            self.evict(number, usize::MAX)?;
-        }
-        let table = self.table(number);
         let (page, scan) = (0..table.keys.len(), Scan::of(table.stored.clone(), &table.window)?);
-        self.sweep = Some(Sweep { time_ms, number, fires, drops, page, scan });
+        self.sweep = Some(Sweep {
+            time_ms,
+            number,
+            fires,
+            drops,
+            resident: if drops { 0 } else { page.end },
+            page,
+            scan,
+        });
         Ok(())
     }
 
@@ -318,6 +328,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         if result == TriggerResult::Continue {
             return Ok(());
         }
+        entry.is_large = false;
         let last = table.ended && rules.is_over(window.max_timestamp());
         rules.settle(result, key, window, &mut entry.kept.contents, last, out)?;
         let bare = entry.kept.contents.is_none() && entry.kept.trigger.is_none();
@@ -426,13 +437,13 @@ where
             if drops {
                 self.drop_entries(rules, number);
             } else if !sweep.scan.is_done() {
-                self.evict(number, usize::MAX)?;
+                self.evict(number, Victims::From(sweep.resident))?;
             }
             if !sweep.scan.is_done() {
-                self.load_page(number, &mut sweep.scan)?;
-                let len = self.table(number).keys.len();
-                self.sweep = Some(Sweep { page: 0..len, ..sweep });
-                if !fires && pace.must_pause(len, out) {
+                let read = self.load_page(number, &mut sweep.scan)?;
+                let page = sweep.resident..self.table(number).keys.len();
+                self.sweep = Some(Sweep { page, ..sweep });
+                if pace.must_pause(read, out) {
                     return Ok(());
                 }
             } else if drops && let Some(table) = self.windows[number as usize].take() {
@@ -460,11 +471,12 @@ where
         };
         let Some(number) = self.numbers.get(&window).copied() else { return Ok(()) };
         if self.table(number).keys.keys().find(stable_hash(&key), &key).is_none() {
-            self.keep_within_budget(1)?;
-            self.fetch(&[(number, OfWindow(window.clone()), key.clone())])?;
-            // It must not be dropped with a page that has fired without it.
-            if let Some(sweep) = self.sweep.as_mut().filter(|sweep| sweep.number == number && sweep.drops) {
-                sweep.page.end = self.windows[number as usize].as_ref().map_or(0, |table| table.keys.len());
+            let due = rules.timers.due_slots(timer.domain, timer.time_ms, DUE_AT_ONCE);
+            self.fetch_slots(due.chain([timer.slot]).collect())?;
+            // They must not be dropped with a page that has fired without them.
+            if let Some(sweep) = self.sweep.as_mut().filter(|sweep| sweep.drops) {
+                sweep.page.end =
+                    self.windows[sweep.number as usize].as_ref().map_or(0, |table| table.keys.len());
             }
         }
         let ByWindow { windows, rows, .. } = &mut *self;

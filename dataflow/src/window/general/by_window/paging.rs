@@ -5,20 +5,23 @@
 
 use std::borrow::Borrow;
 
+use serde::Serialize;
+
 use flott_schema::Result;
 
 use super::{ByWindow, Entry, NO_SLOT, Rows, WindowTable};
 use crate::batch::Record;
 use crate::key::{Key, KeySelector, key_of, stable_hash};
-use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
+use crate::operators::bounded::size::SAMPLED_OF_SLICE;
 use crate::window::Window;
 use crate::window::beyond::Scan;
+use crate::window::marked::Victims;
 use crate::window::saving::OfWindow;
 
 /// An entry's share of buckets and marks.
 const INDEX_BYTES: usize = 12;
-/// Nothing is evicted while entries are larger on average: each record would read and write a whole one.
-const ENTRY_BYTES_MAX: usize = 128 << 10;
+/// An entry that is larger when encoded stays in memory, outside of the budget: each of its records would read and write all of it.
+const ENTRY_BYTES_MAX: usize = if cfg!(test) { 128 } else { 64 << 10 };
 
 /// When the budget is checked, and whether it was ever exceeded.
 #[derive(Default)]
@@ -28,6 +31,15 @@ pub(super) struct Paging {
     /// Records and loaded entries until the next check.
     until_check: usize,
     checks: usize,
+    scratch: Vec<u8>,
+}
+
+impl Paging {
+    /// None above [`ENTRY_BYTES_MAX`], where it stops encoding.
+    fn encoded_bytes(&mut self, entry: &impl Serialize) -> Option<usize> {
+        self.scratch.resize(ENTRY_BYTES_MAX, 0);
+        postcard::to_slice(entry, &mut self.scratch).ok().map(|encoded| encoded.len())
+    }
 }
 
 /// The parts of an evicted entry that are not in its row.
@@ -70,10 +82,24 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
                 missing.push((number, table.window.clone(), key_of(selector, record)));
             }
         }
-        self.fetch(&missing)
+        self.fetch(missing)
     }
 
-    pub(super) fn fetch(&mut self, missing: &[(u32, OfWindow<W>, K)]) -> Result<()> {
+    /// Fetches the entries that own these timer slots.
+    pub(super) fn fetch_slots(&mut self, slots: Vec<u32>) -> Result<()> {
+        self.keep_within_budget(slots.len())?;
+        let missing = slots.into_iter().filter_map(|slot| {
+            let (key, window) = self.slots.slots[slot as usize].owner.as_ref()?;
+            let number = *self.numbers.get(window)?;
+            let table = self.windows[number as usize].as_ref()?;
+            table.evicted.find(stable_hash(key), key).map(|_| (number, table.window.clone(), key.clone()))
+        });
+        self.fetch(missing.collect())
+    }
+
+    fn fetch(&mut self, mut missing: Vec<(u32, OfWindow<W>, K)>) -> Result<()> {
+        missing.sort_by_cached_key(|(number, _, key)| (*number, stable_hash(key)));
+        missing.dedup();
         self.rows.fetch(missing.iter().map(|(_, window, key)| (window, key)), |rows, position, entry| {
             let (number, _, key) = &missing[position];
             if let Some(table) = &mut self.windows[*number as usize] {
@@ -82,23 +108,32 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         })
     }
 
-    /// Loads the next page of a window's rows.
-    pub(super) fn load_page(&mut self, number: u32, scan: &mut Scan) -> Result<()> {
-        let Some(table) = &mut self.windows[number as usize] else { return Ok(()) };
+    /// Loads the next page of a window's rows; gives how many it has read.
+    pub(super) fn load_page(&mut self, number: u32, scan: &mut Scan) -> Result<usize> {
+        let Some(table) = &mut self.windows[number as usize] else { return Ok(0) };
+        let mut read = 0;
         self.rows.page(scan, |rows, _, key, entry| {
             table.load(key, entry, rows);
+            read += 1;
             true
-        })
+        })?;
+        Ok(read)
     }
 
-    /// Evicts up to `count` entries of a window, the least used first.
-    pub(super) fn evict(&mut self, number: u32, count: usize) -> Result<()> {
+    /// Evicts entries of a window. Large ones go only with the page that they came in.
+    pub(super) fn evict(&mut self, number: u32, victims: Victims) -> Result<()> {
         let Some(WindowTable { window, keys, stored, evicted, .. }) = &mut self.windows[number as usize]
         else {
             return Ok(());
         };
         self.paging.is_partial = true;
-        keys.evict(count, window, &mut self.rows, stored, |hash, key, entry| {
+        keys.evict(victims, window, &mut self.rows, stored, |hash, key, entry| {
+            if matches!(victims, Victims::LeastUsed(_))
+                && (entry.is_large || self.paging.encoded_bytes(entry).is_none())
+            {
+                entry.is_large = true;
+                return false;
+            }
             let Entry { mut slot, has_fired, .. } = *entry;
             if slot != NO_SLOT && *self.slots.timers(slot) == 0 {
                 self.slots.release(std::mem::replace(&mut slot, NO_SLOT));
@@ -106,6 +141,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
             if slot != NO_SLOT || has_fired {
                 evicted.insert_new(hash, key.clone(), Evicted { slot, has_fired });
             }
+            true
         })
     }
 
@@ -122,8 +158,10 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         let entry_bytes = self.entry_bytes(entries);
         let allowed = self.rows.budget_bytes() / entry_bytes;
         // A check visits every window and encodes its sample: enough work comes between two of them to pay for that.
-        self.paging.until_check = (allowed / 8).max(self.windows.len() / 8).max(entry_bytes / 256);
-        if entries <= allowed || entry_bytes > ENTRY_BYTES_MAX {
+        let least = ((self.windows.len() + entries) / 16).max(entry_bytes / 256);
+        // A few entries say little about the size of those to come.
+        self.paging.until_check = if entries < SAMPLED_OF_SLICE { least } else { least.max(allowed / 8) };
+        if entries <= allowed {
             return self.rows.tell_gone();
         }
         let (excess, mut owed) = (entries - (allowed - allowed / 8), 0);
@@ -131,7 +169,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
             owed += excess * self.windows[number as usize].as_ref().map_or(0, |table| table.keys.len());
             // A sweep goes through its window by position.
             if owed >= entries && self.sweep.as_ref().is_none_or(|sweep| sweep.number != number) {
-                self.evict(number, owed / entries)?;
+                self.evict(number, Victims::LeastUsed(owed / entries))?;
             }
             owed %= entries;
         }
@@ -143,7 +181,9 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         self.paging.checks = self.paging.checks.wrapping_add(1);
         let step = entries.div_ceil(SAMPLED_OF_SLICE).max(1);
         let all = self.windows.iter().flatten().flat_map(|table| table.keys.keys().entries());
-        let owned_bytes = mean_owned_bytes_of(all.skip(self.paging.checks % step).step_by(step));
+        let sample = all.skip(self.paging.checks % step).step_by(step).filter(|(_, entry)| !entry.is_large);
+        let sizes: Vec<usize> = sample.filter_map(|entry| self.paging.encoded_bytes(entry)).collect();
+        let owned_bytes = 2 * sizes.iter().sum::<usize>() / sizes.len().max(1);
         2 * size_of::<(K, Entry<S, TS>)>() + INDEX_BYTES + owned_bytes
     }
 }
