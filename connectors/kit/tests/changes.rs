@@ -119,3 +119,36 @@ fn rows_that_are_held_back_arrive_once_through_restarts_and_rescaling() {
     check.reads_each_record_once();
     check.goes_on_with_other_parallelism();
 }
+
+/// Ends the job at its first watermark.
+struct FirstWatermark;
+
+impl ColumnarOperator for FirstWatermark {
+    fn process(&mut self, _: u16, _: ChangeBatch, _: &mut ColumnarOutput<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    fn signal(&mut self, signal: Signal, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+        match signal {
+            Signal::Watermark(time_ms) => Err(flott::Error::user(format!("watermark {time_ms}."))),
+            _ => out.signal(signal),
+        }
+    }
+}
+
+#[test]
+fn watermarks_follow_the_timestamps_of_rows_or_else_of_their_reader() {
+    for (of_rows, expected) in
+        [(Timestamps::Each(vec![700, 300]), "watermark 699."), (Timestamps::default(), "watermark 499.")]
+    {
+        let env = StreamEnv::new();
+        let batch = column(vec![1, 2]).unwrap().with_timestamps(of_rows).unwrap();
+        let source =
+            Generator::new(move |_| batch.clone()).timestamps(|_, _| 500).count(3000).rate_per_second(100.0);
+        env.from_change_source(source, WatermarkStrategy::monotonous(), "Numbers")
+            .transform("First watermark", |_| Ok(FirstWatermark))
+            .sink_to(Collected::new().sink(), "Batches");
+        let error = env.execute_with("time", EmbeddedOptions::default()).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}

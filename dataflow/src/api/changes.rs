@@ -30,8 +30,8 @@ const INPUTS_MAX: usize = 64;
 pub struct ChangeStream(DataStream<ChangeBatch>);
 
 impl StreamEnv {
-    /// A source whose records are whole batches; its reader's `max_records` counts rows. The strategy sees each batch as one record, so its timestamp
-    /// function gives the latest event time in the batch.
+    /// A source whose records are whole batches; its reader should take `max_records` as a number of rows. The strategy sees each batch as one record,
+    /// with the latest timestamp of its rows. A timestamp function replaces that, for watermarks only: use it where event time is a column.
     pub fn from_change_source<S: Source<Record = ChangeBatch>>(
         &self,
         source: S,
@@ -66,7 +66,7 @@ impl ChangeStream {
     operator_settings!();
 
     fn of(stream: DataStream<ChangeBatch>, sides: Sides) -> Self {
-        let stream = stream.set("changes", |node| over_batches::<ChangeBatch>(node, sides));
+        let stream = stream.set("changes", |node| over_batches(node, sides));
         ChangeStream(stream.with_output(None, output(Partitioning::Rebalance, &[])))
     }
 
@@ -154,12 +154,12 @@ impl ChangeStream {
                 batches.records.into_iter().try_for_each(|batch| out.push_batch(convert(batch)?))
             }))
         });
-        stream.set("to_records", |node| over_batches::<ChangeBatch>(node, Sides::Input))
+        stream.set("to_records", |node| over_batches(node, Sides::Input))
     }
 
     /// Writes to a sink whose records are whole batches.
     pub fn sink_to<S: Sink<ChangeBatch>>(&self, sink: S, name: &str) -> StreamSink {
-        self.0.sink_to(sink, name).set(name, |node| over_batches::<ChangeBatch>(node, Sides::Input))
+        self.0.sink_to(sink, name).set(name, |node| over_batches(node, Sides::Input))
     }
 }
 

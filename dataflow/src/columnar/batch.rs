@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, ArrayRef, UInt32Array};
+use arrow_array::{Array, ArrayRef, UInt32Array, make_array};
 use arrow_schema::{ArrowError, DataType};
 
 use flott_schema::{Error, Result};
@@ -162,11 +162,15 @@ impl ChangeBatch {
         ChangeBatch { rows: rows.len(), columns, kinds, timestamps }
     }
 
-    /// The rows of several batches with the same types of columns.
+    /// The rows of several batches with the same types of columns, none of them a dictionary.
     pub fn concat(parts: &[ChangeBatch]) -> Result<Self> {
         let Some(first) = parts.first() else { return Self::new(0, Vec::new()) };
         if parts.iter().any(|part| part.columns.len() != first.columns.len()) {
             return Err(Error::user("batches of one stream differ in their number of columns"));
+        }
+        // Arrow panics where the keys of a merged dictionary overflow.
+        if first.columns.iter().any(has_dictionary) {
+            return Err(Error::user("batches with dictionaries cannot be concatenated; use views"));
         }
         let column = |at: usize| {
             let pieces: Vec<&dyn Array> = parts.iter().map(|part| &*part.columns[at]).collect();
@@ -190,6 +194,14 @@ impl ChangeBatch {
         let kinds = if matches!(self.kinds, Kinds::Each(_)) { 1 } else { 0 };
         let timestamps = if matches!(self.timestamps, Timestamps::Each(_)) { 8 } else { 0 };
         self.rows * (kinds + timestamps) + self.columns.iter().map(bytes_of).sum::<usize>()
+    }
+}
+
+fn has_dictionary(column: &ArrayRef) -> bool {
+    match column.data_type() {
+        DataType::Dictionary(..) => true,
+        plain if plain.is_primitive() => false,
+        _ => column.to_data().child_data().iter().any(|child| has_dictionary(&make_array(child.clone()))),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::element::{Element, Signal};
 use crate::exchange::{ChannelWriter, EdgeBuffers, EdgeStage, OutputFactory};
 use crate::stage::StageBox;
 
-/// Heavier batches are split. Credit within a process counts batches, so this bounds the bytes in a channel.
+/// Heavier batches are split. Credit within a process counts batches, so this bounds the bytes that the rows in a channel refer to.
 const BYTES_MAX: usize = 1 << 20;
 /// Pieces that wait for one channel, at most: each has an overhead, and may keep a larger buffer alive.
 const PIECES_MAX: usize = 64;
@@ -143,13 +143,14 @@ impl Channel {
     }
 
     fn flush(&mut self) -> Result<()> {
-        let batch = match self.pieces.len() {
-            0 => return Ok(()),
-            1 => self.pieces.remove(0),
-            _ => ChangeBatch::concat(&self.pieces)?,
-        };
-        self.pieces.clear();
+        // Pieces that cannot be merged go one by one.
+        if self.pieces.len() > 1
+            && let Ok(merged) = ChangeBatch::concat(&self.pieces)
+        {
+            self.pieces.clear();
+            self.pieces.push(merged);
+        }
         (self.rows, self.bytes) = (0, 0);
-        self.writer.send(Element::Batch(Box::new(batch)))
+        self.pieces.drain(..).try_for_each(|batch| self.writer.send(Element::Batch(Box::new(batch))))
     }
 }

@@ -81,6 +81,10 @@ impl Hasher<'_> {
             LargeUtf8 => self.add(column.as_string::<i64>().iter().map(Option::unwrap_or_default)),
             BinaryView => self.add(column.as_binary_view().iter().map(Option::unwrap_or_default)),
             Binary => self.add(column.as_binary::<i32>().iter().map(Option::unwrap_or_default)),
+            LargeBinary => self.add(column.as_binary::<i64>().iter().map(Option::unwrap_or_default)),
+            FixedSizeBinary(_) => {
+                self.add(column.as_fixed_size_binary().iter().map(Option::unwrap_or_default))
+            }
             _ => return None,
         }
         Some(())

@@ -1,14 +1,14 @@
 //! Lets a node whose *records* are whole batches read from or write to edges of those batches.
 //!
-//! So a `Source<Record = B>` or a `Sink<B>` works for any kind of batch `B`, with the splits, watermarks and commits of typed streams.
+//! So a `Source<Record = ChangeBatch>` or a `Sink<ChangeBatch>` has the splits, watermarks and commits of typed streams.
 
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::task::Context;
 
 use flott_schema::Result;
 
-use crate::batch::{Batch, BatchDecoder, DataBatch, decoder_of};
+use super::batch::ChangeBatch;
+use crate::batch::{Batch, BatchDecoder, NO_TIMESTAMP, Timestamps, decoder_of};
 use crate::context::{OperatorContext, OperatorMetrics, count};
 use crate::element::Signal;
 use crate::program::{Built, Node, NodeFactory, NodeOutputs};
@@ -24,26 +24,29 @@ pub enum Sides {
     Both,
 }
 
-/// Has `node` take or give `B` where it took or gave `Batch<B>`.
-pub fn over_batches<B: DataBatch>(node: &mut Node, sides: Sides) {
-    node.factory = Arc::new(OverBatches::<B> { inner: node.factory.clone(), sides, batch: PhantomData });
+/// Has `node` take or give `ChangeBatch` where it took or gave `Batch<ChangeBatch>`.
+pub fn over_batches(node: &mut Node, sides: Sides) {
+    node.factory = Arc::new(OverBatches { inner: node.factory.clone(), sides });
 }
 
-struct OverBatches<B> {
+struct OverBatches {
     inner: Arc<dyn NodeFactory>,
     sides: Sides,
-    batch: PhantomData<fn(B)>,
 }
 
-impl<B: DataBatch> NodeFactory for OverBatches<B> {
+impl NodeFactory for OverBatches {
     fn build(&self, ctx: &OperatorContext, mut outputs: NodeOutputs) -> Result<Built> {
         if self.sides != Sides::Input {
-            let unwrap = Unwrap::<B> { next: outputs.next()?, metrics: ctx.metrics.clone() };
+            let unwrap = Unwrap {
+                is_source: self.boundedness().is_some(),
+                next: outputs.next()?,
+                metrics: ctx.metrics.clone(),
+            };
             outputs = NodeOutputs::of(StageBox::new(Box::new(unwrap)));
         }
         Ok(match self.inner.build(ctx, outputs)? {
             Built::Stage(stage) if self.sides != Sides::Output => {
-                Built::Stage(StageBox::new(Box::new(Wrap::<B> {
+                Built::Stage(StageBox::new(Box::new(Wrap {
                     next: stage.typed()?,
                     metrics: ctx.metrics.clone(),
                 })))
@@ -55,12 +58,12 @@ impl<B: DataBatch> NodeFactory for OverBatches<B> {
     fn head(&self, stage: StageBox) -> Result<Box<dyn Task>> {
         match self.sides {
             Sides::Output => self.inner.head(stage),
-            _ => Ok(Box::new(OneInputTask::<B>::new(stage.typed()?))),
+            _ => Ok(Box::new(OneInputTask::<ChangeBatch>::new(stage.typed()?))),
         }
     }
 
     fn decoder(&self, input: u16) -> BatchDecoder {
-        if self.sides == Sides::Output { self.inner.decoder(input) } else { decoder_of::<B>() }
+        if self.sides == Sides::Output { self.inner.decoder(input) } else { decoder_of::<ChangeBatch>() }
     }
 
     fn boundedness(&self) -> Option<Boundedness> {
@@ -85,19 +88,20 @@ impl<B: DataBatch> NodeFactory for OverBatches<B> {
 }
 
 /// The node counts a batch as one record; this adds the other rows. Counters wrap, so an empty batch takes its one back.
-fn uncounted(batch: &impl DataBatch) -> usize {
-    batch.record_count().wrapping_sub(1)
+fn uncounted(batch: &ChangeBatch) -> usize {
+    batch.len().wrapping_sub(1)
 }
 
-struct Wrap<B> {
-    next: Box<dyn Stage<Batch<B>>>,
+struct Wrap {
+    next: Box<dyn Stage<Batch<ChangeBatch>>>,
     metrics: Arc<OperatorMetrics>,
 }
 
-impl<B: DataBatch> Stage<B> for Wrap<B> {
-    fn push(&mut self, batch: B) -> Result<()> {
+impl Stage<ChangeBatch> for Wrap {
+    fn push(&mut self, batch: ChangeBatch) -> Result<()> {
         count(&self.metrics.records_in, uncounted(&batch));
-        self.next.push(Batch::of(vec![batch]))
+        let latest = batch.timestamps().max(batch.len()).unwrap_or(NO_TIMESTAMP);
+        self.next.push(Batch { records: vec![batch], timestamps: Timestamps::Same(latest) })
     }
 
     fn is_blocked(&self) -> bool {
@@ -107,16 +111,21 @@ impl<B: DataBatch> Stage<B> for Wrap<B> {
     delegate_to_stage!(next);
 }
 
-struct Unwrap<B> {
-    next: Box<dyn Stage<B>>,
+struct Unwrap {
+    /// Rows without timestamps get the one that a reader gave their batch.
+    is_source: bool,
+    next: Box<dyn Stage<ChangeBatch>>,
     metrics: Arc<OperatorMetrics>,
 }
 
-impl<B: DataBatch> Stage<Batch<B>> for Unwrap<B> {
-    fn push(&mut self, batches: Batch<B>) -> Result<()> {
-        batches.records.into_iter().try_for_each(|batch| {
+impl Stage<Batch<ChangeBatch>> for Unwrap {
+    fn push(&mut self, batches: Batch<ChangeBatch>) -> Result<()> {
+        batches.into_iter().try_for_each(|(mut batch, timestamp)| {
+            if self.is_source && *batch.timestamps() == Timestamps::default() {
+                batch = batch.with_timestamps(Timestamps::Same(timestamp))?;
+            }
             count(&self.metrics.records_out, uncounted(&batch));
-            if batch.record_count() > 0 { self.next.push(batch) } else { Ok(()) }
+            if batch.is_empty() { Ok(()) } else { self.next.push(batch) }
         })
     }
 

@@ -150,3 +150,17 @@ fn mistakes_are_named() {
         assert!(error.contains(part), "{error}");
     }
 }
+
+#[test]
+fn a_slice_of_lists_or_of_a_dictionary_is_encoded_without_the_rest() {
+    let pool: ArrayRef =
+        Arc::new(StringViewArray::from_iter_values((0..10_000).map(|n| format!("{n:0100}"))));
+    let item = Arc::new(Field::new_list_field(pool.data_type().clone(), false));
+    let lists = ListArray::new(item, arrow_buffer::OffsetBuffer::from_lengths([2; 5000]), pool.clone(), None);
+    let dictionary = DictionaryArray::new(Int32Array::from_iter_values(0..5000), pool);
+    let batch = ChangeBatch::new(5000, vec![Arc::new(lists), Arc::new(dictionary)]).unwrap().slice(70, 3);
+    let bytes = encoded(&batch);
+    assert!(ChangeBatch::concat(&[batch.clone(), batch.clone()]).is_err());
+    assert!(bytes.len() < 5000, "nine texts take {} bytes", bytes.len());
+    assert_eq!(ChangeBatch::decode(&bytes).unwrap(), batch);
+}

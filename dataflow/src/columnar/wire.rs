@@ -12,7 +12,7 @@ use arrow_array::{
     new_empty_array,
 };
 use arrow_buffer::{ArrowNativeType, BooleanBuffer, Buffer, NullBuffer};
-use arrow_schema::{DataType, Field, TimeUnit};
+use arrow_schema::{ArrowError, DataType, Field, TimeUnit};
 use serde::{Deserialize, Serialize, de, ser};
 
 use flott_schema::Result;
@@ -202,7 +202,8 @@ impl Writer<'_> {
                 column.as_struct().columns().iter().try_for_each(|field| self.column(field, depth + 1))?
             }
             Form::Ipc => {
-                let columns = RecordBatch::try_from_iter([("", column.clone())]).map_err(arrow_error)?;
+                let columns = RecordBatch::try_from_iter([("", compacted(column).map_err(arrow_error)?)])
+                    .map_err(arrow_error)?;
                 let mut stream = Vec::new();
                 ColumnarBatch { columns, timestamps: Timestamps::default() }.encode(&mut stream)?;
                 encode_value(&stream.len(), self.bytes)?;
@@ -251,6 +252,26 @@ impl Writer<'_> {
         }
         Ok(())
     }
+}
+
+/// Without the texts and dictionary values that no row refers to: IPC would write all of them for every slice.
+fn compacted(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let column = match column.data_type() {
+        DataType::Utf8View => return Ok(Arc::new(column.as_string_view().gc())),
+        DataType::BinaryView => return Ok(Arc::new(column.as_binary_view().gc())),
+        DataType::Dictionary(..) => {
+            arrow_select::dictionary::garbage_collect_any_dictionary(column.as_any_dictionary())?
+        }
+        DataType::List(_) | DataType::LargeList(_) | DataType::Map(..) => {
+            arrow_select::take::take(column, &UInt32Array::from_iter_values(0..column.len() as u32), None)?
+        }
+        DataType::Struct(_) | DataType::FixedSizeList(..) => column.clone(),
+        _ => return Ok(column.clone()),
+    };
+    let data = column.to_data();
+    let children = data.child_data().iter().map(|child| Ok(compacted(&make_array(child.clone()))?.to_data()));
+    let children = children.collect::<Result<_, ArrowError>>()?;
+    data.into_builder().child_data(children).build().map(make_array)
 }
 
 struct Reader<'a> {
