@@ -42,7 +42,7 @@ step_test() {
   install_for_tests krb5-kdc krb5-admin-server krb5-user
   # The examples are programs that tests run; `cargo test --tests` alone would not build them.
   cargo build --locked --workspace --exclude flott-benches --quiet --examples
-  cargo test --locked --workspace --exclude flott-benches --quiet --lib --bins --tests
+  cargo test --locked --workspace --exclude flott-benches --quiet --no-fail-fast --lib --bins --tests
 }
 step_doc() { cargo test --locked --workspace --exclude flott-benches --quiet --doc; }
 # The dashboard stands in the tree as it is built, for all who have no Node: it must be what its sources give.
