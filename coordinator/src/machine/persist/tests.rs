@@ -233,6 +233,7 @@ fn events() -> Vec<(&'static str, Event)> {
             launch(2, |name| LaunchReport::Refused { name, reason: "no such queue".into(), for_good: true }),
         ),
         ("launch_lost", launch(3, |name| LaunchReport::Lost { name, reason: "exit code 1".into() })),
+        ("worker_draining", Event::WorkerDraining { worker: WorkerId(2), at_ms: 1_021 }),
         (
             "worker_released",
             Event::WorkerReleased {
