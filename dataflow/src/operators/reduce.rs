@@ -21,9 +21,6 @@ use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
 use crate::stage::{Flow, StageBox};
 use crate::state::{StoredTable, UpdateTable};
 
-/// Keys that are looked up before their values are updated. Without stores into the table between them, the processor overlaps the lookups.
-const LOOKED_UP_AT_ONCE: usize = 32;
-
 /// What a reduce needs of the table of its values.
 trait Values<K, V> {
     fn is_large(&self) -> bool;
@@ -155,35 +152,21 @@ fn reduce_known<S: KeySelector<T>, T: Clone, V: Values<S::Key, T>>(
     seen: &mut impl FnMut(&mut T, &T),
     hash_of: impl Fn(&V, usize, &T) -> u64,
 ) -> usize {
-    let mut first = 0;
-    let mut positions = [0; LOOKED_UP_AT_ONCE];
-    while first < records.len() {
-        let (mut found, mut missing) = (0, None);
-        for (position, record) in positions.iter_mut().zip(&records[first..]) {
-            let hash = hash_of(table, first + found, record);
-            let Some(at) = table.find(hash, selector.key(record).borrow()) else {
-                missing = Some(hash);
-                break;
-            };
-            *position = at;
-            found += 1;
-        }
-        for (position, record) in positions[..found].iter().zip(&mut records[first..]) {
-            let value = table.value_mut(*position);
-            reduce(value, record);
-            seen(record, value);
-        }
-        first += found;
-        // Last, because it voids positions.
-        if let Some(hash) = missing {
-            if !table.is_known() {
-                break;
+    let count = records.len();
+    for (index, record) in records.iter_mut().enumerate() {
+        let hash = hash_of(table, index, record);
+        let found = table.find(hash, selector.key(record).borrow());
+        match found {
+            Some(position) => {
+                let value = table.value_mut(position);
+                reduce(value, record);
+                seen(record, value);
             }
-            insert(selector, table, hash, &records[first]);
-            first += 1;
+            None if table.is_known() => insert(selector, table, hash, record),
+            None => return index,
         }
     }
-    first
+    count
 }
 
 /// The first record of a key is its value.
