@@ -33,9 +33,14 @@ impl Leaves for AllNumbers {
 impl<T: Serialize> Encoder<T> for JsonEncoder {
     fn encode(&mut self, records: &[T], _first_of_file: bool, bytes: &mut Vec<u8>) -> Result<()> {
         for record in records {
-            serde_json::to_writer(&mut *bytes, &Changed(record, AllNumbers)).map_err(|error| {
-                Error::user(format!("a {} cannot be written as JSON: {error}", std::any::type_name::<T>()))
-            })?;
+            if !super::quick::write(record, bytes) {
+                serde_json::to_writer(&mut *bytes, &Changed(record, AllNumbers)).map_err(|error| {
+                    Error::user(format!(
+                        "a {} cannot be written as JSON: {error}",
+                        std::any::type_name::<T>()
+                    ))
+                })?;
+            }
             bytes.push(b'\n');
         }
         Ok(())

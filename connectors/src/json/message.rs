@@ -86,6 +86,19 @@ impl<T: DeserializeOwned + 'static> MessageDecoder for JsonMessages<T> {
 
     #[inline]
     fn decode(&mut self, message: &[u8], records: &mut Vec<T>) -> Result<Taken, Undecodable> {
+        if self.holds == Holds::Value
+            && let Some(record) = quick::parse(message)
+        {
+            records.push(record);
+            return Ok(Taken::Yes);
+        }
+        self.decode_any(message, records)
+    }
+}
+
+impl<T: DeserializeOwned> JsonMessages<T> {
+    #[inline(never)]
+    fn decode_any(&self, message: &[u8], records: &mut Vec<T>) -> Result<Taken, Undecodable> {
         let text = without_mark(message);
         if text.iter().all(u8::is_ascii_whitespace) {
             return Ok(Taken::Yes);
@@ -250,6 +263,9 @@ impl<T: Serialize + 'static> MessageEncoder<T> for JsonMessages<T> {
 /// Appends a value; an error names the field, and appends nothing.
 #[inline]
 pub fn write<T: Serialize>(value: &T, message: &mut Vec<u8>) -> Result<()> {
+    if quick::write(value, message) {
+        return Ok(());
+    }
     let before = message.len();
     if let Err(error) = Encoder::encode(&mut JsonEncoder, std::slice::from_ref(value), true, message) {
         let error = name_field(error, &message[before..]);

@@ -1,6 +1,7 @@
-//! JSON as programs write it, read in one pass. What is unusual or wrong is left to `serde_json`, which reads the same values from the same text, and says
-//! what is wrong; it is slower by half.
+//! Fast paths for reading and writing ordinary JSON. Unusual or invalid input falls back to `serde_json`,
+//! which produces the same results and reports the errors.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::LazyLock;
 
@@ -9,8 +10,10 @@ use serde::de::{self, DeserializeOwned, Deserializer, IgnoredAny, IntoDeserializ
 
 mod parts;
 mod reader;
+mod scan;
 #[cfg(test)]
 mod tests;
+mod writer;
 
 use parts::{Parts, Variant};
 use reader::{Number, Reader};
@@ -18,12 +21,19 @@ use reader::{Number, Reader};
 /// Reads a value; `None` if `serde_json` has to.
 #[inline]
 pub fn parse<T: DeserializeOwned>(text: &[u8]) -> Option<T> {
-    let mut reader = Reader::new(std::str::from_utf8(text).ok()?);
+    let mut reader = Reader::new(text);
     let value = T::deserialize(&mut reader).ok()?;
     reader.is_at_end().then_some(value)
 }
 
-/// Something is unusual, or wrong.
+/// Appends a value. Returns `false`, with `bytes` unchanged, if `serde_json` has to write it.
+#[inline]
+pub fn write<T: serde::Serialize>(value: &T, bytes: &mut Vec<u8>) -> bool {
+    let before = bytes.len();
+    value.serialize(writer::Writer(bytes)).inspect_err(|_| bytes.truncate(before)).is_ok()
+}
+
+/// The fast path does not apply.
 #[derive(Debug)]
 pub struct Unusual;
 
@@ -36,6 +46,12 @@ impl fmt::Display for Unusual {
 }
 
 impl std::error::Error for Unusual {}
+
+impl serde::ser::Error for Unusual {
+    fn custom<T: fmt::Display>(_why: T) -> Self {
+        Unusual
+    }
+}
 
 impl de::Error for Unusual {
     fn custom<T: fmt::Display>(_why: T) -> Self {
@@ -71,8 +87,8 @@ macro_rules! strings {
         $(#[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
             match self.string()? {
-                Ok(text) => visitor.visit_borrowed_str(text),
-                Err(text) => visitor.visit_string(text),
+                Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
+                Cow::Owned(text) => visitor.visit_string(text),
             }
         })*
     };
@@ -151,7 +167,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     #[inline]
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.next()? {
-            b'[' => self.within(b']', |reader| visitor.visit_seq(Parts { reader, is_first: true })),
+            b'[' => {
+                self.within(b']', |reader| visitor.visit_seq(Parts { reader, is_first: true, expected: &[] }))
+            }
             _ => Err(Unusual),
         }
     }
@@ -172,7 +190,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     #[inline]
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.next()? {
-            b'{' => self.within(b'}', |reader| visitor.visit_map(Parts { reader, is_first: true })),
+            b'{' => {
+                self.within(b'}', |reader| visitor.visit_map(Parts { reader, is_first: true, expected: &[] }))
+            }
             _ => Err(Unusual),
         }
     }
@@ -181,10 +201,13 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         _name: &'static str,
-        _fields: &'static [&'static str],
+        expected: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        if self.next()? == b'[' { self.deserialize_seq(visitor) } else { self.deserialize_map(visitor) }
+        match self.next()? {
+            b'{' => self.within(b'}', |reader| visitor.visit_map(Parts { reader, is_first: true, expected })),
+            _ => self.deserialize_seq(visitor),
+        }
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -196,8 +219,8 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         match self.next()? {
             b'{' => self.within(b'}', |reader| visitor.visit_enum(Variant(reader))),
             _ => match self.string()? {
-                Ok(text) => visitor.visit_enum(BorrowedStrDeserializer::new(text)),
-                Err(text) => visitor.visit_enum(text.into_deserializer()),
+                Cow::Borrowed(text) => visitor.visit_enum(BorrowedStrDeserializer::new(text)),
+                Cow::Owned(text) => visitor.visit_enum(text.into_deserializer()),
             },
         }
     }

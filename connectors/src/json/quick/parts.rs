@@ -1,5 +1,7 @@
 //! Lists, objects and variants, part by part.
 
+use std::borrow::Cow;
+
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
@@ -12,6 +14,8 @@ use super::{Result, Unusual};
 pub struct Parts<'r, 'de> {
     pub reader: &'r mut Reader<'de>,
     pub is_first: bool,
+    /// The fields that probably follow, in order.
+    pub expected: &'static [&'static str],
 }
 
 impl<'de> SeqAccess<'de> for Parts<'_, 'de> {
@@ -32,7 +36,10 @@ impl<'de> MapAccess<'de> for Parts<'_, 'de> {
     #[inline]
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
         match self.reader.has_another(&mut self.is_first, b'}')? {
-            true => seed.deserialize(Key(&mut *self.reader)).map(Some),
+            true => {
+                let len = self.expected.split_off_first().map_or(usize::MAX, |name| name.len());
+                seed.deserialize(Key(&mut *self.reader, len)).map(Some)
+            }
             false => Ok(None),
         }
     }
@@ -44,8 +51,8 @@ impl<'de> MapAccess<'de> for Parts<'_, 'de> {
     }
 }
 
-/// The name in an entry of an object.
-struct Key<'r, 'de>(&'r mut Reader<'de>);
+/// An object key, and its probable length.
+struct Key<'r, 'de>(&'r mut Reader<'de>, usize);
 
 macro_rules! numeric_keys {
     ($($method:ident)*) => {
@@ -68,7 +75,10 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
 
     #[inline]
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.0.deserialize_str(visitor)
+        match self.0.string_of(self.1)? {
+            Cow::Borrowed(name) => visitor.visit_borrowed_str(name),
+            Cow::Owned(name) => visitor.visit_string(name),
+        }
     }
 
     numeric_keys! {

@@ -1,144 +1,141 @@
-//! The text, and how far it is read: strings, numbers and what stands between them.
+//! The tokenizer: strings, numbers and punctuation.
+//!
+//! Hot methods are always inlined and cold paths take no `self`, so the position can stay in a register.
+//! Debug builds do not inline, which keeps the stack frames of nested values small.
 
+use std::borrow::Cow;
+
+use super::scan::{is_plain_ascii_of, leading_digits, needs_escape, plain_ascii_end};
 use super::{Result, Unusual};
 
-/// As that of `serde_json`.
+/// The same limit as `serde_json`'s.
 const DEPTH_MAX: u8 = 127;
 /// Powers of ten that floats hold exactly.
-const POWERS: [f64; 23] = [
+const POWERS: [f64; 20] = [
     1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18,
-    1e19, 1e20, 1e21, 1e22,
+    1e19,
 ];
+const SCALES: [u64; 9] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
 
-/// A text on its way.
+/// A position in a JSON text. UTF-8 is validated string by string; all other tokens are ASCII.
 pub struct Reader<'de> {
-    text: &'de str,
+    text: &'de [u8],
     at: usize,
     depth: u8,
 }
 
-/// What JSON tells apart.
 pub enum Number {
     Positive(u64),
     Negative(i64),
     Float(f64),
 }
 
-/// The first byte of a word, if any, that ends a plain piece of a string: a quote, a backslash or a control character. Bytes behind it may be taken for
-/// one as well.
-#[inline]
-fn ends(word: u64) -> u64 {
-    const ONES: u64 = u64::MAX / 255;
-    let quote = word ^ (ONES * b'"' as u64);
-    let backslash = word ^ (ONES * b'\\' as u64);
-    let zeros = (quote.wrapping_sub(ONES) & !quote) | (backslash.wrapping_sub(ONES) & !backslash);
-    (zeros | (word.wrapping_sub(ONES * 0x20) & !word)) & (ONES * 0x80)
-}
-
 impl<'de> Reader<'de> {
-    /// Begins.
-    #[inline]
-    pub fn new(text: &'de str) -> Self {
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub fn new(text: &'de [u8]) -> Self {
         Reader { text, at: 0, depth: 0 }
     }
 
-    /// Whether nothing is left but blanks.
-    #[inline]
+    /// Whether only whitespace is left.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn is_at_end(&mut self) -> bool {
-        self.skip_blanks();
-        self.at == self.text.len()
+        self.next().is_err()
     }
 
-    /// The text of what `read` reads, which begins with no blank.
+    /// Calls `read`, and also returns the text that it consumed, without leading whitespace.
     pub fn text_of<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<(&'de str, T)> {
         self.next()?;
         let start = self.at;
         let value = read(self)?;
-        Ok((&self.text[start..self.at], value))
+        Ok((str::from_utf8(&self.text[start..self.at]).map_err(|_| Unusual)?, value))
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn peek(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
+        self.text.get(self.at).copied()
     }
 
-    #[inline]
-    fn skip_blanks(&mut self) {
-        while let Some(b' ' | b'\n' | b'\t' | b'\r') = self.peek() {
+    /// Skips whitespace and peeks.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub fn next(&mut self) -> Result<u8> {
+        loop {
+            let byte = self.peek().ok_or(Unusual)?;
+            if byte > b' ' {
+                return Ok(byte);
+            }
+            std::hint::cold_path();
+            if !matches!(byte, b' ' | b'\n' | b'\t' | b'\r') {
+                return Ok(byte);
+            }
             self.at += 1;
         }
     }
 
-    /// The first byte of what comes next.
-    #[inline]
-    pub fn next(&mut self) -> Result<u8> {
-        self.skip_blanks();
-        self.peek().ok_or(Unusual)
-    }
-
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn take(&mut self, byte: u8) -> Result<()> {
-        if self.next()? != byte {
-            return Err(Unusual);
+        if self.peek() != Some(byte) {
+            std::hint::cold_path();
+            if self.next()? != byte {
+                return Err(Unusual);
+            }
         }
         self.at += 1;
         Ok(())
     }
 
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn word(&mut self, word: &str) -> Result<()> {
-        if !self.text.as_bytes()[self.at..].starts_with(word.as_bytes()) {
+        if !self.text[self.at..].starts_with(word.as_bytes()) {
             return Err(Unusual);
         }
         self.at += word.len();
         Ok(())
     }
 
-    /// Where the plain piece of a string ends that begins at `at`.
-    #[inline]
-    fn end_of_piece(&self, mut at: usize) -> Result<usize> {
-        let bytes = self.text.as_bytes();
-        while let Some(word) = bytes.get(at..).and_then(|rest| rest.first_chunk::<8>()) {
-            let ends = ends(u64::from_le_bytes(*word));
-            if ends != 0 {
-                return Ok(at + ends.trailing_zeros() as usize / 8);
-            }
-            at += 8;
-        }
-        while *bytes.get(at).ok_or(Unusual)? >= b' ' && !matches!(bytes[at], b'"' | b'\\') {
-            at += 1;
-        }
-        Ok(at)
-    }
-
-    /// A string without escapes, or with them.
-    #[inline]
-    pub fn string(&mut self) -> Result<std::result::Result<&'de str, String>> {
+    /// A string: borrowed if it has no escapes.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub fn string(&mut self) -> Result<Cow<'de, str>> {
         self.take(b'"')?;
         let start = self.at;
-        let end = self.end_of_piece(start)?;
-        if self.text.as_bytes()[end] == b'"' {
+        let end = plain_ascii_end(self.text, start);
+        if self.text.get(end) == Some(&b'"') {
             self.at = end + 1;
-            return self.text.get(start..end).map(Ok).ok_or(Unusual);
+            // SAFETY: `plain_ascii_end` stops at the first byte that is not ASCII.
+            return Ok(Cow::Borrowed(unsafe { str::from_utf8_unchecked(&self.text[start..end]) }));
         }
-        self.escaped(start, end).map(Err)
-    }
-
-    #[cold]
-    fn escaped(&mut self, start: usize, mut end: usize) -> Result<String> {
-        while self.text.as_bytes()[end] != b'"' {
-            if self.text.as_bytes()[end] != b'\\' {
-                return Err(Unusual);
-            }
-            end = self.end_of_piece(end + 2)?;
-        }
+        let (string, end) = general_string(self.text, start, end)?;
         self.at = end + 1;
-        serde_json::from_str(self.text.get(start - 1..=end).ok_or(Unusual)?).map_err(|_| Unusual)
+        Ok(string)
     }
 
-    /// Digits, which are added to a number while it has room.
-    #[inline]
+    /// Like [`Self::string`], with a guess of the length. If it is right, the next position does not depend on
+    /// the scan, and the processor can run ahead.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub fn string_of(&mut self, len: usize) -> Result<Cow<'de, str>> {
+        if let Some([b'"', block @ ..]) =
+            self.text.get(self.at..self.at + 17).and_then(<[u8]>::first_chunk::<17>)
+            && is_plain_ascii_of(block, len)
+        {
+            self.at += len + 2;
+            // SAFETY: these bytes are ASCII.
+            return Ok(Cow::Borrowed(unsafe { str::from_utf8_unchecked(&block[..len]) }));
+        }
+        self.string()
+    }
+
+    /// Appends digits to a number, which wraps after 19 of them. Returns their count.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn digits(&mut self, number: &mut u64) -> usize {
         let start = self.at;
+        while let Some(word) = self.text.get(self.at..self.at + 8).and_then(<[u8]>::first_chunk) {
+            let (count, value) = leading_digits(word);
+            *number = number.wrapping_mul(SCALES[count]).wrapping_add(value);
+            if count < 8 {
+                self.at += count;
+                return self.at - start;
+            }
+            self.at += 8;
+        }
         while let Some(digit @ b'0'..=b'9') = self.peek() {
             *number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
             self.at += 1;
@@ -146,14 +143,17 @@ impl<'de> Reader<'de> {
         self.at - start
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn number(&mut self) -> Result<Number> {
         let is_negative = self.next()? == b'-';
         let start = self.at;
-        self.at += usize::from(is_negative);
+        if is_negative {
+            std::hint::cold_path();
+            self.at += 1;
+        }
         let (mut value, first) = (0, self.peek());
         let whole = self.digits(&mut value);
-        if whole == 0 || (whole > 1 && first == Some(b'0')) {
+        if whole == 0 || (first == Some(b'0') && whole > 1) {
             return Err(Unusual);
         }
         if let Some(b'.' | b'e' | b'E') = self.peek() {
@@ -168,7 +168,7 @@ impl<'de> Reader<'de> {
         }
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn fraction(&mut self, start: usize, is_negative: bool, mut value: u64, whole: usize) -> Result<f64> {
         let mut places = 0;
         if self.peek() == Some(b'.') {
@@ -179,27 +179,18 @@ impl<'de> Reader<'de> {
             }
         }
         let has_exponent = matches!(self.peek(), Some(b'e' | b'E'));
-        // Both are exact, so that the quotient is the float that is nearest to the text.
-        if !has_exponent
-            && whole + places <= 19
-            && value <= 1 << f64::MANTISSA_DIGITS
-            && places < POWERS.len()
-        {
+        // Both operands are exact, so the quotient is correctly rounded.
+        if !has_exponent && whole + places <= 19 && value <= 1 << f64::MANTISSA_DIGITS {
             let value = value as f64 / POWERS[places];
             return Ok(if is_negative { -value } else { value });
         }
-        if has_exponent {
-            self.at += 1;
-            self.at += usize::from(matches!(self.peek(), Some(b'+' | b'-')));
-            if self.digits(&mut value) == 0 {
-                return Err(Unusual);
-            }
-        }
-        self.text[start..self.at].parse().ok().filter(|value: &f64| value.is_finite()).ok_or(Unusual)
+        let (value, end) = general_float(self.text, start, self.at)?;
+        self.at = end;
+        Ok(value)
     }
 
-    /// A value that holds others.
-    #[inline]
+    /// Reads an array or object, from its opening bracket to `end`.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn within<T>(&mut self, end: u8, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.at += 1;
         self.depth += 1;
@@ -213,7 +204,7 @@ impl<'de> Reader<'de> {
     }
 
     /// Whether there is another element or entry.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn has_another(&mut self, is_first: &mut bool, end: u8) -> Result<bool> {
         let next = self.next()?;
         if next == end {
@@ -224,4 +215,36 @@ impl<'de> Reader<'de> {
         }
         Ok(true)
     }
+}
+
+/// A string that is plain ASCII only from `start` to `end`, and the position of its closing quote.
+#[cold]
+fn general_string(text: &[u8], start: usize, mut end: usize) -> Result<(Cow<'_, str>, usize)> {
+    let mut has_escapes = false;
+    loop {
+        end += text.get(end..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)).ok_or(Unusual)?;
+        if text[end] == b'"' {
+            break;
+        }
+        (has_escapes, end) = (true, end + 2);
+    }
+    let string = if has_escapes {
+        Cow::Owned(serde_json::from_slice(&text[start - 1..=end]).map_err(|_| Unusual)?)
+    } else if text[start..end].iter().fold(false, |found, byte| found | needs_escape(*byte)) {
+        return Err(Unusual);
+    } else {
+        Cow::Borrowed(str::from_utf8(&text[start..end]).map_err(|_| Unusual)?)
+    };
+    Ok((string, end))
+}
+
+/// A float whose mantissa spans `start` to `end`, and the position after its exponent.
+#[cold]
+fn general_float(text: &[u8], start: usize, mut end: usize) -> Result<(f64, usize)> {
+    if let Some(b'e' | b'E') = text.get(end) {
+        end += 1 + usize::from(matches!(text.get(end + 1), Some(b'+' | b'-')));
+        end += text[end..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+    }
+    let value = str::from_utf8(&text[start..end]).ok().and_then(|text| text.parse::<f64>().ok());
+    Ok((value.filter(|value| value.is_finite()).ok_or(Unusual)?, end))
 }

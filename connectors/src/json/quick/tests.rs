@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use proptest::prelude::*;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::parse;
 
-#[derive(Debug, PartialEq, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Row {
     id: u64,
     name: String,
@@ -22,7 +22,7 @@ struct Row {
     counts: BTreeMap<i32, bool>,
 }
 
-#[derive(Debug, PartialEq, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 enum Kind {
     Plain,
     Of(String),
@@ -165,5 +165,48 @@ proptest! {
         let at = at.index(text.len());
         text[at] = byte;
         check::<Value>(&text, true);
+    }
+}
+
+#[track_caller]
+fn check_written<T: Serialize>(value: &T) -> Vec<u8> {
+    let mut bytes = b",".to_vec();
+    assert!(super::write(value, &mut bytes));
+    assert_eq!(str::from_utf8(&bytes[1..]).unwrap(), serde_json::to_string(value).unwrap());
+    bytes.split_off(1)
+}
+
+#[test]
+fn the_writer_leaves_no_partial_output() {
+    #[derive(Serialize)]
+    struct Quoted {
+        #[serde(rename = "a\"b")]
+        field: u8,
+    }
+    let mut bytes = b"x".to_vec();
+    assert!(!super::write(&(1, f64::NAN), &mut bytes));
+    assert!(!super::write(&Quoted { field: 1 }, &mut bytes));
+    assert!(!super::write(&BTreeMap::from([((1, 2), 3)]), &mut bytes));
+    assert_eq!(bytes, b"x");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(11), cases: 2000, ..ProptestConfig::default() })]
+
+    #[test]
+    fn structs_are_written_and_read_like_serde_json_does(
+        (id, price, small) in (any::<u64>(), any::<f64>(), any::<Option<f32>>()),
+        name in "[a-z,]{0,40}|.{0,20}",
+        tags in prop::collection::vec(any::<(i8, char)>(), 0..3),
+        counts in prop::collection::btree_map(any::<i32>(), any::<bool>(), 0..3),
+        (at, byte) in any::<(prop::sample::Index, u8)>(),
+    ) {
+        let kinds = [Kind::Plain, Kind::Of(name.clone()), Kind::Pair(0, byte), Kind::Named { a: id as i64 }];
+        let kind = kinds.into_iter().nth(id as usize % 5);
+        let mut text = check_written(&Row { id: id >> (1 + id % 63), name, price, small, tags, kind, counts });
+        check::<Row>(&text, false);
+        *at.get_mut(&mut text) = byte;
+        check::<Row>(&text, true);
+        check::<Row>(&text[..at.index(text.len())], true);
     }
 }
