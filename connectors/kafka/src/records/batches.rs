@@ -119,7 +119,7 @@ impl Chunk {
 
 impl Batch {
     /// The record at `at`, how many milliseconds it is behind the first, and where the next one begins.
-    #[inline]
+    #[inline(always)]
     pub(super) fn record(&self, at: usize) -> Option<(Record<'_>, i64, usize)> {
         let mut rest = self.records.get(at..)?;
         let length = usize::try_from(varint(&mut rest)?).ok()?;
@@ -312,25 +312,25 @@ impl Aborted {
 }
 
 /// A number of up to ten bytes, zigzag.
-#[inline]
+#[inline(always)]
 pub fn varint(bytes: &mut &[u8]) -> Option<i64> {
-    let (mut value, mut shift) = (0u64, 0);
-    loop {
-        let (&byte, rest) = bytes.split_first()?;
-        *bytes = rest;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some((value >> 1) as i64 ^ -((value & 1) as i64));
-        }
-        shift += 7;
-        if shift > 63 {
-            return None;
-        }
-    }
+    let (value, rest) = match *bytes {
+        [low @ ..0x80, rest @ ..] => (u64::from(*low), rest),
+        [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
+        long => long_varint(long)?,
+    };
+    *bytes = rest;
+    Some((value >> 1) as i64 ^ -((value & 1) as i64))
+}
+
+#[cold]
+fn long_varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (number, rest) = bytes.split_at(bytes.iter().take(10).position(|byte| *byte < 0x80)? + 1);
+    Some((number.iter().rfold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)), rest))
 }
 
 /// Bytes behind their length; a length of -1 stands for nothing.
-#[inline]
+#[inline(always)]
 fn sized<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let length = varint(bytes)?;
     if length < 0 {

@@ -63,7 +63,9 @@ fn number_len(number: i64) -> usize {
 #[inline]
 pub fn put_sized(part: Option<&[u8]>, bytes: &mut Vec<u8>) {
     put_number(part.map_or(-1, |part| part.len() as i64), bytes);
-    bytes.extend_from_slice(part.unwrap_or_default());
+    if let Some(part) = part {
+        bytes.extend_from_slice(part);
+    }
 }
 
 #[inline]
@@ -102,7 +104,10 @@ impl Pack {
         put_number(number, bytes);
         put_sized(key, bytes);
         put_sized(value, bytes);
-        bytes.extend_from_slice(headers);
+        match headers {
+            [count] => bytes.push(*count),
+            _ => bytes.extend_from_slice(headers),
+        }
         self.count += 1;
     }
 

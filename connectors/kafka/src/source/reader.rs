@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use flott_connectors::bad_record::BadRecords;
 use flott_connectors::message::Taken;
-use flott_dataflow::batch::{Batch, NO_TIMESTAMP};
+use flott_dataflow::batch::{Batch, NO_TIMESTAMP, Timestamps};
 use flott_dataflow::context::{OperatorContext, count};
 use flott_dataflow::source::{SourceReader, SplitId, SplitRead};
 use flott_schema::{Error, ErrorKind, Result};
@@ -216,6 +216,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         let split = &mut open.split;
         let (topic, partition) = (split.partition.topic.clone(), split.partition.partition);
         let mut batch = Batch::with_capacity(max_records);
+        let mut timestamps = Vec::with_capacity(max_records);
         let mut is_left = true;
         while batch.records.len() < max_records {
             let next = chunk.next().map_err(|damage| {
@@ -244,7 +245,6 @@ impl<D: KafkaDecoder> KafkaReader<D> {
                     value: record.value,
                     headers: Headers::new(record.headers),
                 };
-                let before = batch.len();
                 match self.decoder.decode(&message, &mut batch.records) {
                     Ok(Taken::Yes) => {}
                     Ok(Taken::NotYet) => {
@@ -253,18 +253,23 @@ impl<D: KafkaDecoder> KafkaReader<D> {
                     }
                     Err(why) => reject(&mut self.bad, &split.partition, offset, &why, message.value)?,
                 }
-                let timestamp = message.timestamp_ms.unwrap_or(NO_TIMESTAMP);
-                (before..batch.records.len()).for_each(|at| batch.timestamps.push(at, timestamp));
+                while timestamps.len() < batch.records.len() {
+                    timestamps.push(message.timestamp_ms.unwrap_or(NO_TIMESTAMP));
+                }
                 split.next = offset + 1;
             }
             chunk.advance(behind);
         }
-        let before = batch.len();
         if let Err(why) = self.decoder.end_batch(&mut batch.records) {
             reject(&mut self.bad, &split.partition, split.next - 1, &why, None)?;
         }
-        let last = batch.timestamps.max(before).unwrap_or(NO_TIMESTAMP);
-        (before..batch.records.len()).for_each(|at| batch.timestamps.push(at, last));
+        if timestamps.len() != batch.len() {
+            timestamps.resize(batch.len(), timestamps.iter().copied().max().unwrap_or(NO_TIMESTAMP));
+        }
+        batch.timestamps = match timestamps.split_first() {
+            Some((first, others)) if others.iter().all(|other| other == first) => Timestamps::Same(*first),
+            _ => Timestamps::Each(timestamps),
+        };
         if split.is_read() {
             self.end(id);
         } else if is_left {

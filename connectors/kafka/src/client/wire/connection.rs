@@ -12,6 +12,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, StrBytes};
 use openssl::ssl::SslStream;
 use rdkafka::types::RDKafkaErrorCode as Code;
+use socket2::SockRef;
 
 use flott_schema::{Context, Error, ErrorKind, Result};
 
@@ -36,6 +37,20 @@ impl Timed {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "no answer in time"));
         }
         Ok(remaining)
+    }
+
+    /// Reads once into spare capacity, which `Read` would zero first.
+    fn append_to(&mut self, bytes: &mut Vec<u8>, most: usize) -> io::Result<usize> {
+        loop {
+            self.socket.set_read_timeout(Some(self.remaining()?))?;
+            let read = match SockRef::from(&self.socket).recv(&mut bytes.spare_capacity_mut()[..most]) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                read => in_time(read)?,
+            };
+            // SAFETY: `recv` has initialized that many bytes.
+            unsafe { bytes.set_len(bytes.len() + read) };
+            return Ok(read);
+        }
     }
 }
 
@@ -90,12 +105,12 @@ impl Line {
         // The system gives memory as bytes come: the length may be a lie.
         let mut bytes = Vec::with_capacity(length);
         while bytes.len() < length {
-            let wanted = (length - bytes.len()).min(PIECE) as u64;
+            let wanted = (length - bytes.len()).min(PIECE);
             let read = match self {
-                Line::Plain(line) => line.take(wanted).read_to_end(&mut bytes)?,
-                Line::Encrypted(line) => (&mut **line).take(wanted).read_to_end(&mut bytes)?,
+                Line::Plain(line) => line.append_to(&mut bytes, wanted)?,
+                Line::Encrypted(line) => (&mut **line).take(wanted as u64).read_to_end(&mut bytes)?,
             };
-            if (read as u64) < wanted {
+            if read == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }

@@ -16,7 +16,7 @@ const FOLLOWERS_MS: u64 = 30_000;
 /// No request is given up sooner.
 const ANSWER_MIN: Duration = Duration::from_secs(5);
 /// What one request may hold; brokers take 100 MiB by default.
-const REQUEST_MAX_BYTES: usize = 16 << 20;
+const REQUEST_MAX_BYTES: usize = 4 << 20;
 
 #[derive(Clone, Debug)]
 pub struct Settings {
