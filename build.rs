@@ -1,4 +1,5 @@
-//! Links the `flott` command without line tables in release builds: they are half of its size, and it runs no code of jobs.
+//! Links the `flott` command without line tables in release builds: they are half its size, and it runs no
+//! job code.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

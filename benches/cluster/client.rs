@@ -1,4 +1,4 @@
-//! Submits and watches jobs, by the `flott` command and the REST API.
+//! Submits and monitors jobs through the `flott` command and the REST API.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -17,7 +17,7 @@ pub struct Client {
     pub address: String,
     pub flott: PathBuf,
     program: PathBuf,
-    /// The secret of a cluster that has one.
+    /// The cluster's secret, if any.
     pub token: Option<String>,
 }
 
@@ -47,7 +47,7 @@ impl Client {
         text(command.output()?, arguments[0])
     }
 
-    /// Submits the test job that ends as `how` says; its id, and when the client was started.
+    /// Submits the test job in mode `how`. Returns the job id and the client's start time.
     pub fn submit(&self, parallelism: usize, how: &str) -> Result<(String, Instant)> {
         let started = Instant::now();
         let program = self.program.to_string_lossy();
@@ -68,7 +68,7 @@ impl Client {
         Ok((summary["job"].as_str().ok_or("a summary without job")?.to_string(), started))
     }
 
-    /// Waits until so many tasks of a job run; milliseconds since `started`.
+    /// Waits until `tasks` tasks of the job are running. Returns the milliseconds since `started`.
     pub fn until_running(&self, job: &str, tasks: u64, started: Instant) -> Result<f64> {
         loop {
             let overview: Value = serde_json::from_str(&self.flott(&["list", "-a", "--json"])?)?;

@@ -1,4 +1,4 @@
-//! What the dashboard costs a coordinator with 1,000 jobs, one of which runs 10,000 subtasks.
+//! Dashboard overhead on a coordinator with 1,000 jobs, one of which runs 10,000 subtasks.
 
 use std::time::Instant;
 
@@ -9,14 +9,14 @@ use crate::{Cluster, Figure, Result};
 const JOBS: usize = 1_000;
 const PARALLELISM: usize = 2_000;
 const REQUESTS: usize = 200;
-/// An open page repeats its requests so often.
+/// Polling interval of an open page.
 const REFRESH_MS: f64 = 3_000.0;
 
 pub fn measure() -> Result<Vec<Figure>> {
     let cluster = Cluster::start(4, PARALLELISM / 4)?;
     let (job, started) = cluster.client.submit(PARALLELISM, "wide")?;
     cluster.client.until_running(&job, 5 * PARALLELISM as u64, started)?;
-    // These wait for slots.
+    // These jobs wait for slots.
     for _ in 1..JOBS {
         cluster.client.submit(1, "wide")?;
     }
@@ -54,7 +54,7 @@ fn p99_ms(cluster: &Cluster, path: &str) -> Result<f64> {
     Ok(times[REQUESTS * 99 / 100 - 1].as_secs_f64() * 1e3)
 }
 
-/// Of the coordinator, with all else that it does meanwhile.
+/// Total CPU time of the coordinator, including its other work.
 fn cpu_ms(cluster: &Cluster) -> Result<f64> {
     let process = std::fs::read_to_string(cluster.folder.join("log/flott-coordinator-1.pid"))?;
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.trim()))?;

@@ -1,8 +1,9 @@
-//! A cluster of processes on one host: how soon it is ready, how soon a job runs, what it takes while idle.
+//! A multi-process cluster on one host: startup time, job start time and idle footprint.
 //!
-//! `cargo build --release --bin flott --example test_job && cargo bench -p flott-benches --bench cluster` prints the figures beside their
-//! targets, with machine and settings. Ports are free ones, files are in a temporary folder, and nothing is left behind.
-//! `-- dashboard` adds the cost of the dashboard, which takes minutes; `-- yarn` a session on a local Hadoop.
+//! `cargo build --release --bin flott --example test_job && cargo bench -p flott-benches --bench cluster`
+//! prints the results and their targets, with machine and settings. It uses free ports and a temporary
+//! directory, and cleans up. `-- dashboard` adds the dashboard benchmark, which takes minutes; `-- yarn` adds
+//! a session on a local Hadoop.
 
 mod client;
 mod dashboard;
@@ -19,7 +20,7 @@ use client::Client;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Nothing here takes this long.
+/// Longer than any step should take.
 const DEADLINE: Duration = Duration::from_secs(60);
 const ROUNDS: usize = 5;
 
@@ -74,7 +75,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// A measured number beside what it should be below.
+/// A measurement and its target upper bound.
 struct Figure {
     name: String,
     measured: f64,
@@ -96,7 +97,7 @@ impl std::fmt::Display for Figure {
     }
 }
 
-/// Started by the scripts; ends with the value.
+/// Started by the scripts, stopped on drop.
 struct Cluster {
     folder: PathBuf,
     client: Client,
@@ -141,7 +142,7 @@ impl Cluster {
         text(command.output()?, name)
     }
 
-    /// Resident memory of a process of the scripts.
+    /// Resident memory of a process started by the scripts.
     fn resident_mb(&self, name: &str) -> Result<f64> {
         let process = fs::read_to_string(self.folder.join("log").join(format!("flott-{name}.pid")))?;
         let status = fs::read_to_string(format!("/proc/{}/status", process.trim()))?;
@@ -157,7 +158,7 @@ impl Drop for Cluster {
             eprintln!("the cluster in {} did not stop: {error}", self.folder.display());
             return;
         }
-        // A folder that stays is no harm.
+        // A leftover directory is harmless.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }

@@ -15,7 +15,7 @@ pub fn measure() -> Result<Vec<Figure>> {
     let conf = Path::new(line.strip_prefix("HADOOP_CONF_DIR=").ok_or("Hadoop does not start")?);
     // The first round uploads the binary.
     let rounds = round(conf).and_then(|_| (0..ROUNDS).map(|_| round(conf)).collect::<Result<Vec<_>>>());
-    // Closes its standard input, which ends it.
+    // Closes Hadoop's stdin, which stops it.
     hadoop.wait()?;
     let (starts, recoveries) = rounds?.into_iter().unzip();
     Ok(vec![
@@ -60,7 +60,7 @@ fn start_and_recovery(client: &Client, conf: &Path, started: Instant) -> Result<
     Ok((start_ms, client.until_running(&job, 1, Instant::now())?))
 }
 
-/// The worker that runs below the folder of this Hadoop.
+/// The worker process running under this Hadoop's directory.
 fn worker_process(conf: &Path) -> Option<u32> {
     let root = conf.parent()?;
     let found = std::fs::read_dir("/proc").ok()?.flatten().find(|entry| {
@@ -72,7 +72,7 @@ fn worker_process(conf: &Path) -> Option<u32> {
 }
 
 fn signal(process: u32, signal: i32) {
-    // SAFETY: kill takes numbers only.
+    // SAFETY: `kill` takes only integers.
     unsafe { libc::kill(process.cast_signed(), signal) };
 }
 

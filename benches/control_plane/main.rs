@@ -1,8 +1,9 @@
-//! The job state machine at the size it is built for: 1,000 workers, and a job of 100,000 subtasks that is placed, runs, loses
-//! a worker, starts again, and is cancelled. `cargo bench -p flott-benches --bench control_plane` prints what each step takes.
+//! The job state machine at its design scale: 1,000 workers, and a job of 100,000 subtasks that is scheduled,
+//! runs, loses a worker, restarts and is cancelled. `cargo bench -p flott-benches --bench control_plane`
+//! prints the cost of each step.
 //!
-//! Times are of one thread: what the clock says, and what the processor worked for it. Memory is what the process holds
-//! at most, above what it held before the first event.
+//! Times are the wall and CPU time of one thread. Memory is the process's peak, minus its usage before the
+//! first event.
 
 use std::error::Error;
 use std::fs;
@@ -28,7 +29,7 @@ const VERTICES: [&str; 4] = ["source", "parse", "count", "sink"];
 const JOB: JobId = JobId(1);
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // Cargo passes `--bench`; there is nothing to choose.
+    // Cargo passes `--bench`; there are no options.
     let before = memory_bytes("VmRSS")?;
     let mut cluster = Cluster { state: ClusterState::new(Limits::default()), now_ms: 0 };
     println!("{WORKERS} workers with {SLOTS} slots, and one to spare; {} subtasks", cluster.subtasks());
@@ -78,7 +79,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 type Step = Result<usize, Box<dyn Error>>;
 
-/// Prints what a step takes; it says how many events it was.
+/// Prints the cost of `step`, which returns its event count.
 fn measure(name: &str, step: impl FnOnce() -> Step) -> Result<(), Box<dyn Error>> {
     let (start, start_cpu_ms) = (Instant::now(), cpu_ms()?);
     let events = step()?;
@@ -120,7 +121,7 @@ impl Cluster {
         self.apply(Event::WorkerRegistered { worker, profile, at_ms: self.now_ms });
     }
 
-    /// A slot for each subtask: the vertices share none.
+    /// One slot per subtask: no slot sharing.
     fn submit(&mut self) -> Step {
         let vertex = |name: &&str| {
             let id = OperatorId::of_uid(name);
@@ -169,7 +170,7 @@ impl Cluster {
         }
     }
 
-    /// Every task that lives reports these states.
+    /// Every live task reports these states.
     fn report(&mut self, states: &[TaskState]) -> Step {
         let job = self.state.job(JOB).ok_or("the job is gone")?;
         let tasks = job.vertices().iter().flat_map(|vertex| vertex.tasks());
@@ -186,7 +187,7 @@ impl Cluster {
         Ok(events)
     }
 
-    /// One worker joins, so that there are slots enough, and one of the others is lost.
+    /// One worker joins, so that enough slots remain, then another is lost.
     fn lose_worker(&mut self) -> Step {
         self.register_one();
         let worker = *self.state.workers().keys().next().ok_or("no worker is registered")?;
@@ -207,7 +208,7 @@ impl Cluster {
         Ok(1)
     }
 
-    /// What a step must have led to.
+    /// Checks the job and task states after a step.
     fn expect(&self, state: JobState, tasks: TaskState) -> Result<(), Box<dyn Error>> {
         let job = self.state.job(JOB).ok_or("the job is gone")?;
         let there = job.counts().of(tasks) as usize;
@@ -219,14 +220,14 @@ impl Cluster {
     }
 }
 
-/// Processor time of this thread so far, of which there is one.
+/// CPU time of the process's only thread.
 fn cpu_ms() -> Result<u64, Box<dyn Error>> {
     let line = fs::read_to_string("/proc/self/schedstat")?;
     let nanoseconds = line.split_whitespace().next().ok_or("the kernel tells no processor time")?;
     Ok(nanoseconds.parse::<u64>()? / 1_000_000)
 }
 
-/// A line of what the kernel tells about the memory of this process.
+/// Reads a memory field of `/proc/self/status`.
 fn memory_bytes(field: &str) -> Result<u64, Box<dyn Error>> {
     let status = fs::read_to_string("/proc/self/status")?;
     let line = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));

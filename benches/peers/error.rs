@@ -1,4 +1,4 @@
-//! What can go wrong around a benchmark: files, child processes, engines that disagree.
+//! Benchmark errors: files, child processes, engines that disagree.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -54,7 +54,7 @@ impl BenchError {
         move |source| Self::File { action, path: path.to_owned(), source }
     }
 
-    /// For `map_err` on what an engine reports as text.
+    /// For `map_err` on an engine's string errors.
     pub fn engine(engine: &'static str) -> impl Fn(String) -> Self {
         move |reason| Self::Engine { engine, reason }
     }

@@ -1,4 +1,4 @@
-//! The hand-written loops: what the work itself costs on this machine, without an engine.
+//! Hand-written loops: the cost of the workload on this machine without an engine.
 
 use std::ops::Range;
 use std::thread;
@@ -17,8 +17,8 @@ const NAME: &str = "hand";
 
 pub const ENGINES: &[Engine] = &[Engine { name: NAME, role: Role::Bound, package: None, supports, run }];
 
-/// Where records of one key meet from several threads before the end, a loop would need an exchange and so be an engine:
-/// those cases have one thread.
+/// Cases that combine a key's records across threads before the end run single-threaded: the loop would need
+/// an exchange, which would make it an engine.
 fn supports(case: Case, threads: usize) -> bool {
     match case {
         Case::MapFilterMap | Case::TotalsSmall | Case::TotalsLarge | Case::WordCount => true,
@@ -41,7 +41,7 @@ fn run(case: Case, threads: usize, size: &Size) -> Result<Outcome, BenchError> {
     }
 }
 
-/// Runs `part` with each thread's index, one of them on this thread, and collects what they return.
+/// Runs `part` for each thread index, one of them on this thread, and collects the results.
 fn on_threads<T: Send>(threads: usize, part: impl Fn(u64) -> T + Sync) -> Result<Vec<T>, BenchError> {
     let part = &part;
     thread::scope(|scope| {
@@ -74,8 +74,8 @@ fn fused_loop(range: Range<u64>) -> u64 {
     sum
 }
 
-/// Makes the records of the range in blocks: a short loop over a block has more of its cache misses under way at once than
-/// a loop that also makes the records.
+/// Generates the range's records in blocks: a tight loop over a block overlaps more cache misses than a loop
+/// that also generates the records.
 fn for_each_block(range: Range<u64>, keys: u64, mut each: impl FnMut(&[(u64, u64)])) {
     const BLOCK_RECORDS: usize = 1_024;
     let mut block = Vec::with_capacity(BLOCK_RECORDS);
@@ -139,7 +139,7 @@ fn word_count(threads: usize, size: &Size) -> Result<Outcome, BenchError> {
     Ok(tally.counted_outcome())
 }
 
-/// The sums by key over all threads' parts.
+/// Merges the per-key sums of all threads.
 fn merged<K: std::hash::Hash + Eq>(parts: Vec<HashMap<K, u64>>) -> HashMap<K, u64> {
     let mut parts = parts.into_iter();
     let mut all = parts.next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What the figures were measured on.
+//! Describes the benchmark machine.
 
 use std::fmt;
 use std::fs;
@@ -22,7 +22,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// This machine; what it does not tell is "unknown".
+    /// Describes this machine. Unavailable fields are "unknown".
     pub fn describe() -> Self {
         Self {
             cpu: field_of("/proc/cpuinfo", "model name").unwrap_or_else(unknown),
@@ -42,14 +42,14 @@ impl fmt::Display for Machine {
     }
 }
 
-/// The load averages now.
+/// The current load averages.
 pub fn load() -> String {
     let line = first_line("/proc/loadavg").unwrap_or_default();
     let averages: Vec<_> = line.split_whitespace().take(3).collect();
     if averages.is_empty() { unknown() } else { averages.join(" ") }
 }
 
-/// Processor time that all work on the machine has taken since it started.
+/// Machine-wide CPU time used since boot.
 pub fn busy_seconds() -> Option<f64> {
     // SAFETY: `sysconf` only reads.
     let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) } as f64;

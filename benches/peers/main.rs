@@ -1,8 +1,8 @@
 //! `cargo bench -p flott-benches --bench peers [-- OPTIONS]`: the same work on Flott, on its peers and as hand-written loops.
 //!
-//! What lives here: the work (`workload`, `text`), the sinks (`tally`), one file for each engine, the measuring of each run in
-//! a process of its own (`measure`), and the report (`results`, `targets`, `table`, `machine`). Nothing calls it but cargo.
-//! What must never happen here: work that an engine does and another leaves out, or two runs measured at the same time.
+//! Modules: the workload (`workload`, `text`), the sinks (`tally`), one per engine, measurement of each run
+//! in its own process (`measure`), and the report (`results`, `targets`, `table`, `machine`). Only cargo
+//! calls this. All engines must do the same work, and runs must never be measured concurrently.
 
 mod engine;
 mod error;
@@ -36,7 +36,7 @@ use crate::results::{Disturbance, Row, RowRecord, Watch, check_same_work};
 use crate::targets::Verdict;
 use crate::workload::{Case, Size};
 
-/// Of the whole process, so of the peers too.
+/// Process-wide, so the peers use it too.
 #[global_allocator]
 static ALLOCATOR: ::flott::MiMalloc = ::flott::MiMalloc;
 
@@ -63,19 +63,19 @@ struct Arguments {
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "1,2")]
     threads: Vec<NonZeroUsize>,
 
-    /// How often to run each; the table has the medians.
+    /// Runs per case; the table shows the medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
 
-    /// Less work: to see that it runs, not how fast.
+    /// Use a small workload, as a smoke test.
     #[arg(long)]
     quick: bool,
 
-    /// Run this one case here, on the one engine and number of threads given, and print the sample as JSON.
+    /// Run this case in-process, on the single engine and thread count given, and print the sample as JSON.
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Case::ALL.map(Case::name)))]
     case: Option<String>,
 
-    /// What cargo passes to every benchmark.
+    /// Passed by cargo to every benchmark.
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -118,7 +118,7 @@ fn prepare(case: Case, size: &Size) -> Result<(), BenchError> {
 }
 
 fn compare(arguments: &Arguments, size: &Size) -> Result<(), BenchError> {
-    // Now, so that a path that cannot be written costs no measuring.
+    // Create the file first, so that an unwritable path fails before measuring.
     let json = match &arguments.json {
         Some(path) => Some(File::create(path).map_err(BenchError::file("create", path))?),
         None => None,
@@ -153,15 +153,15 @@ fn compare(arguments: &Arguments, size: &Size) -> Result<(), BenchError> {
     let mut writer = BufWriter::new(file);
     serde_json::to_writer_pretty(&mut writer, &report).map_err(BenchError::Json)?;
     writer.flush().map_err(|source| BenchError::System { what: "the JSON file to be written", source })?;
-    // Cargo starts a benchmark in its package's folder: say where a relative path led.
+    // Cargo runs a benchmark in its package directory, so print the absolute path.
     if let Some(path) = arguments.json.as_deref().and_then(|path| path.canonicalize().ok()) {
         eprintln!("wrote {}", path.display());
     }
     Ok(())
 }
 
-/// All engines on one case, round by round, so that what disturbs the machine for a while disturbs them all; each round
-/// begins with another engine.
+/// Runs all engines on one case in interleaved rounds, so that transient noise affects them all. Each round
+/// starts with a different engine.
 fn compare_case(arguments: &Arguments, case: Case, rows: &mut Vec<Row>) -> Result<(), BenchError> {
     for threads in arguments.threads.iter().map(|threads| threads.get()) {
         let mut chosen: Vec<&'static Engine> = engines()
@@ -189,7 +189,7 @@ fn compare_case(arguments: &Arguments, case: Case, rows: &mut Vec<Row>) -> Resul
     Ok(())
 }
 
-/// What `--json` writes.
+/// The `--json` output.
 #[derive(Serialize)]
 struct Report<'a> {
     machine: &'a Machine,

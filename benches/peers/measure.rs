@@ -1,4 +1,4 @@
-//! One case on one engine, in a child process of this same program: processor time and peak memory are then its own.
+//! Runs one case on one engine in a child process of this program, to isolate CPU time and peak memory.
 
 use std::env;
 use std::fmt;
@@ -14,20 +14,20 @@ use crate::engine::{Engine, Latency};
 use crate::error::BenchError;
 use crate::workload::{Case, Size};
 
-/// No case takes a tenth of this on a machine of 2026.
+/// No case takes a tenth of this on 2026 hardware.
 const CHILD_LIMIT: Duration = Duration::from_secs(600);
 const CHILD_POLL: Duration = Duration::from_millis(20);
 
-/// What a child process prints as one line of JSON.
+/// A child's result, printed as one line of JSON.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
     pub records: u64,
     pub wall_seconds: f64,
     /// User and system time of all threads.
     pub cpu_seconds: f64,
-    /// The most memory that was ever resident (VmHWM).
+    /// Peak resident memory (VmHWM).
     pub peak_bytes: u64,
-    /// Hexadecimal, because not every reader of JSON has 64-bit integers.
+    /// Hexadecimal, because not every JSON parser has 64-bit integers.
     pub checksum: String,
     pub latency: Option<Latency>,
     pub growth_bytes: Option<u64>,
@@ -73,7 +73,7 @@ pub fn run_here(engine: &Engine, case: Case, threads: usize, size: &Size) -> Res
     })
 }
 
-/// In the parent: starts the child, waits for it and reads what it prints.
+/// In the parent: starts the child, waits for it and reads its output.
 pub fn run_in_child(engine: &Engine, case: Case, threads: usize, quick: bool) -> Result<Sample, BenchError> {
     let what = format!("{} on {} at {threads} thread(s)", case.name(), engine.name);
     let spawn_error = |source| BenchError::Spawn { what: what.clone(), source };
@@ -101,7 +101,8 @@ pub fn run_in_child(engine: &Engine, case: Case, threads: usize, quick: bool) ->
     serde_json::from_str(line).map_err(|error| child_error(format!("printed {line:?}: {error}")))
 }
 
-/// Whether the child ended by itself within the limit; it is killed if not. What it prints is one line, which fits the pipe.
+/// Returns whether the child exited within the limit, and kills it otherwise. Its one line of output fits the
+/// pipe buffer.
 fn wait(child: &mut Child) -> io::Result<bool> {
     let deadline = Instant::now() + CHILD_LIMIT;
     while child.try_wait()?.is_none() {
@@ -115,7 +116,7 @@ fn wait(child: &mut Child) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Memory of this process that is resident now.
+/// Current resident memory of this process.
 pub fn resident_bytes() -> Result<u64, BenchError> {
     status_bytes("VmRSS:")
 }
@@ -132,7 +133,7 @@ fn status_bytes(field: &'static str) -> Result<u64, BenchError> {
         .ok_or_else(|| error(io::Error::other("not in /proc/self/status")))
 }
 
-/// User and system time so far of this process (`RUSAGE_SELF`) or of its ended children (`RUSAGE_CHILDREN`).
+/// User and system time of this process (`RUSAGE_SELF`) or its terminated children (`RUSAGE_CHILDREN`).
 pub fn cpu_seconds(whose: libc::c_int) -> Result<f64, BenchError> {
     // SAFETY: all bits zero is a valid `rusage`, a struct of integers.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };

@@ -1,7 +1,7 @@
-//! Renoir, with the programs its own examples and benchmarks write for such work.
+//! Renoir, with programs modeled on its own examples and benchmarks.
 //!
-//! Renoir runs each block of operators (what lies between two exchanges) in threads of its own: at one thread, a job with an
-//! exchange already has two.
+//! Renoir runs each block (the operators between two exchanges) on its own threads, so a job with an exchange
+//! uses two threads at a thread count of one.
 
 use std::collections::HashMap;
 use std::thread;
@@ -24,7 +24,7 @@ const FOLDED_NAME: &str = "renoir-folded";
 
 pub const ENGINES: &[Engine] = &[
     Engine { name: NAME, role: Role::Peer, package: Some("renoir"), supports, run },
-    // Renoir's fastest word count is no dataflow: one fold over lines holds a hand-written loop.
+    // Renoir's fastest word count is not a dataflow: it is a hand-written loop in one fold over lines.
     Engine {
         name: FOLDED_NAME,
         role: Role::Aside,
@@ -53,8 +53,8 @@ fn run(case: Case, threads: usize, size: &Size) -> Result<Outcome, BenchError> {
     }
 }
 
-/// What Renoir's own benchmarks set. Its default flushes by a timer besides, behind a lock that is taken for each record:
-/// the rolling sum then reaches two thirds of this. The latency case has the default.
+/// The setting of Renoir's own benchmarks. The default also flushes on a timer and takes a lock per record,
+/// which cuts the rolling sum's throughput to two thirds. The latency case uses the default.
 fn batch_mode() -> BatchMode {
     BatchMode::fixed(1_024)
 }

@@ -17,12 +17,12 @@ pub struct Row {
     pub case: Case,
     pub engine: &'static Engine,
     pub threads: usize,
-    /// One for each round; never empty.
+    /// One per round; never empty.
     pub samples: Vec<Sample>,
 }
 
 impl Row {
-    /// The median over the rounds of one figure.
+    /// The median of one metric over all rounds.
     pub fn median(&self, figure: impl Fn(&Sample) -> f64) -> f64 {
         let mut figures: Vec<_> = self.samples.iter().map(figure).collect();
         figures.sort_by(f64::total_cmp);
@@ -61,7 +61,7 @@ impl Row {
     }
 }
 
-/// Fails if the new sample is not of the same work as the first one of its case.
+/// Fails if the new sample did different work than the first sample of its case.
 pub fn check_same_work(
     rows: &[Row],
     case: Case,
@@ -79,12 +79,12 @@ pub fn check_same_work(
     Err(BenchError::Disagree { case, engine, threads, got, first, expected })
 }
 
-/// How much else went on while a case was measured. Processor time hardly suffers from it; time on the wall does.
+/// Background load while a case was measured. It affects wall time, but hardly CPU time.
 #[derive(Debug, Serialize)]
 pub struct Disturbance {
     #[serde(serialize_with = "case_name")]
     pub case: Case,
-    /// The share of the machine's processors that other work (or the host) took meanwhile.
+    /// The share of the machine's CPUs used by other work (or the host).
     pub others_share: f64,
 }
 
@@ -92,7 +92,7 @@ fn case_name<S: serde::Serializer>(case: &Case, serializer: S) -> Result<S::Ok, 
     serializer.serialize_str(case.name())
 }
 
-/// Measures the disturbance from its creation on.
+/// Measures background load since its creation.
 pub struct Watch {
     case: Case,
     start: Instant,
@@ -106,7 +106,7 @@ impl Watch {
         Self { case, start, busy_seconds: machine::busy_seconds(), own_seconds: own_seconds() }
     }
 
-    /// `None` where the system does not tell.
+    /// `None` if the system does not report CPU time.
     pub fn stop(self) -> Option<Disturbance> {
         let own = own_seconds()? - self.own_seconds?;
         let others = machine::busy_seconds()? - self.busy_seconds? - own;
@@ -116,7 +116,7 @@ impl Watch {
     }
 }
 
-/// Processor time of the processes measured so far.
+/// CPU time of the processes measured so far.
 fn own_seconds() -> Option<f64> {
     measure::cpu_seconds(libc::RUSAGE_CHILDREN).ok()
 }

@@ -1,4 +1,4 @@
-//! The table that people read.
+//! The human-readable results table.
 
 use std::fmt::Write;
 
@@ -8,10 +8,10 @@ use crate::results::{Disturbance, Row};
 use crate::targets::{Measure, Verdict};
 use crate::workload::Case;
 
-/// Less is the noise of any machine.
+/// Anything less is normal noise.
 const NOTABLE_SHARE: f64 = 0.02;
 
-/// Columns of text, each as wide as its widest cell; all but the first are set to the right.
+/// Text columns, each as wide as its widest cell; all but the first are right-aligned.
 #[derive(Default)]
 struct Columns {
     lines: Vec<Vec<String>>,
@@ -145,7 +145,7 @@ fn latency_columns(rows: &[&Row]) -> Columns {
     columns
 }
 
-/// What Flott is to reach, and whether it did.
+/// Flott's targets, and whether it met them.
 pub fn render_verdicts(verdicts: &[Verdict]) -> String {
     let mut out = String::from("\ntargets\n");
     let mut columns = Columns::headed(&[

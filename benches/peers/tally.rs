@@ -1,7 +1,7 @@
-//! The sinks: what an engine's last operator does with a record, the same for all engines.
+//! The sinks: the per-record work of the last operator, identical for all engines.
 //!
-//! Each parallel sink counts in fields of its own; what it has is added to the shared totals when it is dropped, which every
-//! engine does before its run returns. Cloning a sink gives an empty one that adds to the same totals.
+//! Each parallel sink counts locally and adds to the shared totals on drop. Every engine drops its sinks
+//! before its run returns. A clone starts empty and adds to the same totals.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,7 +20,7 @@ struct Totals {
     latencies_ns: Mutex<Vec<u64>>,
 }
 
-/// The wrapping sum of what arrives.
+/// The wrapping sum of the input.
 #[derive(Debug, Default)]
 pub struct Tally {
     checksum: u64,
@@ -34,7 +34,7 @@ impl Tally {
         self.checksum = self.checksum.wrapping_add(value);
     }
 
-    /// Adds a value that stands for `records` records of the source.
+    /// Adds a value that represents `records` source records.
     pub fn add_counted(&mut self, value: u64, records: u64) {
         self.add(value);
         self.counted += records;
@@ -65,7 +65,7 @@ impl Drop for Tally {
     }
 }
 
-/// The sink of the latency case: notes how long after its due time each event arrives.
+/// The sink of the latency case: records each event's delay after its due time.
 #[derive(Debug)]
 pub struct LatencySink {
     start: Instant,
@@ -74,7 +74,7 @@ pub struct LatencySink {
 }
 
 impl LatencySink {
-    /// `start` is the instant from which events are due.
+    /// Due times are relative to `start`.
     pub fn new(start: Instant) -> Self {
         Self { start, latencies_ns: Vec::new(), tally: Tally::default() }
     }
@@ -86,7 +86,7 @@ impl LatencySink {
         self.tally.add(keyed_check(event.key, event.value));
     }
 
-    /// After the run.
+    /// Call after the run.
     pub fn outcome(&self, records: u64) -> Outcome {
         let mut latencies_ns =
             self.tally.totals.latencies_ns.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -108,8 +108,8 @@ impl Drop for LatencySink {
     }
 }
 
-/// The sink of the memory case: the instance that gets the record at a tenth of the stream stops for a while. Growth is
-/// counted from a quarter into the stall (queues may fill up to their bounds) to its end.
+/// The sink of the memory case: the instance that receives the record a tenth into the stream stalls for a
+/// while. Growth is measured over the last three quarters of the stall, so queues can fill first.
 #[derive(Debug, Clone)]
 pub struct StalledSink {
     stall_at: u64,
@@ -136,13 +136,13 @@ impl StalledSink {
         let before = measure::resident_bytes();
         thread::sleep(self.stall * 3 / 4);
         let after = measure::resident_bytes();
-        // Where the system does not tell, nothing is reported rather than "flat".
+        // If memory usage is unavailable, report nothing rather than "flat".
         if let (Ok(before), Ok(after)) = (before, after) {
             self.tally.totals.growth_bytes.store(after.saturating_sub(before) + 1, Ordering::Release);
         }
     }
 
-    /// After the run.
+    /// Call after the run.
     pub fn outcome(&self, records: u64) -> Outcome {
         let growth_bytes = self.tally.totals.growth_bytes.load(Ordering::Acquire).checked_sub(1);
         Outcome { growth_bytes, ..self.tally.outcome(records) }

@@ -1,4 +1,4 @@
-//! What Flott is to reach, and whether it did.
+//! Flott's targets, and whether it met them.
 
 use serde::Serialize;
 
@@ -12,12 +12,12 @@ struct Target {
 }
 
 enum Goal {
-    /// Throughput of at least this share of the best among those.
+    /// Throughput of at least `share` of the best engine in `of`.
     AtLeast {
         share: f64,
         of: Among,
     },
-    /// Cost of a record of at most so many times its own cost in another case.
+    /// Per-record cost of at most `times` its own cost in case `other`.
     CostAtMost {
         times: f64,
         other: Case,
@@ -45,11 +45,11 @@ const TARGETS: &[Target] = &[
     Target { case: Case::WindowSliding, goal: Goal::CostAtMost { times: 1.5, other: Case::WindowTumbling } },
     Target { case: Case::Latency, goal: Goal::LatencyBelow { p99_us: 1_000.0 } },
     Target { case: Case::FullLoad, goal: Goal::AtLeast { share: 0.9, of: Among::Role(Role::Variant) } },
-    // The growth counted begins when the queues are full: what is left is the allocator's and the clock's.
+    // Growth is measured once the queues are full, so only allocator and timing noise remains.
     Target { case: Case::StalledSink, goal: Goal::GrowthBelow { bytes: 4 << 20 } },
 ];
 
-/// What the share of a goal is taken of.
+/// The metric that a goal's share applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Measure {
@@ -82,10 +82,10 @@ pub struct Verdict {
     pub case: &'static str,
     pub threads: usize,
     pub measure: Measure,
-    /// Whose figure, or what rule, the bound comes from.
+    /// The engine or rule that sets the bound.
     pub against: String,
     pub bound: f64,
-    /// What the subject has; `None` if it was not measured.
+    /// The subject's result; `None` if not measured.
     pub got: Option<f64>,
     pub met: Option<bool>,
 }
@@ -104,7 +104,7 @@ impl Verdict {
     }
 }
 
-/// Every target whose bound is known from the rows (or fixed), where the case was measured at all.
+/// Checks every target whose case was measured and whose bound is fixed or follows from the rows.
 pub fn check(rows: &[Row]) -> Vec<Verdict> {
     let mut threads: Vec<_> = rows.iter().map(|row| row.threads).collect();
     threads.sort_unstable();

@@ -1,5 +1,5 @@
-//! The text of the word count: words drawn by Zipf's law from a made-up vocabulary, the same bytes on every machine.
-//! Written once to the temporary directory and kept there.
+//! The word count input: Zipf-distributed words from a synthetic vocabulary, identical on every machine.
+//! Generated once and cached in the temporary directory.
 
 use std::collections::HashSet;
 use std::env;
@@ -11,18 +11,18 @@ use std::process;
 use crate::error::BenchError;
 use crate::workload::{mix, reduce};
 
-/// Raise when the text changes, so that an old file is not taken for the new one.
+/// Bump when the text changes, to invalidate cached files.
 const VERSION: u32 = 1;
 const VOCABULARY_WORDS: u64 = 100_000;
 const WORDS_A_LINE: u64 = 12;
 const READ_BUFFER_BYTES: usize = 256 * 1024;
 
-/// Where the text of (at least) `bytes` bytes lives.
+/// Path of the text of at least `bytes` bytes.
 pub fn path(bytes: u64) -> PathBuf {
     env::temp_dir().join(format!("flott-bench-text-v{VERSION}-{bytes}.txt"))
 }
 
-/// Writes the text unless it is there already.
+/// Writes the text unless it exists.
 pub fn ensure(bytes: u64) -> Result<(), BenchError> {
     let path = path(bytes);
     if path.exists() {
@@ -63,7 +63,7 @@ fn write_text(writer: &mut impl Write, bytes: u64) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Distinct words by rank: the frequent ones short, as in a language.
+/// Distinct words by rank. Frequent words are short, as in natural language.
 fn vocabulary() -> Vec<String> {
     let mut seen = HashSet::new();
     let mut words = Vec::with_capacity(VOCABULARY_WORDS as usize);
@@ -77,7 +77,7 @@ fn vocabulary() -> Vec<String> {
                 words.push(word);
                 break;
             }
-            // Taken: other letters, and in time more of them, so this ends.
+            // Duplicate: retry with other letters, and eventually longer words, so the loop terminates.
             seed += 1 << 8;
             length += u64::from(seed & 0x300 == 0);
         }
@@ -85,8 +85,8 @@ fn vocabulary() -> Vec<String> {
     words
 }
 
-/// Calls `each` with every line (without its end) of part `index` of `peers` of the file: the lines that begin in the part,
-/// or exactly at its end. Every line belongs to one part.
+/// Calls `each` with every line (without terminator) of part `index` of the file's `peers` parts: the lines
+/// that start in the part or exactly at its end. Every line belongs to one part.
 pub fn for_each_line(
     path: &Path,
     index: u64,
@@ -125,7 +125,7 @@ pub fn words(line: &[u8]) -> impl Iterator<Item = &[u8]> {
     line.split(|byte| *byte == b' ').filter(|word| !word.is_empty())
 }
 
-/// What the sink of the word count adds to its checksum for one word (FNV-1a of the word, mixed, times its count).
+/// One word's contribution to the checksum: its FNV-1a hash, mixed, times its count.
 pub fn word_check(word: &[u8], count: u64) -> u64 {
     let hash = word.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)

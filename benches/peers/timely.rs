@@ -1,6 +1,6 @@
-//! Timely dataflow, with operators written for the work, as its users write them: records change in place in their
-//! container where the type stays, and the worker is stepped every 16 Ki records. With one worker its exchange hands
-//! containers on untouched.
+//! Timely dataflow, with idiomatic custom operators: records are updated in place in their container when the
+//! type is unchanged, and the worker is stepped every 16 Ki records. With one worker, the exchange forwards
+//! containers untouched.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ use crate::workload::{
 
 const NAME: &str = "timely";
 
-/// Records given to the input at once; a quarter faster than one by one.
+/// Records per input batch; a quarter faster than sending one by one.
 const BATCH_RECORDS: usize = 1_024;
 /// Batches sent between two steps of the worker.
 const STEP_BATCHES: usize = 16;
@@ -54,7 +54,7 @@ fn run(case: Case, threads: usize, size: &Size) -> Result<Outcome, BenchError> {
     }
 }
 
-/// Runs the program on every worker, and each worker until its dataflow is complete.
+/// Runs the program on every worker until its dataflow completes.
 fn execute(
     threads: usize,
     program: impl Fn(&mut Worker) -> Result<(), BenchError> + Send + Sync + 'static,
@@ -76,7 +76,7 @@ fn feed<D: Clone + 'static>(worker: &mut Worker, mut input: Input<D>, mut record
         if batch.is_empty() {
             return;
         }
-        // What comes back is empty, and often an allocation to use again.
+        // Leaves `batch` empty, often with a reusable allocation.
         input.send_batch(&mut batch);
         if sent % STEP_BATCHES == 0 {
             worker.step();
@@ -84,7 +84,7 @@ fn feed<D: Clone + 'static>(worker: &mut Worker, mut input: Input<D>, mut record
     }
 }
 
-/// The records that this worker's source makes.
+/// The records that this worker's source generates.
 fn own_share(worker: &Worker, records: u64) -> std::ops::Range<u64> {
     share(records, worker.index() as u64, worker.peers() as u64)
 }

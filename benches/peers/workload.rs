@@ -1,19 +1,20 @@
-//! The work that every engine does: the cases, how much of it, and the records, made in the source from their index.
+//! The workload of every engine: the cases, their sizes, and the records, which sources generate from an
+//! index.
 //!
-//! Every function of records here is pure and independent of the order of arrival, so the checksums of all engines, at
-//! any number of threads, must be equal.
+//! All record functions are pure and independent of arrival order, so checksums must match across engines and
+//! thread counts.
 
 use std::ops::Range;
 use std::time::Duration;
 
-/// One piece of work. What each asks of Flott is in `targets.rs`.
+/// A benchmark case. Flott's targets for each are in `targets.rs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Case {
     /// `range -> map -> filter (keeps 3/4) -> map -> wrapping sum`, no exchange.
     MapFilterMap,
-    /// Keyed sum, every update emitted to a folding sink, one hash exchange; state in the cache.
+    /// Keyed sum, every update emitted to a folding sink, one hash exchange; state fits the cache.
     RollingSmall,
-    /// The same with state far beyond the cache.
+    /// The same with state far larger than the cache.
     RollingLarge,
     /// Keyed sum with only the totals emitted, at the end; local aggregation before the exchange.
     TotalsSmall,
@@ -26,9 +27,9 @@ pub enum Case {
     WindowSliding,
     /// A paced generator -> key_by -> map -> sink; time from when the event was due to the sink.
     Latency,
-    /// The pipeline of `Latency`, as fast as it goes.
+    /// The pipeline of `Latency` at full speed.
     FullLoad,
-    /// An exchange whose one sink stops for a while; how much memory grows meanwhile.
+    /// Memory growth while one sink after an exchange stalls.
     StalledSink,
 }
 
@@ -106,7 +107,7 @@ impl Case {
     }
 }
 
-/// How much work each case is.
+/// The size of each case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Size {
     pub map_records: u64,
@@ -145,7 +146,7 @@ impl Size {
         stall: Duration::from_secs(1),
     };
 
-    /// The records a case reads; of the word count, whose records are words, only the run itself can tell.
+    /// The number of records a case reads. For the word count (in words) it is only known after the run.
     pub fn records(&self, case: Case) -> u64 {
         match case {
             Case::MapFilterMap => self.map_records,
@@ -160,7 +161,7 @@ impl Size {
     }
 }
 
-/// The contiguous part of `0..records` that source `index` of `peers` makes.
+/// The contiguous part of `0..records` that source `index` of `peers` generates.
 pub fn share(records: u64, index: u64, peers: u64) -> Range<u64> {
     let part = records.div_ceil(peers);
     (index * part).min(records)..((index + 1) * part).min(records)
@@ -175,7 +176,7 @@ pub fn mix(index: u64) -> u64 {
     word ^ (word >> 31)
 }
 
-/// Maps an evenly spread word to `0..bound` without a division (Lemire 2019).
+/// Maps a uniformly distributed word to `0..bound` without a division (Lemire 2019).
 #[inline]
 pub fn reduce(word: u64, bound: u64) -> u64 {
     ((u128::from(word) * u128::from(bound)) >> 64) as u64
@@ -199,21 +200,21 @@ pub fn second_map(word: u64) -> u64 {
     (word ^ (word >> 29)).wrapping_mul(0xd6e8_feb8_6659_fd93)
 }
 
-/// Case (b): key and value of the record at `index`. The value follows from the key, so that a key's running totals are
-/// the same whatever the order in which the sources' records meet.
+/// Case (b): key and value of the record at `index`. The value is derived from the key, so a key's running
+/// totals do not depend on how the sources interleave.
 #[inline]
 pub fn keyed(index: u64, keys: u64) -> (u64, u64) {
     let key = reduce(mix(index), keys);
     (key, 1 + (key & 0xff))
 }
 
-/// What a keyed sink adds to its checksum for one emitted total.
+/// One emitted total's contribution to a keyed sink's checksum.
 #[inline]
 pub fn keyed_check(key: u64, total: u64) -> u64 {
     total.wrapping_mul(2 * key + 1)
 }
 
-/// Case (d): events for each second of event time; 20 for each key.
+/// Case (d): events per second of event time; 20 per key.
 pub const WINDOW_EVENTS_PER_SECOND: u64 = 200_000;
 pub const WINDOW_SIZE_MS: u64 = 60_000;
 
@@ -225,7 +226,7 @@ pub fn timed(index: u64, keys: u64) -> (u64, u64, u64) {
     (key, value, index * 1_000 / WINDOW_EVENTS_PER_SECOND)
 }
 
-/// What the sink of a windowed case adds to its checksum for the result of one key in the window that ends at `end_ms`.
+/// The checksum contribution of one key's result in the window ending at `end_ms`.
 #[inline]
 pub fn window_check(end_ms: u64, key: u64, total: u64) -> u64 {
     keyed_check(key, total).wrapping_mul(end_ms | 1)

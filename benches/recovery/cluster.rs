@@ -12,11 +12,11 @@ use serde_json::Value;
 
 use crate::Result;
 
-/// Nothing here takes this long.
+/// Longer than any step should take.
 pub const DEADLINE: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Ends with the value.
+/// Stopped on drop.
 pub struct Cluster {
     pub folder: PathBuf,
     address: String,
@@ -74,7 +74,7 @@ impl Cluster {
         text(command.output()?, arguments[0])
     }
 
-    /// Submits this program with these arguments; gives the job's id.
+    /// Submits this program with `arguments` and returns the job id.
     pub fn submit(&self, parallelism: u32, properties: &[String], arguments: &[String]) -> Result<String> {
         let (parallelism, program) = (parallelism.to_string(), std::env::current_exe()?);
         let program = program.display().to_string();
@@ -87,7 +87,7 @@ impl Cluster {
         Ok(summary["job"].as_str().ok_or("a summary without job")?.to_string())
     }
 
-    /// The statistics of the checkpoints of a job.
+    /// The job's checkpoint statistics.
     pub fn checkpoints(&self, job: &str) -> Result<Value> {
         let mut stream = TcpStream::connect(&self.address)?;
         stream.set_read_timeout(Some(DEADLINE))?;
@@ -105,7 +105,7 @@ impl Cluster {
         until("a checkpoint is complete", || Ok(completed()? >= wanted))
     }
 
-    /// The executors that live.
+    /// PIDs of the live executors.
     pub fn executors(&self) -> Result<Vec<i32>> {
         let own = self.folder.join("tmp").display().to_string();
         let mut found = Vec::new();
@@ -120,7 +120,7 @@ impl Cluster {
     }
 }
 
-/// Waits until something is so.
+/// Polls until the condition holds.
 pub fn until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
     let started = Instant::now();
     while !is_so()? {
@@ -139,7 +139,7 @@ impl Drop for Cluster {
             return;
         }
         if std::env::var_os("FLOTT_BENCH_KEEP").is_none() {
-            // A folder that stays is no harm.
+            // A leftover directory is harmless.
             let _ = fs::remove_dir_all(&self.folder);
         }
     }

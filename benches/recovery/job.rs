@@ -1,7 +1,7 @@
-//! The program that is measured: updates of a keyed table, by the clock, and a sink that notes when something came out.
+//! The measured job: paced updates of a keyed table, and a sink that logs output times.
 //!
-//! Eight lanes read their keys in once, as fast as they can, and update them from then on: four in five updates are of one key in five. An update is due
-//! at a time of the clock, and is noted with how late it came out, so whatever stands still shows.
+//! Eight lanes load their keys once at full speed, then update them: 80% of the updates hit 20% of the keys.
+//! Each update has a wall-clock due time and is logged with its delay, so any stall shows.
 
 use std::fs::{File, OpenOptions};
 use std::future::Future;
@@ -22,9 +22,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Sleep;
 
 pub const LANES: u32 = 8;
-/// Bytes of a value beside its count.
+/// Size of a value, excluding its count.
 pub const TEXT_BYTES: usize = 200;
-/// A reader looks at the clock again behind as many records.
+/// Records between a reader's clock checks.
 const STEP: u64 = 64;
 const PAUSE: Duration = Duration::from_millis(5);
 
@@ -32,18 +32,18 @@ const PAUSE: Duration = Duration::from_millis(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Slow {
     Not,
-    /// It takes so long over each record, and says that it takes no more meanwhile.
+    /// Takes this long per record, and reports not ready meanwhile.
     Waits(Duration),
-    /// The same, with its thread held up.
+    /// The same, but blocks its thread.
     Sleeps(Duration),
 }
 
-/// What the program is told.
+/// The job's parameters.
 #[derive(Clone, Debug)]
 pub struct Work {
     pub folder: PathBuf,
     pub keys: u64,
-    /// Updates a second.
+    /// Updates per second.
     pub rate: u64,
     pub slow: Slow,
 }
@@ -78,7 +78,7 @@ pub fn run(work: Work) -> flott::Result<()> {
     let updates = Updates { keys: work.keys / u64::from(LANES), rate: work.rate / u64::from(LANES) };
     let table = env.add_source(updates, "Updates").uid("updates");
     let table = table.key_by(|update| update.key).process(Table::default()).uid("table");
-    // Apart from the table where it is slow, so that what is in between fills up.
+    // Unchain a slow sink from the table, so that the channels between them fill up.
     let table = if work.slow == Slow::Not { table } else { table.rebalance() };
     table.sink_to(Notes { folder: work.folder.join("outputs"), slow: work.slow }, "Notes").uid("notes");
     env.execute("recovery")?;
@@ -89,7 +89,7 @@ pub fn run(work: Work) -> flott::Result<()> {
 struct Update {
     lane: u32,
     key: u64,
-    /// When it is due, epoch milliseconds; 0 while keys are read in.
+    /// Due time in epoch milliseconds; 0 while keys are loading.
     due_ms: i64,
 }
 
@@ -127,7 +127,7 @@ impl KeyedProcessFunction<u64, Update, Done> for Table {
     }
 }
 
-/// Letters by chance, which do not get smaller by compression.
+/// Random letters, which do not compress.
 fn fill(text: &mut String, key: u64, count: u64) {
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     text.clear();
@@ -140,7 +140,7 @@ fn fill(text: &mut String, key: u64, count: u64) {
     }
 }
 
-/// Spreads the bits of a number (Vigna: *SplitMix64*).
+/// Mixes the bits of a number (Vigna: *SplitMix64*).
 fn mix(number: u64) -> u64 {
     let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ mixed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -152,7 +152,7 @@ pub fn now_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
-/// The source. `keys` and `rate` are those of a lane.
+/// The source. `keys` and `rate` are per lane.
 #[derive(Clone)]
 struct Updates {
     keys: u64,
@@ -163,7 +163,7 @@ struct Updates {
 struct Lane {
     lane: u32,
     next: u64,
-    /// When its first update was due, epoch milliseconds; 0 while keys are read in.
+    /// Due time of the first update in epoch milliseconds; 0 while keys are loading.
     began_ms: i64,
 }
 
@@ -187,7 +187,7 @@ impl Source for Updates {
     }
 }
 
-/// Lanes that no reader has, in the shares of readers.
+/// Unassigned lanes, grouped into per-reader shares.
 struct Free {
     shares: Vec<Vec<u32>>,
 }
@@ -213,7 +213,7 @@ impl SplitEnumerator for Free {
     }
 }
 
-/// Reads its lanes in turn.
+/// Reads its lanes round-robin.
 struct LaneReader {
     work: Updates,
     lanes: Vec<Lane>,
@@ -222,7 +222,7 @@ struct LaneReader {
 }
 
 impl LaneReader {
-    /// The next records of a lane; none if none is due.
+    /// The next records of a lane; empty if none is due.
     fn batch(&mut self, turn: usize) -> Batch<Update> {
         let Updates { keys, rate } = self.work;
         let lane = &mut self.lanes[turn];
@@ -286,14 +286,14 @@ impl SourceReader for LaneReader {
         Ok(Poll::Pending)
     }
 
-    /// One by one, so that another number of readers can share them.
+    /// One split per lane, so that a rescale can redistribute them.
     fn snapshot(&self) -> Vec<Vec<Lane>> {
         self.lanes.iter().map(|lane| vec![lane.clone()]).collect()
     }
 }
 
-/// Notes, for each batch and lane, a line `now_ms lane records latest_ms`; `latest_ms` is how late the latest of the records was, and -1 while keys are
-/// read in.
+/// Logs a line `now_ms lane records latest_ms` per batch and lane. `latest_ms` is the largest delay among the
+/// records, or -1 while keys are loading.
 #[derive(Clone)]
 struct Notes {
     folder: PathBuf,
@@ -321,7 +321,7 @@ impl Sink<Done> for Notes {
 struct Noting {
     file: File,
     slow: Slow,
-    /// When it takes more.
+    /// When the sink accepts input again.
     ready: Option<(Instant, Pin<Box<Sleep>>)>,
     text: String,
 }

@@ -1,8 +1,11 @@
-//! How long a job with much state stands still: when its executor is killed, when it is rescaled, and what checkpoints take behind a slow sink.
+//! Downtime of a job with large state after an executor kill or a rescale, and checkpoint duration with a
+//! slow sink.
 //!
-//! `cargo build --release --bin flott && cargo bench -p flott-benches --bench recovery -- [kill|rescale|unaligned] [--state-mb 1024] [--rate 20000] [--rounds 3]` starts
-//! clusters of processes on this host, each with a job whose keyed table (RocksDB, incremental checkpoints) takes so many megabytes and is updated by the
-//! clock, and prints the figures beside their targets. Files are in a temporary folder, and nothing is left behind.
+//! `cargo build --release --bin flott && cargo bench -p flott-benches --bench recovery --
+//! [kill|rescale|unaligned] [--state-mb 1024] [--rate 20000] [--rounds 3]` starts multi-process clusters on
+//! this host and prints the results and their targets. Each cluster runs a job that updates a keyed table
+//! (RocksDB, incremental checkpoints) of the given size at a fixed rate. Files go to a temporary directory
+//! and are cleaned up.
 
 mod cluster;
 mod job;
@@ -23,33 +26,33 @@ static ALLOCATOR: flott::MiMalloc = flott::MiMalloc;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// Bytes of a row beside its text: key group, table, key, count and lengths.
+/// Size of a row without its text: key group, table, key, count and lengths.
 const ROW_BYTES: u64 = 4 + 4 + 3;
-/// How long the job runs undisturbed in front of an incident.
+/// How long the job runs undisturbed before an incident.
 const QUIET: Duration = Duration::from_secs(5);
-/// A record that is less late than this shows a job that has caught up.
+/// A record delay below this means that the job has caught up.
 const LATE_MS: i64 = 500;
 
 #[derive(Parser)]
 struct Options {
-    /// kill, rescale, unaligned; all without
+    /// kill, rescale, unaligned; default: all
     what: Vec<String>,
     /// Megabytes of state.
     #[arg(long, default_value_t = 1024)]
     state_mb: u64,
-    /// Updates a second.
+    /// Updates per second.
     #[arg(long, default_value_t = 20_000)]
     rate: u64,
-    /// How often each is done.
+    /// Runs per scenario.
     #[arg(long, default_value_t = 3)]
     rounds: u32,
     /// Milliseconds between checkpoints.
     #[arg(long, default_value_t = 5_000)]
     interval_ms: u64,
-    /// Folder for all files; a temporary one without.
+    /// Directory for all files; default: a temporary one.
     #[arg(long)]
     folder: Option<PathBuf>,
-    /// What cargo says to all benchmarks.
+    /// Passed by cargo to every benchmark.
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -87,7 +90,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// A job that runs.
+/// A running job.
 struct Running {
     cluster: Cluster,
     job: String,
@@ -99,7 +102,7 @@ impl Running {
         let cluster = Cluster::start(workers, 2, options.folder.as_deref())?;
         let keys = match slow {
             Slow::Not => (options.state_mb << 20) / (TEXT_BYTES as u64 + ROW_BYTES),
-            // What is in flight is looked at, not the state.
+            // This scenario measures in-flight data, not state.
             _ => 80_000,
         };
         let work = Work { folder: cluster.folder.clone(), keys, rate: options.rate, slow };
@@ -130,7 +133,7 @@ impl Running {
         Ok(running)
     }
 
-    /// Waits until every lane is up to date behind this time; says when that was.
+    /// Waits until every lane has caught up after `since_ms`, and returns when that happened.
     fn caught_up(&self, since_ms: i64) -> Result<i64> {
         until("all lanes are up to date", || {
             Ok(is_up_to_date(&outputs::read(&self.outputs)?, since_ms, LATE_MS))
@@ -138,14 +141,14 @@ impl Running {
         Ok(now_ms())
     }
 
-    /// Has something done to the job while it runs, and prints what came of it.
+    /// Applies `act` to the running job and prints the effect.
     fn incident(&self, name: &str, target_ms: i64, act: impl FnOnce() -> Result<()>) -> Result<()> {
         sleep(QUIET);
         let before = self.effect(now_ms() - QUIET.as_millis() as i64, now_ms())?;
         print(&format!("{name}: before"), &before, None, None);
         let began_ms = now_ms();
         act()?;
-        // Until then the output may go on as before.
+        // The incident may not affect the output until then.
         sleep(Duration::from_secs(2));
         let caught_up_ms = self.caught_up(began_ms + 1_500)?;
         sleep(Duration::from_secs(1));
@@ -182,7 +185,7 @@ fn kill(options: &Options, is_local: bool) -> Result<()> {
         running.incident(&format!("executor killed, from {place}"), target_ms, || {
             let executors = running.cluster.executors()?;
             let [executor] = executors[..] else { return Err(format!("executors: {executors:?}").into()) };
-            // SAFETY: touches no memory. The number is that of a process of this benchmark's own cluster.
+            // SAFETY: touches no memory. The PID belongs to this benchmark's own cluster.
             unsafe { libc::kill(executor, libc::SIGKILL) };
             Ok(())
         })?;
@@ -202,7 +205,7 @@ fn rescale(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// How long checkpoints take where a sink takes milliseconds over each record.
+/// Checkpoint duration with a sink that takes milliseconds per record.
 fn unaligned(options: &Options) -> Result<()> {
     let unaligned = "execution.checkpointing.unaligned.enabled=true";
     let timeout = "execution.checkpointing.aligned-checkpoint-timeout=1 s";
@@ -214,7 +217,7 @@ fn unaligned(options: &Options) -> Result<()> {
         ("sleeping sink, unaligned behind 1 s", Slow::Sleeps(pause), &[unaligned, timeout]),
     ] {
         let running = Running::start(options, 1, slow, settings)?;
-        // By now all that is in between is full.
+        // Let all channels fill up.
         sleep(QUIET * 2);
         running.cluster.await_checkpoints(&running.job, 8)?;
         let statistics = running.cluster.checkpoints(&running.job)?;

@@ -1,4 +1,4 @@
-//! What the sinks have noted, and what follows from it.
+//! Parses and analyzes the sinks' logs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,17 +6,17 @@ use std::path::Path;
 use crate::Result;
 use crate::job::LANES;
 
-/// Something came out.
+/// One logged output.
 #[derive(Clone, Copy, Debug)]
 pub struct Note {
     pub at_ms: i64,
     pub lane: u32,
     pub records: u64,
-    /// How late the latest record was; negative while keys are read in.
+    /// The largest record delay; negative while keys are loading.
     pub late_ms: i64,
 }
 
-/// All notes, by time.
+/// All log entries, sorted by time.
 pub fn read(folder: &Path) -> Result<Vec<Note>> {
     let mut notes = Vec::new();
     let Ok(entries) = std::fs::read_dir(folder) else { return Ok(notes) };
@@ -36,13 +36,13 @@ fn note(line: &str) -> Option<Note> {
     Some(Note { at_ms, lane, records: u64::try_from(next()?).ok()?, late_ms: next()? })
 }
 
-/// How many lanes update their keys by the clock.
+/// The number of lanes that have started their paced updates.
 pub fn steady_lanes(notes: &[Note]) -> usize {
     let lanes = notes.iter().filter(|note| note.late_ms >= 0).map(|note| note.lane);
     lanes.collect::<std::collections::BTreeSet<u32>>().len()
 }
 
-/// Whether every lane has given something later than this that was hardly late.
+/// Whether every lane has emitted output after `since_ms` with little delay.
 pub fn is_up_to_date(notes: &[Note], since_ms: i64, late_ms: i64) -> bool {
     let fresh = |lane| {
         let mut of_lane = notes.iter().rev().filter(|note| note.lane == lane && note.at_ms > since_ms);
@@ -51,14 +51,14 @@ pub fn is_up_to_date(notes: &[Note], since_ms: i64, late_ms: i64) -> bool {
     (0..LANES).all(fresh)
 }
 
-/// What an incident did to the output.
+/// An incident's effect on the output.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Effect {
     /// The longest time without any output.
     pub gap_ms: i64,
-    /// The longest time without output of some lane.
+    /// The longest output gap of any single lane.
     pub lane_gap_ms: i64,
-    /// How late records were, each as the latest of its batch.
+    /// Record delays; each record counts with the largest delay of its batch.
     pub p50_ms: i64,
     pub p99_ms: i64,
     pub worst_ms: i64,

@@ -1,2 +1,2 @@
-//! The benchmarks of Flott live beside this file: `peers/` is `cargo bench -p flott-benches --bench peers`, Flott and its peers on the same work.
-//! The library itself is empty, because a package must have one.
+//! Flott's benchmarks are in the sibling directories: `peers/` (`cargo bench -p flott-benches --bench peers`)
+//! runs Flott and its peers on the same workload. This empty library exists only because a package needs one.

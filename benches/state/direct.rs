@@ -8,7 +8,7 @@ use crate::{Case, Outcome};
 
 pub fn run(case: &Case, folder: &Path) -> Outcome {
     let mut table = BlockBasedOptions::default();
-    // Half of what it may have for blocks, half for what is not in a file yet.
+    // Half of the budget for the block cache, half for memtables.
     let share_bytes = case.budget_bytes.map_or(1 << 30, |budget| budget as usize / 2);
     table.set_block_cache(&Cache::new_lru_cache(share_bytes));
     table.set_bloom_filter(10.0, false);

@@ -19,7 +19,7 @@ pub fn run(case: &Case, folder: &Path) -> Outcome {
     let env = StreamEnv::new();
     env.set_parallelism(1);
     let records = Records { count: case.records, key: case.key() };
-    // Apart from the source, as in a job whose keys come from elsewhere.
+    // The sum runs apart from the source, as in a job whose keys come from elsewhere.
     let records = env.add_source(records, "Records");
     match case.value_bytes {
         0 => {
@@ -50,13 +50,13 @@ pub fn run(case: &Case, folder: &Path) -> Outcome {
     watcher.end()
 }
 
-/// Bytes in which nothing is like anything else.
+/// Pseudo-random bytes without repetition.
 fn incompressible(key: u64, bytes: u64) -> Vec<u8> {
     let words = key * bytes..key * bytes + bytes.div_ceil(8);
     words.flat_map(|word| crate::mix(word).to_le_bytes()).collect()
 }
 
-/// Reads manifests while the job runs: those of a job that finishes go with it.
+/// Reads manifests while the job runs, because they are deleted when it finishes.
 struct Watcher {
     stop: std::sync::mpsc::SyncSender<()>,
     thread: std::thread::JoinHandle<Outcome>,

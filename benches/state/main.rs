@@ -1,7 +1,9 @@
-//! Keyed state beyond a table in memory: what checkpoints cost, beside direct RocksDB on the same work in the same run.
+//! Keyed state beyond an in-memory table: checkpoint cost, compared with direct RocksDB on the same workload
+//! in the same run.
 //!
-//! `cargo bench -p flott-benches --bench state [-- --quick]` prints the figures beside their targets, with machine and settings. Each case runs in a child process, so that
-//! its processor time is its own. Files are in a temporary folder, and nothing is left behind.
+//! `cargo bench -p flott-benches --bench state [-- --quick]` prints the results and their targets, with
+//! machine and settings. Each case runs in a child process to isolate its CPU time. Files go to a temporary
+//! directory and are cleaned up.
 
 mod direct;
 mod job;
@@ -14,19 +16,19 @@ use serde::{Deserialize, Serialize};
 #[global_allocator]
 static ALLOCATOR: flott::MiMalloc = flott::MiMalloc;
 
-/// One case, as the child is told.
+/// One case, as passed to the child.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Case {
     engine: Engine,
     keys: u64,
-    /// Four in five records have one of a fifth of the keys.
+    /// 80% of the records hit 20% of the keys.
     skewed: bool,
     records: u64,
-    /// Time between checkpoints; none are taken without.
+    /// Checkpoint interval; `None` disables checkpoints.
     interval_ms: Option<u64>,
-    /// Memory for state; unlimited without.
+    /// State memory budget; `None` is unlimited.
     budget_bytes: Option<u64>,
-    /// Bytes of each row beside key and sum.
+    /// Bytes per row besides key and sum.
     #[serde(default)]
     value_bytes: u64,
 }
@@ -41,15 +43,15 @@ enum Engine {
     RocksDb,
 }
 
-/// What a case came to.
+/// The result of a case.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Outcome {
     cpu_seconds: f64,
     wall_seconds: f64,
     peak_bytes: u64,
-    /// Of every checkpoint: how long the keyed task stood still.
+    /// The keyed task's pause per checkpoint.
     pauses_us: Vec<u64>,
-    /// Of every checkpoint: bytes written.
+    /// Bytes written per checkpoint.
     written_bytes: Vec<u64>,
 }
 
@@ -79,7 +81,7 @@ impl Case {
     }
 }
 
-/// SplitMix64 (Vigna): numbers that look random, by their index.
+/// SplitMix64 (Vigna): the pseudo-random number at `index`.
 fn mix(index: u64) -> u64 {
     let mut mixed = index.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ mixed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -107,7 +109,7 @@ fn measure(case: &Case, folder: &Path) -> Outcome {
     };
     let all = cpu_seconds() - cpu;
     Outcome {
-        // Without what one has prepared.
+        // Exclude setup time if the case measured itself.
         cpu_seconds: if outcome.cpu_seconds > 0.0 { outcome.cpu_seconds } else { all },
         wall_seconds: started.elapsed().as_secs_f64(),
         peak_bytes: peak_bytes(),
@@ -189,7 +191,7 @@ fn compare(scale: u64) {
     memory(scale);
 }
 
-/// State of ten times the budget: how much memory that takes beyond what the same job takes with few keys.
+/// With state ten times the budget, measures the extra memory over the same job with few keys.
 fn memory(scale: u64) {
     let (budget_bytes, value_bytes) = ((64 << 20) / scale, 1_000);
     let keys = 10 * budget_bytes / (value_bytes + 24);
@@ -210,7 +212,7 @@ fn memory(scale: u64) {
     at_most("memory beyond that of few keys, in budgets", more_bytes as f64 / budget_bytes as f64, 2.0);
 }
 
-/// Prints what a case came to, and gives its rate.
+/// Prints a case's result and returns its rate.
 fn show(what: &str, case: &Case, outcome: &Outcome) -> f64 {
     let rate = case.records as f64 / outcome.cpu_seconds / 1e6;
     let wall = case.records as f64 / outcome.wall_seconds / 1e6;

@@ -29,7 +29,7 @@ pub const ENGINES: &[Engine] = &[
     variant("flott-timeout-none", |case, threads, size| full_load(case, threads, size, Some(-1))),
 ];
 
-/// Flott with a buffer timeout fixed by hand.
+/// Flott with a fixed buffer timeout.
 const fn variant(name: &'static str, run: fn(Case, usize, &Size) -> Result<Outcome, BenchError>) -> Engine {
     Engine {
         name,
@@ -151,9 +151,9 @@ fn word_count(threads: usize, size: &Size) -> Result<Outcome, BenchError> {
     Ok(tally.counted_outcome())
 }
 
-/// The pipeline of the latency case behind any source.
+/// Appends the pipeline of the latency case to any source.
 fn paced_pipeline(stream: &DataStream<PacedEvent>) -> DataStream<PacedEvent> {
-    // The map runs behind the exchange: a keyed process function does it.
+    // A keyed process function runs the map after the exchange.
     stream.key_by(|event| event.key).process(PacedMap)
 }
 

@@ -1,4 +1,4 @@
-//! A sink that folds what arrives into the state that all engines share.
+//! A sink that folds its input into the state common to all engines.
 
 use std::marker::PhantomData;
 

@@ -1,4 +1,4 @@
-//! Sources of the benchmark: records made from their index, as fast as possible or when they are due; lines of text.
+//! Benchmark sources: records generated from their index, at full speed or paced, and lines of text.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::task::{Context, Poll, Waker};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::workload::{PacedEvent, paced, share};
 
-/// Which indexes a reader makes: from `next` to `end` in steps.
+/// The indexes that a reader generates: `next` to `end` by `step`.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Indexes {
     next: u64,
@@ -20,7 +20,7 @@ pub struct Indexes {
     step: u64,
 }
 
-/// One split a reader.
+/// One split per reader.
 pub struct OneEach {
     splits: Vec<Option<Indexes>>,
 }
@@ -34,7 +34,7 @@ impl SplitEnumerator for OneEach {
     }
 }
 
-/// Records made from their index.
+/// Records generated from their index.
 #[derive(Clone)]
 pub struct Indexed<F> {
     records: u64,
@@ -118,7 +118,7 @@ impl<T: Record, F: Fn(u64) -> T + Clone + Send + 'static> SourceReader for Index
     }
 }
 
-/// The events of the latency case, each when it is due.
+/// Emits each event of the latency case when it is due.
 #[derive(Clone)]
 pub struct Paced {
     records: u64,
@@ -157,8 +157,8 @@ pub struct PacedReader {
     split: Option<Indexes>,
 }
 
-/// Events come from outside, as over a socket: a thread that sleeps until the next is due, then wakes the reader. (The
-/// engine's own timers count milliseconds.)
+/// Simulates external input such as a socket: a thread sleeps until the next event is due, then wakes the
+/// reader. (The engine's timers have millisecond resolution.)
 fn alarm() -> SyncSender<(Instant, Waker)> {
     let (sender, receiver) = sync_channel::<(Instant, Waker)>(1);
     thread::spawn(move || {
@@ -195,7 +195,7 @@ impl SourceReader for PacedReader {
         }
         if records.is_empty() {
             let due = self.start + Duration::from_nanos(paced(split.next).due_ns);
-            // A full queue means that an alarm for this very event is set already.
+            // A full queue means that the alarm for this event is already set.
             let _ = self.alarm.try_send((due, cx.waker().clone()));
             return Ok(Poll::Pending);
         }
