@@ -14,8 +14,8 @@ use crate::schema::Schema;
 use crate::typed::{self, short_name};
 use crate::value::put;
 
-/// Writes Avro messages: the bare record, unless it is told to put something in front. Fields are found by their names; records whose order is that
-/// of the schema are written fastest.
+/// Writes Avro messages: the bare record, unless a prefix is configured. Fields are matched by name; records
+/// with fields in schema order encode fastest.
 ///
 /// ```
 /// use flott_avro::{AvroEncoder, Schema};
@@ -32,7 +32,7 @@ pub struct AvroEncoder {
     front: Front,
 }
 
-/// What stands in front of a record.
+/// The prefix of a record.
 #[derive(Clone)]
 enum Front {
     Nothing,
@@ -41,12 +41,12 @@ enum Front {
 }
 
 impl AvroEncoder {
-    /// With this schema.
+    /// Creates an encoder for `schema`.
     pub fn new(schema: Schema) -> Self {
         AvroEncoder { schema, front: Front::Nothing }
     }
 
-    /// Puts the id of the schema in a registry in front, and registers it before the first message.
+    /// Prefixes messages with the schema's registry id, and registers the schema before the first message.
     pub fn to_registry(mut self, registry: &Registry, subject: Subject) -> Self {
         let draft = Draft::new(Kind::Avro, self.schema.text());
         self.front =
@@ -54,7 +54,7 @@ impl AvroEncoder {
         self
     }
 
-    /// Does not register the schema: it has to be there.
+    /// Disables registration: the schema must already be registered.
     pub fn without_registering(mut self) -> Self {
         if let Front::Id(registration) = self.front {
             self.front = Front::Id(Box::new(registration.has_to_be_there()));
@@ -62,14 +62,14 @@ impl AvroEncoder {
         self
     }
 
-    /// Puts the fingerprint of the schema in front: Avro's single-object encoding.
+    /// Prefixes messages with the schema's fingerprint: Avro's single-object encoding.
     pub fn single_object(mut self) -> Self {
         self.front = Front::Fingerprint(self.schema.fingerprint());
         self
     }
 }
 
-/// Appends a record, by its schema alone if it is a value.
+/// Appends a record. A `Value` is encoded from the schema alone.
 #[inline]
 pub(crate) fn append<T: Serialize + 'static>(schema: &Schema, record: &T, bytes: &mut Vec<u8>) -> Result<()> {
     let begin = bytes.len();

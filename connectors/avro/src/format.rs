@@ -16,10 +16,10 @@ use crate::schema::Schema;
 use crate::typed::{Take, short_name};
 use crate::value;
 
-/// What single objects begin with; their schema's fingerprint follows.
+/// The single-object marker; the schema fingerprint follows it.
 pub(crate) const SINGLE_OBJECT: [u8; 2] = [0xc3, 0x01];
 
-/// Avro messages, each a record of type `T`; with [`Value`] as `T` whatever the schema says.
+/// Avro messages, each a record of type `T`. With [`Value`] as `T`, the schema determines the fields.
 ///
 /// ```
 /// use flott_avro::{AvroMessages, Value};
@@ -37,7 +37,7 @@ pub struct AvroMessages<T> {
     record: PhantomData<fn() -> T>,
 }
 
-/// Where the schemas of messages are.
+/// The source of writer schemas.
 #[derive(Clone)]
 enum Schemas {
     Given(Schema),
@@ -55,7 +55,7 @@ impl<T: Record> AvroMessages<T> {
         AvroMessages::with(Schemas::Given(schema))
     }
 
-    /// Messages that begin with the id of their schema in a registry.
+    /// Messages prefixed with their schema's registry id.
     pub fn from_registry(registry: &Registry) -> Self {
         AvroMessages::with(Schemas::Registry(registry.clone()))
     }
@@ -65,8 +65,9 @@ impl<T: Record> AvroMessages<T> {
         AvroMessages::with(Schemas::SingleObject(schemas.into_iter().collect()))
     }
 
-    /// Gives records the fields of this schema, whatever version they were written with: missing ones get their default, renamed ones are found
-    /// by their alias. Without it, a record's type decides: `#[serde(default)]`, `#[serde(alias = "...")]`.
+    /// Sets the reader schema: records get its fields, whichever version they were written with. Missing
+    /// fields get their default, and renamed ones are matched by alias. Without it, the record type decides:
+    /// `#[serde(default)]`, `#[serde(alias = "...")]`.
     pub fn read_as(mut self, schema: Schema) -> Self {
         self.reader = Some(schema);
         self
@@ -110,7 +111,7 @@ impl<T: Record> MessageFormat for AvroMessages<T> {
     }
 }
 
-/// A schema that messages are read by.
+/// A schema prepared for decoding.
 pub(crate) struct Prepared<T> {
     plan: Plan,
     written_as: String,
@@ -122,7 +123,7 @@ impl<T: Record> Prepared<T> {
         Prepared { plan: Plan::new(schema, reader), written_as: schema.name().into(), record: PhantomData }
     }
 
-    /// A message that is one record.
+    /// Decodes a message of exactly one record.
     #[inline]
     pub fn read(&self, message: &[u8]) -> Result<T, Undecodable> {
         let mut input = Input::new(message);
@@ -130,7 +131,7 @@ impl<T: Record> Prepared<T> {
         record.map_err(|fault| self.undecodable(&fault))
     }
 
-    /// Takes a record off the front of many.
+    /// Decodes the next record and advances `bytes`.
     #[inline]
     pub fn read_next(&self, bytes: &mut &[u8]) -> Result<T, Undecodable> {
         let mut input = Input::new(bytes);
@@ -140,7 +141,7 @@ impl<T: Record> Prepared<T> {
         Ok(record)
     }
 
-    /// Passes over a record.
+    /// Skips a record.
     pub fn skip(&self, input: &mut Input<'_>) -> Result<(), Fault> {
         self.plan.skip(self.plan.root, input)
     }
@@ -161,7 +162,7 @@ impl<T: Record> Prepared<T> {
     }
 }
 
-/// The same value, where records are values.
+/// Downcasts `value` when `T` is `Value`.
 #[inline]
 fn as_record<T: 'static>(value: Value) -> Result<T, Fault> {
     let mut value = Some(value);
@@ -182,7 +183,7 @@ enum State<T: Record> {
 }
 
 impl<T: Record> AvroDecoder<T> {
-    /// Decodes a message whose schema's id stands in a header of it, and not in front.
+    /// Decodes a message whose schema id is in a message header instead of a prefix.
     pub fn decode_with_id(
         &mut self,
         id: u64,
@@ -221,7 +222,7 @@ impl<T: Record> MessageDecoder for AvroDecoder<T> {
     }
 }
 
-/// The schema of a single object, and the record behind its fingerprint.
+/// Returns a single object's schema and the record bytes after the fingerprint.
 fn find<'a, T>(
     schemas: &'a [([u8; 8], Prepared<T>)],
     message: &'a [u8],

@@ -1,14 +1,15 @@
 //! Avro: messages and files.
 //!
-//! [`AvroMessages`] reads messages and [`AvroEncoder`] writes them, bare or with the id of a [`Schema`] in a registry; connectors take both. Records are of a
-//! type of the job, or [`Value`]s whose fields come from the schema. [`build`] makes Rust types from schemas.
+//! [`AvroMessages`] reads messages and [`AvroEncoder`] writes them, bare or with the registry id of a
+//! [`Schema`]; connectors accept both. Records are user-defined types, or [`Value`]s whose fields come from
+//! the schema. [`build`] generates Rust types from schemas.
 //!
 //! [`avro_files`] reads files, and [`AvroFileEncoder`] writes them.
 //!
-//! `schema`: schemas. `format`, `encoder`: messages. `files`: files. `plan`: how one schema is read as another. `binary`: Avro's binary form; `typed`: records of a
-//! type in it; `value`: values. `derive`: the schema of a type.
+//! `schema`: schemas. `format`, `encoder`: messages. `files`: files. `plan`: schema resolution. `binary`: the
+//! binary encoding; `typed`: typed records; `value`: dynamic values. `derive`: the schema of a type.
 //!
-//! Who may call it: job authors. What must never happen here: an allocation that a message only announces.
+//! Used by job authors. Must never allocate based only on a size that a message claims.
 
 mod binary;
 pub mod build;
@@ -25,7 +26,7 @@ mod tests;
 mod typed;
 mod value;
 
-/// Its examples are compiled.
+/// Compiles the manual's examples.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Manual;

@@ -1,4 +1,5 @@
-//! Runs sources and sinks of files without a runtime: for the tests of this crate, and of another that takes this in by `#[path]`.
+//! Runs file sources and sinks without a runtime, for the tests of this crate and of another that includes it
+//! via `#[path]`.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -21,11 +22,11 @@ pub fn context(subtask: u32, parallelism: u32) -> OperatorContext {
 /// How a source is read.
 #[derive(Clone, Copy, Debug)]
 pub struct Way {
-    /// Readers that take turns.
+    /// Number of readers, polled round-robin.
     pub readers: u32,
-    /// Records asked for at once.
+    /// Records requested per poll.
     pub max: usize,
-    /// A reader is replaced, by one that goes on from its snapshot, after so many turns.
+    /// Polls after which a reader is replaced by one restored from its snapshot.
     pub turns: usize,
 }
 

@@ -97,7 +97,7 @@ proptest! {
         for message in [&message[..], &message[..cut.index(message.len())]] {
             let typed = decode::<Order>(&AvroMessages::with_schema(schema.clone()), message);
             let value = decode::<Value>(&AvroMessages::with_schema(schema.clone()), message);
-            // What a type takes is sound; a value may be a number that is too wide for it.
+            // Whatever decodes as the type is valid; a `Value` may also hold numbers too wide for the type.
             prop_assert!(typed.is_err() || value.is_ok(), "{:?} {:?}", typed, value);
         }
     }
@@ -124,7 +124,7 @@ fn few_bytes_cannot_claim_much_memory() {
         ("\"bytes\"", "bytes are announced"),
         ("\"string\"", "bytes are announced"),
     ];
-    // A number of about a thousand million.
+    // A varint of about a billion.
     let message = [0x80, 0x80, 0x80, 0x80, 0x08, 0, 0, 0];
     for (schema, expected) in lists {
         let schema: Schema = schema.parse().unwrap();
@@ -201,9 +201,9 @@ fn a_record_that_does_not_fit_its_schema_names_the_field() {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Newer {
-    /// `int` before.
+    /// Formerly `int`.
     amount: f64,
-    /// `user` before.
+    /// Formerly `user`.
     customer: String,
     currency: String,
     limits: Vec<i64>,
@@ -388,7 +388,7 @@ fn fields_are_found_by_name_and_missing_ones_get_their_default() {
 fn a_single_object_of_another_schema_is_refused() {
     let schema: Schema = "\"int\"".parse().unwrap();
     let message = encode(&AvroEncoder::new(schema.clone()).single_object(), &Value::from(3)).unwrap();
-    // Of Avro's specification: marker, fingerprint, then the number.
+    // From the Avro specification: marker, fingerprint, then the number.
     assert_eq!(message, [0xc3, 0x01, 0x8f, 0x5c, 0x39, 0x3f, 0x1a, 0xd5, 0x75, 0x72, 6]);
     let why =
         decode::<Value>(&AvroMessages::single_object(["\"long\"".parse().unwrap()]), &message).unwrap_err();

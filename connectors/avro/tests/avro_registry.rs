@@ -28,7 +28,7 @@ struct NewClick {
     page: Option<String>,
 }
 
-/// As a task does: an answer that is not there yet holds up nobody else.
+/// Polls as a task does: a pending response blocks nothing else.
 fn until_ready(
     mut poll: impl FnMut(&mut Context<'_>) -> std::task::Poll<flott_schema::Result<()>>,
 ) -> flott_schema::Result<()> {
@@ -78,7 +78,7 @@ fn messages_find_their_schemas() {
         assert_eq!(old[0], 0);
         assert_eq!(&old[registry.frame_of_messages().size()..], [6, b'a', b'd', b'a', 14]);
 
-        // Messages of two versions, read as the old one, the new one, and whatever they are.
+        // Messages of two versions, read as the old version, as the new one, and as written.
         let messages = [&old[..], &new, &old];
         let users = |read: Vec<Result<Click, String>>| {
             read.into_iter().map(|read| read.unwrap().user).collect::<Vec<_>>()

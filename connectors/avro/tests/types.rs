@@ -1,4 +1,4 @@
-//! The types that the build helper makes compile, and read and write what their schema says.
+//! The generated types compile, and read and write according to their schema.
 
 use flott_avro::{AvroEncoder, AvroMessages, Schema, Value};
 use flott_connectors::message::{MessageDecoder, MessageEncoder, MessageFormat};

@@ -1,19 +1,19 @@
-//! A message that is being read, with its limits.
+//! A cursor over a message, with decoding limits.
 
 use std::ops::{Deref, DerefMut};
 
 use flott_registry::{Fault, binary};
 
-/// Values within one another that a message may have.
+/// Maximum nesting depth of a message.
 pub const DEPTH_MAX: usize = 64;
-/// Items without content in one message: a few bytes may claim any number of them.
+/// Maximum zero-size items per message: a few bytes can claim any number of them.
 const EMPTY_MAX: usize = 10_000;
-/// Items for which there is room before they have been read.
+/// Maximum number of items to preallocate.
 pub const ROOM_MAX: usize = 1024;
 
 type Read<T> = Result<T, Fault>;
 
-/// What is left of a message.
+/// The unread part of a message.
 pub struct Input<'a> {
     bytes: binary::Input<'a>,
     empty_left: usize,
@@ -42,7 +42,7 @@ impl<'a> Input<'a> {
         Input { bytes: binary::Input::new(message), empty_left: EMPTY_MAX, depth_left: DEPTH_MAX }
     }
 
-    /// The whole message has been read.
+    /// Fails if there are trailing bytes.
     #[inline]
     pub fn end(&self) -> Read<()> {
         match self.rest().len() {
@@ -53,7 +53,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Goes into a value; [`Input::leave`] goes out again. Not called after an error, with which the message ends.
+    /// Enters a nested value. Pair with [`Input::leave`], except after an error, which ends the message.
     #[inline]
     pub fn enter(&mut self) -> Read<()> {
         match self.depth_left.checked_sub(1) {
@@ -99,7 +99,7 @@ impl<'a> Input<'a> {
         std::str::from_utf8(bytes).map_err(|_| self.fault("text that is not UTF-8"))
     }
 
-    /// A branch of a union, or a symbol.
+    /// Reads a union branch or an enum symbol.
     #[inline]
     pub fn choice<'s, T>(&mut self, choices: &'s [T], what: &str) -> Read<&'s T> {
         let number = self.number()?;
@@ -107,7 +107,7 @@ impl<'a> Input<'a> {
         chosen.ok_or_else(|| self.fault(format!("{what} {number}, and there are {}", choices.len())))
     }
 
-    /// How many items come next; `None` at the end.
+    /// Reads the next block's item count; `None` at the end.
     #[inline]
     pub fn block(&mut self, are_weightless: bool) -> Read<Option<usize>> {
         let count = self.number()?;
@@ -115,7 +115,7 @@ impl<'a> Input<'a> {
             return Ok(None);
         }
         if count < 0 {
-            // Behind it stands the block's length, for those who skip it.
+            // The block's byte length follows; it is only needed for skipping.
             self.number()?;
         }
         let most = if are_weightless { self.empty_left } else { self.rest().len() };

@@ -1,11 +1,11 @@
-//! What numbers and bytes stand for.
+//! Logical types: conversions between values and encoded numbers or bytes.
 
 use flott_registry::binary;
 use flott_registry::value::{Date, Decimal, Interval, Moment, NoDecimal, TimeOfDay, Uuid, Value};
 
 use crate::schema::graph::{Logical, Unit};
 
-/// The value of a number on the wire.
+/// Converts an encoded number to a value.
 #[inline]
 pub fn of_number(number: i64, logical: Option<Logical>) -> Value {
     let moment = |unit| match unit {
@@ -26,7 +26,7 @@ pub fn of_number(number: i64, logical: Option<Logical>) -> Value {
     }
 }
 
-/// The number on the wire of a value; `None` if it is none of this kind, or does not fit.
+/// Converts a value to its encoded number; `None` on a type mismatch or overflow.
 #[inline]
 pub fn to_number(value: &Value, logical: Option<Logical>) -> Option<i64> {
     match (logical, value) {
@@ -42,7 +42,7 @@ pub fn to_number(value: &Value, logical: Option<Logical>) -> Option<i64> {
     }
 }
 
-/// The value of bytes on the wire.
+/// Converts encoded bytes to a value.
 pub fn of_bytes(bytes: &[u8], logical: Option<Logical>) -> Result<Value, String> {
     match logical {
         Some(Logical::Decimal { scale, .. }) => decimal(bytes, scale).map(Value::Decimal),
@@ -69,7 +69,7 @@ pub fn of_bytes(bytes: &[u8], logical: Option<Logical>) -> Result<Value, String>
     }
 }
 
-/// Appends the bytes of a value, without their length; `size` where that is fixed.
+/// Appends a value's bytes without a length prefix. `size` is set for fixed types.
 pub fn to_bytes(
     value: &Value,
     logical: Option<Logical>,
@@ -122,11 +122,11 @@ pub fn to_bytes(
     }
 }
 
-/// The decimal that a value is, or that its text is.
+/// Converts a value to a decimal, parsing text if needed.
 fn to_decimal(value: &Value) -> Result<Decimal, String> {
     let text = match value {
         Value::Text(text) => text.clone(),
-        // The shortest text of a float is what people mean by it.
+        // A float's shortest representation is the intended decimal.
         Value::Float(number) => number.to_string(),
         Value::Double(number) => number.to_string(),
         _ => return value.as_decimal().ok_or_else(|| "it is no decimal number".into()),
@@ -138,13 +138,13 @@ fn decimal(bytes: &[u8], scale: u32) -> Result<Decimal, String> {
     Decimal::from_bytes(bytes, scale).ok_or_else(|| "a decimal of more than 38 digits".into())
 }
 
-/// Takes a number off the front.
+/// Consumes a zigzag varint.
 #[inline]
 pub fn varint(rest: &mut &[u8]) -> Option<i64> {
     binary::varint(rest).map(binary::with_sign)
 }
 
-/// Appends a number.
+/// Appends a zigzag varint.
 #[inline]
 pub fn put_varint(number: i64, bytes: &mut Vec<u8>) {
     binary::put_varint(binary::without_sign(number), bytes);

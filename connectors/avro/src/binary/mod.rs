@@ -1,6 +1,6 @@
-//! Avro's binary form, below schemas and records.
+//! Avro's binary encoding: the layer below schemas and records.
 //!
-//! `input`: a message that is being read, with its limits. `meaning`: what numbers and bytes stand for.
+//! `input`: a message cursor with decoding limits. `meaning`: logical type conversions.
 
 mod input;
 pub mod meaning;

@@ -12,7 +12,7 @@
 //! include!(concat!(env!("OUT_DIR"), "/orders.rs"));
 //! ```
 //!
-//! `names`: what types and fields are called. `rust`: their text.
+//! `names`: type and field names. `rust`: code generation.
 
 mod names;
 mod rust;
@@ -25,8 +25,8 @@ use flott_schema::{Error, Result};
 
 use crate::schema::Schema;
 
-/// Writes the types of a schema to a file of the same name, with the ending `.rs`, in the folder of the build's output. The crate needs `serde` and
-/// `flott-avro`.
+/// Generates a schema's types into a `.rs` file of the same name in the build's output directory. The crate
+/// needs `serde` and `flott-avro`.
 pub fn types(path: impl AsRef<Path>) -> Result<()> {
     let path = path.as_ref();
     println!("cargo::rerun-if-changed={}", path.display());
@@ -40,7 +40,7 @@ pub fn types(path: impl AsRef<Path>) -> Result<()> {
         .map_err(|error| Error::io(target.display(), error))
 }
 
-/// The text of the types of a schema.
+/// The Rust source of a schema's types.
 pub fn code(schema: &Schema) -> String {
     rust::write(schema)
 }

@@ -1,10 +1,10 @@
-//! What types and fields are called in Rust.
+//! Rust names for types and fields.
 
 use std::collections::HashMap;
 
 use crate::schema::graph::{Graph, Id};
 
-/// Words that no field may have as its name; those below the line not even with `r#`.
+/// Words that cannot be field names; those in the second list not even with `r#`.
 const KEYWORDS: &[&str] = &[
     "abstract", "as", "async", "await", "become", "box", "break", "const", "continue", "do", "dyn", "else",
     "enum", "extern", "false", "final", "fn", "for", "gen", "if", "impl", "in", "let", "loop", "macro",
@@ -13,7 +13,7 @@ const KEYWORDS: &[&str] = &[
 ];
 const SELF: &[&str] = &["self", "super", "crate", "_"];
 
-/// `unitPrice`, `unit-price` and `UnitPrice` are `unit_price`.
+/// `unitPrice`, `unit-price` and `UnitPrice` become `unit_price`.
 pub fn field(name: &str) -> String {
     let mut rust = String::new();
     let mut before = None;
@@ -38,7 +38,7 @@ pub fn field(name: &str) -> String {
     }
 }
 
-/// `unit_price`, `UNIT_PRICE` and `unitPrice` are `UnitPrice`.
+/// `unit_price`, `UNIT_PRICE` and `unitPrice` become `UnitPrice`.
 pub fn kind(name: &str) -> String {
     let is_loud = !name.chars().any(char::is_lowercase);
     let mut rust = String::new();
@@ -54,7 +54,7 @@ pub fn kind(name: &str) -> String {
     }
 }
 
-/// Makes a name that is there already another one.
+/// Makes `name` unique if it is taken.
 pub fn unlike(name: String, taken: impl Fn(&str) -> bool) -> String {
     let mut candidate = name.clone();
     for number in 2.. {
@@ -66,7 +66,7 @@ pub fn unlike(name: String, taken: impl Fn(&str) -> bool) -> String {
     candidate
 }
 
-/// The types of a schema that have a name, each with the one it gets: the short one, unless two have the same.
+/// Assigns each named type its Rust name: the short name, unless two collide.
 pub fn kinds(graph: &Graph) -> HashMap<Id, String> {
     let named = graph.nodes.iter().enumerate().filter_map(|(at, node)| Some((Id(at), node.shape.name()?)));
     let named: Vec<_> = named.collect();

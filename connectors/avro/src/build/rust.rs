@@ -1,4 +1,4 @@
-//! The text of Rust types.
+//! Generates Rust type definitions.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::Write;
@@ -49,10 +49,10 @@ struct Writer<'a> {
     text: String,
 }
 
-/// A type, and how serde is to treat a field of it.
+/// A Rust type, and how serde must treat fields of that type.
 struct Rust {
     name: String,
-    /// Bytes, which serde takes for a list of numbers otherwise.
+    /// Bytes, which serde would otherwise treat as a list of numbers.
     are_bytes: bool,
 }
 
@@ -144,7 +144,7 @@ impl Writer<'_> {
         self.variants(&kind, variants.collect());
     }
 
-    /// An enum, each variant with its name, the one that serde has for it, and its content.
+    /// Writes an enum. Each variant is given as Rust name, serde name and payload.
     fn variants(&mut self, kind: &str, variants: Vec<(String, String, Option<String>)>) {
         self.line(0, &format!("pub enum {kind} {{"));
         let mut taken = HashSet::new();
@@ -161,7 +161,7 @@ impl Writer<'_> {
         self.line(0, "}\n");
     }
 
-    /// What a choice between a type and nothing holds.
+    /// The non-null type of a nullable union.
     fn inner(&self, id: Id) -> Id {
         match self.graph.shape(id) {
             Shape::Union(branches) => match self.others(branches)[..] {
@@ -176,7 +176,7 @@ impl Writer<'_> {
         branches.iter().copied().filter(|branch| !matches!(self.graph.shape(*branch), Shape::Null)).collect()
     }
 
-    /// The type for a field. `union` is the name that an enum for it would get, `owner` the record that it stands in.
+    /// The type of a field of record `owner`. `union` names the enum, if one is needed.
     fn rust(&mut self, id: Id, union: &str, owner: Id) -> Rust {
         let graph = self.graph;
         let node = graph.node(id);
@@ -214,13 +214,13 @@ impl Writer<'_> {
         }
     }
 
-    /// The type for what lies in a list or a map, which is a box itself.
+    /// The element type of a list or map, which needs no extra `Box`.
     fn item(&mut self, id: Id, union: &str, owner: Id) -> String {
         let item = self.content(id, union, owner);
         item.strip_prefix("Box<").and_then(|item| item.strip_suffix('>')).map_or(item.clone(), String::from)
     }
 
-    /// The type for what lies within another one, where serde cannot be told of bytes.
+    /// The type in a nested position, where serde's bytes attribute does not apply.
     fn content(&mut self, id: Id, union: &str, owner: Id) -> String {
         let rust = self.rust(id, union, owner);
         if rust.are_bytes { rust.name.replace("Vec<u8>", "flott_avro::bytes::ByteBuf") } else { rust.name }
@@ -249,7 +249,8 @@ impl Writer<'_> {
         name
     }
 
-    /// Whether a record holds another one without a list or a map in between, so that it would be endless without a box.
+    /// Whether `record` contains `other` with no list or map in between, so it needs a `Box` to have a finite
+    /// size.
     fn holds(&self, record: Id, other: Id) -> bool {
         let (mut seen, mut next) = (HashSet::new(), vec![record]);
         while let Some(id) = next.pop() {
@@ -267,7 +268,7 @@ impl Writer<'_> {
         false
     }
 
-    /// The expression for a default; empty where it is that of the type, `None` where there is none.
+    /// The expression for a default; empty if it equals the type's default, `None` if there is no expression.
     fn default(&self, id: Id, default: &Json) -> Option<String> {
         let node = self.graph.node(id);
         let is_plain =
@@ -303,7 +304,7 @@ impl Writer<'_> {
     }
 }
 
-/// What numbers count that are moments.
+/// Documents the unit of a temporal logical type.
 fn unit_doc(logical: Logical) -> Option<&'static str> {
     Some(match logical {
         Logical::Date => "Days since 1970-01-01.",

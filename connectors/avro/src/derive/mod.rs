@@ -1,6 +1,6 @@
-//! The schema of a type of the job.
+//! Derives a schema from a Rust type.
 //!
-//! `readable`: the type as formats for people see it. `text`: what it wants to read, as a schema.
+//! `readable`: the type as human-readable formats see it. `text`: its deserialization shape as a schema.
 
 mod readable;
 #[cfg(test)]
@@ -14,11 +14,13 @@ use flott_schema::{Error, Result};
 use crate::schema::Schema;
 
 impl Schema {
-    /// The schema of a type: a record with its fields, by the names that serde has for them. `name` is its full name, as `com.acme.Order`.
+    /// Derives a type's schema: a record with the type's fields under their serde names. `name` is the full
+    /// name, such as `com.acme.Order`.
     ///
-    /// Options may be null, and have null as their default. Enums without content become Avro's, those with content unions of records. Types that serde
-    /// writes as text for people, such as dates, addresses and UUIDs, are text. What has no clear counterpart is refused with the reason, as tuples and
-    /// flattened fields are.
+    /// Options are nullable and default to null. Enums without payloads become Avro enums, others become
+    /// unions of records. Types that serde writes as strings in human-readable formats, such as dates,
+    /// addresses and UUIDs, become strings. Types with no clear counterpart, such as tuples and flattened
+    /// fields, are rejected with a reason.
     ///
     /// ```
     /// use flott_avro::Schema;

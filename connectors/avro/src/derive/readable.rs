@@ -1,4 +1,5 @@
-//! A type as formats for people see it: some types are text there, and numbers in formats for machines. Avro's schemas have the text.
+//! A type as human-readable formats see it. Some types are strings there and numbers in binary formats; Avro
+//! schemas use the strings.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -8,7 +9,7 @@ use serde::de::{
     Visitor,
 };
 
-/// Reads a `T` and says that the format is for people.
+/// Deserializes a `T`, reporting the format as human-readable.
 pub struct Readable<T>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Readable<T> {
@@ -17,7 +18,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Readable<T> {
     }
 }
 
-/// A deserialiser of such a format, or what belongs to one.
+/// Wraps a deserializer, or one of its helpers, as human-readable.
 struct As<D>(D);
 
 macro_rules! forward {

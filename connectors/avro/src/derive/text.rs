@@ -1,11 +1,11 @@
-//! What a type wants to read, as the text of a schema.
+//! Renders a type's deserialization shape as schema JSON.
 
 use std::collections::HashMap;
 
 use flott_dataflow::types::{Shape, VariantShape};
 use serde_json::Value as Json;
 
-/// The text of a schema. The type itself gets `full` as its name, and those within it the same namespace.
+/// Returns the schema JSON. The root type is named `full`, and nested types share its namespace.
 pub fn text(shape: &Shape, full: &str) -> Result<String, String> {
     let (space, name) = full.rsplit_once('.').unwrap_or(("", full));
     let mut writer = Writer { known: HashMap::new(), space: (!space.is_empty()).then_some(space) };
@@ -24,9 +24,9 @@ fn without_wrapping(shape: &Shape) -> &Shape {
     if let Shape::NewtypeStruct { inner, .. } = shape { without_wrapping(inner) } else { shape }
 }
 
-/// Writes schemas; each type with a name is defined where it comes first.
+/// Writes schemas, defining each named type at its first use.
 struct Writer<'a> {
-    /// By the name that a type has in Rust: its name in the schema, and what it is.
+    /// Maps a type's Rust name to its schema name and content.
     known: HashMap<&'a str, (&'a str, Content<'a>)>,
     /// The namespace, until it has been written.
     space: Option<&'a str>,
@@ -41,7 +41,7 @@ enum Content<'a> {
 type Text = Result<String, String>;
 
 impl<'a> Writer<'a> {
-    /// The beginning of a definition, or the name of the type if it is known.
+    /// The start of a definition, or just the name if the type is already defined.
     fn define(
         &mut self,
         own: &'a str,
@@ -92,12 +92,12 @@ impl<'a> Writer<'a> {
 
     fn optional(&mut self, inner: &'a Shape) -> Text {
         let inner = match inner {
-            // Nothing within nothing is the same.
+            // Nested options collapse into one.
             Shape::Option(inner) => return self.optional(without_wrapping(inner)),
             Shape::Unit => return Ok(quoted("null")),
             inner => self.write(inner)?,
         };
-        // A union has no union in it.
+        // Unions cannot nest.
         Ok(match inner.strip_prefix('[') {
             Some(branches) => format!("[\"null\",{branches}"),
             None => format!("[\"null\",{inner}]"),
@@ -125,7 +125,7 @@ impl<'a> Writer<'a> {
                 Ok(head) => head,
                 Err(known) => return Ok(known),
             };
-            // Which of a variant's names is written is not known.
+            // It is unknown which of a variant's names gets serialized.
             let symbols: Vec<&str> = variants.iter().flat_map(|(names, _)| names.split('|')).collect();
             return Ok(format!("{{\"type\":\"enum\",{head},\"symbols\":{}}}", Json::from(symbols)));
         }

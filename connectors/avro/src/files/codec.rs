@@ -4,25 +4,25 @@ use std::io::{Read, Write};
 
 use flate2::Compression;
 
-/// Bytes of a block, compressed or not. Blocks of Avro have some ten thousand as a rule.
+/// Maximum block size, compressed or not. Typical Avro blocks are tens of kilobytes.
 pub const BLOCK_BYTES_MAX: usize = 256 << 20;
-/// How many times smaller than its content snappy can make a block.
+/// Upper bound on snappy's compression ratio.
 const SNAPPY_RATIO_MAX: usize = 64;
 
 /// How the blocks of a file are compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AvroCodec {
-    /// Not at all.
+    /// No compression.
     Null,
-    /// What every program reads.
+    /// Supported by every reader.
     #[default]
     Deflate,
-    /// Fast, and not very small.
+    /// Fast, with modest compression.
     Snappy,
-    /// Fast and small; older programs do not read it.
+    /// Fast and compact; not supported by older readers.
     Zstandard,
-    /// Small, and slow to read.
+    /// Compact, but slow to read.
     Bzip2,
 }
 
@@ -30,7 +30,7 @@ const ALL: [AvroCodec; 5] =
     [AvroCodec::Null, AvroCodec::Deflate, AvroCodec::Snappy, AvroCodec::Zstandard, AvroCodec::Bzip2];
 
 impl AvroCodec {
-    /// As files spell it.
+    /// The codec's name in file headers.
     pub fn name(self) -> &'static str {
         match self {
             AvroCodec::Null => "null",
@@ -41,7 +41,7 @@ impl AvroCodec {
         }
     }
 
-    /// Reads that.
+    /// Parses a codec name.
     pub fn from_name(name: &[u8]) -> Result<AvroCodec, String> {
         ALL.into_iter().find(|codec| codec.name().as_bytes() == name).ok_or_else(|| {
             let names = ALL.map(AvroCodec::name).join(", ");
@@ -52,7 +52,7 @@ impl AvroCodec {
         })
     }
 
-    /// Puts the content of a block into `content`.
+    /// Decompresses `block` into `content`.
     pub fn unpack(self, block: &[u8], content: &mut Vec<u8>) -> Result<(), String> {
         content.clear();
         match self {
@@ -63,7 +63,7 @@ impl AvroCodec {
             }
             AvroCodec::Bzip2 => unpack(bzip2::read::BzDecoder::new(block), content)?,
             AvroCodec::Snappy => {
-                // The checksum of the content stands behind it.
+                // A checksum of the uncompressed data follows the block.
                 let (block, sum) = block.split_last_chunk().ok_or("a block without its checksum")?;
                 let len = snap::raw::decompress_len(block).map_err(|error| error.to_string())?;
                 if len > BLOCK_BYTES_MAX.min(block.len().saturating_mul(SNAPPY_RATIO_MAX)) {
@@ -79,7 +79,7 @@ impl AvroCodec {
         Ok(())
     }
 
-    /// Appends a block with this content.
+    /// Compresses `content` and appends it to `block`.
     pub fn pack(self, content: &[u8], block: &mut Vec<u8>) -> std::io::Result<()> {
         match self {
             AvroCodec::Null => block.extend(content),
@@ -107,7 +107,7 @@ impl AvroCodec {
     }
 }
 
-/// Reads all, up to the limit.
+/// Reads to the end, up to the size limit.
 fn unpack(reader: impl Read, content: &mut Vec<u8>) -> Result<(), String> {
     let read =
         reader.take(BLOCK_BYTES_MAX as u64 + 1).read_to_end(content).map_err(|error| error.to_string())?;

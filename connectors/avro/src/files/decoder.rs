@@ -1,4 +1,4 @@
-//! Blocks to records.
+//! Decodes blocks into records.
 
 use std::io::{BufReader, Read, Seek, SeekFrom};
 
@@ -13,11 +13,11 @@ use crate::binary::Input;
 use crate::format::Prepared;
 use crate::schema::Schema;
 
-/// Records that one call goes over.
+/// Maximum records per call.
 const ROWS_MAX: u64 = 4096;
-/// Bytes that are searched for a marker at once.
+/// Chunk size of the sync marker search.
 const SEARCH_BYTES: usize = 64 << 10;
-/// Bytes of a bad record that people may see.
+/// Bytes of a bad record shown to the user.
 const SHOWN_BYTES: usize = 200;
 
 /// Decodes the blocks of Avro files.
@@ -34,15 +34,15 @@ struct Open<T: Record> {
     block: Block,
 }
 
-/// The block at hand.
+/// The current block.
 #[derive(Default)]
 struct Block {
     content: Vec<u8>,
-    /// Bytes and rows that are behind.
+    /// Bytes and rows consumed.
     read: usize,
     row: u64,
     rows: u64,
-    /// Where the next one begins.
+    /// Offset of the next block.
     next: u64,
     packed: Vec<u8>,
 }
@@ -95,7 +95,8 @@ impl<T: Record> BlockDecoder for ContainerDecoder<T> {
             match prepared.read_next(&mut rest) {
                 Ok(record) => records.push(record),
                 Err(why) => {
-                    // Sound, and none of this type; or the rest of the block makes no sense.
+                    // Either the record is valid but does not match the type, or the rest of the block is
+                    // corrupt.
                     let mut input = Input::new(begin);
                     prepared
                         .skip(&mut input)
@@ -123,7 +124,7 @@ impl<T: Record> BlockDecoder for ContainerDecoder<T> {
 }
 
 impl<T: Record> Open<T> {
-    /// Where the first block begins that does so at `offset` or behind it: behind a marker.
+    /// The offset of the first block at or after `offset`. Blocks follow a sync marker.
     fn find_block(&mut self, offset: u64) -> Result<Option<u64>> {
         let first = self.header.length;
         let begin =
@@ -131,7 +132,7 @@ impl<T: Record> Open<T> {
         Ok(begin.filter(|begin| *begin < self.length))
     }
 
-    /// The end of the first marker that begins at `offset` or behind it.
+    /// The end of the first sync marker that starts at or after `offset`.
     fn find_marker(&mut self, offset: u64) -> Result<Option<u64>> {
         let marker: Marker = self.header.marker;
         self.file.seek(SeekFrom::Start(offset))?;
@@ -145,14 +146,14 @@ impl<T: Record> Open<T> {
             if read == 0 {
                 return Ok(None);
             }
-            // A marker may lie over the border.
+            // A marker may span two chunks.
             let done = window.len().saturating_sub(MARKER_BYTES - 1);
             window.drain(..done);
             begin += done as u64;
         }
     }
 
-    /// Reads the block that begins here.
+    /// Reads the block at `begin`.
     fn load(&mut self, begin: u64) -> Result<()> {
         self.file.seek(SeekFrom::Start(begin))?;
         let mut left = (&mut self.file).take(self.length - begin);
@@ -189,7 +190,7 @@ impl<T: Record> Open<T> {
             )));
         }
         for row in 0..rows {
-            // Limits are those of one record.
+            // Limits apply per record.
             let mut input = Input::new(&block.content[block.read..]);
             self.prepared
                 .skip(&mut input)

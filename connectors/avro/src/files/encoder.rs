@@ -1,4 +1,4 @@
-//! Records to files.
+//! Encodes records into files.
 
 use std::hash::{BuildHasher, Hasher};
 
@@ -13,7 +13,7 @@ use crate::binary::meaning::put_varint;
 use crate::encoder::append;
 use crate::schema::Schema;
 
-/// Content of a block: enough to compress well, and little to lose when one is damaged.
+/// Uncompressed block size: enough to compress well, and little to lose to a corrupt block.
 const BLOCK_BYTES: usize = 64 << 10;
 
 /// Writes records to Avro files, for the file sink.
@@ -31,7 +31,7 @@ pub struct AvroFileEncoder {
     codec: AvroCodec,
     block_bytes: usize,
     marker: Option<Marker>,
-    /// Records that are in no block yet.
+    /// Records buffered for the next block.
     held: Vec<u8>,
     rows: i64,
 }
@@ -45,7 +45,7 @@ impl Clone for AvroFileEncoder {
 }
 
 impl AvroFileEncoder {
-    /// Files with this schema.
+    /// Creates an encoder for files with `schema`.
     pub fn new(schema: Schema) -> Self {
         AvroFileEncoder {
             schema,
@@ -64,14 +64,14 @@ impl AvroFileEncoder {
         self
     }
 
-    /// A block is complete with about so many bytes, before they are compressed. Default 64 KiB.
+    /// Approximate block size before compression. Default: 64 KiB.
     #[must_use]
     pub fn block_bytes(mut self, bytes: usize) -> Self {
         self.block_bytes = bytes;
         self
     }
 
-    /// The marker of the file, which has its header before it.
+    /// Returns the file's sync marker, writing the header first if needed.
     fn begin(&mut self, bytes: &mut Vec<u8>) -> Marker {
         if let Some(marker) = self.marker {
             return marker;
@@ -101,11 +101,11 @@ impl AvroFileEncoder {
     }
 }
 
-/// One that no other file has, and no record.
+/// A sync marker that occurs in no other file and in no record.
 fn random_marker() -> Marker {
     let mut marker = [0; MARKER_BYTES];
     for half in marker.chunks_mut(8) {
-        // Each state has keys of its own, from the system's random numbers.
+        // Each `RandomState` has distinct keys, seeded by the system.
         let number = std::hash::RandomState::new().build_hasher().finish();
         half.copy_from_slice(&number.to_le_bytes());
     }

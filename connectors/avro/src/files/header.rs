@@ -1,4 +1,4 @@
-//! What a file begins with: its schema, its codec, and the marker that stands behind every block.
+//! The file header: schema, codec, and the sync marker that follows every block.
 
 use std::io::Read;
 
@@ -9,9 +9,9 @@ use super::codec::AvroCodec;
 
 const MAGIC: &[u8; 4] = b"Obj\x01";
 pub const MARKER_BYTES: usize = 16;
-/// Bytes of a header; a schema is most of it.
+/// Maximum header size; most of a header is the schema.
 const HEADER_BYTES_MAX: usize = 16 << 20;
-/// Entries of a header.
+/// Maximum number of header entries.
 const ENTRIES_MAX: u64 = 10_000;
 
 pub type Marker = [u8; MARKER_BYTES];

@@ -1,6 +1,7 @@
 //! Object container files: a schema, then blocks of records.
 //!
-//! `header`: what a file begins with. `codec`: how blocks are compressed. `decoder`: blocks to records. `encoder`: records to files.
+//! `header`: the file header. `codec`: block compression. `decoder`: blocks to records. `encoder`: records to
+//! files.
 
 mod codec;
 mod decoder;
@@ -24,8 +25,9 @@ pub use encoder::AvroFileEncoder;
 
 use crate::schema::Schema;
 
-/// Reads Avro files: one, or all under a folder. Each has its schema in it; records are of type `T`, or [`Value`](crate::Value)s. Blocks may be
-/// compressed with deflate, snappy or zstandard. Several tasks share large files.
+/// Reads one Avro file, or all under a directory. Each file embeds its schema; records are of type `T`, or
+/// [`Value`](crate::Value)s. Blocks may be compressed with deflate, snappy or zstandard. Large files are
+/// split across tasks.
 ///
 /// ```
 /// use flott_avro::{AvroFiles, Value, avro_files};
@@ -33,12 +35,12 @@ use crate::schema::Schema;
 /// ```
 pub type AvroFiles<T> = BlockFiles<AvroContainer<T>>;
 
-/// The records of a file, or of all files under a folder.
+/// Reads the records of a file, or of all files under a directory.
 pub fn avro_files<T: Record>(path: impl Into<PathBuf>) -> AvroFiles<T> {
     BlockFiles::with_format(path, AvroContainer { reader: None, record: PhantomData })
 }
 
-/// What Avro files hold.
+/// The Avro container file format.
 #[derive(Debug)]
 pub struct AvroContainer<T> {
     reader: Option<Schema>,
@@ -46,7 +48,7 @@ pub struct AvroContainer<T> {
 }
 
 impl<T> AvroContainer<T> {
-    /// Gives records the fields of this schema, whatever version a file was written with.
+    /// Sets the reader schema: records get its fields, whichever version a file was written with.
     pub fn read_as(mut self, schema: Schema) -> Self {
         self.reader = Some(schema);
         self

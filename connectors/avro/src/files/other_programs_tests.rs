@@ -1,4 +1,4 @@
-//! Files that another implementation has written (`testdata/make.py`) are read as it meant them.
+//! Files written by another implementation (`testdata/make.py`) are read correctly.
 
 use std::task::{Context, Poll, Waker};
 
@@ -33,7 +33,7 @@ fn files_of_another_program_are_read_in_every_codec() {
     }
 }
 
-/// Positions stand in snapshots: these numbers are frozen.
+/// Positions are stored in snapshots, so these numbers are frozen.
 #[test]
 fn a_position_of_an_earlier_version_is_found() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/orders.null.avro");

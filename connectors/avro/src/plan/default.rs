@@ -1,4 +1,4 @@
-//! Values that a schema gives to fields that are missing.
+//! Schema defaults for missing fields.
 
 use std::cell::Cell;
 
@@ -8,12 +8,12 @@ use serde_json::Value as Json;
 use crate::binary::meaning::{of_bytes, of_number};
 use crate::schema::graph::{Graph, Id, Shape};
 
-/// Defaults within one another: a record may have a default that holds the record.
+/// Maximum nesting of defaults: a record's default may contain the record itself.
 const DEPTH_MAX: usize = 64;
-/// Values that one default may have: each may have others of its own.
+/// Maximum values in one default: each may expand to further defaults.
 const VALUES_MAX: usize = 100_000;
 
-/// The value that JSON stands for in a schema.
+/// Converts a schema's JSON default to a value.
 pub fn default_value(graph: &Graph, id: Id, json: &Json) -> Result<Value, String> {
     value_within(graph, id, json, 0, &Cell::new(VALUES_MAX))
 }
@@ -42,7 +42,7 @@ fn value_within(
         (Shape::Float, Json::Number(number)) => number.as_f64().map(|number| Value::Float(number as f32)),
         (Shape::Double, Json::Number(number)) => number.as_f64().map(Value::Double),
         (Shape::Text, Json::String(text)) => Some(Value::Text(text.clone())),
-        // A character for each byte.
+        // One character per byte.
         (Shape::Bytes | Shape::Fixed(_), Json::String(text)) => {
             let bytes: Option<Vec<u8>> = text.chars().map(|letter| u8::try_from(letter).ok()).collect();
             bytes.map(|bytes| of_bytes(&bytes, node.logical)).transpose()?
@@ -59,7 +59,7 @@ fn value_within(
                 entries.iter().map(|(name, value)| Ok((name.clone(), default_value(*values, value)?)));
             Some(Value::Map(entries.collect::<Result<_, String>>()?))
         }
-        // The first branch as a rule; newer schemas may have the default of another.
+        // Usually the first branch, but newer schemas may default to another.
         (Shape::Union(branches), json) => {
             branches.iter().find_map(|branch| default_value(*branch, json).ok())
         }

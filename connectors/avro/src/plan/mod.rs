@@ -1,6 +1,6 @@
-//! How messages of one schema become records, of another schema if that is wanted.
+//! Plans for decoding messages of a writer schema, optionally resolved against a reader schema.
 //!
-//! `planner`: finds out what belongs together. `default`: values that a schema gives to fields that are missing. `skip`: passes over what nobody wants.
+//! `planner`: schema resolution. `default`: defaults for missing fields. `skip`: skips unused values.
 
 mod default;
 mod planner;
@@ -12,21 +12,21 @@ use crate::schema::graph::Logical;
 
 pub use default::default_value;
 
-/// What is done for each type of a message.
+/// The decoding steps for all types in a message.
 pub struct Plan {
     pub steps: Vec<Step>,
     pub root: usize,
 }
 
-/// What is done for one type.
+/// How to decode one type.
 pub enum Step {
-    /// The schemas do not fit here; said when a message gets here.
+    /// The schemas are incompatible here; reported when a message reaches this step.
     Refuse(String),
     Null,
     Boolean,
     /// `int` and `long`.
     Number(Option<Logical>),
-    /// The same for a reader that expects a fraction.
+    /// `int` and `long`, promoted to floating point.
     NumberAsDouble,
     Float,
     FloatAsDouble,
@@ -51,28 +51,28 @@ pub enum Step {
 /// A branch of a union.
 pub struct Branch {
     pub step: usize,
-    /// The full name of its type, or the word for a plain one.
+    /// The full name of the branch's type, or the name of an unnamed type's kind.
     pub name: String,
 }
 
 pub struct RecordStep {
     /// The fields of the record.
     pub names: Names,
-    /// The fields of the message, each with its place in the record, if it has one there.
+    /// The message's fields, each with its index in the record, if any.
     pub fields: Vec<(usize, Option<usize>)>,
-    /// Their names in the message.
+    /// The field names in the message.
     pub written: Names,
-    /// What the record has and the message not.
+    /// Record fields that the message lacks.
     pub defaults: Vec<Default>,
-    /// Both have the same fields in the same order.
+    /// Record and message have the same fields in the same order.
     pub is_straight: bool,
 }
 
-/// What a field gets that is missing in the message.
+/// The default for a field that the message lacks.
 pub struct Default {
     pub place: usize,
     pub value: Value,
-    /// The same as a message, with the step that reads it.
+    /// The encoded default, and the step that decodes it.
     pub message: Vec<u8>,
     pub step: usize,
 }

@@ -1,4 +1,4 @@
-//! Finds out what belongs together in two schemas, by Avro's rules: fields may be missing, new, renamed or of a wider type.
+//! Resolves two schemas by Avro's rules: fields may be missing, new, renamed or promoted to a wider type.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use crate::schema::Schema;
 use crate::schema::graph::{Enum, Field, Graph, Id, Logical, Record, Shape};
 
 impl Plan {
-    /// For messages of `writer`; records are as `reader` wants them, or as they were written.
+    /// Plans decoding of `writer` messages as `reader`, or as written if there is none.
     pub fn new(writer: &Schema, reader: Option<&Schema>) -> Plan {
         let (writer, reader) = (writer.graph(), reader.map_or(writer.graph(), Schema::graph));
         let mut planner = Planner { writer, reader, steps: Vec::new(), known: HashMap::new() };
@@ -20,12 +20,12 @@ impl Plan {
     }
 }
 
-/// What a step is for.
+/// What a step decodes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Task {
     /// A type of the writer's schema, as it was written.
     Written(Id),
-    /// The same as a type of the reader's schema.
+    /// A writer type resolved to a reader type.
     Resolved(Id, Id),
     /// A default of the reader's schema.
     Default(Id),
@@ -43,7 +43,7 @@ impl<'a> Planner<'a> {
         if let Some(at) = self.known.get(&task) {
             return *at;
         }
-        // Its place is known before what lies within: a record may hold itself.
+        // Reserve the index before planning nested types: records may be recursive.
         let at = self.steps.len();
         self.steps.push(Step::Null);
         self.known.insert(task, at);
@@ -55,7 +55,7 @@ impl<'a> Planner<'a> {
         at
     }
 
-    /// By one schema alone.
+    /// Plans a type without schema resolution.
     fn alone(&mut self, graph: &'a Graph, id: Id, task: fn(Id) -> Task) -> Step {
         let node = graph.node(id);
         match &node.shape {
@@ -180,7 +180,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// The first of the best branches of what is wanted, if that is a union.
+/// The first best-matching branch of `to`, if it is a union.
 fn best(from: &Shape, reader: &Graph, to: &Shape) -> Option<Id> {
     let Shape::Union(branches) = to else { return None };
     let best = branches.iter().rev().max_by_key(|branch| likeness(from, reader.shape(**branch)))?;
@@ -199,7 +199,7 @@ fn resolve_enum(symbols: &Enum, wanted: &Enum) -> Vec<Result<String, String>> {
     symbols.symbols.iter().map(resolve).collect()
 }
 
-/// How well a written type fits one that is wanted: 0 not at all, more if names agree too.
+/// Scores a writer type against a reader type: 0 if incompatible, higher if the names match too.
 fn likeness(from: &Shape, to: &Shape) -> u8 {
     let named = |is_same: bool| if is_same { 3 } else { 1 };
     match (from, to) {

@@ -1,10 +1,10 @@
-//! Passing over values that nobody wants.
+//! Skipping unused values.
 
 use super::{Plan, Step};
 use crate::binary::{Fault, Input};
 
 impl Plan {
-    /// Passes over a value.
+    /// Skips a value.
     pub fn skip(&self, step: usize, input: &mut Input<'_>) -> Result<(), Fault> {
         match &self.steps[step] {
             Step::Null | Step::Refuse(_) => {}

@@ -1,10 +1,10 @@
-//! The canonical form of a schema, and its fingerprint: what Avro's specification calls Parsing Canonical Form and CRC-64-AVRO.
+//! A schema's Parsing Canonical Form and CRC-64-AVRO fingerprint, as in the Avro specification.
 
 use std::collections::HashSet;
 
 use super::graph::{Graph, Id, Shape};
 
-/// The fingerprint of nothing.
+/// The fingerprint of empty input.
 const EMPTY: u64 = 0xc15d_213a_a4d7_a795;
 
 const TABLE: [u64; 256] = {
@@ -22,7 +22,7 @@ const TABLE: [u64; 256] = {
     table
 };
 
-/// As it stands in front of single objects.
+/// The fingerprint as written in the single-object prefix.
 pub fn fingerprint(graph: &Graph) -> [u8; 8] {
     let mut form = String::new();
     write(graph, graph.root, &mut HashSet::new(), &mut form);

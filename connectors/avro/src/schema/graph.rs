@@ -1,9 +1,9 @@
-//! A schema as nodes that point to one another.
+//! A schema as a graph of type nodes.
 
 use flott_registry::value::Names;
 use serde_json::Value as Json;
 
-/// A type, by its place in the schema.
+/// The index of a type in the schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Id(pub usize);
 
@@ -38,7 +38,7 @@ pub struct Record {
     pub name: Name,
     pub doc: Option<String>,
     pub fields: Vec<Field>,
-    /// Those of the fields.
+    /// The field names.
     pub names: Names,
 }
 
@@ -65,7 +65,7 @@ pub struct Fixed {
     pub size: usize,
 }
 
-/// The full name of a type, with its former names.
+/// The full name of a type, with its aliases.
 #[derive(Clone, Debug)]
 pub struct Name {
     pub full: String,
@@ -73,25 +73,25 @@ pub struct Name {
 }
 
 impl Name {
-    /// Without its namespace.
+    /// The name without its namespace.
     pub fn short(&self) -> &str {
         self.full.rsplit('.').next().unwrap_or(&self.full)
     }
 
-    /// Whether what was written under `writer` is meant.
+    /// Whether this name matches the writer's name.
     pub fn is_meant_by(&self, writer: &Name) -> bool {
         self.short() == writer.short() || self.aliases.contains(&writer.full)
     }
 }
 
-/// What a plain type stands for.
+/// The logical type that annotates a base type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Logical {
     Decimal {
         precision: usize,
         scale: u32,
     },
-    /// Each number has its own number of digits behind the point.
+    /// Each value has its own scale.
     BigDecimal,
     Uuid,
     Date,
@@ -101,7 +101,7 @@ pub enum Logical {
     Duration,
 }
 
-/// What a moment is counted in.
+/// The unit of a time value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     Millis,
@@ -110,7 +110,7 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// Nanoseconds in one.
+    /// Nanoseconds per unit.
     pub fn nanos(self) -> i64 {
         match self {
             Unit::Millis => 1_000_000,
@@ -121,7 +121,7 @@ impl Unit {
 }
 
 impl Shape {
-    /// The name of a type that has one.
+    /// The name of a named type.
     pub fn name(&self) -> Option<&Name> {
         match self {
             Shape::Record(record) => Some(&record.name),
@@ -131,7 +131,7 @@ impl Shape {
         }
     }
 
-    /// For people.
+    /// A human-readable description.
     pub fn word(&self) -> String {
         let kind = match self {
             Shape::Undefined(_) => "an undefined type",
@@ -155,7 +155,8 @@ impl Shape {
 }
 
 impl Node {
-    /// What a branch of a union is called: the full name of its type, or the word for a plain one, as `String` or `Long`.
+    /// The name of a union branch: its type's full name, or the kind of an unnamed type, such as `String` or
+    /// `Long`.
     pub fn branch_name(&self) -> &str {
         match &self.shape {
             Shape::Null => "Null",
@@ -185,7 +186,7 @@ impl Node {
 pub struct Graph {
     pub nodes: Vec<Node>,
     pub root: Id,
-    /// Plain text: the type of the keys of maps.
+    /// The plain string type, used for map keys.
     pub text: Id,
     weightless: Vec<bool>,
 }
@@ -199,12 +200,12 @@ impl Graph {
         &self.nodes[id.0].shape
     }
 
-    /// Whether a value of this type takes no byte at all, so that a few bytes can claim any number of them.
+    /// Whether values of this type encode to zero bytes, so that a few bytes can claim any number of them.
     pub fn is_weightless(&self, id: Id) -> bool {
         self.weightless[id.0]
     }
 
-    /// Ends a schema.
+    /// Finalizes a schema.
     pub fn new(nodes: Vec<Node>, root: Id, text: Id) -> Graph {
         let mut weightless = vec![false; nodes.len()];
         loop {

@@ -1,4 +1,4 @@
-//! One text for a schema and those that it refers to.
+//! Inlines referenced schemas into one document.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use super::parse::{full_name, plain};
 
 type Definitions = HashMap<String, Json>;
 
-/// A schema that has the definitions of `before` in place of the first mention of each.
+/// Returns `schema` with each definition from `before` inlined at its first use.
 pub fn inline(schema: &Json, before: &[Json]) -> Json {
     let mut definitions = Definitions::new();
     for other in before {
@@ -23,7 +23,7 @@ fn is_definition(object: &Map<String, Json>) -> bool {
     matches!(object.get("type").and_then(Json::as_str), Some("record" | "error" | "enum" | "fixed"))
 }
 
-/// The parts of a type that are types.
+/// Visits the types nested in a type.
 fn each_part(object: &mut Map<String, Json>, mut change: impl FnMut(&mut Json)) {
     for key in ["type", "items", "values"] {
         let is_keyword = |part: &Json| {
@@ -37,7 +37,7 @@ fn each_part(object: &mut Map<String, Json>, mut change: impl FnMut(&mut Json)) 
     fields.filter_map(|field| field.get_mut("type")).for_each(change);
 }
 
-/// Takes the definitions out of a schema: what is left has full names in their place.
+/// Extracts a schema's definitions, replacing them with their full names.
 fn flatten(schema: &Json, space: &str, definitions: &mut Definitions) -> Json {
     match schema {
         Json::String(name) if plain(name).is_none() => Json::String(full_name(name, space)),
@@ -62,7 +62,7 @@ fn flatten(schema: &Json, space: &str, definitions: &mut Definitions) -> Json {
     }
 }
 
-/// Puts each definition where its name stands first.
+/// Inlines each definition at the first use of its name.
 fn expand(schema: &mut Json, definitions: &mut Definitions) {
     if let Json::String(name) = schema
         && let Some(definition) = definitions.remove(name.as_str())

@@ -1,7 +1,7 @@
 //! Schemas.
 //!
-//! `graph`: the types of a schema. `parse`: from its text to these. `inline`: one text for a schema and those that it refers to. `canonical`: its
-//! fingerprint.
+//! `graph`: the types of a schema. `parse`: parses JSON into the graph. `inline`: inlines referenced schemas.
+//! `canonical`: the fingerprint.
 
 mod canonical;
 pub(crate) mod graph;
@@ -39,12 +39,12 @@ struct Inner {
 }
 
 impl Schema {
-    /// Reads a schema that refers to others by the names that these define.
+    /// Parses a schema that uses names defined in `references`.
     pub fn with_references(text: &str, references: &[&str]) -> Result<Schema> {
         Schema::read(text, references).map_err(|why| Error::configuration(format!("Avro schema: {why}")))
     }
 
-    /// Reads a file, `.avsc` as a rule.
+    /// Reads a schema file, usually `.avsc`.
     pub fn from_file(path: impl AsRef<Path>) -> Result<Schema> {
         let path = path.as_ref();
         let text = std::fs::read_to_string(path)
@@ -52,7 +52,7 @@ impl Schema {
         text.parse::<Schema>().map_err(|error| error.at(path.display().to_string()))
     }
 
-    /// One of a registry.
+    /// Parses a schema from a registry.
     pub(crate) fn registered(schema: &Registered) -> Result<Schema, String> {
         if schema.kind != flott_registry::Kind::Avro {
             return Err(format!("it is in {}, not Avro; choose that format", schema.kind));
@@ -75,12 +75,12 @@ impl Schema {
         Ok(Schema(Arc::new(Inner { text, graph, fingerprint })))
     }
 
-    /// The schema as JSON, with all that it refers to.
+    /// The schema as JSON, with all references inlined.
     pub fn text(&self) -> &str {
         &self.0.text
     }
 
-    /// The full name of the record, or of the type that it is.
+    /// The full name of the root record, or else the root type's name.
     pub fn name(&self) -> &str {
         match self.0.graph.shape(self.0.graph.root) {
             Shape::Null => "null",
@@ -98,7 +98,7 @@ impl Schema {
         }
     }
 
-    /// Avro's own 64-bit fingerprint, which stands in front of single objects.
+    /// Avro's 64-bit fingerprint, used in the single-object prefix.
     pub fn fingerprint(&self) -> [u8; 8] {
         self.0.fingerprint
     }
@@ -108,7 +108,7 @@ impl Schema {
     }
 }
 
-/// A lone name without quotes, as in `string`, is a schema too: some registries give it so.
+/// Also accepts a bare unquoted name such as `string`, which some registries return.
 fn read_json(text: &str) -> Result<Json, String> {
     let is_word = !text.is_empty()
         && text.trim().bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte));

@@ -1,4 +1,4 @@
-//! From the text of a schema to its types.
+//! Parses schema JSON into types.
 
 use std::collections::HashMap;
 
@@ -7,16 +7,16 @@ use serde_json::{Map, Value as Json};
 
 use super::graph::{Enum, Field, Fixed, Graph, Id, Logical, Name, Node, Record, Shape, Unit};
 
-/// Types that a schema may have.
+/// Maximum number of types in a schema.
 const NODES_MAX: usize = 10_000;
-/// Types within one another that a schema may have.
+/// Maximum nesting depth of a schema.
 const DEPTH_MAX: usize = 500;
-/// Bytes of a fixed type.
+/// Maximum size of a fixed type in bytes.
 const FIXED_MAX: u64 = 1 << 20;
 
 type Object = Map<String, Json>;
 
-/// Reads a schema; `before` are those that it refers to.
+/// Parses a schema; `before` holds the schemas it references.
 pub fn parse(schema: &Json, before: &[Json]) -> Result<Graph, String> {
     let mut parser = Parser { nodes: Vec::new(), names: HashMap::new() };
     for other in before {
@@ -51,7 +51,7 @@ impl Parser {
         Ok(Id(self.nodes.len() - 1))
     }
 
-    /// The place of a type with a name, which may be defined later.
+    /// The id of a named type, which may be defined later.
     fn named(&mut self, full: String) -> Result<Id, String> {
         if let Some(id) = self.names.get(&full) {
             return Ok(*id);
@@ -183,7 +183,7 @@ pub fn full_name(name: &str, space: &str) -> String {
     }
 }
 
-/// The types without a name.
+/// Parses a primitive type name.
 pub fn plain(name: &str) -> Option<Shape> {
     Some(match name {
         "null" => Shape::Null,
@@ -198,7 +198,7 @@ pub fn plain(name: &str) -> Option<Shape> {
     })
 }
 
-/// What a type stands for. What does not fit its type is left out, as Avro demands.
+/// Parses the logical type. One that is invalid for its base type is ignored, as Avro requires.
 fn logical(object: &Object, shape: &Shape) -> Option<Logical> {
     let number = |key: &str| object.get(key).and_then(Json::as_u64);
     let is_long = matches!(shape, Shape::Long);
@@ -237,7 +237,7 @@ fn children(shape: &Shape) -> Vec<usize> {
     }
 }
 
-/// What walks over a schema calls itself for each type within another.
+/// Limits nesting, because schema traversals are recursive.
 fn refuse_deep(graph: &Graph) -> Result<(), String> {
     let mut seen = vec![false; graph.nodes.len()];
     let mut open = vec![vec![graph.root.0].into_iter()];
@@ -257,7 +257,7 @@ fn refuse_deep(graph: &Graph) -> Result<(), String> {
     Ok(())
 }
 
-/// Refuses records that hold themselves without a choice in between: no value of theirs would end.
+/// Rejects unconditionally recursive records, which have no finite value.
 fn refuse_endless(graph: &Graph) -> Result<(), String> {
     #[derive(Clone, Copy, PartialEq)]
     enum Seen {

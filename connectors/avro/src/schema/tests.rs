@@ -52,7 +52,7 @@ fn what_a_schema_refers_to_becomes_part_of_its_text() {
 
 #[test]
 fn fingerprints_are_those_of_the_specification() {
-    // Of Avro's own tests.
+    // From Avro's own tests.
     assert_eq!("\"int\"".parse::<Schema>().unwrap().fingerprint(), 0x7275_d51a_3f39_5c8f_u64.to_le_bytes());
     assert_eq!("int".parse::<Schema>().unwrap().fingerprint(), 0x7275_d51a_3f39_5c8f_u64.to_le_bytes());
     let list =

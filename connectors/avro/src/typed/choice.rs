@@ -1,10 +1,10 @@
-//! Which branch of a union a value of a type takes.
+//! Selects the union branch for a typed value.
 
 use std::fmt;
 
 use crate::schema::graph::{Graph, Id, Logical, Shape};
 
-/// What serde says of a value before it is written.
+/// What serde reveals about a value before it is written.
 #[derive(Clone, Copy)]
 pub enum Given<'a> {
     Null,
@@ -35,7 +35,7 @@ impl fmt::Display for Given<'_> {
     }
 }
 
-/// The first of the branches that fit best.
+/// The first best-matching branch.
 #[inline]
 pub fn choose(graph: &Graph, branches: &[Id], given: Given<'_>) -> Option<usize> {
     let mut best = (0, None);
@@ -48,7 +48,7 @@ pub fn choose(graph: &Graph, branches: &[Id], given: Given<'_>) -> Option<usize>
     best.1
 }
 
-/// How well a value fits a type: 0 not at all, more if nothing of it is lost.
+/// Scores a value against a type: 0 if incompatible, higher if lossless.
 fn fitness(graph: &Graph, id: Id, given: Given<'_>) -> u8 {
     let node = graph.node(id);
     let is_decimal = matches!(node.logical, Some(Logical::Decimal { .. } | Logical::BigDecimal));
@@ -76,7 +76,8 @@ fn fitness(graph: &Graph, id: Id, given: Given<'_>) -> u8 {
     }
 }
 
-/// The branch with this name: that of a type, with or without its namespace, or the word for a plain one, as `String` or `Long`.
+/// Finds a branch by type name, with or without namespace, or by the kind of an unnamed type, such as
+/// `String` or `Long`.
 pub fn named(graph: &Graph, branches: &[Id], name: &str) -> Option<usize> {
     branches.iter().position(|branch| {
         let node = graph.node(*branch);

@@ -1,4 +1,4 @@
-//! Values that have parts.
+//! Serializes compound values.
 
 use serde::{Serialize, ser};
 
@@ -90,11 +90,11 @@ enum Kind<'a> {
 
 struct Fields<'a> {
     record: &'a Record,
-    /// As many have been written in the order of the schema.
+    /// Number of fields written in schema order.
     in_order: usize,
-    /// The others, each with the place where it begins.
+    /// The out-of-order fields, each with its start offset.
     others: Vec<(usize, usize)>,
-    /// The name of the next one, where a map has the fields.
+    /// The next field's name, when the fields come from a map.
     name: String,
 }
 
@@ -155,7 +155,7 @@ impl<'a> PutEntries<'a> {
         let (begin, text) = (self.put.message.len(), self.put.graph.text);
         key.serialize(self.within(text))?;
         if let Kind::Record(fields) = &mut self.kind {
-            // Written as text, it is taken back as a name.
+            // Read the encoded string back as the field name.
             let mut written = &self.put.message[begin..];
             varint(&mut written);
             fields.name = String::from_utf8_lossy(written).into_owned();
@@ -191,7 +191,7 @@ impl<'a> PutEntries<'a> {
     }
 }
 
-/// Puts fields into the order of the schema, and defaults where there are none.
+/// Reorders fields into schema order and fills in defaults for missing ones.
 #[cold]
 fn put_in_order(graph: &Graph, fields: Fields<'_>, message: &mut Vec<u8>) -> Result<(), Fault> {
     let begin = fields.others.first().map_or(message.len(), |(_, begin)| *begin);

@@ -1,6 +1,7 @@
-//! Records of a type of the job.
+//! Records of user-defined types.
 //!
-//! `read`: messages to records. `write`: records to messages, with `compound` for what has parts and `choice` for unions.
+//! `read`: messages to records. `write`: records to messages, with `compound` for compound values and
+//! `choice` for unions.
 
 mod choice;
 mod compound;
@@ -10,7 +11,7 @@ mod write;
 pub(crate) use read::Take;
 pub(crate) use write::write;
 
-/// A type without its modules.
+/// A type's name without its module path.
 pub(crate) fn short_name<T: ?Sized>() -> &'static str {
     let name = std::any::type_name::<T>();
     let end = name.find('<').unwrap_or(name.len());

@@ -1,4 +1,4 @@
-//! Messages to records.
+//! Deserializes messages into records.
 
 use serde::de::value::{BorrowedStrDeserializer, StrDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
@@ -10,12 +10,12 @@ use crate::binary::{Fault, Input, ROOM_MAX};
 use crate::plan::{Branch, Plan, RecordStep, Step};
 use crate::schema::graph::Logical;
 
-/// Takes one value off a message. What it gives may be borrowed from the message, or from the plan.
+/// Deserializes one value, which may borrow from the message or the plan.
 pub struct Take<'de, 'i> {
     plan: &'de Plan,
     step: usize,
     input: &'i mut Input<'de>,
-    /// The branch of a union that it is, where that has been chosen already: an enum may ask for it.
+    /// The union branch, if already selected: an enum may need it.
     branch: Option<&'de str>,
 }
 
@@ -30,7 +30,7 @@ impl<'de, 'i> Take<'de, 'i> {
         &self.plan.steps[self.step]
     }
 
-    /// Reads the branch of a union, and goes there.
+    /// Reads a union's branch index and moves to that branch.
     #[inline]
     fn turn(&mut self, branches: &'de [Branch]) -> Result<(), Fault> {
         let branch = self.input.choice(branches, "branch")?;
@@ -39,7 +39,7 @@ impl<'de, 'i> Take<'de, 'i> {
         Ok(())
     }
 
-    /// The decimal number that is here, if it is one.
+    /// Reads the current value if it is a decimal.
     fn decimal(&mut self) -> Result<Option<Decimal>, Fault> {
         let (bytes, logical) = match self.step() {
             Step::Bytes(logical @ Some(Logical::Decimal { .. } | Logical::BigDecimal)) => {
@@ -52,7 +52,7 @@ impl<'de, 'i> Take<'de, 'i> {
     }
 }
 
-/// What is asked for as a whole number may be a decimal without a fraction.
+/// A decimal without a fraction can be read as an integer.
 macro_rules! whole {
     ($($method:ident)*) => {
         $(#[inline]
@@ -164,7 +164,7 @@ impl<'de> Deserializer<'de> for Take<'de, '_> {
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
         match self.step() {
-            // Of a decimal too, as it is written.
+            // Includes the raw bytes of a decimal.
             Step::Text { .. } | Step::Bytes(_) => visitor.visit_borrowed_bytes(self.input.delimited()?),
             Step::Fixed(size, _) => visitor.visit_borrowed_bytes(self.input.take(*size)?),
             _ => self.deserialize_any(visitor),
@@ -224,7 +224,7 @@ impl<'de> Deserializer<'de> for Take<'de, '_> {
             self.turn(branches)?;
         }
         match (self.step(), self.branch) {
-            // One of the symbols, and not the enum among other types.
+            // The variant is one of the symbols, not the enum's branch in a union.
             (Step::Enum(symbols), branch) if branch.is_none_or(|name| variant(name, variants).is_none()) => {
                 match self.input.choice(symbols, "symbol")? {
                     Ok(symbol) => visitor.visit_enum(StrDeserializer::new(symbol)),
@@ -254,14 +254,14 @@ impl<'de> Deserializer<'de> for Take<'de, '_> {
     }
 }
 
-/// The variant for a branch: by the full name of its type, or the name alone.
+/// The variant for a branch, matched by full or short type name.
 fn variant(branch: &str, variants: &'static [&'static str]) -> Option<&'static str> {
     let short = branch.rsplit('.').next().unwrap_or(branch);
     let find = |name: &str| variants.iter().copied().find(|variant| *variant == name);
     find(branch).or_else(|| find(short))
 }
 
-/// The fields of a record, then what it has and the message not.
+/// Yields a record's fields, then defaults for those the message lacks.
 struct RecordFields<'de, 'i> {
     plan: &'de Plan,
     record: &'de RecordStep,
@@ -314,7 +314,7 @@ impl<'de> RecordFields<'de, '_> {
     }
 }
 
-/// Blocks of items, one behind the other.
+/// A sequence of item blocks.
 #[derive(Clone, Copy)]
 struct Blocks {
     are_weightless: bool,
@@ -337,7 +337,7 @@ impl Blocks {
         Ok(has_next)
     }
 
-    /// A type may want fewer items than there are.
+    /// Fails if the type consumed fewer items than were written.
     fn finish(&mut self, input: &mut Input<'_>) -> Result<(), Fault> {
         if self.next(input)? {
             Err(input.fault("more items than the type of the field takes"))
@@ -368,7 +368,7 @@ impl<'de> SeqAccess<'de> for Items<'de, '_> {
         item.map(Some).map_err(|fault| fault.at(self.input.at()).in_item(self.at - 1))
     }
 
-    /// Of this block, and not more than is given room to at once.
+    /// Items left in this block, capped at the preallocation limit.
     fn size_hint(&self) -> Option<usize> {
         Some(self.blocks.left.min(ROOM_MAX))
     }
@@ -399,7 +399,7 @@ impl<'de> MapAccess<'de> for Entries<'de, '_> {
     }
 }
 
-/// A variant with its content: a branch of a union.
+/// A variant with a payload: a union branch.
 struct Chosen<'de, 'i> {
     name: &'de str,
     take: Take<'de, 'i>,

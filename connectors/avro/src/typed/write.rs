@@ -1,4 +1,4 @@
-//! Records to messages.
+//! Serializes records into messages.
 
 use std::fmt::Display;
 
@@ -21,7 +21,7 @@ pub fn write<T: Serialize + ?Sized>(schema: &Schema, record: &T, message: &mut V
 
 type Written = Result<(), Fault>;
 
-/// Writes one value, of the type that the schema has here.
+/// Writes one value as the schema type `id`.
 pub struct Put<'a> {
     pub graph: &'a Graph,
     pub id: Id,
@@ -39,7 +39,7 @@ impl<'a> Put<'a> {
         Fault::new(format!("{given} is no {}", self.node().shape.word()))
     }
 
-    /// In a union, the branch that fits what is given.
+    /// In a union, selects the branch that matches `given`.
     #[inline]
     fn branch(self, given: Given<'_>) -> Result<Put<'a>, Fault> {
         match &self.node().shape {
@@ -71,7 +71,7 @@ impl<'a> Put<'a> {
         Put { id: branch, ..self }
     }
 
-    /// For what lies within.
+    /// Descends one nesting level.
     fn deeper(self) -> Result<Put<'a>, Fault> {
         match self.depth.checked_sub(1) {
             Some(depth) => Ok(Put { depth, ..self }),
@@ -110,7 +110,7 @@ impl<'a> Put<'a> {
             Shape::Float => put.message.extend((number as f32).to_le_bytes()),
             Shape::Double => put.message.extend(number.to_le_bytes()),
             _ => {
-                // The shortest text of a float is what people mean by it.
+                // A float's shortest representation is the intended decimal.
                 let decimal = number.to_string().parse().ok().filter(|_| is_decimal(node));
                 let decimal = decimal.ok_or_else(|| put.unfit(number))?;
                 return put.bytes_of(&Value::Decimal(decimal));
@@ -119,13 +119,13 @@ impl<'a> Put<'a> {
         Ok(())
     }
 
-    /// Bytes with their length, or as many as the schema has.
+    /// Writes length-prefixed or fixed-size bytes.
     fn bytes_of(self, value: &Value) -> Written {
         let (node, begin) = (self.node(), self.message.len());
         let size = if let Shape::Fixed(fixed) = &node.shape { Some(fixed.size) } else { None };
         to_bytes(value, node.logical, size, self.message).map_err(Fault::new)?;
         if size.is_none() {
-            // The length goes in front.
+            // Prepend the length.
             let len = self.message.len() - begin;
             put_varint(len as i64, self.message);
             self.message[begin..].rotate_left(len);
@@ -184,7 +184,7 @@ impl<'a> Serializer for Put<'a> {
         match put.node().shape {
             Shape::Float => put.message.extend(number.to_le_bytes()),
             Shape::Double => put.message.extend(f64::from(number).to_le_bytes()),
-            // Its own shortest text, not that of the wider number.
+            // Use the shortest representation of the `f32`, not of the widened value.
             _ => return put.double(number.to_string().parse().unwrap_or(f64::NAN)),
         }
         Ok(())
@@ -262,7 +262,7 @@ impl<'a> Serializer for Put<'a> {
     fn serialize_unit_variant(self, _name: &'static str, _index: u32, variant: &'static str) -> Written {
         match &self.node().shape {
             Shape::Null if variant == "Null" => Ok(()),
-            // A union may hold the symbol, text, or nothing.
+            // A union may take the variant as a symbol, a string or null.
             Shape::Union(branches)
                 if variant == "Null" && choose(self.graph, branches, Given::Null).is_some() =>
             {

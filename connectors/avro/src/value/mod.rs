@@ -1,4 +1,4 @@
-//! Records whose fields are known only when the job runs.
+//! Records whose fields are known only at run time.
 
 mod read;
 mod write;

@@ -1,4 +1,4 @@
-//! Messages to values.
+//! Decodes messages into values.
 
 use flott_registry::value::{Fields, Uuid, Value};
 
@@ -6,7 +6,7 @@ use crate::binary::meaning::{of_bytes, of_number};
 use crate::binary::{Fault, Input, ROOM_MAX};
 use crate::plan::{Plan, RecordStep, Step};
 
-/// Takes a value off a message.
+/// Decodes the next value.
 pub fn read(plan: &Plan, step: usize, input: &mut Input<'_>) -> Result<Value, Fault> {
     Ok(match &plan.steps[step] {
         Step::Refuse(why) => return Err(input.fault(why.as_str())),

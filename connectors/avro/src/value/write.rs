@@ -1,4 +1,4 @@
-//! Values to messages.
+//! Encodes values into messages.
 
 use flott_registry::value::{Fields, Value};
 
@@ -39,7 +39,7 @@ fn put_within(graph: &Graph, id: Id, value: &Value, message: &mut Vec<u8>, depth
         (Shape::Bytes, value) => {
             let begin = message.len();
             to_bytes(value, node.logical, None, message).map_err(Fault::new)?;
-            // The length goes in front; it takes one byte as a rule.
+            // Prepend the length, usually one byte.
             let len = message.len() - begin;
             put_varint(len as i64, message);
             message[begin..].rotate_left(len);
@@ -103,7 +103,7 @@ fn put_record(
     depth: usize,
 ) -> Written {
     for (at, field) in record.fields.iter().enumerate() {
-        // In the order of the schema as a rule.
+        // Fields are usually in schema order.
         let own =
             fields.names().get(at).filter(|name| *name == field.name).and_then(|_| fields.values().get(at));
         put_field(graph, field, own.or_else(|| fields.get(&field.name)), message, depth)?;
@@ -126,7 +126,7 @@ fn put_field(
     }
 }
 
-/// Appends what the schema has for a field that a record lacks: its default, or nothing if that is allowed.
+/// Appends a missing field's default, or null if the schema allows it.
 #[cold]
 pub fn put_default(graph: &Graph, field: &Field, message: &mut Vec<u8>) -> Written {
     let value = match &field.default {
@@ -171,12 +171,12 @@ fn unfit(value: &Value, shape: &Shape) -> Fault {
     Fault::new(format!("{} is no {}", shown(value), shape.word()))
 }
 
-/// The beginning of a value.
+/// A value truncated for display.
 fn shown(value: &Value) -> String {
     value.to_string().chars().take(80).collect()
 }
 
-/// How well a value fits a branch of a union: 0 not at all, more if nothing of it is lost.
+/// Scores a value against a union branch: 0 if incompatible, higher if lossless.
 fn fitness(graph: &Graph, id: Id, value: &Value) -> usize {
     let node = graph.node(id);
     let is_moment = matches!(
@@ -207,7 +207,7 @@ fn fitness(graph: &Graph, id: Id, value: &Value) -> usize {
         (Shape::Array(_), Value::List(_)) | (Shape::Map(_), Value::Map(_)) => 9,
         (Shape::Map(_), Value::Record(_)) => 5,
         (Shape::Record(record), value @ (Value::Record(_) | Value::Map(_))) => {
-            // All that has to be there is; the more of the rest, the better.
+            // All required fields must be present; more matching fields score higher.
             let has = |field: &Field| value.get(&field.name).is_some();
             let is_whole = record.fields.iter().all(|field| has(field) || field.default.is_some());
             if is_whole { 10 + record.fields.iter().filter(|field| has(field)).count() } else { 0 }
