@@ -1,5 +1,5 @@
-//! How many rows a CPU-second reads, beside the Parquet reader alone, which leaves them in columns:
-//! `cargo run --release -p flott-columnar --example rows_per_second [MILLIONS_OF_ROWS]`
+//! Rows read per CPU-second, compared with the bare Parquet reader, which keeps them columnar: `cargo run
+//! --release -p flott-columnar --example rows_per_second [MILLIONS_OF_ROWS]`
 
 use std::fs::File;
 use std::path::Path;
@@ -17,7 +17,7 @@ use flott_dataflow::sink::{Committer, Sink, SinkWriter};
 use flott_dataflow::source::{Assignment, Source, SourceReader, SplitEnumerator};
 use flott_schema::Result;
 
-/// Six fields, as the figures of other formats have.
+/// Six fields, as in the benchmarks of other formats.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Event {
     id: u64,
@@ -57,7 +57,7 @@ fn write(path: &Path, rows: u64) -> Result<()> {
     Sink::<Event>::committer(&sink, &context())?.commit(committables)
 }
 
-/// Reads all, as a task does; `rows` says how many a record has.
+/// Reads the whole source as a task does; `rows` counts the rows of a record.
 fn read<S: Source>(source: S, rows: impl Fn(&S::Record) -> usize) -> Result<usize> {
     let mut enumerator = source.enumerator(1)?;
     let mut reader = source.reader(&context())?;
@@ -75,7 +75,7 @@ fn read<S: Source>(source: S, rows: impl Fn(&S::Record) -> usize) -> Result<usiz
     }
 }
 
-/// Nanoseconds that this thread has been on a CPU.
+/// CPU time of this thread in nanoseconds.
 fn cpu_ns() -> u64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     text.split(' ').next().and_then(|nanos| nanos.parse().ok()).unwrap_or(0)

@@ -1,4 +1,4 @@
-//! Rows that stay in columns, as one record.
+//! A columnar batch of rows as one record.
 
 use std::fmt;
 
@@ -12,8 +12,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use flott_connectors::files::without_panic;
 use flott_schema::{Error, Result};
 
-/// Some rows in Arrow's columns: a record for jobs that work on columns, or do not know them beforehand. Between processes, and in state, they
-/// have the form of an Arrow IPC stream.
+/// An Arrow batch as a record, for jobs that work on columns or do not know them in advance. Serialized as an
+/// Arrow IPC stream between processes and in state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ArrowRows(pub RecordBatch);
 

@@ -1,4 +1,4 @@
-//! Reads the blocks of files of columns.
+//! Reads the blocks of columnar files.
 
 use arrow_array::{BooleanArray, RecordBatch};
 use arrow_schema::SchemaRef;
@@ -11,12 +11,12 @@ use crate::open::{Batches, Block, Kind, Opened};
 use crate::records::{Records, Rows};
 use crate::values::{Binding, Column};
 
-/// Rows that are decoded at once, at most.
+/// Maximum rows per decoded batch.
 const BATCH_ROWS: u64 = 4096;
-/// Bytes that these should not exceed.
+/// Soft size limit of a decoded batch.
 const BATCH_BYTES: u64 = 16 << 20;
 
-/// A decoder of files of the kind `K` into records `R`.
+/// Decodes files of format `K` into records `R`.
 pub struct ColumnDecoder<K: Kind, R> {
     kind: K,
     records: R,
@@ -28,31 +28,31 @@ struct OpenFile<O> {
     opened: O,
     /// All columns.
     all: SchemaRef,
-    /// What records take of the columns that are read.
+    /// Maps the projected columns to record fields.
     binding: Binding,
-    /// Their columns are those that are read.
+    /// Bound to the projected columns.
     filters: Vec<BoundFilter>,
     blocks: Vec<BlockPosition>,
     current: Option<Current>,
 }
 
-/// A block among those of its file.
+/// A block and its position in the file.
 struct BlockPosition {
     block: Block,
-    /// By which the block is known: its offset, or a byte more if that was taken.
+    /// Identifies the block: its offset, plus one on a collision.
     offset: u64,
     rows_before: u64,
-    /// Whether the filters may take a row of it.
+    /// Whether any of its rows may match the filters.
     is_wanted: bool,
 }
 
-/// The block that is read.
+/// The block being read.
 struct Current {
     index: usize,
-    /// Rows behind.
+    /// Rows consumed.
     row: u64,
     batches: Batches,
-    /// Decoded and not yet given.
+    /// Decoded but not yet emitted.
     rest: Option<RecordBatch>,
 }
 
@@ -120,7 +120,7 @@ impl<K: Kind, R: Records> BlockDecoder for ColumnDecoder<K, R> {
         let Some(file) = &mut self.file else { return Err(no_file()) };
         file.current = None;
         let first = file.blocks.partition_point(|place| place.offset < offset);
-        // One that was begun is read on, also if the filters are others by now.
+        // Finish a partly read block, even if the filters have changed.
         let wanted = file.blocks[first..].iter().position(|place| skip > 0 || place.is_wanted);
         let Some(index) = wanted.map(|index| first + index) else { return Ok(None) };
         let BlockPosition { block, offset, .. } = file.blocks[index];
@@ -168,7 +168,7 @@ impl<K: Kind, R: Records> BlockDecoder for ColumnDecoder<K, R> {
     }
 }
 
-/// Which rows the filters take; `None` for all.
+/// The mask of rows that match the filters; `None` means all.
 fn kept(rows: &RecordBatch, filters: &[BoundFilter]) -> Result<Option<BooleanArray>> {
     if filters.is_empty() {
         return Ok(None);

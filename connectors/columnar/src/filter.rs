@@ -1,4 +1,4 @@
-//! Which rows are read: those whose value in a column lies in a range.
+//! Range filters on columns.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -9,21 +9,21 @@ use flott_schema::{Error, Result};
 
 use crate::values::{Column, Values, days_of, decimal_float, find_column, millis, millis_of};
 
-/// A value that a column is compared with. It comes from numbers, texts and truth values; dates and times are written as
-/// `"2024-01-31"` and `"2024-01-31T12:00:00Z"`, or times as milliseconds since the epoch.
+/// A value to compare a column with, converted from a number, string or boolean. Write dates and timestamps
+/// as `"2024-01-31"` and `"2024-01-31T12:00:00Z"`, or timestamps as epoch milliseconds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scalar(Value<Vec<u8>>);
 
-/// A value in an order that does not depend on how it is stored.
+/// A comparable value, independent of its storage type.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<T> {
-    /// Integers and truth values; days of dates, milliseconds of times.
+    /// Integers, booleans, dates in days and times in milliseconds.
     Int(i128),
-    /// With so many digits behind the point.
+    /// Unscaled value and scale.
     Decimal(i128, i8),
-    /// Numbers with a fraction.
+    /// Floating-point numbers.
     Float(f64),
-    /// Texts and bytes.
+    /// Strings and bytes.
     Text(T),
 }
 
@@ -46,7 +46,7 @@ from! {
 }
 
 impl<T: AsRef<[u8]>> Value<T> {
-    /// The same without its own bytes.
+    /// Borrows the value.
     pub fn borrowed(&self) -> Value<&[u8]> {
         match self {
             Value::Int(value) => Value::Int(*value),
@@ -58,7 +58,7 @@ impl<T: AsRef<[u8]>> Value<T> {
 }
 
 impl Value<&[u8]> {
-    /// The same with its own bytes.
+    /// Converts to an owned value.
     pub fn owned(self) -> Value<Vec<u8>> {
         match self {
             Value::Int(value) => Value::Int(value),
@@ -68,7 +68,7 @@ impl Value<&[u8]> {
         }
     }
 
-    /// How it stands to a value of a filter; `None` if that cannot be told, as of NaN.
+    /// Compares with a filter value; `None` if unordered, as with NaN.
     fn compare(self, other: Value<&[u8]>) -> Option<Ordering> {
         match (self, other) {
             (Value::Int(one), Value::Int(other)) => Some(one.cmp(&other)),
@@ -76,7 +76,7 @@ impl Value<&[u8]> {
             (Value::Decimal(one, scale), Value::Int(other)) => {
                 let scaled =
                     10i128.checked_pow(u32::try_from(scale).ok()?).and_then(|power| other.checked_mul(power));
-                // What does not fit is larger than any decimal.
+                // A value that overflows exceeds any decimal.
                 Some(scaled.map_or(0.cmp(&other), |other| one.cmp(&other)))
             }
             (Value::Text(_), _) | (_, Value::Text(_)) => None,
@@ -94,7 +94,7 @@ impl Value<&[u8]> {
     }
 }
 
-/// The value of a column in a row; `None` for null, and for what has no order.
+/// A column's value in a row; `None` for null and for unordered types.
 #[inline]
 pub fn value_at<'a>(column: &Column<'a>, row: usize) -> Option<Value<&'a [u8]>> {
     if column.is_null(row) {
@@ -129,12 +129,12 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Values of `column` between these.
+    /// Matches values of `column` between `low` and `high`.
     pub fn new(column: &str, low: Bound<Scalar>, high: Bound<Scalar>) -> Self {
         Filter { column: column.to_string(), low, high }
     }
 
-    /// Finds the column, and brings the bounds into its terms.
+    /// Resolves the column and converts the bounds to its type.
     pub fn bind(&self, columns: &Fields) -> Result<BoundFilter> {
         let Some(column) = find_column(&self.column, columns) else {
             return Err(Error::configuration(format!(
@@ -188,10 +188,10 @@ impl Filter {
     }
 }
 
-/// A filter with its column found.
+/// A filter with its column resolved.
 #[derive(Clone, Debug)]
 pub struct BoundFilter {
-    /// The place of the column.
+    /// The column index.
     pub column: usize,
     low: Bound<Value<Vec<u8>>>,
     high: Bound<Value<Vec<u8>>>,
@@ -215,7 +215,7 @@ impl BoundFilter {
             }
     }
 
-    /// Whether there may be a value in the range, among those from `least` to `greatest`.
+    /// Whether the range may overlap `least..=greatest`.
     pub fn may_take(&self, least: Value<&[u8]>, greatest: Value<&[u8]>) -> bool {
         let is_below = match &self.low {
             Bound::Unbounded => false,

@@ -1,11 +1,11 @@
-//! Files of columns: Parquet and ORC, as records of a type or in Arrow's columns.
+//! Columnar files: Parquet and ORC, as typed records or Arrow batches.
 //!
-//! What lives here: [`ParquetFiles`] and [`OrcFiles`] read files into records, [`ParquetColumns`] and [`OrcColumns`] leave them in columns;
-//! [`ParquetEncoder`] writes. `open` says what a format gives, `decoder` has what both share, `values` makes records of columns, `filter` leaves rows and
-//! whole blocks out.
+//! [`ParquetFiles`] and [`OrcFiles`] read files into records, [`ParquetColumns`] and [`OrcColumns`] keep them
+//! columnar, and [`ParquetEncoder`] writes. `open` defines the format interface, `decoder` holds the shared
+//! logic, `values` converts columns to records, and `filter` skips rows and whole blocks.
 //!
-//! Who may call it: job authors. What must never happen here: finding, sharing out and resuming files, which `flott-connectors` does; a damaged file that
-//! takes the process down.
+//! Used by job authors. Discovering, assigning and resuming files belongs in `flott-connectors`. A corrupt
+//! file must never crash the process.
 
 mod arrow_rows;
 mod decoder;
@@ -17,7 +17,7 @@ mod records;
 mod source;
 mod values;
 
-/// Its examples are compiled.
+/// Compiles the manual's examples.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Manual;

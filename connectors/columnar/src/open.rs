@@ -1,4 +1,4 @@
-//! What formats of columns differ in, and what else a file may be.
+//! The interface of columnar formats, and detection of other file types.
 
 use std::io;
 use std::sync::Arc;
@@ -16,15 +16,15 @@ use crate::values::Binding;
 /// Batches of a block.
 pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch>>>;
 
-/// The least and the greatest value of a column in a block.
+/// A column's minimum and maximum in a block.
 pub type Extremes = (Value<Vec<u8>>, Value<Vec<u8>>);
 
-/// A format of columns.
+/// A columnar format.
 pub trait Kind: Clone + Send + 'static {
     /// An open file.
     type Opened: Opened;
 
-    /// Opens a file: reads where its blocks and columns are.
+    /// Opens a file and reads its block and column layout.
     fn open(&self, file: BlockFile<InputFile>) -> Result<Self::Opened>;
 }
 
@@ -33,45 +33,45 @@ pub trait Opened: 'static {
     /// All columns.
     fn schema(&self) -> &SchemaRef;
 
-    /// All blocks, as they follow each other.
+    /// All blocks, in file order.
     fn blocks(&self) -> Vec<Block>;
 
-    /// Reads from now on only what `binding` asks for, and the columns `others`. Answers what these are.
+    /// Restricts reads to the columns in `binding` and `others`. Returns the projected schema.
     fn choose(&mut self, binding: &Binding, others: &[usize]) -> SchemaRef;
 
-    /// What is known of a column's values in a block.
+    /// A column's minimum and maximum in a block, if known.
     fn extremes(&self, block: usize, column: usize) -> Option<Extremes>;
 
-    /// The rows of a block behind the first `skip`, in batches of so many.
+    /// Reads a block's rows after the first `skip`, in batches of `batch_rows`.
     fn batches(&mut self, block: usize, skip: u64, batch_rows: usize) -> Result<Batches>;
 }
 
-/// A row group, a stripe.
+/// A row group or stripe.
 #[derive(Clone, Copy, Debug)]
 pub struct Block {
-    /// Where it begins.
+    /// Start offset.
     pub offset: u64,
-    /// Its rows.
+    /// Row count.
     pub rows: u64,
-    /// Bytes of its columns, not compressed as far as known.
+    /// Size of the block's columns, uncompressed where known.
     pub bytes: u64,
 }
 
-/// Reads pieces of a file at any place.
+/// Random-access reads of a file.
 #[derive(Clone, Debug)]
 pub struct Pieces {
     file: Arc<InputFile>,
-    /// What is behind does not count.
+    /// Bytes past this length are ignored.
     pub length: u64,
 }
 
 impl Pieces {
-    /// The pieces of this file.
+    /// Wraps the first `length` bytes of `file`.
     pub fn new(file: InputFile, length: u64) -> Self {
         Pieces { file: Arc::new(file), length }
     }
 
-    /// So many bytes. An error if the file has them not.
+    /// Reads exactly `length` bytes; fails if the file is too short.
     pub fn read(&self, offset: u64, length: u64) -> io::Result<Vec<u8>> {
         let end = offset.checked_add(length).filter(|end| *end <= self.length);
         let (Some(_), Ok(length)) = (end, usize::try_from(length)) else {
@@ -83,13 +83,13 @@ impl Pieces {
         Ok(bytes)
     }
 
-    /// Up to so many bytes.
+    /// Reads up to `length` bytes.
     pub fn read_up_to(&self, offset: u64, length: u64) -> io::Result<Vec<u8>> {
         self.read(offset, length.min(self.length.saturating_sub(offset)))
     }
 }
 
-/// A file that can be read on from some place.
+/// A sequential reader that starts at an offset.
 pub struct ReadOn {
     pieces: Pieces,
     offset: u64,
@@ -97,11 +97,11 @@ pub struct ReadOn {
     used: usize,
 }
 
-/// Bytes read at once: more than a page's header has.
+/// Bytes per read: more than a page header.
 const READ_ON_BYTES: u64 = 8 << 10;
 
 impl ReadOn {
-    /// From `offset` on; `held` is what was read there already.
+    /// Starts at `offset`; `held` is the data already read from there.
     pub fn new(pieces: Pieces, offset: u64, held: Vec<u8>) -> Self {
         ReadOn { pieces, offset: offset + held.len() as u64, held, used: 0 }
     }
@@ -121,12 +121,12 @@ impl io::Read for ReadOn {
 }
 
 fn is_text(head: &[u8]) -> bool {
-    // The last character may be cut.
+    // The last character may be truncated.
     let is_utf8 = std::str::from_utf8(head).map_or_else(|error| error.error_len().is_none(), |_| true);
     is_utf8 && !head.contains(&0)
 }
 
-/// An error that says what a file is that is not of the format `wanted`.
+/// An error that names the actual type of a file not in format `wanted`.
 #[cold]
 pub fn not_a(wanted: &str, head: &[u8]) -> Error {
     let known: [(&[u8], &str); 8] = [

@@ -1,4 +1,4 @@
-//! What columns become: records of a type, or rows that stay in columns.
+//! Converts columns to typed records or columnar batches.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -16,24 +16,24 @@ use flott_schema::{Error, Result};
 use crate::arrow_rows::ArrowRows;
 use crate::values::{At, Binding, Column, Fault, ValueError, find_column, shown};
 
-/// Columns that an error names.
+/// Maximum column names listed in an error.
 const NAMES_SHOWN: usize = 30;
 
 /// How columns become records.
 pub trait Records: Clone + Send + 'static {
-    /// What they become.
+    /// The output record type.
     type Record: Record;
 
-    /// Which columns are read, and what for.
+    /// Selects the columns to read and maps them to fields.
     fn binding(&mut self, columns: &Fields) -> Result<Binding>;
 
-    /// How many rows become records at once, where a batch of `max` records is wanted.
+    /// Rows to convert at once for a batch of `max` records.
     fn rows_at_once(&self, max: usize) -> usize;
 
-    /// How many records make a batch.
+    /// Maximum records per batch.
     fn batch_records_max(&self) -> usize;
 
-    /// Appends the records of the rows that `keep` names; `None` names all.
+    /// Appends the records of the rows selected by `keep`; `None` selects all.
     fn append(
         &self,
         rows: &Rows<'_>,
@@ -45,11 +45,11 @@ pub trait Records: Clone + Send + 'static {
 
 /// Rows of a file.
 pub struct Rows<'a> {
-    /// Their columns.
+    /// The column data.
     pub batch: &'a RecordBatch,
-    /// Which of these are read.
+    /// The columns to read.
     pub binding: &'a Binding,
-    /// The number of the first one in the file, from 1.
+    /// The 1-based number of the first row in the file.
     pub first: u64,
     /// All columns of the file.
     pub all: &'a Fields,
@@ -122,7 +122,7 @@ impl<T: Record> Records for Typed<T> {
     }
 }
 
-/// No record of the file can be read.
+/// The error for a file in which no row fits the record type.
 #[cold]
 fn misfit(error: &ValueError, columns: &Fields) -> Error {
     match error.fault() {
@@ -142,10 +142,10 @@ fn there_are(columns: &Fields) -> String {
     format!("there are {}{more}", names.join(", "))
 }
 
-/// Rows that stay in columns.
+/// Keeps rows in columnar form.
 #[derive(Clone, Debug, Default)]
 pub struct InColumns {
-    /// `None` reads all.
+    /// `None` reads all columns.
     pub names: Option<Vec<String>>,
 }
 

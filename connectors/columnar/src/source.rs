@@ -1,4 +1,4 @@
-//! The source of files of columns.
+//! The source for columnar files.
 
 use std::ops::RangeBounds;
 use std::path::PathBuf;
@@ -15,15 +15,15 @@ use crate::filter::{Filter, Scalar};
 use crate::open::Kind;
 use crate::records::{InColumns, Records};
 
-/// Reads a file of columns, or all files under a folder: of the kind `K`, into records `R`.
+/// Reads a columnar file of format `K`, or all files under a directory, into records `R`.
 ///
-/// A folder is read with its subfolders, in the order of the paths; names that begin with `.` or `_` are left out. Several tasks share large files by
-/// their blocks (row groups, stripes).
+/// Directories are read recursively in path order, skipping names that start with `.` or `_`. Large files are
+/// split across tasks by block (row group or stripe).
 pub struct ColumnFiles<K, R> {
     files: BlockFiles<ColumnFormat<K, R>>,
 }
 
-/// Settings of a format of columns.
+/// Settings of a columnar format.
 #[derive(Clone, Debug)]
 pub struct ColumnFormat<K, R> {
     kind: K,
@@ -52,8 +52,8 @@ impl<K: Kind, R: Records> ColumnFiles<K, R> {
         ColumnFiles { files: BlockFiles::with_format(path, format) }
     }
 
-    /// Reads only rows whose value in `column` lies in `range`; null does not. Blocks without such rows are left out by their statistics. With several
-    /// filters a row must lie in all ranges.
+    /// Reads only rows whose value in `column` is in `range`; null never matches. Statistics are used to skip
+    /// blocks without matches. With several filters, a row must match all.
     ///
     /// ```
     /// # use flott_columnar::ParquetFiles;
@@ -69,21 +69,21 @@ impl<K: Kind, R: Records> ColumnFiles<K, R> {
         self
     }
 
-    /// Files are shared out in ranges of about so many bytes; a block is never cut. Default 32 MiB.
+    /// Approximate split size; a block is never split. Default: 32 MiB.
     pub fn split_bytes(mut self, bytes: u64) -> Self {
         self.files = self.files.split_bytes(bytes);
         self
     }
 
-    /// What to do with rows that do not fit the type of the record: null without an `Option`, numbers that are too large. A file that is damaged, or
-    /// lacks a column, is an error whatever is said here. Default: fail.
+    /// How to handle rows that do not fit the record type: null without an `Option`, or numeric overflow. A
+    /// corrupt file or a missing column is always an error. Default: fail.
     pub fn on_bad_record(mut self, policy: OnBadRecord) -> Self {
         self.files = self.files.on_bad_record(policy);
         self
     }
 
-    /// Never ends: lists the path again whenever `interval` has passed and reads the files that are new. Files should be moved into the folder when
-    /// they are complete, or be written under a hidden name first.
+    /// Makes the source unbounded: lists the path every `interval` and reads new files. Move files into the
+    /// directory once complete, or write them under a hidden name first.
     pub fn monitor_continuously(mut self, interval: Duration) -> Self {
         self.files = self.files.monitor_continuously(interval);
         self

@@ -1,4 +1,5 @@
-//! Damaged files: bytes changed, bytes missing. Whatever is in them, reading ends soon, in records or in an error, and takes bounded memory.
+//! Corrupt files, with changed or missing bytes. Reading must end promptly, with records or an error, and use
+//! bounded memory.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::path::Path;
@@ -12,28 +13,28 @@ use flott_dataflow::context::{OperatorContext, Settings, TaskContext};
 use flott_dataflow::source::{Assignment, Source, SourceReader, SplitEnumerator};
 use flott_schema::{ErrorKind, Result};
 
-/// Memory that a file of some kilobytes may take, however it is damaged.
+/// Memory limit for a file of a few kilobytes, however corrupt.
 const MEMORY_MAX: usize = 1100 << 20;
 const FILES_PER_SAMPLE: u64 = 300;
 
-/// Counts bytes, and the most there were.
+/// Tracks current and peak allocated bytes.
 struct Counting;
 
 static NOW: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
-// SAFETY: all is left to the system's allocator.
+// SAFETY: delegates everything to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let now = NOW.fetch_add(layout.size(), Ordering::Relaxed) + layout.size();
         PEAK.fetch_max(now, Ordering::Relaxed);
-        // SAFETY: the caller keeps the contract.
+        // SAFETY: the caller upholds the contract.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         NOW.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller keeps the contract.
+        // SAFETY: the caller upholds the contract.
         unsafe { System.dealloc(pointer, layout) }
     }
 }
@@ -60,7 +61,7 @@ fn read<S: Source>(source: &S) -> Result<usize> {
     }
 }
 
-/// The generator xorshift64*.
+/// The xorshift64* generator.
 struct Random(u64);
 
 impl Random {
@@ -78,7 +79,7 @@ fn damaged(whole: &[u8], random: &mut Random) -> Vec<u8> {
         bytes.truncate(1 + random.below(whole.len() - 1));
     }
     for _ in 0..random.below(4) {
-        // The end says where all the rest is.
+        // Favor the tail, which locates everything else.
         let reach = if random.below(2) == 0 { bytes.len() } else { bytes.len().min(2000) };
         let at = bytes.len() - 1 - random.below(reach);
         bytes[at] = match random.below(3) {

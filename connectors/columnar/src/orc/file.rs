@@ -25,20 +25,20 @@ use crate::filter::Value;
 use crate::open::{Batches, Block, Extremes, Opened, Pieces, ReadOn};
 use crate::values::Binding;
 
-/// How much larger columns are when they are decompressed and decoded: a guess on the safe side.
+/// A conservative estimate of how much columns grow when decompressed and decoded.
 const EXPANSION: u64 = 8;
 
-/// An ORC file whose end is read.
+/// An ORC file with its tail parsed.
 pub struct OrcFile {
     streams: Streams,
     metadata: FileMetadata,
     schema: SchemaRef,
-    /// What is read of it.
+    /// The projected columns.
     chosen: RootDataType,
 }
 
 impl OrcFile {
-    /// Reads the end of the file.
+    /// Reads the file tail.
     pub fn open(file: BlockFile<InputFile>) -> Result<Self> {
         let pieces = Pieces::new(file.file, file.length);
         let chunks = look_over(&pieces)?;
@@ -49,7 +49,7 @@ impl OrcFile {
         Ok(OrcFile { streams, schema: schema_of(&chosen), chosen, metadata })
     }
 
-    /// What the library reads where these are read here.
+    /// The projection left to the library when `times` are decoded here.
     fn without(&self, times: &[Times]) -> RootDataType {
         let is_theirs = |place: &usize| times.iter().all(|column| column.place != *place);
         let places = (0..self.chosen.children().len()).filter(is_theirs);
@@ -58,7 +58,7 @@ impl OrcFile {
     }
 }
 
-/// Puts columns that were read here among the others.
+/// Merges the timestamp columns decoded here into the batch.
 fn with_times(batch: &RecordBatch, times: &mut [Times], schema: &SchemaRef) -> Result<RecordBatch> {
     let mut columns = batch.columns().to_vec();
     for column in times {
@@ -73,7 +73,7 @@ fn schema_of(root: &RootDataType) -> SchemaRef {
     SchemaRef::new(root.create_arrow_schema_with_options(&HashMap::new(), options))
 }
 
-/// What the library says of a file.
+/// Wraps a library error.
 #[cold]
 pub fn unreadable(error: &OrcError) -> Error {
     Error::bad_input(format!("the ORC file cannot be read: {error}"))
@@ -122,7 +122,7 @@ impl Opened for OrcFile {
             }
             _ => return None,
         };
-        // What the file does not say is given as zeros, or as an empty text.
+        // Missing statistics appear as zeros or empty strings.
         let is_said = match &extremes {
             (Value::Int(least), Value::Int(greatest)) => (*least, *greatest) != (0, 0),
             (Value::Float(least), Value::Float(greatest)) => (*least, *greatest) != (0.0, 0.0),
@@ -166,7 +166,7 @@ impl Opened for OrcFile {
 /// The streams of a file.
 struct Streams {
     pieces: Pieces,
-    /// Once whole streams are read.
+    /// Set once reads cover whole streams.
     chunks: Option<Chunks>,
 }
 

@@ -1,13 +1,14 @@
-//! Integers and truth values in runs (<https://orc.apache.org/specification/ORCv1/>, "Run Length Encoding"), for columns that the library reads wrong.
+//! Run-length encoded integers and booleans (<https://orc.apache.org/specification/ORCv1/>, "Run Length
+//! Encoding"), for columns that the library decodes incorrectly.
 
 use std::io::{BufRead, BufReader, Read};
 
-/// How integers are written.
+/// An integer encoding.
 #[derive(Clone, Copy, Debug)]
 pub struct Encoding {
-    /// Of the second version.
+    /// RLE version 2.
     pub is_version_2: bool,
-    /// In turns from 0 away: 0, -1, 1, -2.
+    /// Zigzag encoded: 0, -1, 1, -2.
     pub is_signed: bool,
 }
 
@@ -17,7 +18,7 @@ impl Encoding {
     }
 }
 
-/// The integers of a stream. A damaged one ends early.
+/// The integers of a stream. A corrupt stream ends early.
 pub struct Integers<R> {
     bytes: Bytes<R>,
     encoding: Encoding,
@@ -25,7 +26,7 @@ pub struct Integers<R> {
 }
 
 impl<R: Read> Integers<R> {
-    /// Of this stream.
+    /// Decodes `stream`.
     pub fn new(stream: R, encoding: Encoding) -> Self {
         Integers { bytes: Bytes(BufReader::new(stream)), encoding, run: Vec::new().into_iter() }
     }
@@ -45,7 +46,7 @@ impl<R: Read> Integers<R> {
     fn run_of_version_2(&mut self) -> Option<Vec<i64>> {
         let head = self.bytes.next()?;
         if head >> 6 == 0 {
-            // One integer, several times.
+            // Short repeat.
             let value = self.bytes.fixed(usize::from(head >> 3) + 1)?;
             return Some(vec![self.encoding.value(value); usize::from(head & 7) + 3]);
         }
@@ -79,7 +80,7 @@ impl<R: Read> Integers<R> {
         }
     }
 
-    /// The least one, how much more the others are, and the upper bits of those that are much more.
+    /// Patched base: the minimum, offsets from it, and the high bits of outliers.
     fn patched(&mut self, count: usize, width: usize) -> Option<Vec<i64>> {
         let (widths, patches) = (self.bytes.next()?, self.bytes.next()?);
         let base_bytes = usize::from(widths >> 5) + 1;
@@ -112,10 +113,10 @@ impl<R: Read> Iterator for Integers<R> {
     }
 }
 
-/// The truth values of a stream.
+/// The booleans of a stream.
 pub struct Flags<R> {
     bytes: Bytes<R>,
-    /// Eight flags, and how often they still come; or how many other eights follow.
+    /// The current byte of flags, and its remaining repeats or the number of literal bytes left.
     eight: u8,
     repeats: u8,
     others: u8,
@@ -123,7 +124,7 @@ pub struct Flags<R> {
 }
 
 impl<R: Read> Flags<R> {
-    /// Of this stream.
+    /// Decodes `stream`.
     pub fn new(stream: R) -> Self {
         Flags { bytes: Bytes(BufReader::new(stream)), eight: 0, repeats: 0, others: 0, left: 0 }
     }
@@ -164,12 +165,12 @@ impl<R: Read> Bytes<R> {
         Some(byte)
     }
 
-    /// So many bytes, the highest first.
+    /// Reads a big-endian integer of `count` bytes.
     fn fixed(&mut self, count: usize) -> Option<u64> {
         (0..count).try_fold(0, |value, _| Some(value << 8 | u64::from(self.next()?)))
     }
 
-    /// Seven bits a byte, the lowest first.
+    /// Reads a base-128 varint.
     fn integer(&mut self) -> Option<u64> {
         let mut value = 0;
         for shift in (0..64).step_by(7) {
@@ -202,12 +203,12 @@ fn ones(bits: usize) -> u64 {
     u64::MAX.checked_shr(64 - bits.min(64) as u32).unwrap_or(0)
 }
 
-/// What is written in turns from 0 away.
+/// Zigzag decoding.
 fn turned(value: u64) -> i64 {
     (value >> 1) as i64 ^ -((value & 1) as i64)
 }
 
-/// The bits that five bits stand for.
+/// Decodes a five-bit width code.
 fn width_of(code: u8) -> usize {
     match usize::from(code & 31) {
         code @ 0..=23 => code + 1,
@@ -216,7 +217,7 @@ fn width_of(code: u8) -> usize {
     }
 }
 
-/// The least width there is for so many bits.
+/// The smallest encodable width of at least `bits`.
 fn closest_width(bits: usize) -> usize {
     (0..31).map(width_of).find(|width| *width >= bits).unwrap_or(64)
 }
@@ -229,7 +230,7 @@ mod tests {
         Integers::new(bytes, Encoding { is_version_2, is_signed }).collect()
     }
 
-    /// The examples of the specification, and negative ones.
+    /// The specification's examples, plus negative values.
     #[test]
     fn every_kind_of_run_is_read() {
         assert_eq!(read(true, false, &[0x0a, 0x27, 0x10]), [10_000; 5]);

@@ -1,7 +1,8 @@
-//! ORC: reading.
+//! The ORC reader.
 //!
-//! What lives here: the end of a file and its check (`tail`), its stripes (`file`), times that the library reads wrong (`times`, `integers`). Who may call it: the decoder of this crate, job authors by
-//! [`OrcFiles`]. What must never happen here: trust in a length that a file gives.
+//! Modules: the file tail and its validation (`tail`), stripes (`file`), timestamps that the library decodes
+//! incorrectly (`times`, `integers`). Used by this crate's decoder, and by job authors through [`OrcFiles`].
+//! Must never trust a length read from a file.
 
 mod file;
 mod integers;
@@ -18,7 +19,7 @@ use crate::open::Kind;
 use crate::records::{InColumns, Typed};
 use crate::source::ColumnFiles;
 
-/// The format ORC.
+/// The ORC format.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Orc;
 
@@ -37,18 +38,19 @@ impl Kind for Orc {
 /// ```
 pub type OrcFiles<T> = ColumnFiles<Orc, Typed<T>>;
 
-/// Reads ORC files, and leaves the rows in columns: a record is some thousand rows, as [`ArrowRows`](crate::ArrowRows).
+/// Reads ORC files in columnar form: each record is an [`ArrowRows`](crate::ArrowRows) of a few thousand
+/// rows.
 pub type OrcColumns = ColumnFiles<Orc, InColumns>;
 
 impl<T: Record> OrcFiles<T> {
-    /// The records of a file, or of all files under a folder.
+    /// Reads the records of a file, or of all files under a directory.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         ColumnFiles::with_kind(path, Orc, Typed::default())
     }
 }
 
 impl OrcColumns {
-    /// The rows of a file, or of all files under a folder.
+    /// Reads the rows of a file, or of all files under a directory.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         ColumnFiles::with_kind(path, Orc, InColumns::default())
     }

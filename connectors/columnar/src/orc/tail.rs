@@ -1,6 +1,8 @@
-//! The end of an ORC file, looked over before the library gets it: it trusts lengths and the tree of types, and would take all memory, or all of the stack.
+//! Validates an ORC file tail before the library reads it. The library trusts lengths and the type tree, and
+//! could exhaust memory or the stack.
 //!
-//! It is in Protocol Buffers; the fields are those of `orc_proto.proto` (<https://orc.apache.org/specification/ORCv1/>).
+//! The tail is in Protocol Buffers, as defined by `orc_proto.proto`
+//! (<https://orc.apache.org/specification/ORCv1/>).
 
 use std::io::Read;
 
@@ -13,23 +15,23 @@ use flott_schema::{Error, Result};
 use crate::open::{Pieces, not_a};
 
 const MAGIC: &[u8] = b"ORC";
-/// The end of a file that has its last parts in it.
+/// The postscript lies within this many bytes of the end of the file.
 const POSTSCRIPT_BYTES_MAX: u64 = 256;
 /// A chunk's length has 23 bits.
 const CHUNK_BYTES_MAX: u64 = 1 << 23;
 const SNAPPY: u64 = 2;
 
-/// How the streams of a file are cut into chunks.
+/// How a file's streams are divided into compression chunks.
 #[derive(Clone, Copy, Debug)]
 pub struct Chunks {
-    /// The number of the compression.
+    /// The compression kind.
     kind: u64,
-    /// The most that a chunk may have when it is decompressed.
+    /// Maximum decompressed size of a chunk.
     bytes_max: u64,
 }
 
 impl Chunks {
-    /// Whether `stream` is a row of whole chunks, none of which promises too much.
+    /// Whether `stream` consists of complete chunks, none of which claims an excessive size.
     pub fn are_whole(self, mut stream: &[u8]) -> bool {
         while !stream.is_empty() {
             let Some((head, rest)) = stream.split_at_checked(3) else { return false };
@@ -48,14 +50,14 @@ impl Chunks {
     }
 }
 
-/// The end of a file.
+/// The last section of a file.
 struct Postscript {
     footer_bytes: u64,
     metadata_bytes: u64,
     chunks: Option<Chunks>,
 }
 
-/// Looks the end of a file over; answers how its streams are cut.
+/// Validates the file tail and returns how its streams are chunked.
 pub fn look_over(pieces: &Pieces) -> Result<Option<Chunks>> {
     let failed = |error| Error::io("cannot read the end of the file", error);
     let damaged = || Error::bad_input("the ORC file is damaged at its end; was it written to the end?");
@@ -106,9 +108,9 @@ fn postscript_of(bytes: &[u8]) -> Option<Postscript> {
     (bytes_max <= CHUNK_BYTES_MAX).then_some(Postscript { footer_bytes, metadata_bytes, chunks })
 }
 
-/// The library names a way to decompress only in the metadata of a file; this is the end of the smallest there is.
+/// The library only exposes a decompressor through file metadata, so this builds a minimal file tail.
 fn compression_of(chunks: Chunks) -> Result<Option<Compression>> {
-    // A chunk that is not compressed, with a footer in it whose only type is a struct.
+    // An uncompressed chunk with a footer whose only type is a struct.
     let mut file = vec![9, 0, 0, 0x22, 2, 8, 12];
     let mut postscript = vec![8, file.len() as u8, 0x10, chunks.kind as u8 & 0x7f, 0x18];
     let mut rest = chunks.bytes_max;
@@ -123,7 +125,7 @@ fn compression_of(chunks: Chunks) -> Result<Option<Compression>> {
     metadata.map(|metadata| metadata.compression()).map_err(|error| super::file::unreadable(&error))
 }
 
-/// Whether all parts of types stand behind them, as they must: else one could be a part of itself.
+/// Checks that subtypes come after their parent, as required; otherwise a type could contain itself.
 fn types_form_a_tree(footer: &[u8]) -> Option<()> {
     let mut number = 0;
     each_field(footer, |field, _, content| {
@@ -147,7 +149,7 @@ fn types_form_a_tree(footer: &[u8]) -> Option<()> {
     })
 }
 
-/// Calls `with` for each field: its number, its value if it is a number, its content if it has one.
+/// Calls `with` for each field with its number, its numeric value if any, and its payload if any.
 fn each_field(mut message: &[u8], mut with: impl FnMut(u64, u64, &[u8]) -> Option<()>) -> Option<()> {
     while !message.is_empty() {
         let key = varint(&mut message)?;
@@ -184,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_type_cannot_be_a_part_of_itself() {
-        // Two types: a struct with the part 1, and that, a list of itself or of the third.
+        // Two types: a struct with subtype 1, which is a list of either itself or a third type.
         let footer = |part: u8| [0x22, 5, 8, 12, 0x12, 1, 1, 0x22, 5, 8, 10, 0x12, 1, part, 0x22, 2, 8, 3];
         assert_eq!(types_form_a_tree(&footer(2)), Some(()));
         assert_eq!(types_form_a_tree(&footer(1)), None);

@@ -1,5 +1,5 @@
-//! Columns of times whose fraction of a second is negative: so C++ (pyarrow, pandas) writes those before 1970. The library does not know them, and would
-//! fail or give other times, as it was built.
+//! Timestamp columns with negative fractional seconds, which C++ (pyarrow, pandas) writes for times
+//! before 1970. The library does not support them: depending on the build, it fails or returns wrong times.
 
 use std::sync::Arc;
 
@@ -15,24 +15,24 @@ use flott_schema::{Error, Result};
 
 use super::integers::{Encoding, Flags, Integers};
 
-/// Seconds are counted from the beginning of 2015.
+/// ORC's epoch: the start of 2015.
 const BEGINNING: i64 = 1_420_070_400;
-/// Names of the time zone in which no time has to be moved.
+/// Time zone names that need no conversion.
 const UTC: [&str; 6] = ["UTC", "GMT", "Etc/UTC", "Etc/GMT", "Zulu", "Universal"];
 
-/// Such a column of a stripe.
+/// One such column in a stripe.
 pub struct Times {
     name: String,
-    /// Its place among the columns that are read.
+    /// Index among the projected columns.
     pub place: usize,
-    /// Whether there is a time, where one may be missing.
+    /// Presence flags, if the column has nulls.
     present: Option<Flags<Decompressor>>,
     seconds: Integers<Decompressor>,
     fractions: Integers<Decompressor>,
     is_utc: bool,
 }
 
-/// Those of a stripe. Within lists, maps and structs they cannot be read.
+/// Finds such columns in a stripe. They are unsupported inside lists, maps and structs.
 pub fn of_stripe(stripe: &Stripe, about: &StripeMetadata) -> Result<Vec<Times>> {
     let mut found = Vec::new();
     for (place, column) in stripe.columns().iter().enumerate() {
@@ -80,16 +80,16 @@ fn refused(column: &str, which: &str) -> Error {
     ))
 }
 
-/// Whether the file says that all times of a column are.
+/// Whether the statistics put all of a column's timestamps after 1970.
 fn is_after_1970(about: &StripeMetadata, column: usize) -> bool {
     let statistics =
         about.column_statistics().get(column).and_then(|statistics| statistics.type_statistics());
-    // Zero is also what stands where nothing is said.
+    // Zero may also mean that the statistic is missing.
     matches!(statistics, Some(TypeStatistics::Timestamp { min_utc, .. }) if *min_utc > 0)
 }
 
 impl Times {
-    /// Those of the next rows.
+    /// Reads the next `rows` timestamps.
     pub fn read(&mut self, rows: usize) -> Result<ArrayRef> {
         let time = |_| match self.present.as_mut().map_or(Some(true), Iterator::next) {
             Some(false) => Ok(None),
@@ -114,7 +114,7 @@ fn damaged(column: &str) -> Error {
 /// Microseconds since 1970.
 fn micros(seconds: i64, fraction: i64) -> Result<i64, &'static str> {
     const TOO_LARGE: &str = "has a time that is too large";
-    // The last three bits say how many zeros to append, but for one.
+    // The low three bits are the number of zeros to append, minus one.
     let zeros = (fraction & 7) as u32;
     let unit = if zeros == 0 { 1 } else { 10_i64.pow(zeros + 1) };
     let nanos = (fraction >> 3).checked_mul(unit).ok_or(TOO_LARGE)?;

@@ -1,4 +1,4 @@
-//! Records to Parquet files.
+//! Encodes records into Parquet files.
 
 use std::any::{Any, TypeId};
 use std::sync::Arc;
@@ -18,19 +18,19 @@ use flott_schema::{Error, Result};
 use super::schema::columns_of;
 use crate::arrow_rows::ArrowRows;
 
-/// Records that are made columns at once: few at first, and as many as have about `GATHERED_BYTES`.
+/// Records converted to columns at once: few at first, then about `GATHERED_BYTES` worth.
 const GATHERED_ROWS: (usize, usize) = (64, 4096);
 const GATHERED_BYTES: usize = 4 << 20;
 
 /// How pages are compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ParquetCompression {
-    /// Not at all.
+    /// No compression.
     None,
-    /// What most programs write, and all can read.
+    /// The most common codec; supported by all readers.
     #[default]
     Snappy,
-    /// Smaller than Snappy, for a little more time.
+    /// Smaller than Snappy, and slightly slower.
     Zstd,
     /// Slow; for old readers.
     Gzip,
@@ -53,8 +53,8 @@ impl From<ParquetCompression> for Compression {
     }
 }
 
-/// Writes records to Parquet files, for the file sink. Records are structs or tuples; columns are named as their fields. [`ArrowRows`] are written as they
-/// are, and the first ones say which columns a file has.
+/// Writes records to Parquet files, for the file sink. Records are structs or tuples; columns are named after
+/// their fields. [`ArrowRows`] are written as is, and the first batch determines a file's columns.
 ///
 /// ```
 /// use flott_columnar::{ParquetCompression, ParquetEncoder};
@@ -66,7 +66,7 @@ pub struct ParquetEncoder {
     compression: ParquetCompression,
     row_group_bytes: usize,
     chosen: Vec<(String, DataType)>,
-    /// Whether it writes [`ArrowRows`].
+    /// Whether the records are [`ArrowRows`].
     is_dynamic: bool,
     file: Option<OpenFile>,
 }
@@ -75,7 +75,7 @@ pub struct ParquetEncoder {
 struct OpenFile {
     writer: ArrowWriter<Vec<u8>>,
     schema: Arc<Schema>,
-    /// Records that are no columns yet.
+    /// Buffered records not yet converted to columns.
     gathered: ArrayBuilder,
     gathered_rows: usize,
     rows_at_once: usize,
@@ -108,23 +108,24 @@ impl ParquetEncoder {
         self
     }
 
-    /// A row group is complete with about so many bytes, compressed; until then it is in memory. Default 64 MiB.
+    /// Approximate compressed size of a row group, which stays in memory until full. Default: 64 MiB.
     pub fn row_group_bytes(mut self, bytes: usize) -> Self {
         self.row_group_bytes = bytes;
         self
     }
 
-    /// The field `name`, milliseconds since the epoch as an `i64` or a text, is written as a timestamp in UTC.
+    /// Writes the field `name` (epoch milliseconds as an `i64`, or a string) as a UTC timestamp.
     pub fn timestamp(self, name: &str) -> Self {
         self.column_type(name, DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into())))
     }
 
-    /// The field `name`, days since the epoch as an `i32` or a text, is written as a date.
+    /// Writes the field `name` (epoch days as an `i32`, or a string) as a date.
     pub fn date(self, name: &str) -> Self {
         self.column_type(name, DataType::Date32)
     }
 
-    /// The field `name`, a text or an `f64`, is written as a decimal with so many digits, `scale` of them behind the point.
+    /// Writes the field `name` (a string or an `f64`) as a decimal with `precision` digits, `scale` of them
+    /// after the point.
     pub fn decimal(self, name: &str, precision: u8, scale: i8) -> Self {
         self.column_type(name, DataType::Decimal128(precision, scale))
     }
@@ -134,7 +135,7 @@ impl ParquetEncoder {
         self
     }
 
-    /// The file, which is begun when it is first needed.
+    /// Returns the file, starting it on first use.
     fn open(&mut self, columns: impl FnOnce(&Self) -> Result<Fields>) -> Result<&mut OpenFile> {
         let file = match self.file.take() {
             Some(file) => file,
@@ -179,7 +180,7 @@ fn refused(error: &serde_arrow::Error) -> Error {
 }
 
 impl OpenFile {
-    /// Writes the records that were gathered.
+    /// Writes the buffered records.
     fn write_gathered(&mut self) -> Result<()> {
         if self.gathered_rows == 0 {
             return Ok(());
@@ -194,7 +195,7 @@ impl OpenFile {
         self.writer.write(&batch).map_err(failed)
     }
 
-    /// Moves what the library has made to `bytes`.
+    /// Moves the writer's output to `bytes`.
     fn hand_over(&mut self, bytes: &mut Vec<u8>) -> Result<()> {
         self.writer.sync().map_err(|error| Error::io("cannot write Parquet", error))?;
         bytes.append(self.writer.inner_mut());
@@ -252,7 +253,7 @@ impl<T: Record> Encoder<T> for ParquetEncoder {
 
     fn end_file(&mut self, bytes: &mut Vec<u8>) -> Result<()> {
         self.is_dynamic = is_dynamic::<T>();
-        // Without any of them, nobody knows the columns of `ArrowRows`.
+        // The columns of `ArrowRows` are unknown if none was written.
         let file = self.open(|encoder| match encoder.is_dynamic {
             true => Ok(Fields::empty()),
             false => columns::<T>(encoder),

@@ -24,15 +24,15 @@ use crate::filter::value_at;
 use crate::open::{Batches, Block, Extremes, Opened, Pieces, ReadOn, not_a};
 use crate::values::{Binding, Column, leaf_count};
 
-/// What a file begins and ends with.
+/// Magic bytes at the start and end of a file.
 const MAGIC: &[u8] = b"PAR1";
 const MAGIC_ENCRYPTED: &[u8] = b"PARE";
-/// The length of the footer, and the magic bytes behind it.
+/// The footer length plus the trailing magic bytes.
 const TAIL_BYTES: u64 = 8;
-/// Bytes of a page's header that have its length in them.
+/// Bytes to read of a page header to find the page size.
 const PAGE_HEAD_BYTES: u64 = 8 << 10;
 
-/// A Parquet file whose footer is read.
+/// A Parquet file with its footer parsed.
 pub struct ParquetFile {
     pages: Pages,
     metadata: ArrowReaderMetadata,
@@ -40,7 +40,7 @@ pub struct ParquetFile {
 }
 
 impl ParquetFile {
-    /// Reads the footer. Pages that are larger than `page_bytes_max` when decompressed are refused.
+    /// Reads the footer. Pages that decompress to more than `page_bytes_max` are rejected.
     pub fn open(file: BlockFile<InputFile>, page_bytes_max: u64) -> Result<Self> {
         let now = file.file.length().unwrap_or(file.length);
         let pieces = Pieces::new(file.file, file.length);
@@ -96,7 +96,7 @@ fn encrypted() -> Error {
     )
 }
 
-/// Finds the columns, as they are stored, whatever program has added notes of its own.
+/// Derives the columns as stored, ignoring writer-specific metadata.
 fn with_columns(metadata: Arc<ParquetMetaData>) -> parquet::errors::Result<ArrowReaderMetadata> {
     let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
     let plain = ArrowReaderMetadata::try_new(metadata.clone(), options)?;
@@ -115,7 +115,8 @@ fn with_columns(metadata: Arc<ParquetMetaData>) -> parquet::errors::Result<Arrow
     ArrowReaderMetadata::try_new(metadata, ArrowReaderOptions::new().with_schema(Arc::new(schema)))
 }
 
-/// Times in 96 bits, as Spark, Hive and Impala write them, are UTC, and may lie outside the 584 years that nanoseconds reach over.
+/// INT96 timestamps, as written by Spark, Hive and Impala, are UTC and may exceed the 584-year range of
+/// nanoseconds.
 fn with_wide_times(fields: &Fields, physical: &[PhysicalType], next: &mut usize) -> Fields {
     let change = |field: &FieldRef, next: &mut usize| -> FieldRef {
         let data_type = match field.data_type() {
@@ -183,7 +184,7 @@ impl Opened for ParquetFile {
             statistics.physical_type(),
             PhysicalType::BYTE_ARRAY | PhysicalType::FIXED_LEN_BYTE_ARRAY | PhysicalType::INT96
         );
-        // Old programs compared bytes as if they had signs.
+        // Old writers compared bytes as signed.
         if fields[column].data_type().is_nested() || (is_text && statistics.is_min_max_deprecated()) {
             return None;
         }
@@ -216,7 +217,7 @@ impl Opened for ParquetFile {
     }
 }
 
-/// Fields with only these leaves.
+/// Prunes `fields` to these leaves.
 fn only(fields: &Fields, leaves: &[usize], next: &mut usize) -> Fields {
     let mut kept = Vec::new();
     for field in fields {
@@ -245,7 +246,7 @@ fn only(fields: &Fields, leaves: &[usize], next: &mut usize) -> Fields {
     kept.into()
 }
 
-/// The pages of a file, none of which may be too large.
+/// A file's pages, with a size limit.
 #[derive(Clone)]
 struct Pages {
     pieces: Pieces,
@@ -261,7 +262,7 @@ impl Length for Pages {
 impl ChunkReader for Pages {
     type T = ReadOn;
 
-    /// Only headers of pages are read this way.
+    /// Used only for page headers.
     fn get_read(&self, start: u64) -> parquet::errors::Result<ReadOn> {
         let head = self.pieces.read_up_to(start, PAGE_HEAD_BYTES)?;
         match page_bytes(&head) {

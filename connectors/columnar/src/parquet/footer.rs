@@ -1,9 +1,11 @@
-//! The footer of a Parquet file, looked over before the library gets it: a list of which a damaged byte makes millions would take all memory.
+//! Validates a Parquet footer before the library reads it: one corrupt byte could give a list millions of
+//! elements and exhaust memory.
 //!
-//! It is in Thrift's compact protocol (<https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md>); the fields are those of
+//! The footer uses Thrift's compact protocol
+//! (<https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md>), with the fields of
 //! `parquet.thrift` (<https://github.com/apache/parquet-format>).
 
-/// Structures within structures; more than any footer has.
+/// Maximum struct nesting; deeper than any real footer.
 const DEPTH_MAX: u32 = 64;
 
 /// Fields of `FileMetaData`.
@@ -25,14 +27,14 @@ const MAP: u8 = 11;
 const STRUCT: u8 = 12;
 const UUID: u8 = 13;
 
-/// What a footer says that matters before it is read.
+/// Footer properties needed before the full parse.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Footer {
     /// Whether some columns are encrypted.
     pub has_encryption: bool,
 }
 
-/// Looks a footer over; `None` if it is damaged.
+/// Validates a footer; `None` if it is corrupt.
 pub fn look_over(footer: &[u8]) -> Option<Footer> {
     let mut input = Input(footer);
     let mut found = Footer::default();
@@ -47,7 +49,7 @@ pub fn look_over(footer: &[u8]) -> Option<Footer> {
     Some(found)
 }
 
-/// How many bytes a page has when it is decompressed, by the beginning of its header; `None` if that says nothing.
+/// Reads a page's uncompressed size from the start of its header; `None` if not found.
 pub fn page_bytes(header: &[u8]) -> Option<i64> {
     let mut input = Input(header);
     let mut field = 0;
@@ -90,7 +92,7 @@ impl Input<'_> {
         Some((value >> 1) as i64 ^ -((value & 1) as i64))
     }
 
-    /// The type of the next field, whose number is put in `field`; `Some(None)` at the end of the structure.
+    /// Returns the next field's type and stores its id in `field`; `Some(None)` at the end of the struct.
     fn field(&mut self, field: &mut i16) -> Option<Option<u8>> {
         let head = self.byte()?;
         if head == 0 {
@@ -103,7 +105,7 @@ impl Input<'_> {
         Some(Some(head & 0x0f))
     }
 
-    /// The type and the number of a list's elements, each of which takes a byte at least.
+    /// Reads a list's element type and count. Each element takes at least one byte.
     fn list(&mut self) -> Option<(u8, usize)> {
         let head = self.byte()?;
         let count = match head >> 4 {
@@ -118,7 +120,7 @@ impl Input<'_> {
             return None;
         }
         match kind {
-            // Of a field they are in its head.
+            // A boolean field's value is in the field header.
             kind if BOOLEANS.contains(&kind) => Some(()),
             BYTE => self.byte().map(drop),
             kind if NUMBERS.contains(&kind) => self.unsigned().map(drop),
@@ -158,7 +160,7 @@ impl Input<'_> {
         if BOOLEANS.contains(&kind) { self.byte().map(drop) } else { self.skip(kind, depth) }
     }
 
-    /// The elements of the schema: none has more children than there are elements.
+    /// Checks that no schema element has more children than there are elements.
     fn schema(&mut self) -> Option<()> {
         let (kind, count) = self.list()?;
         if kind != STRUCT {
@@ -185,7 +187,7 @@ impl Input<'_> {
 mod tests {
     use super::*;
 
-    /// A schema of a root with so many children, and as many more elements.
+    /// A schema of `elements` elements whose root claims `children` children.
     fn footer(children: u8, elements: u8) -> Vec<u8> {
         let mut bytes = vec![0x29, elements << 4 | STRUCT, 0x55, children * 2, 0];
         bytes.extend(std::iter::repeat_n([0x15, 0, 0], usize::from(elements) - 1).flatten());

@@ -1,7 +1,8 @@
 //! Parquet: reading and writing.
 //!
-//! What lives here: the file's footer and its check (`footer`), its row groups (`file`), and the encoder of sinks (`encoder`). Who may call it: the
-//! decoder of this crate, job authors by [`ParquetFiles`] and [`ParquetEncoder`]. What must never happen here: trust in a length that a file gives.
+//! Modules: the footer and its validation (`footer`), row groups (`file`), and the sink encoder (`encoder`).
+//! Used by this crate's decoder, and by job authors through [`ParquetFiles`] and [`ParquetEncoder`]. Must
+//! never trust a length read from a file.
 
 mod encoder;
 mod file;
@@ -20,7 +21,7 @@ use crate::open::Kind;
 use crate::records::{InColumns, Typed};
 use crate::source::ColumnFiles;
 
-/// The format Parquet.
+/// The Parquet format.
 #[derive(Clone, Copy, Debug)]
 pub struct Parquet {
     page_bytes_max: u64,
@@ -40,11 +41,12 @@ impl Kind for Parquet {
     }
 }
 
-/// Reads Parquet files. A record is a struct, whose fields are found by the names of the columns (letter case, blanks and punctuation do not matter where a
-/// name is in doubt), or a tuple, which takes the columns in order. Only columns that the record asks for are read.
+/// Reads Parquet files. A record is a struct, whose fields match columns by name (ignoring case, spaces and
+/// punctuation if there is no exact match), or a tuple, which takes the columns in order. Only the columns
+/// that the record uses are read.
 ///
-/// Fields that may be null are `Option`s. Timestamps become `i64`s, milliseconds since the epoch whatever the file holds, or texts; so do dates (days
-/// since the epoch) and decimals.
+/// Nullable fields are `Option`s. Timestamps become `i64`s (epoch milliseconds, whatever the file's unit) or
+/// strings; so do dates (epoch days) and decimals.
 ///
 /// ```
 /// use flott_columnar::ParquetFiles;
@@ -59,28 +61,29 @@ impl Kind for Parquet {
 /// ```
 pub type ParquetFiles<T> = ColumnFiles<Parquet, Typed<T>>;
 
-/// Reads Parquet files, and leaves the rows in columns: a record is some thousand rows, as [`ArrowRows`](crate::ArrowRows).
+/// Reads Parquet files in columnar form: each record is an [`ArrowRows`](crate::ArrowRows) of a few thousand
+/// rows.
 pub type ParquetColumns = ColumnFiles<Parquet, InColumns>;
 
 impl<T: Record> ParquetFiles<T> {
-    /// The records of a file, or of all files under a folder.
+    /// Reads the records of a file, or of all files under a directory.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         ColumnFiles::with_kind(path, Parquet::default(), Typed::default())
     }
 }
 
 impl ParquetColumns {
-    /// The rows of a file, or of all files under a folder.
+    /// Reads the rows of a file, or of all files under a directory.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         ColumnFiles::with_kind(path, Parquet::default(), InColumns::default())
     }
 }
 
-/// What the library says of a file.
+/// Wraps a library error.
 #[cold]
 fn unreadable(error: &::parquet::errors::ParquetError) -> Error {
     let text = error.to_string();
-    // Its own words for the kind of error say nothing.
+    // Strip the library's uninformative prefixes.
     let text = ["Parquet error: ", "EOF: ", "Arrow: ", "External: "]
         .iter()
         .fold(text.as_str(), |text, word| text.strip_prefix(word).unwrap_or(text));

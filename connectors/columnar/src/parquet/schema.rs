@@ -1,4 +1,4 @@
-//! The columns that a type is written in.
+//! Derives the columns for writing a type.
 
 use std::any::type_name;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use arrow_schema::{DataType, Field, FieldRef, Fields};
 use flott_dataflow::types::{Shape, VariantShape};
 use flott_schema::{Error, Result};
 
-/// The columns of a record of this type. `chosen`: types that fields are given in place of their own.
+/// The columns of a record type. `chosen` overrides the types of individual fields.
 pub fn columns_of<T>(shape: &Shape, chosen: &[(String, DataType)]) -> Result<Fields> {
     let refused =
         |what: String| Error::user(format!("a {} cannot be written in columns: {what}", type_name::<T>()));
@@ -35,7 +35,7 @@ fn fields_of(fields: &[(String, Shape)]) -> Result<Fields, String> {
     fields.iter().map(|(name, shape)| field(name, shape)).collect()
 }
 
-/// Elements have their numbers as names.
+/// Elements are named by index.
 fn tuple(elements: &[Shape]) -> Result<Fields, String> {
     elements.iter().enumerate().map(|(index, shape)| field(&index.to_string(), shape)).collect()
 }

@@ -1,4 +1,4 @@
-//! Where a type finds what it asks for.
+//! Maps a type's fields to columns.
 
 use arrow_schema::{DataType, FieldRef, Fields};
 
@@ -7,7 +7,7 @@ use flott_dataflow::types::Shape;
 /// Which columns a type reads, and under what names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Binding {
-    /// All there is, under its own names.
+    /// All columns, under their own names.
     AsIs,
     /// Fields of a struct.
     Fields {
@@ -25,16 +25,16 @@ pub enum Binding {
 /// A field of a type that has a column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundField {
-    /// Its name in the type.
+    /// The field's name in the type.
     pub name: String,
-    /// Its place among the columns.
+    /// The column index.
     pub column: usize,
-    /// What it reads of that.
+    /// The binding within that column.
     pub binding: Binding,
 }
 
 impl Binding {
-    /// Where a record of this shape finds its fields in `columns`. `other_names`: those that some field may have as well.
+    /// Binds a record of this shape to `columns`. `other_names` are possible field aliases.
     pub fn of_record(shape: &Shape, columns: &Fields, other_names: &[&str]) -> Self {
         match shape {
             Shape::NewtypeStruct { inner, .. } => Self::of_record(inner, columns, other_names),
@@ -52,7 +52,7 @@ impl Binding {
                 let numbered = numbered.map(|(index, (_, shape))| (format!("_col{index}"), shape.clone()));
                 let mut binding = Self::of_fields(&numbered.collect::<Vec<_>>(), columns, |_| false);
                 if let Binding::Fields { found, .. } = &mut binding {
-                    // Those that are missing are the last.
+                    // Only trailing fields can be missing.
                     found.iter_mut().zip(fields).for_each(|(bound, (name, _))| bound.name.clone_from(name));
                 }
                 binding
@@ -93,7 +93,8 @@ impl Binding {
         }
     }
 
-    /// `may_be_other`: whether a column that has the name of no field may still be one: serde does not tell all names.
+    /// `may_be_other`: whether a column that matches no field name may be an alias, since serde does not
+    /// report all names.
     fn of_fields(fields: &[(String, Shape)], columns: &Fields, may_be_other: impl Fn(&str) -> bool) -> Self {
         let mut found: Vec<BoundField> = Vec::with_capacity(fields.len());
         for (name, shape) in fields {
@@ -113,7 +114,8 @@ impl Binding {
         Binding::Fields { found, is_complete }
     }
 
-    /// Appends the numbers of the leaves that are read of a value. `next`: the number of its first, and then of the first behind it.
+    /// Appends the indexes of the leaves read for a value. `next` is its first leaf, and is advanced past its
+    /// last.
     pub fn leaves(&self, data_type: &DataType, next: &mut usize, leaves: &mut Vec<usize>) {
         match (self, data_type) {
             (Binding::Fields { found, .. }, DataType::Struct(columns)) => {
@@ -164,7 +166,7 @@ fn are_numbered(columns: &Fields) -> bool {
     !columns.is_empty() && columns.iter().all(|column| is_number(column.name()))
 }
 
-/// The column of a field: the one of that name, or the only one that is alike.
+/// Finds a field's column: the exact name, or else the only similar one.
 pub fn find_column(name: &str, columns: &Fields) -> Option<usize> {
     if let Some(exact) = columns.iter().position(|column| column.name() == name) {
         return Some(exact);
@@ -174,7 +176,7 @@ pub fn find_column(name: &str, columns: &Fields) -> Option<usize> {
     first.filter(|_| alike.next().is_none())
 }
 
-/// Whether names differ in letter case, blanks and punctuation only.
+/// Whether names differ only in case, spaces and punctuation.
 fn is_alike(one: &str, other: &str) -> bool {
     fn letters(name: &str) -> impl Iterator<Item = char> {
         name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase)
@@ -182,7 +184,7 @@ fn is_alike(one: &str, other: &str) -> bool {
     letters(one).eq(letters(other)) && letters(one).next().is_some()
 }
 
-/// How many columns without parts a value is stored in.
+/// The number of leaf columns that store a value.
 pub fn leaf_count(data_type: &DataType) -> usize {
     let of_field = |field: &FieldRef| leaf_count(field.data_type());
     match data_type {

@@ -1,4 +1,4 @@
-//! The columns of a batch, with their types told apart once.
+//! The columns of a batch, downcast once.
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::*;
@@ -12,9 +12,9 @@ use super::error::ValueError;
 
 /// The values of a column.
 pub struct Column<'a> {
-    /// Which of them are null.
+    /// The null mask.
     pub nulls: Option<&'a NullBuffer>,
-    /// The others.
+    /// The non-null values.
     pub values: Values<'a>,
 }
 
@@ -43,9 +43,9 @@ pub enum Values<'a> {
     TimeMs(&'a [i32]),
     TimeUs(&'a [i64]),
     TimeNs(&'a [i64]),
-    /// Since the epoch, in a unit; whether it is known to be UTC.
+    /// Time since the epoch, its unit, and whether it is known to be UTC.
     Timestamp(&'a [i64], TimeUnit, bool),
-    /// With so many digits behind the point.
+    /// Unscaled values and their scale.
     Decimal(&'a [i128], i8),
     LargeDecimal(&'a [i256], i8),
     List {
@@ -65,13 +65,12 @@ pub enum Values<'a> {
 
 /// A field of a record, or of a struct in it.
 pub struct FieldColumn<'a> {
-    /// What the type calls it.
+    /// The name in the record type.
     pub key: &'a str,
-    /// What the file calls it.
+    /// The name in the file.
     pub name: &'a str,
-    /// Its type in the file.
+    /// The type in the file.
     pub data_type: &'a DataType,
-    /// Its values.
     pub column: Column<'a>,
 }
 

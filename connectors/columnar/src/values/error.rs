@@ -1,21 +1,21 @@
-//! Why a record cannot be made of its columns.
+//! Errors in converting columns to a record.
 
 use std::fmt;
 
 use arrow_schema::DataType;
 
-/// What is at fault.
+/// The cause of an error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// This record alone; others may be good.
+    /// Only this record is bad; others may be valid.
     Record,
-    /// The column and the type do not fit, for all records.
+    /// The column does not match the type, so all records fail.
     Type,
     /// There is no such column.
     Missing(&'static str),
 }
 
-/// A value that does not become what a type asks for.
+/// A value that cannot be converted to the requested type.
 pub struct ValueError(Box<Inner>);
 
 struct Inner {
@@ -43,7 +43,7 @@ impl ValueError {
         ValueError(Box::new(Inner { fault, message, path: Vec::new(), data_type: None }))
     }
 
-    /// The same error, in this column.
+    /// Adds the column to the error.
     #[cold]
     pub fn in_column(mut self, name: &str, data_type: &DataType) -> Self {
         self.0.path.push(name.to_string());
@@ -51,7 +51,7 @@ impl ValueError {
         self
     }
 
-    /// What is at fault.
+    /// The cause of the error.
     pub fn fault(&self) -> &Fault {
         &self.0.fault
     }

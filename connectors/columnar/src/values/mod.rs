@@ -1,8 +1,8 @@
-//! From columns to records, by serde.
+//! Converts columns to records with serde.
 //!
-//! What lives here: which columns a type asks for (`binding`), the columns of a batch (`column`), how they answer what a type asks
-//! (`read`), and their values as text. Who may call it: what decodes files, of whatever format. What must never happen here: I/O, and an
-//! allocation for each record that the record does not ask for.
+//! Modules: the columns that a type needs (`binding`), the columns of a batch (`column`), their deserializer
+//! (`read`), and text formatting. Used by the file decoders of all formats. Must never do I/O, or allocate
+//! per record unless the record needs it.
 
 mod binding;
 mod column;

@@ -1,4 +1,4 @@
-//! How a value answers what a type asks for.
+//! The serde deserializer for column values.
 
 use arrow_schema::TimeUnit;
 use serde::de::value::SeqDeserializer;
@@ -8,15 +8,13 @@ use super::column::{Column, FieldColumn, Values};
 use super::error::ValueError;
 use super::text;
 
-/// Why a time cannot be written down.
+/// The error for a time that cannot be formatted.
 const BEYOND: &str = "is a time that no calendar has";
 
 /// The value of a column in one row.
 #[derive(Clone, Copy)]
 pub struct At<'c, 'a> {
-    /// The column.
     pub column: &'c Column<'a>,
-    /// The row.
     pub row: usize,
 }
 
@@ -29,7 +27,7 @@ impl<'c, 'a> At<'c, 'a> {
         Ok(&self.column.values)
     }
 
-    /// Gives the value as it is.
+    /// Visits the value without conversion.
     fn plain<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
         let row = self.row;
         match self.values()? {
@@ -82,7 +80,7 @@ impl<'c, 'a> At<'c, 'a> {
         text.ok_or_else(|| ValueError::record(BEYOND))
     }
 
-    /// Gives an integer: of times their milliseconds, of dates their days.
+    /// Visits an integer: milliseconds for times, days for dates.
     #[inline]
     fn integer<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
         let row = self.row;
@@ -123,7 +121,7 @@ impl<'c, 'a> At<'c, 'a> {
         }
     }
 
-    /// Bytes as text, where they are: some programs write text without saying so.
+    /// Visits valid UTF-8 as a string: some writers do not annotate string columns.
     fn bytes_as_text<'de, V: Visitor<'de>>(bytes: &[u8], visitor: V) -> Result<V::Value, ValueError> {
         match std::str::from_utf8(bytes) {
             Ok(text) => visitor.visit_str(text),
@@ -241,7 +239,7 @@ impl<'de> Deserializer<'de> for At<'_, '_> {
         visitor: V,
     ) -> Result<V::Value, ValueError> {
         match self.values()? {
-            // Other names of fields are among `names`: then their order says nothing.
+            // If `names` includes aliases, its order is meaningless.
             Values::Struct { fields, is_complete: true } if fields.len() == names.len() => {
                 visitor.visit_seq(Fields { fields, row: self.row, next: 0 })
             }
@@ -269,7 +267,7 @@ impl<'de> Deserializer<'de> for At<'_, '_> {
     }
 }
 
-/// The fields of a struct, one after the other.
+/// Iterates over a struct's fields.
 struct Fields<'c, 'a> {
     fields: &'c [FieldColumn<'a>],
     row: usize,
@@ -310,7 +308,7 @@ impl<'de> MapAccess<'de> for Fields<'_, '_> {
     }
 }
 
-/// The elements of a list, one after the other.
+/// Iterates over a list's elements.
 struct Items<'c, 'a> {
     items: &'c Column<'a>,
     next: usize,
@@ -343,7 +341,7 @@ impl<'de> SeqAccess<'de> for Items<'_, '_> {
     }
 }
 
-/// The entries of a map, one after the other.
+/// Iterates over a map's entries.
 struct Entries<'c, 'a> {
     keys: &'c Column<'a>,
     items: Items<'c, 'a>,

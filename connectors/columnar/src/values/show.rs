@@ -1,4 +1,4 @@
-//! A row as people may know it: for errors, and for dead letters.
+//! Human-readable rows for errors and dead letters.
 
 use std::fmt::{self, Write};
 
@@ -7,7 +7,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use super::column::Column;
 use super::read::At;
 
-/// Bytes that are enough to know a row by.
+/// Enough bytes to identify a row.
 const TEXT_BYTES_MAX: usize = 2000;
 
 /// The row as text: `{id: 7, name: "x"}`.

@@ -6,7 +6,7 @@ use arrow_schema::TimeUnit;
 
 use flott_schema::calendar;
 
-/// Digits that an `f64` holds without loss, as a power of ten.
+/// The largest power of ten that an `f64` holds exactly.
 const EXACT_POWER_MAX: u32 = 22;
 
 /// Milliseconds since the epoch, rounded down.
@@ -64,23 +64,23 @@ pub fn decimal_float(value: i128, scale: i8) -> f64 {
     }
 }
 
-/// The same for one that is larger.
+/// The float nearest to a 256-bit decimal.
 pub fn large_decimal_float(value: i256, scale: i8) -> f64 {
     float_of(&decimal_text(&value.to_string(), scale))
 }
 
 fn float_of(text: &str) -> f64 {
-    // Digits and a point are always a float.
+    // Digits and a point always parse as a float.
     text.parse().unwrap_or(f64::NAN)
 }
 
-/// A decimal without the digits behind its point, if they are zeros.
+/// A decimal as an integer, if its fraction is zero.
 pub fn decimal_integer(value: i128, scale: i8) -> Option<i128> {
     let power = 10i128.checked_pow(u32::from(scale.unsigned_abs()))?;
     if scale < 0 { value.checked_mul(power) } else { (value % power == 0).then(|| value / power) }
 }
 
-/// Days since the epoch of `2024-01-31`.
+/// Parses a date such as `2024-01-31` into epoch days.
 pub fn days_of(text: &str) -> Option<i64> {
     let mut parts = text.splitn(3, '-');
     let mut part = |digits: usize| {
@@ -91,7 +91,8 @@ pub fn days_of(text: &str) -> Option<i64> {
     calendar::days_of(part(4)?, part(2)?, part(2)?)
 }
 
-/// Milliseconds since the epoch of a date, or of a date with a time: `2024-01-31T12:00:00.5Z`. Without a `Z` it is UTC too.
+/// Parses a date, or a timestamp such as `2024-01-31T12:00:00.5Z`, into epoch milliseconds. Assumes UTC
+/// without the `Z` too.
 pub fn millis_of(text: &str) -> Option<i64> {
     let text = text.strip_suffix('Z').unwrap_or(text);
     let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));

@@ -1,4 +1,4 @@
-//! Runs sources and sinks of files without a runtime: for the tests of this crate.
+//! Runs file sources and sinks without a runtime, for this crate's tests.
 
 use std::path::Path;
 use std::task::{Context, Poll, Waker};
@@ -12,7 +12,7 @@ pub use shared::*;
 #[path = "../../../avro/src/test_kit.rs"]
 mod shared;
 
-/// What is left of a file at a position that a snapshot holds.
+/// Reads the rest of a file from a snapshotted position.
 pub fn read_from<S: Source<Split = FileSplit>>(
     source: &S,
     path: &Path,

@@ -1,4 +1,4 @@
-//! Files of columns, written and read as tasks do.
+//! Writes and reads columnar files as tasks do.
 
 mod kit;
 mod legacy;

@@ -12,7 +12,7 @@ fn sample(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name)
 }
 
-/// What `testdata/make.py` writes.
+/// The record that `testdata/make.py` writes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Sample {
     id: i64,
@@ -102,7 +102,7 @@ fn what_cannot_be_read_is_an_error_that_names_file_and_column() {
     );
 }
 
-/// The library knows no such times.
+/// The library does not support these timestamps.
 #[test]
 fn times_before_1970_have_their_fractions() {
     let path = sample("before_1970.orc");
@@ -119,7 +119,7 @@ fn times_before_1970_have_their_fractions() {
     for way in [PLAIN, Way { readers: 1, max: 7, turns: 2 }] {
         let found = read(&OrcFiles::<Times>::new(&path), way).unwrap();
         assert_eq!(found.len(), 600);
-        // Of what `make.py` has drawn.
+        // The sum of the random values from `make.py`.
         assert_eq!(found.iter().map(|times| times.mixed).sum::<i64>(), -10_048_198_228);
         for Times { falling, born, same, id, rare, later, .. } in found {
             assert_eq!((born, same, later), (-86_400_000 * (id + 1), -1500, 1000 * id + id / 1000), "{id}");

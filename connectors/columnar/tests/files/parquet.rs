@@ -44,7 +44,7 @@ struct Place {
     floor: Option<i16>,
 }
 
-/// One of each.
+/// One field of each type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Everything {
     id: u64,
@@ -113,7 +113,7 @@ fn what_is_written_is_read_again_however_it_is_compressed_split_and_resumed() {
     }
 }
 
-/// What `testdata/make.py` writes.
+/// The record that `testdata/make.py` writes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Sample {
     id: i64,
@@ -284,7 +284,7 @@ struct Event {
     at: i64,
 }
 
-/// A file with row groups of some thousand events, and where its pages are of no use.
+/// Writes a file with row groups of a few thousand events. Returns its path and the events.
 fn events(folder: &Path) -> (PathBuf, Vec<Event>) {
     let event = |id| Event {
         id,
@@ -333,7 +333,7 @@ fn filters_take_rows_exactly() {
 fn only_what_is_asked_for_is_read() {
     let folder = folder();
     let (path, records) = events(folder.path());
-    // Whoever looked at the first half of the file would fail.
+    // Corrupt the first half of the file, so that reading it would fail.
     let mut bytes = fs::read(&path).unwrap();
     let half = bytes.len() / 2;
     bytes[4..half].fill(0xff);

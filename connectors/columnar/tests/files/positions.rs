@@ -1,4 +1,4 @@
-//! Positions in files stand in snapshots: these numbers are frozen.
+//! File positions are stored in snapshots, so these numbers are frozen.
 
 use std::path::Path;
 
