@@ -1,7 +1,7 @@
 //! From topic to topic, exactly once: reads orders, keeps a total for each customer, and writes each new total.
 //!
-//! Whoever reads the totals with `isolation.level=read_committed` sees each once, whatever fails. Orders are JSON, such as
-//! `{"customer":"ann","cents":1250}`; so are totals, with the customer as key.
+//! Consumers with `isolation.level=read_committed` see each total once, despite any failure. Orders are JSON,
+//! such as `{"customer":"ann","cents":1250}`; so are totals, keyed by customer.
 //!
 //! `scripts/kafka-example.sh` runs it with a broker of its own.
 
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// Keeps a total for each customer, from topic to topic.
 #[derive(Parser)]
 struct Arguments {
-    /// Some of the brokers
+    /// Bootstrap brokers
     #[arg(long, value_name = "HOST:PORT", default_value = "localhost:9092")]
     servers: String,
 
@@ -27,7 +27,7 @@ struct Arguments {
     #[arg(long, value_name = "TOPIC", default_value = "totals")]
     to: String,
 
-    /// Ends when the orders are read that are there now
+    /// Stop after reading the existing orders
     #[arg(long)]
     once: bool,
 }

@@ -1,4 +1,4 @@
-//! How fast the source reads, beside a loop around the consumer of `rdkafka`. Run it in release, with a broker:
+//! Source throughput, compared with a plain `rdkafka` consumer loop. Run in release mode, with a broker:
 //!
 //! ```sh
 //! scripts/lib/kafka.sh start /tmp/kafka
@@ -72,7 +72,7 @@ fn measure(name: &str, count: usize, read: impl FnOnce() -> Result<usize>) -> Re
     Ok(())
 }
 
-/// Of all threads of this process, those of the client too.
+/// CPU time of all threads, including the client's.
 fn cpu_seconds() -> f64 {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
@@ -115,7 +115,7 @@ impl Wake for Unpark {
     }
 }
 
-/// The reader as a task drives it, without the task.
+/// Drives the reader as a task would.
 fn source(address: &str, topic: &str) -> Result<usize> {
     let lengths = from_fn(|message: &Message<'_>| Ok(Some(message.value.map_or(0, <[u8]>::len) as u64)));
     let source = KafkaSource::builder()

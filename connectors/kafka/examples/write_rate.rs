@@ -1,4 +1,5 @@
-//! How fast the sink writes, beside a loop around the producer of `rdkafka` with the same settings. Run it in release, with a broker:
+//! Sink throughput, compared with a plain `rdkafka` producer loop with the same settings. Run in release
+//! mode, with a broker:
 //!
 //! ```sh
 //! scripts/lib/kafka.sh start /tmp/kafka
@@ -22,7 +23,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 const PARTITIONS: i32 = 4;
 const ROUNDS: usize = 3;
 const BATCH: usize = 1024;
-/// Those of the sink.
+/// The sink's settings.
 const SETTINGS: [(&str, &str); 4] = [
     ("partitioner", "murmur2_random"),
     ("queue.buffering.max.kbytes", "32768"),
@@ -59,7 +60,7 @@ fn measure(name: &str, count: usize, write: impl FnOnce() -> Result<()>) -> Resu
     Ok(())
 }
 
-/// Of all threads of this process, those of the client too.
+/// CPU time of all threads, including the client's.
 fn cpu_seconds() -> f64 {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
@@ -86,7 +87,7 @@ fn bare(address: &str, topic: &str, count: usize, bytes: usize) -> Result<()> {
     Ok(())
 }
 
-/// As many bytes as the record says.
+/// Encodes every record as this many bytes.
 #[derive(Clone)]
 struct Bytes(usize);
 
@@ -97,7 +98,7 @@ impl MessageEncoder<u64> for Bytes {
     }
 }
 
-/// The writer as a task drives it, without the task.
+/// Drives the writer as a task would.
 fn sink(address: &str, topic: &str, count: usize, bytes: usize) -> Result<()> {
     let serializer =
         RecordSerializer::new(topic, Bytes(bytes)).key(|number: &u64, key| key.extend(number.to_le_bytes()));

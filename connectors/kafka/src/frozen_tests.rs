@@ -1,4 +1,5 @@
-//! What checkpoints hold is read for ever. `samples/stored.txt` has each form, which is never changed; a new one gets a line of its own.
+//! Checkpointed data must stay readable forever. `samples/stored.txt` has an immutable sample of each format;
+//! a new format gets a new line.
 
 use std::fmt::Debug;
 
@@ -7,19 +8,20 @@ use flott_dataflow::types::Shape;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The text behind this name.
+/// The text of the named sample.
 pub fn sample(name: &str) -> &'static str {
     let mut lines = include_str!("../samples/stored.txt").lines();
     lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).expect("there is a sample of this name")
 }
 
-/// The bytes behind this name.
+/// The bytes of the named sample.
 pub fn stored(name: &str) -> Vec<u8> {
     let digits = sample(name);
     (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
 }
 
-/// A value of a list. The engine stores the text of its type with it, and fills in fields that were added since: that is how these grow.
+/// Checks a list item. The engine stores the item's type description with it and fills in fields added later,
+/// which is how these types evolve.
 #[track_caller]
 pub fn check_item<T>(name: &str, value: &T)
 where

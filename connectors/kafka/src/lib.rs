@@ -1,6 +1,7 @@
 //! Kafka topics as sources and sinks.
 //!
-//! `client`: settings and errors that both share; `records`: batches of records as brokers keep them; `source`: partitions as splits; `sink`: at least once, and exactly once by transactions.
+//! `client`: shared settings and errors; `records`: the brokers' record batch format; `source`: partitions as
+//! splits; `sink`: at least once, and exactly once with transactions.
 
 pub mod client;
 mod records;

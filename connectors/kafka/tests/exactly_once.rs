@@ -1,4 +1,5 @@
-//! Jobs that are killed while they write to a real broker, and go on from their last checkpoint: whoever reads what is committed sees each record once.
+//! Jobs are killed while writing to a real broker and resume from their last checkpoint. A `read_committed`
+//! consumer sees each record once.
 
 mod support;
 
@@ -18,7 +19,7 @@ use flott_kafka::sink::{DeliveryGuarantee, KafkaSink, RecordSerializer};
 use serde::{Deserialize, Serialize};
 use support::{Broker, broker};
 
-/// Tells a process of this test to run a job.
+/// Makes a child process of this test run a job.
 const JOB: &str = "FLOTT_KAFKA_JOB";
 const KILLED: i32 = 9;
 const PARTITIONS: i32 = 2;
@@ -33,7 +34,7 @@ impl MessageEncoder<u64> for Digits {
     }
 }
 
-/// A job that writes the numbers below `count` to a topic, and takes checkpoints all the time.
+/// A job that writes the numbers below `count` to a topic and checkpoints continuously.
 #[derive(Clone, Serialize, Deserialize)]
 struct Job {
     servers: String,
@@ -86,7 +87,7 @@ impl Job {
             .map(drop)
     }
 
-    /// Runs it in a process of its own, which is killed at a point.
+    /// Runs the job in a child process that is killed at `point`.
     #[track_caller]
     fn killed_at(&self, point: &str) {
         let output = Command::new(std::env::current_exe().unwrap())
@@ -136,7 +137,7 @@ fn a_process_of_its_own() {
 #[test]
 fn whenever_a_job_is_killed_each_record_is_committed_once() {
     let Some(broker) = broker() else { return };
-    // In front of what was written, with a transaction prepared, with its checkpoint complete, and with the transaction committed.
+    // Kill before preparing, after preparing, after the checkpoint completes, and after the commit.
     for (point, parallelism) in [
         ("sink.prepare", 2),
         ("sink.prepared", 3),
@@ -168,10 +169,10 @@ fn what_a_killed_job_left_open_does_not_hold_up_readers_when_it_starts_again() {
         job.killed_at("sink.prepare");
         let before = committed(broker, &job.topic).len();
         (0..PARTITIONS).for_each(|partition| broker.send(&job.topic, partition, ["77777"]));
-        // Messages stand behind what was written in transactions, in one partition at least.
+        // In at least one partition, messages are stuck behind open transactions.
         let seen = committed(broker, &job.topic).len();
         assert!(seen < before + PARTITIONS as usize, "nothing is left open");
-        // It starts from nothing, and has nothing to write.
+        // The next job starts without state and has nothing to write.
         let elsewhere = tempfile::tempdir().unwrap();
         let next =
             Job { parallelism, count: 1, folder: elsewhere.path().display().to_string(), ..job.clone() };
@@ -188,11 +189,11 @@ fn what_a_killed_job_left_open_does_not_hold_up_readers_when_it_starts_again() {
 fn a_transaction_that_took_too_long_fails_the_job_with_the_remedy() {
     let Some(broker) = broker() else { return };
     let folder = tempfile::tempdir().unwrap();
-    // So many that a slow machine has some left when the job is killed.
+    // Enough records that some remain when the job is killed, even on a slow machine.
     let job = Job { timeout_ms: 1000, count: 4000, ..Job::new(broker, folder.path()) };
     job.killed_at("sink.commit");
     (0..PARTITIONS).for_each(|partition| broker.send(&job.topic, partition, ["77777"]));
-    // Brokers look for such transactions every ten seconds. Until then readers are held up.
+    // Brokers check for expired transactions every ten seconds. Consumers are blocked until then.
     let began = Instant::now();
     while committed(broker, &job.topic).iter().filter(|number| **number == 77777).count()
         < PARTITIONS as usize
@@ -251,7 +252,7 @@ fn the_topic_tells_how_a_transaction_ended_whose_id_another_job_has_used_since()
         let job = Job { parallelism: 1, count: 8000, ..Job::new(broker, folder.path()) };
         job.killed_at(point);
         if !is_lost {
-            // Commits what else the checkpoint holds.
+            // Commits the checkpoint's remaining transactions.
             job.run_from(newest_checkpoint(folder.path()), elsewhere.path()).unwrap();
         }
         job.run_from(None, elsewhere.path()).unwrap();

@@ -1,4 +1,4 @@
-//! How far a job stands behind its topic, as people see it: over REST, and by Prometheus.
+//! A job's consumer lag as reported by REST and Prometheus.
 
 #[path = "../../../tests/cluster_support/mod.rs"]
 mod cluster_support;
@@ -13,7 +13,7 @@ use support::broker;
 
 const COUNT: usize = 20_000;
 
-/// The sum of a metric over the tasks of the job's source; nothing where none has it.
+/// Sums a metric over the job's source tasks; `None` if no task has it.
 fn over_rest(cluster: &Cluster, job: &str, metric: &str) -> Option<f64> {
     let get = |path: &str| -> Value {
         let answer = http_get(&cluster.address, path);
@@ -26,7 +26,7 @@ fn over_rest(cluster: &Cluster, job: &str, metric: &str) -> Option<f64> {
     found[0]["sum"].as_f64()
 }
 
-/// The same as the worker tells Prometheus.
+/// The same sum from the worker's Prometheus endpoint.
 fn over_prometheus(cluster: &Cluster, job: &str, metric: &str) -> Option<f64> {
     let log = cluster.log("worker-1");
     let (_, address) = log.split_once("metrics for Prometheus: http://").expect("a port for metrics");
@@ -47,7 +47,7 @@ fn a_job_that_stands_behind_its_topic_says_by_how_much() {
     let topic = broker.topic("behind", 2);
     for partition in 0..2 {
         broker.send(&topic, partition, (0..COUNT / 2).map(|number| number.to_string()));
-        // Its mark stands behind the records, and is none.
+        // The commit marker follows the records, but is not a record.
         broker.send_transaction(&topic, partition, ["last"], true);
     }
     let folder = tempfile::tempdir().unwrap();
@@ -56,7 +56,7 @@ fn a_job_that_stands_behind_its_topic_says_by_how_much() {
     let program = example_text("kafka_held_job");
     let file = go_on.to_str().expect("the folder is UTF-8");
     let job = cluster.submit(&["-p", "2"], &[&program, &broker.address, &topic, file]);
-    // Marks count as long as nobody has come to them: they have offsets.
+    // Markers have offsets, so they count as lag until reached.
     let behind = |read: Option<f64>| read.map(|read| (COUNT + 4) as f64 - read);
     let is_told = |tell: fn(&Cluster, &str, &str) -> Option<f64>| {
         let (lag, read) = (tell(&cluster, &job, "pendingRecords"), tell(&cluster, &job, "numRecordsOut"));

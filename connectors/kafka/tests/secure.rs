@@ -1,4 +1,4 @@
-//! Encrypted connections and logins, at a real broker that has listeners for them.
+//! TLS and authentication against a real broker with listeners for them.
 
 #[path = "secure/certificates.rs"]
 mod certificates;
@@ -21,12 +21,12 @@ use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 
 const USER: &str = "ann";
-/// With signs that mean something where settings are read.
+/// Contains characters that are special in settings.
 const PASSWORD: &str = "as secret; as=can,be";
 const STORE_PASSWORD: &str = "of the store";
-/// What is wrong is to be told within this time, and no test needs a longer one.
+/// Errors must be reported within this timeout, and no test needs a longer one.
 const CONFIGURED_MS: &str = "4000";
-/// The same on a machine that does other work.
+/// The same limit with slack for a busy machine.
 const SOON: Duration = Duration::from_secs(30);
 const COUNT: u64 = 100;
 const LEFT_OUT: i32 = 77;
@@ -35,19 +35,19 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
 type Setting = (&'static str, String);
 
-/// The broker; its addresses lead to listeners of different kinds.
+/// The broker, with one address per kind of listener.
 struct Broker {
-    /// For anybody.
+    /// Unsecured.
     open: String,
-    /// Encrypted.
+    /// TLS.
     tls: String,
-    /// Encrypted, for those who have a certificate.
+    /// TLS with client certificates.
     known: String,
-    /// Encrypted, for those who log in.
+    /// TLS with SASL.
     login: String,
-    /// Who has signed it, and others.
+    /// The CA that signs the broker's and other certificates.
     authority: Identity,
-    /// It ends when its standard input does, which is when this process ends.
+    /// Exits when its stdin closes, that is, when this process exits.
     _script: Child,
 }
 
@@ -63,7 +63,7 @@ fn script() -> Command {
 fn start() -> Option<Broker> {
     let addresses = [(); 5].map(|()| flott_ports::address());
     let [open, tls, known, login, _] = addresses.map(|address| address.to_string());
-    // The broker reads them when it starts, and not again.
+    // The broker reads these files only at startup.
     let folder = tempfile::tempdir().unwrap();
     let authority = Identity::authority("Signers");
     let (keys, trusted) = (folder.path().join("broker.pem"), folder.path().join("trusted.pem"));
@@ -125,7 +125,7 @@ impl Broker {
         created.expect("the broker answers").remove(0).expect("the topic is made");
     }
 
-    /// The settings of somebody who trusts this broker.
+    /// Settings of a client that trusts this broker.
     fn trusting(&self, protocol: &str) -> Vec<Setting> {
         vec![
             ("security.protocol", protocol.into()),
@@ -134,7 +134,7 @@ impl Broker {
         ]
     }
 
-    /// The same of somebody who logs in as well.
+    /// Settings of a client that also authenticates.
     fn logging_in(&self, mechanism: &str, password: &str) -> Vec<Setting> {
         let module = if mechanism == "PLAIN" { PLAIN } else { SCRAM };
         let mut settings = self.trusting("SASL_SSL");
@@ -166,7 +166,7 @@ fn write(
     env.execute_with("write", EmbeddedOptions::default()).map(drop)
 }
 
-/// Reads those that are there.
+/// Reads the numbers in a topic.
 fn read(address: &str, topic: &str, settings: &[Setting]) -> flott::Result<Vec<u64>> {
     let env = StreamEnv::new();
     env.set_parallelism(1);
@@ -183,7 +183,7 @@ fn read(address: &str, topic: &str, settings: &[Setting]) -> flott::Result<Vec<u
 
 const GUARANTEES: [DeliveryGuarantee; 2] = [DeliveryGuarantee::AtLeastOnce, DeliveryGuarantee::ExactlyOnce];
 
-/// Writes in both ways, and reads.
+/// Writes with both delivery guarantees, and reads back.
 #[track_caller]
 fn passes(broker: &Broker, address: &str, topic: &str, settings: &[Setting]) {
     broker.create(topic);
@@ -195,7 +195,7 @@ fn passes(broker: &Broker, address: &str, topic: &str, settings: &[Setting]) {
     assert!(found.iter().copied().eq((0..COUNT).flat_map(|number| [number, number])), "{found:?}");
 }
 
-/// Neither writes nor reads, and says why, and what to do.
+/// Checks that writing and reading fail with a cause and a remedy.
 #[track_caller]
 fn fails(address: &str, settings: &[Setting], parts: &[&str]) {
     let check = |what: &str, job: &dyn Fn() -> flott::Result<()>| {
@@ -213,7 +213,7 @@ fn fails(address: &str, settings: &[Setting], parts: &[&str]) {
     }
 }
 
-/// A file with this content; gives its path.
+/// Writes a file and returns its path.
 fn in_folder(folder: &tempfile::TempDir, name: &str, content: &[u8]) -> String {
     let path = folder.path().join(name);
     std::fs::write(&path, content).unwrap();

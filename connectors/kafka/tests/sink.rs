@@ -1,4 +1,4 @@
-//! The sink and a real broker: the checks that every connector passes, delivery at least once, and what it says when something is wrong.
+//! The sink against a real broker: the common connector checks, at-least-once delivery, and error messages.
 
 mod support;
 
@@ -113,7 +113,7 @@ fn records_choose_all_parts_of_their_messages() {
     assert_eq!(stored(&odd), ["0 b 1 1001", "1 d - 1003"]);
 }
 
-/// The error of a job, which names all of `parts` within some seconds.
+/// Expects the job to fail within seconds, with an error that contains all of `parts`.
 #[track_caller]
 fn refused(
     sink: KafkaSinkBuilder<impl flott_kafka::sink::KafkaRecordSerializer<u64>>,
@@ -143,7 +143,7 @@ fn a_message_that_is_too_large_is_named_with_key_and_size() {
     let named = ["'order-1'", "1500007 bytes", &format!("'{topic}'"), "`max.request.size`"];
     let error = refused(large(), &named);
     assert_eq!(error.kind(), ErrorKind::Configuration);
-    // The client lets it pass, the broker does not.
+    // The client accepts the message, but the broker does not.
     refused(
         large().property("max.request.size", "3000000"),
         &["'order-1'", "1500007 bytes", "`max.message.bytes`"],
@@ -193,7 +193,7 @@ fn as_user(
 fn missing_rights_are_named_with_what_to_grant() {
     let Some(broker) = broker() else { return };
     let (ids, topic) = (broker.topic("ids", 1), broker.topic("closed", 1));
-    // Who else may do it is told; then all others may not.
+    // Granting access to another user denies it to all others.
     let grant = |resource: &str, name: &str| {
         let to = [
             "--add",

@@ -22,7 +22,7 @@ use flott_kafka::source::{
 use support::running::Running;
 use support::{Broker, broker};
 
-/// Values as texts.
+/// Decodes values as strings.
 #[derive(Clone)]
 struct Text;
 
@@ -48,7 +48,7 @@ fn texts(address: &str, topic: &str) -> KafkaSourceBuilder<ValueOnly<Text>> {
     KafkaSource::builder().bootstrap_servers(address).topics([topic]).value_only(Text)
 }
 
-/// What a source reads that ends.
+/// Reads a bounded source.
 fn read<F: flott_kafka::source::KafkaFormat>(
     builder: KafkaSourceBuilder<F>,
 ) -> flott::Result<Vec<F::Record>> {
@@ -61,7 +61,7 @@ fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
     range.map(|number| format!("record {number}")).collect()
 }
 
-/// A topic with these records, dealt out to its partitions.
+/// A topic with these records spread over its partitions.
 fn filled(broker: &Broker, partitions: usize, records: &[String]) -> String {
     let topic = broker.topic("filled", partitions as i32);
     for partition in 0..partitions {
@@ -199,7 +199,7 @@ fn partitions_and_topics_that_are_new_are_read_from_their_beginning() {
         .partition_discovery_interval(Duration::from_millis(50))
         .starting_offsets(OffsetsInitializer::latest());
     let job = Running::start(|env| env.add_source(builder.value_only(Text).build(), "Kafka"));
-    // Latest counts from when the job has begun.
+    // "Latest" is resolved when the job starts.
     job.wait_until("the first record arrived", || {
         broker.send(&topic, 0, ["more"]);
         !job.arrived.is_empty()
@@ -227,7 +227,7 @@ fn offsets_are_committed_with_checkpoints() {
         Running::start(|env| env.add_source(texts(&broker.address, &topic).group_id("lag").build(), "Kafka"));
     job.wait_until("all is committed", || broker.committed("lag", &topic) == [6, 5]);
     job.end();
-    // Somebody else may go on from there.
+    // Another job can resume from the committed offsets.
     broker.send(&topic, 1, ["new"]);
     let committed = OffsetsInitializer::committed_offsets(OffsetResetStrategy::None);
     let builder = texts(&broker.address, &topic).group_id("lag").starting_offsets(committed);

@@ -1,4 +1,4 @@
-//! Event time over partitions that are not at the same time: in one task, and in a task each.
+//! Partitions with skewed event time, read by one task or by one task each.
 
 mod support;
 
@@ -14,7 +14,7 @@ use support::{Broker, broker};
 
 const SECOND: i64 = 1000;
 const DAY: i64 = 86_400 * SECOND;
-/// How the records of a topic may lie in the tasks of a job.
+/// The parallelisms to test.
 const TASKS: [u32; 2] = [1, 2];
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ fn in_order() -> WatermarkStrategy<Event> {
     WatermarkStrategy::monotonous().with_timestamp(|event: &Event| event.at_ms)
 }
 
-/// A topic of two partitions, whose messages are the times of events.
+/// A two-partition topic whose messages are event timestamps.
 struct Topic {
     broker: &'static Broker,
     name: String,
@@ -68,7 +68,7 @@ impl Topic {
         env.from_source(source, strategy, "Times")
     }
 
-    /// How many records of a partition are read.
+    /// The number of records read from a partition.
     fn read(&self, partition: i32) -> i64 {
         let partitions = self.progress.as_ref().expect("it is read").partitions();
         partitions.get(&TopicPartition::new(&*self.name, partition)).map_or(0, |progress| progress.next)
@@ -85,7 +85,7 @@ impl Topic {
     }
 }
 
-/// What came of each partition and second.
+/// The counts per partition and second.
 fn counts(events: Vec<Event>) -> BTreeMap<(i32, i64), usize> {
     let mut counts = BTreeMap::new();
     for event in events {
@@ -103,7 +103,7 @@ fn windows_drop_nothing_of_a_partition_that_is_a_day_behind() {
         topic.send(1, [0]);
         let job = topic.counted(tasks, in_order());
         job.wait_until("the partition ahead is read", || topic.read(0) == 5000 && topic.read(1) == 1);
-        // Time for a watermark that would be too high.
+        // Allow time for a premature watermark to appear.
         std::thread::sleep(Duration::from_millis(500));
         topic.send(1, (1..2000).map(|number| number * 10));
         let second = |partition: i32, second: i64| ((partition, second), 100);
@@ -137,7 +137,7 @@ fn a_partition_without_records_holds_windows_back_until_it_counts_as_idle() {
             sent += 1;
             job.arrived.len() >= 9
         });
-        // Once it has records again it counts, and is late where it is behind.
+        // With new records the partition counts again; those behind the watermark are late.
         topic.send(1, [5 * SECOND, DAY]);
         topic.send(0, [DAY]);
         let mut expected = BTreeMap::new();
@@ -160,7 +160,7 @@ fn a_partition_that_is_ahead_of_its_alignment_group_waits_for_the_other() {
         let has_come = |partition, at_ms| {
             job.arrived.to_vec().iter().any(|event| (event.partition, event.at_ms) == (partition, at_ms))
         };
-        // The first of these is read in any case, and some more until all have heard of it.
+        // The first record is always read, and a few more until the watermark has propagated.
         let (mut ahead, mut behind) = (DAY, 0);
         job.wait_until("the partition ahead is held back, and the other one is not", || {
             (ahead, behind) = (ahead + 1, behind + 1);

@@ -1,5 +1,5 @@
-//! Clients that still have threads, and calls under way. A process that ended beside them would take the libraries away that they work with, and crash: its
-//! end waits for them.
+//! Tracks clients with live threads, and in-flight calls. Process exit waits for them, because tearing down
+//! the libraries they use would crash.
 
 use std::ffi::c_int;
 use std::sync::{Condvar, Mutex, Once, PoisonError};
@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use flott_schema::{Error, Result};
 
-/// How long the end of a process waits.
+/// How long process exit waits.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 static COUNT: Mutex<usize> = Mutex::new(0);
 static FEWER: Condvar = Condvar::new();
 
-/// Counts a client, or a call, for as long as it is there.
+/// Counts a client or call as alive until dropped.
 pub struct Alive(());
 
 unsafe extern "C" {
@@ -21,13 +21,14 @@ unsafe extern "C" {
 }
 
 impl Alive {
-    /// One more.
+    /// Increments the count.
     pub fn new() -> Self {
         static ENTERED: Once = Once::new();
         ENTERED.call_once(|| {
-            // What is to be done at the end is done in reverse order: the library has to enter itself first.
+            // Exit handlers run in reverse order, so OpenSSL must register its handler first.
             openssl::init();
-            // SAFETY: the function may be called at any time, and never unwinds: it takes no lock that a panic could have poisoned for it.
+            // SAFETY: `wait` may be called at any time and never unwinds, even if a panic has poisoned its
+            // lock.
             let _ = unsafe { atexit(wait) };
         });
         *COUNT.lock().unwrap_or_else(PoisonError::into_inner) += 1;
@@ -35,7 +36,7 @@ impl Alive {
     }
 }
 
-/// Runs something that waits for brokers on a thread of its own.
+/// Runs work that blocks on brokers on a dedicated thread.
 pub fn start(name: &str, work: impl FnOnce() + Send + 'static) -> Result<()> {
     let alive = Alive::new();
     let run = move || {
@@ -55,6 +56,6 @@ impl Drop for Alive {
 
 extern "C" fn wait() {
     let count = COUNT.lock().unwrap_or_else(PoisonError::into_inner);
-    // Some may never end, as those of a job that is cut off.
+    // Some may never finish, such as those of an aborted job.
     drop(FEWER.wait_timeout_while(count, PATIENCE, |count| *count > 0));
 }

@@ -1,4 +1,4 @@
-//! Calls that wait, on threads of their own; a task polls for the result.
+//! Blocking calls on dedicated threads; a task polls for the result.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -9,22 +9,22 @@ use flott_schema::{Error, Result};
 
 use super::start;
 
-/// The result of a call that is under way. Dropped, it tells the call that nobody waits any more.
+/// The pending result of a call. Dropping it signals cancellation.
 pub struct Call<R>(oneshot::Receiver<Result<R>>);
 
 impl<R: Send + 'static> Call<R> {
-    /// Begins `work`, which is told how to find out whether it is still wanted.
+    /// Starts `work`, passing it a check for whether the result is still wanted.
     pub fn begin(work: impl FnOnce(&dyn Fn() -> bool) -> Result<R> + Send + 'static) -> Result<Self> {
         let (sender, receiver) = oneshot::channel();
         start("flott-kafka", move || {
             let result = work(&|| !sender.is_closed());
-            // Nobody may listen any more.
+            // The receiver may be gone.
             let _ = sender.send(result);
         })?;
         Ok(Call(receiver))
     }
 
-    /// The result, once.
+    /// Polls for the result, which is returned only once.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<R>> {
         let gone = |_| Err(Error::internal("a thread that waits for Kafka has panicked"));
         Pin::new(&mut self.0).poll(cx).map(|result| result.unwrap_or_else(gone))

@@ -1,4 +1,4 @@
-//! Says that something is wrong, and not too often.
+//! Rate-limited warnings.
 
 use std::time::{Duration, Instant};
 
@@ -7,17 +7,17 @@ use tracing::{info, warn};
 
 use super::Doing;
 
-/// Between two words on the same trouble.
+/// Minimum interval between warnings about the same problem.
 const PAUSE: Duration = Duration::from_secs(30);
 
-/// What was said of one trouble.
+/// The warning state of one problem.
 pub struct Complaints {
     doing: Doing,
     said: Option<Instant>,
 }
 
 impl Complaints {
-    /// Nothing yet.
+    /// Starts with nothing logged.
     pub fn new(doing: Doing) -> Self {
         Complaints { doing, said: None }
     }
@@ -29,7 +29,7 @@ impl Complaints {
         }
     }
 
-    /// It is held up.
+    /// Warns about a stall.
     pub fn say(&mut self, brokers: &str, error: &Error) {
         if self.said.is_none_or(|last| last.elapsed() >= PAUSE) {
             warn!("{} Kafka at {brokers} is held up: {error}; it is tried again", self.what());
@@ -37,7 +37,7 @@ impl Complaints {
         }
     }
 
-    /// It goes on, which is news if it was held up.
+    /// Logs the recovery, if a stall was reported.
     pub fn is_over(&mut self, brokers: &str) {
         if self.said.take().is_some() {
             info!("{} Kafka at {brokers} goes on", self.what());

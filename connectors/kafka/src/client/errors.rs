@@ -3,17 +3,18 @@
 use flott_schema::{Error, ErrorKind};
 use rdkafka::types::RDKafkaErrorCode as Code;
 
-/// What was being done: it decides which permission is missing, and which setting helps.
+/// The failed operation, which determines the missing permission and the relevant setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Doing {
     /// Reading a topic.
     Reading,
-    /// Writing one.
+    /// Writing a topic.
     Writing,
 }
 
-/// An error of the client as one of the job: `what` was attempted (lower case, naming the topic or the brokers), what the client says of it, and the
-/// remedy. Its kind is [`Configuration`](ErrorKind::Configuration), which no restart follows, where a person has to act first.
+/// Converts a client error to a job error with `what` was attempted (lower case, naming the topic or
+/// brokers), the client's message, and the remedy. If the user must act first, the kind is
+/// [`Configuration`](ErrorKind::Configuration), which causes no restart.
 pub fn explain(doing: Doing, what: &str, code: Code, detail: &str) -> Error {
     let said = words(code);
     let detail = detail.trim().trim_end_matches('.');
@@ -27,19 +28,20 @@ pub fn explain(doing: Doing, what: &str, code: Code, detail: &str) -> Error {
     Error::new(if is_lasting(code) { ErrorKind::Configuration } else { ErrorKind::Io }, text)
 }
 
-/// Why a connection has failed, where a client's log tells it. Brokers that hang up, as they do when security is not what they want, are no error to it.
+/// Extracts the cause of a connection failure from a client log line. The client reports no error when
+/// brokers disconnect, as they do on a security mismatch.
 pub fn failed_connection<'a>(facility: &str, text: &'a str) -> Option<&'a str> {
     (facility == "FAIL").then(|| text.split_once("]: ").map_or(text, |(_thread, text)| text))
 }
 
-/// The client's words, which it gives as "Name (Who: What)".
+/// The client's message, which it formats as "Name (Who: What)".
 fn words(code: Code) -> String {
     let text = code.to_string();
     let inner = text.split_once(" (").map_or(text.as_str(), |(_, inner)| inner.trim_end_matches(')'));
     inner.split_once(": ").map_or(inner, |(_, what)| what).to_string()
 }
 
-/// Whether an error stays until a person does something about it.
+/// Whether an error persists until the user intervenes.
 pub fn is_lasting(code: Code) -> bool {
     matches!(
         code,
@@ -63,7 +65,7 @@ pub fn is_lasting(code: Code) -> bool {
     )
 }
 
-/// What a person can do about an error.
+/// How the user can fix an error.
 pub fn remedy(doing: Doing, code: Code) -> Option<&'static str> {
     Some(match code {
         Code::BrokerTransportFailure

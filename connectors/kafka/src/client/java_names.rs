@@ -1,7 +1,7 @@
-//! Settings that Java clients know under other names, or that have no meaning here.
+//! Java client settings that have other names, or no meaning, here.
 //!
-//! The client is librdkafka. Most of its settings are called as in Java; [`translate`] deals with the rest, so that the properties of a Flink job can
-//! be taken over as they are, or are refused with what to write.
+//! The client is librdkafka. Most of its settings have the Java names; [`translate`] handles the rest, so a
+//! Flink job's properties either work unchanged or are rejected with a replacement.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +9,17 @@ use super::login;
 
 type Settings = BTreeMap<String, String>;
 
-/// What becomes of a setting.
+/// How a setting is translated.
 enum Fate {
-    /// The client knows it under this name.
+    /// Renamed for the client.
     Called(&'static str),
-    /// The same, with the value in another form.
+    /// Renamed, with the value converted.
     Converted(&'static str, fn(&str) -> String),
-    /// Connectors read it themselves.
+    /// Read by the connectors themselves.
     Own,
-    /// It steers something of Java's client that is not there.
+    /// Controls a Java client feature that does not exist here.
     Unused,
-    /// What to write instead.
+    /// Rejected, with advice on what to use instead.
     Refused(&'static str),
 }
 use Fate::{Called, Converted, Own, Refused, Unused};
@@ -30,7 +30,7 @@ const CLASSES: &str = "it names a Java class, and there is no Java here; leave i
 
 #[rustfmt::skip]
 const FATES: &[(&str, Fate)] = &[
-    // Other names of one setting, of which the client would take both, in any order.
+    // Aliases, which the client would otherwise both apply, in arbitrary order.
     ("metadata.broker.list", Called("bootstrap.servers")),
     ("max.partition.fetch.bytes", Called("fetch.message.max.bytes")),
     ("sasl.mechanism", Called("sasl.mechanisms")),
@@ -52,14 +52,14 @@ const FATES: &[(&str, Fate)] = &[
     ("ssl.truststore.certificates", Called("ssl.ca.pem")),
     ("ssl.keystore.certificate.chain", Called("ssl.certificate.pem")),
     ("ssl.keystore.key", Called("ssl.key.pem")),
-    // Settings of connectors.
+    // Connector settings.
     ("auto.offset.reset", Own),
     ("client.id.prefix", Own),
     ("commit.offsets.on.checkpoint", Own),
     ("default.api.timeout.ms", Own),
     ("max.block.ms", Own),
     ("partition.discovery.interval.ms", Own),
-    // Read together with others.
+    // Interpreted in combination with other settings.
     ("sasl.jaas.config", Own),
     ("ssl.truststore.location", Own),
     ("ssl.truststore.password", Own),
@@ -67,7 +67,7 @@ const FATES: &[(&str, Fate)] = &[
     ("ssl.keystore.location", Own),
     ("ssl.keystore.password", Own),
     ("ssl.keystore.type", Own),
-    // What Java's client does, and this one need not be told.
+    // Java client settings that this client does not need.
     ("exclude.internal.topics", Unused),
     ("max.poll.records", Unused),
     ("partition.assignment.strategy", Unused),
@@ -102,7 +102,7 @@ fn kilobytes(bytes: &str) -> String {
     bytes.parse::<u64>().map_or_else(|_| bytes.into(), |bytes| bytes.div_ceil(1024).to_string())
 }
 
-/// Java says -1 for the size that the system chooses.
+/// Java uses -1 for the system default size.
 fn or_default(bytes: &str) -> String {
     if bytes == "-1" { "0".into() } else { bytes.into() }
 }
@@ -116,7 +116,7 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
     FATES.iter().map(|(name, _)| *name)
 }
 
-/// The name under which the client knows a setting that it knows.
+/// The client's name for a setting that it supports.
 pub(super) fn canonical(name: &str) -> &str {
     match FATES.iter().find(|(known, _)| *known == name) {
         Some((_, Called(other) | Converted(other, _))) => other,
@@ -124,7 +124,7 @@ pub(super) fn canonical(name: &str) -> &str {
     }
 }
 
-/// The settings for the client, and what is wrong with others.
+/// Returns the client's settings, and the problems with rejected ones.
 pub(super) fn translate(given: &Settings) -> (Settings, Vec<String>) {
     let (mut settings, mut problems) = (Settings::new(), Vec::new());
     for (name, value) in given {
@@ -153,7 +153,7 @@ pub(super) fn translate(given: &Settings) -> (Settings, Vec<String>) {
     (settings, problems)
 }
 
-/// Java keeps certificates in stores of three kinds, of which the client reads some.
+/// Java has three kinds of certificate store; the client supports only some.
 fn stores(given: &Settings, settings: &mut Settings, problems: &mut Vec<String>) {
     let kind = |store: &str, path: &str| {
         let said = given.get(&format!("ssl.{store}.type")).map(|kind| kind.to_uppercase());

@@ -1,6 +1,6 @@
-//! The text in which Java programs keep user and password: `sasl.jaas.config`.
+//! Parses `sasl.jaas.config`, where Java programs set the user and password.
 
-/// Who logs in, or what to write instead.
+/// Returns the user and password, or advice on what to set instead.
 pub(super) fn parse(text: &str) -> Result<(String, String), String> {
     let (class, options) = text.trim().split_once(char::is_whitespace).unwrap_or((text.trim(), ""));
     let class = class.rsplit('.').next().unwrap_or(class);
@@ -31,7 +31,7 @@ pub(super) fn parse(text: &str) -> Result<(String, String), String> {
     Ok((value("username")?, value("password")?))
 }
 
-/// The value of `name="value"`, in which quotes and backslashes stand behind a backslash.
+/// The value of `name="value"`, with backslash-escaped quotes and backslashes.
 fn option(options: &str, name: &str) -> Option<String> {
     let mut rest = options;
     loop {

@@ -1,5 +1,5 @@
-//! What source and sink share: the settings of a client, what its errors mean, requests of our own (`wire`), calls that wait, and the end of a process
-//! that has clients.
+//! Shared by source and sink: client settings, error explanations, direct protocol requests (`wire`),
+//! blocking calls, and process exit with live clients.
 
 mod alive;
 mod calls;

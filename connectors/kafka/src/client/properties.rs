@@ -14,28 +14,28 @@ use rdkafka::types::RDKafkaConfRes;
 
 use super::java_names;
 
-/// Settings as users give them, under the names of librdkafka or of Java's client. Their values, which may be secrets, are never shown.
+/// User-supplied settings, under librdkafka or Java client names. Values may be secrets and are never shown.
 #[derive(Clone, Default, PartialEq, Eq)]
 #[must_use]
 pub struct Properties(BTreeMap<String, String>);
 
 impl Properties {
-    /// None.
+    /// Creates an empty set.
     pub fn new() -> Self {
         Properties::default()
     }
 
-    /// Sets one; a later value wins.
+    /// Sets a property; the last value wins.
     pub fn set(&mut self, key: impl Into<String>, value: impl Into<String>) {
         self.0.insert(key.into(), value.into());
     }
 
-    /// The value of one, under the name with which it was set.
+    /// Looks up a property by the name it was set with.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
 
-    /// One that a connector reads itself, as what it should be.
+    /// Parses a property that a connector reads itself.
     pub fn parse<T: std::str::FromStr>(&self, key: &str, what: &str) -> Result<Option<T>> {
         let parse = |text: &str| {
             text.trim()
@@ -45,10 +45,10 @@ impl Properties {
         self.get(key).map(parse).transpose()
     }
 
-    /// The configuration of a client, made of the defaults of the connector and, over them, these.
+    /// Builds a client configuration: the connector's defaults, overridden by these properties.
     pub fn client_config(&self, defaults: &[(&str, &str)]) -> ClientConfig {
         let mut config = ClientConfig::new();
-        // What it says of failed connections is wanted, whoever listens to the log.
+        // Connection failure logs are needed regardless of the logger's level.
         config.set_log_level(RDKafkaLogLevel::Info);
         for (key, value) in defaults {
             config.set(java_names::canonical(key), *value);
@@ -59,7 +59,7 @@ impl Properties {
         config
     }
 
-    /// Refuses what the client would not understand, before the job runs.
+    /// Rejects settings that the client would not accept, before the job runs.
     pub fn check(&self) -> Result<()> {
         let (settings, problems) = java_names::translate(&self.0);
         if !problems.is_empty() {
@@ -87,7 +87,7 @@ impl Properties {
     }
 }
 
-/// A setting of a client that we read ourselves, under its own name.
+/// Parses a numeric client setting, by its librdkafka name.
 pub(crate) fn number<T: std::str::FromStr>(config: &ClientConfig, key: &str, default: T) -> Result<T> {
     let Some(text) = config.get(key) else { return Ok(default) };
     text.trim()
@@ -95,7 +95,8 @@ pub(crate) fn number<T: std::str::FromStr>(config: &ClientConfig, key: &str, def
         .map_err(|_| Error::configuration(format!("`{key}` is '{text}', and should be a number")))
 }
 
-/// Why the client does not take a setting. Its own text may hold the value, which may be a secret.
+/// Explains why the client rejected a setting. The client's message may contain the value, which may be a
+/// secret.
 pub fn refused(error: &KafkaError) -> Error {
     let KafkaError::ClientConfig(result, description, key, value) = error else {
         return Error::configuration(error.to_string());
@@ -117,7 +118,8 @@ fn is_secret(key: &str) -> bool {
 fn nearest_name(key: &str) -> Option<String> {
     let config = ClientConfig::new().create_native_config().ok()?;
     let mut count = 0;
-    // SAFETY: the configuration lives until the end of this function; the dump holds `count` texts, names and values in turn.
+    // SAFETY: the configuration lives until the end of this function; the dump holds `count` strings,
+    // alternating names and values.
     let mut names: Vec<String> = unsafe {
         let dump = rd_kafka_conf_dump(config.ptr(), &mut count);
         let texts =

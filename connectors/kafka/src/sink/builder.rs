@@ -1,4 +1,4 @@
-//! The sink as job authors name it.
+//! The sink's public API.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -19,25 +19,26 @@ use super::transactions::{KafkaCommittable, Settings, Transactions};
 use super::writer::{KafkaWriter, restored};
 use crate::client::Properties;
 
-/// What brokers allow by default.
+/// The brokers' default maximum.
 const TRANSACTION_TIMEOUT_MS: u64 = 15 * 60 * 1000;
 /// As in Java.
 const DELIVERY_TIMEOUT_MS: u64 = 120 * 1000;
-/// How long transactions may wait for an answer of the brokers; as in Java.
+/// How long transactions wait for a broker response; as in Java.
 const MAX_BLOCK_MS: u64 = 60 * 1000;
-/// One commit, and one that was given up and goes on.
+/// One commit, plus an abandoned one that is still running.
 const COMMITS_AT_ONCE: usize = 2;
 
-/// What a sink promises.
+/// The sink's delivery guarantee.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeliveryGuarantee {
-    /// Nothing: after a failure records may be missing, or be there twice.
+    /// No guarantee: a failure may lose or duplicate records.
     None,
-    /// Every record is there, after a failure some of them again. What a checkpoint holds is confirmed by the brokers before it is complete.
+    /// No record is lost, but a failure may cause duplicates. Brokers acknowledge a checkpoint's records
+    /// before it completes.
     #[default]
     AtLeastOnce,
-    /// Every record is there once, for readers with `isolation.level=read_committed`, who see it when its checkpoint is complete. Needs
-    /// [`transactional_id_prefix`](KafkaSinkBuilder::transactional_id_prefix), and brokers of Kafka 3.0 or later.
+    /// Consumers with `isolation.level=read_committed` see each record once, when its checkpoint completes.
+    /// Needs [`transactional_id_prefix`](KafkaSinkBuilder::transactional_id_prefix) and Kafka 3.0 or later.
     ExactlyOnce,
 }
 
@@ -66,7 +67,7 @@ pub enum DeliveryGuarantee {
 pub struct KafkaSink<S> {
     options: Options,
     serializer: S,
-    /// Writer and committer of a task meet here.
+    /// Shared by each task's writer and committer.
     tasks: Arc<Mutex<BTreeMap<u32, Weak<Transactions>>>>,
 }
 
@@ -78,7 +79,7 @@ struct Options {
     accepts_losses: bool,
 }
 
-/// Makes a [`KafkaSink`].
+/// Builds a [`KafkaSink`].
 #[derive(Clone)]
 #[must_use]
 pub struct KafkaSinkBuilder<S = ()> {
@@ -87,56 +88,57 @@ pub struct KafkaSinkBuilder<S = ()> {
 }
 
 impl KafkaSink<()> {
-    /// With Flink's words for everything.
+    /// Returns a builder that follows Flink's naming.
     pub fn builder() -> KafkaSinkBuilder {
         KafkaSinkBuilder { options: Options::default(), serializer: () }
     }
 }
 
 impl<S> KafkaSinkBuilder<S> {
-    /// Some of the brokers, `host:port`, with commas between them.
+    /// A comma-separated list of bootstrap brokers, each `host:port`.
     pub fn bootstrap_servers(self, servers: impl Into<String>) -> Self {
         self.property("bootstrap.servers", servers)
     }
 
-    /// How records become messages: a [`RecordSerializer`](super::RecordSerializer), as a rule.
+    /// Converts records to messages; usually a [`RecordSerializer`](super::RecordSerializer).
     pub fn record_serializer<R>(self, serializer: R) -> KafkaSinkBuilder<R> {
         KafkaSinkBuilder { options: self.options, serializer }
     }
 
-    /// What the sink promises. Default: at least once.
+    /// Sets the delivery guarantee. Default: at least once.
     pub fn delivery_guarantee(mut self, guarantee: DeliveryGuarantee) -> Self {
         self.options.guarantee = guarantee;
         self
     }
 
-    /// How the sink's transactional ids begin; no other sink of any job on these brokers may use it. The user needs the operations Describe and Write on
-    /// transactional ids with this prefix.
+    /// The prefix of the sink's transactional ids; it must be unique among the sinks of all jobs on these
+    /// brokers. The user needs Describe and Write permissions on transactional ids with this prefix.
     pub fn transactional_id_prefix(mut self, prefix: impl Into<String>) -> Self {
         self.options.prefix = prefix.into();
         self
     }
 
-    /// How long a transaction may take, from its first record until its checkpoint is complete and it is committed; the brokers abort longer ones, and
-    /// allow no more than their `transaction.max.timeout.ms`. Should be longer than any outage of the job. Default: 15 minutes, as the brokers'.
+    /// Maximum duration of a transaction, from its first record to the commit after its checkpoint completes.
+    /// Brokers abort longer ones, and allow at most their `transaction.max.timeout.ms`. Should exceed any job
+    /// outage. Default: 15 minutes, as on the brokers.
     pub fn transaction_timeout(self, timeout: Duration) -> Self {
         self.property("transaction.timeout.ms", timeout.as_millis().to_string())
     }
 
-    /// Whether a job that starts from a checkpoint goes on if the brokers have aborted a transaction of it since, and its records are lost. Default: it
-    /// fails, and says so.
+    /// Whether a restored job continues if the brokers have aborted one of its checkpoint's transactions,
+    /// losing those records. Default: the job fails with an explanation.
     pub fn accept_lost_transactions(mut self, accepts: bool) -> Self {
         self.options.accepts_losses = accepts;
         self
     }
 
-    /// A setting of the Kafka client, by the name that librdkafka or Java's client has for it.
+    /// Sets a Kafka client property, by its librdkafka or Java client name.
     pub fn property(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.options.properties.set(key, value);
         self
     }
 
-    /// Several of them.
+    /// Sets several client properties.
     pub fn properties<K: Into<String>, V: Into<String>>(
         self,
         properties: impl IntoIterator<Item = (K, V)>,
@@ -144,7 +146,7 @@ impl<S> KafkaSinkBuilder<S> {
         properties.into_iter().fold(self, |builder, (key, value)| builder.property(key, value))
     }
 
-    /// The sink. Mistakes in its settings are reported when the job is started.
+    /// Builds the sink. Invalid settings are reported when the job starts.
     pub fn build(self) -> KafkaSink<S> {
         KafkaSink { options: self.options, serializer: self.serializer, tasks: Arc::default() }
     }
@@ -155,7 +157,7 @@ impl Options {
         Ok(self.properties.parse(key, "a number of milliseconds")?.unwrap_or(default))
     }
 
-    /// Of the client that writes.
+    /// The producer configuration.
     fn config(&self) -> Result<ClientConfig> {
         let transaction_ms = self.millis("transaction.timeout.ms", TRANSACTION_TIMEOUT_MS)?;
         let in_transactions = self.guarantee == DeliveryGuarantee::ExactlyOnce;
@@ -165,14 +167,14 @@ impl Options {
         };
         let (transaction_ms, delivery_ms) = (transaction_ms.to_string(), delivery_ms.to_string());
         let mut defaults = vec![
-            // The one of Java: a key goes where other programs put it.
+            // Java's partitioner, so keys land where other producers put them.
             ("partitioner", "murmur2_random"),
             ("message.timeout.ms", delivery_ms.as_str()),
             ("queue.buffering.max.kbytes", "32768"),
-            // Records come in batches: who waits longer for more only delays them.
+            // Records already arrive in batches, so a longer linger only adds latency.
             ("linger.ms", "1"),
         ];
-        // A repeated request writes nothing twice.
+        // Retries must not write duplicates.
         if in_transactions || (self.guarantee == DeliveryGuarantee::AtLeastOnce && self.waits_for_all()) {
             defaults.push(("enable.idempotence", "true"));
         }
@@ -227,7 +229,7 @@ impl Options {
 }
 
 impl<S> KafkaSink<S> {
-    /// A task's committer is made first; each attempt of a task has its own transactions.
+    /// A task's committer is created first; each task attempt has its own transactions.
     fn transactions(&self, ctx: &OperatorContext, is_new: bool) -> Result<Arc<Transactions>> {
         let task = TaskName { parallelism: ctx.task.parallelism, subtask: ctx.task.subtask };
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
@@ -266,7 +268,7 @@ impl<T: Record, S: KafkaRecordSerializer<T>> Sink<T> for KafkaSink<S> {
     }
 
     fn writer(&self, ctx: &OperatorContext) -> Result<Self::Writer> {
-        // A job with more tasks than before has nothing for some of them.
+        // After scaling up, some tasks have no state to restore.
         let is_restored = ctx.state.as_ref().is_some_and(|state| state.is_restored());
         self.start(ctx, if is_restored { Start::Restored(Vec::new()) } else { Start::Fresh })
     }

@@ -1,4 +1,4 @@
-//! Commits transactions, whoever began them.
+//! Commits transactions, whichever producer began them.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,21 +11,21 @@ use super::wire::Described;
 use crate::client::Alive;
 use crate::records::Marker;
 
-/// How long one attempt may take; the engine repeats it.
+/// Timeout per attempt; the engine retries.
 const ATTEMPT: Duration = Duration::from_secs(30);
 
 /// Commits the transactions of a task.
 pub struct KafkaCommitter(pub(super) Arc<Transactions>);
 
-/// How a transaction stands that should be committed.
+/// The status of a transaction that should be committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// It waits for its commit.
+    /// Awaiting commit.
     Open,
     Committed,
-    /// It is aborted: its records are lost.
+    /// Aborted: its records are lost.
     Aborted,
-    /// Another producer has taken its id, or the broker has forgotten the id, a week after its last use.
+    /// Another producer took over the id, or the broker expired it a week after its last use.
     Unknown,
 }
 
@@ -95,7 +95,7 @@ impl BlockingCommitter for KafkaCommitter {
         Ok(committed)
     }
 
-    /// A writer uses its ids again.
+    /// Writers reuse their transactional ids.
     fn restored_first(&self) -> bool {
         true
     }
@@ -133,7 +133,7 @@ mod tests {
             last_batch: None,
         };
         let stands = |state: &str, started_ms| {
-            // Brokers raise the epoch when they abort.
+            // Brokers bump the epoch when they abort.
             let described = Described { state: state.into(), producer_id: 7, producer_epoch: 4, started_ms };
             standing(&prepared, Some(&described))
         };

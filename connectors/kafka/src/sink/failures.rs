@@ -1,4 +1,4 @@
-//! What went wrong with a message or a transaction, in words.
+//! Error text for failed messages and transactions.
 
 use rdkafka::types::RDKafkaErrorCode as Code;
 
@@ -8,10 +8,10 @@ use crate::client::{Doing, explain};
 
 use super::record::ProducerRecord;
 
-/// Bytes of a key that an error shows.
+/// Maximum key bytes shown in an error.
 const KEY_SHOWN: usize = 64;
 
-/// What an error tells of a message.
+/// The details of a message shown in an error.
 pub struct Refused<'a> {
     pub topic: &'a str,
     pub partition: Option<i32>,
@@ -20,7 +20,7 @@ pub struct Refused<'a> {
 }
 
 impl<'a> Refused<'a> {
-    /// One that was not sent.
+    /// Describes a message that was not sent.
     pub fn of(message: &'a ProducerRecord) -> Self {
         Refused {
             topic: message.topic(),
@@ -43,7 +43,7 @@ impl<'a> Refused<'a> {
     }
 }
 
-/// Why writing was refused, with the remedies that only a sink has.
+/// Explains a rejected write, with sink-specific remedies.
 pub fn refused(what: &str, code: Code, detail: &str) -> Error {
     let error = explain(Doing::Writing, what, code, detail);
     match code {
@@ -58,20 +58,20 @@ pub fn refused(what: &str, code: Code, detail: &str) -> Error {
     }
 }
 
-/// Something was not confirmed in time. `trouble` is what went wrong last, with its remedy.
+/// A delivery timeout. `trouble` is the last error, with its remedy.
 pub fn overdue(what: &str, trouble: Option<&str>) -> Error {
     let trouble = trouble.unwrap_or("see to the brokers, or allow more time");
     let text = format!("{what}: no broker has confirmed it within `delivery.timeout.ms`: {trouble}");
     Error::new(ErrorKind::Io, text)
 }
 
-/// A key for people: text as it is, other bytes in hexadecimal; not more than its beginning.
+/// Formats a key for display, truncated: text as is, other bytes in hexadecimal.
 pub fn shown(key: &[u8]) -> String {
     let begin = &key[..key.len().min(KEY_SHOWN)];
     let rest = if key.len() > KEY_SHOWN { "…" } else { "" };
     let text = match std::str::from_utf8(begin) {
         Ok(text) => Some(text),
-        // Cut within a letter.
+        // Truncated mid-character.
         Err(error) if error.error_len().is_none() && !rest.is_empty() => {
             std::str::from_utf8(&begin[..error.valid_up_to()]).ok()
         }

@@ -1,30 +1,30 @@
-//! Which open transactions nobody will commit. Decides, and does nothing.
+//! Decides which open transactions are orphaned. No side effects.
 //!
-//! A transactional id names the sink, how many tasks it had, the task, and which of its few it is. So a job that goes on with more or fewer tasks uses
-//! ids that nothing in its checkpoint can hold, and each id that is left over is one task's to deal with:
+//! A transactional id encodes the sink, its parallelism, the task, and one of the task's few id slots. A
+//! rescaled job therefore uses ids that cannot occur in its checkpoint, and exactly one task cleans up each
+//! leftover id:
 //!
-//! - a task's own ones, which it may use again as soon as it writes, since its restored commits came first;
-//! - those of a task of the job before, if its state came here: all but what it had prepared, which another task commits;
-//! - those of attempts in between that did not reach a checkpoint.
+//! - its own ids, which it may reuse as soon as it writes, since its restored commits run first;
+//! - the ids of a previous task whose state it received, except prepared transactions, which another task
+//!   commits;
+//! - the ids of intermediate attempts that reached no checkpoint.
 
 use serde::{Deserialize, Serialize};
 
 /// A task of a sink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskName {
-    /// How many there are.
     pub parallelism: u32,
-    /// Which it is.
     pub subtask: u32,
 }
 
 impl TaskName {
-    /// One of its transactional ids.
+    /// The task's transactional id for `slot`.
     pub fn id(self, prefix: &str, slot: u32) -> String {
         format!("{prefix}-{}-{}-{slot}", self.parallelism, self.subtask)
     }
 
-    /// Whose an id is; `None` if it belongs to another sink.
+    /// The task that owns `id`; `None` if it belongs to another sink.
     fn of_id(prefix: &str, id: &str) -> Option<Self> {
         let mut numbers =
             id.strip_prefix(prefix)?.strip_prefix('-')?.split('-').map(|part| part.parse::<u32>().ok());
@@ -42,7 +42,7 @@ pub struct Prepared {
     pub started_ms: i64,
 }
 
-/// What a writer leaves in a checkpoint.
+/// A writer's checkpointed state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Left {
     pub prefix: String,
@@ -51,23 +51,23 @@ pub struct Left {
     pub prepared: Vec<Prepared>,
 }
 
-/// From what a task starts.
+/// How a task starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// From nothing.
+    /// Without state.
     Fresh,
-    /// From a checkpoint, with the states of no, one or several writers.
+    /// From a checkpoint, with the states of zero or more writers.
     Restored(Vec<Left>),
 }
 
 /// What to do with an open transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate<'a> {
-    /// Leave it: it is somebody else's.
+    /// Leave it: it has another owner.
     Leave,
     /// Abort it.
     Abort,
-    /// Abort it if it is not this one, which somebody commits.
+    /// Abort it unless it is this prepared transaction, which will be committed.
     AbortUnless(&'a Prepared),
 }
 
@@ -92,7 +92,7 @@ impl Start {
             Start::Fresh => return Fate::Leave,
             Start::Restored(all) => all,
         };
-        // Used by this run, each by its task.
+        // This run's ids are each handled by their own task.
         if prefix == own && of.parallelism == task.parallelism {
             return if of == task { Fate::Abort } else { Fate::Leave };
         }
@@ -117,7 +117,7 @@ mod tests {
         Prepared { transactional_id: id.into(), producer_id: 1, producer_epoch: 0, started_ms: 5 }
     }
 
-    /// The fates of an id in all tasks.
+    /// Each task's decision for `id`.
     fn fates<'a>(starts: &'a [Start], id: &str) -> Vec<Fate<'a>> {
         let parallelism = starts.len() as u32;
         (0..)
@@ -155,9 +155,9 @@ mod tests {
         assert_eq!(fates(&starts, "s-3-1-0"), [Fate::Leave, Fate::AbortUnless(&waits)]);
         assert_eq!(fates(&starts, "s-3-1-1"), [Fate::Leave, Fate::Abort]);
         assert_eq!(fates(&starts, "s-3-2-0"), [Fate::Abort, Fate::Leave]);
-        // Of an attempt with five tasks that did not reach a checkpoint.
+        // From an attempt with five tasks that reached no checkpoint.
         assert_eq!(fates(&starts, "s-5-4-0"), [Fate::Leave, Fate::Abort]);
-        // Of this run, or of one before with as many tasks.
+        // From this run, or an earlier one with the same parallelism.
         assert_eq!(fates(&starts, "s-2-1-0"), [Fate::Leave, Fate::Abort]);
     }
 

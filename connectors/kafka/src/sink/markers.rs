@@ -1,4 +1,5 @@
-//! Reads from a topic how a transaction ended. Its coordinator knows only the last transaction of each id; the commit or abort marker stays in the log.
+//! Reads a transaction's outcome from a topic. The transaction coordinator knows only the last transaction of
+//! each id, but the commit or abort marker stays in the log.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -14,14 +15,14 @@ use flott_schema::{Error, Result};
 use crate::client::wire::{Cluster, address, topic_name};
 use crate::records::{Marker, outlines};
 
-/// The newest version that knows topics by name.
+/// The newest version that identifies topics by name.
 const FETCH: i16 = 12;
 const FETCH_BYTES: i32 = 1 << 20;
-/// The search ends after so many fetches. A marker follows its last batch by about the duration of a checkpoint.
+/// Maximum fetches per search. A marker follows its last batch by about the duration of a checkpoint.
 const FETCHES_MAX: usize = 256;
-/// Or after this time, well within an attempt to commit.
+/// Search timeout, well within one commit attempt.
 const SEARCH: Duration = Duration::from_secs(20);
-/// A topic that stays unknown for so long was deleted. Before, the broker may only be behind.
+/// A topic unknown for this long counts as deleted. Until then, the broker may just be lagging.
 const UNKNOWN: Duration = Duration::from_secs(5);
 
 /// Where a batch begins.
@@ -33,7 +34,7 @@ pub struct Position {
 }
 
 impl Cluster {
-    /// The marker that ended the transaction of `batch`. None if the batch is gone, or may not be read.
+    /// The marker that ended the transaction of `batch`. `None` if the batch is gone or access is denied.
     pub fn marker_behind(
         &mut self,
         batch: &Position,
@@ -63,7 +64,8 @@ impl Cluster {
         Ok(None)
     }
 
-    /// The batches from a position on, committed or not, with the broker's error code. None of a partition that is gone.
+    /// Fetches batches, committed or not, from a position, with the broker's error code. A deleted partition
+    /// yields none.
     fn fetch(
         &mut self,
         from: &Position,

@@ -1,11 +1,13 @@
-//! The sink: at least once, and exactly once by transactions.
+//! The sink: at least once, and exactly once with transactions.
 //!
-//! What lives here: [`KafkaSink`] and how records become messages ([`serializer`]); a client that writes ([`producer`]); the writer of a task; the
-//! transactions of a task, from their first record to their end ([`transactions`], [`committer`]); and requests about them ([`wire`], [`markers`]). Who may call it: job authors. What must never happen here: a wait on the thread of a task.
+//! Contains [`KafkaSink`] and record serialization ([`serializer`]); the producer ([`producer`]); a task's
+//! writer; the lifecycle of a task's transactions ([`transactions`], [`committer`]); and transaction requests
+//! ([`wire`], [`markers`]). Used by job authors. Must never block a task thread.
 //!
-//! **Exactly once.** Each task writes in a transaction, which ends with a checkpoint: when the checkpoint is complete the transaction is committed, by the
-//! same client, which stayed open, or after a failure by the transaction's id, its producer's id and epoch, which are in the checkpoint. Then
-//! a task goes on with the next one of a few transactional ids that are its own.
+//! **Exactly once.** Each task writes in a transaction that ends at a checkpoint. When the checkpoint
+//! completes, the same client, kept open, commits the transaction. After a failure it is committed using the
+//! transactional id, producer id and epoch stored in the checkpoint. The task continues with the next id from
+//! its own small pool.
 
 mod builder;
 mod committer;

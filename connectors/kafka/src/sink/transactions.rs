@@ -1,4 +1,4 @@
-//! The transactions of one task, from their first record to their end. The writer and the committer share them.
+//! The lifecycle of one task's transactions, shared by the writer and the committer.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,35 +17,35 @@ use crate::client::Doing;
 use crate::client::wire::Cluster;
 use crate::records::{Identity, Marker};
 
-/// Clients that wait for their next transaction; those beyond are closed.
+/// Maximum idle clients kept for later transactions; the rest are closed.
 const IDLE_MAX: usize = 2;
-/// How long the end of a task may spend on an abort, so that readers need not wait for the next start.
+/// How long task shutdown may spend on an abort, which spares consumers waiting for the next start.
 const ABORT: Duration = Duration::from_secs(10);
 
-/// A transaction that is to be committed. Checkpoints hold it. Fields may be added.
+/// A transaction to commit. Stored in checkpoints; fields may be added.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KafkaCommittable {
-    /// Whose transaction.
+    /// The transaction's `transactional.id`.
     pub transactional_id: String,
-    /// The broker's number for the producer.
+    /// The broker-assigned producer id.
     pub producer_id: i64,
-    /// Grows when another one takes over the id.
+    /// Increases when another producer takes over the id.
     pub producer_epoch: i16,
-    /// When the broker saw it begin: an id, and a producer, have many, one after the other.
+    /// Start time at the broker; distinguishes successive transactions of one id and producer.
     pub started_ms: i64,
-    /// Its last batch. None in checkpoints of the first version.
+    /// The transaction's last batch. `None` in checkpoints of the first version.
     #[serde(default)]
     pub(super) last_batch: Option<Position>,
 }
 
 /// How a sink uses transactions.
 pub struct Settings {
-    /// Of a client, without a transactional id.
+    /// The client configuration, without a transactional id.
     pub config: ClientConfig,
     pub prefix: String,
     pub timeout: Duration,
-    /// How long brokers may take to answer.
+    /// Timeout for broker responses.
     pub patience: Duration,
     pub accepts_losses: bool,
 }
@@ -58,34 +58,35 @@ pub struct Open {
     slot: u32,
 }
 
-/// See the head of this file.
+/// See the module documentation.
 pub struct Transactions {
     settings: Arc<Settings>,
     task: TaskName,
-    /// None before anybody asked something.
+    /// Created on first use.
     cluster: Mutex<Option<Cluster>>,
     held: Mutex<Pool>,
 }
 
 #[derive(Default)]
 struct Pool {
-    /// Those that wait for their commit, by id. Their number is limited by the checkpoints that may wait for their commits.
+    /// Transactions awaiting commit, by id. Bounded by the number of checkpoints that may await their
+    /// commits.
     prepared: BTreeMap<String, Open>,
-    /// What they are, until they are known to be committed.
+    /// Their committables, kept until the commit is confirmed.
     uncommitted: BTreeMap<String, KafkaCommittable>,
     idle: Vec<Open>,
-    /// Numbers of ids that nobody uses, below `slots`.
+    /// Unused id slots below `slots`.
     free: Vec<u32>,
     slots: u32,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // It is whole at every moment.
+    // The data is always consistent, so poisoning is ignored.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Transactions {
-    /// Of a task that has none yet.
+    /// Starts with no transactions.
     pub fn new(settings: Arc<Settings>, task: TaskName) -> Self {
         Transactions { settings, task, cluster: Mutex::new(None), held: Mutex::default() }
     }
@@ -107,7 +108,7 @@ impl Transactions {
         cluster.as_mut().map_or_else(|| Err(Error::internal("the brokers are not known")), ask)
     }
 
-    /// Aborts what earlier runs have left, and begins the first transaction. Waits.
+    /// Aborts leftovers of earlier runs and begins the first transaction. Blocks.
     pub fn begin_first(&self, start: &Start, is_wanted: &dyn Fn() -> bool) -> Result<Open> {
         self.abort_leftovers(start, is_wanted)?;
         self.begin(is_wanted)
@@ -123,7 +124,7 @@ impl Transactions {
                         Fate::Abort => None,
                         Fate::AbortUnless(prepared) => Some(prepared),
                     };
-                    // What is open after this task has ended may be its successor's.
+                    // Once this task has ended, an open transaction may be its successor's.
                     let is_left = |now: &Described| {
                         let is_left =
                             now.is_open() && !spared.is_some_and(|spared| now.is(spared)) && is_wanted();
@@ -139,7 +140,7 @@ impl Transactions {
         })
     }
 
-    /// Begins a transaction with a client of its own. Waits.
+    /// Begins a transaction with a new client. Blocks.
     pub fn begin(&self, is_wanted: &dyn Fn() -> bool) -> Result<Open> {
         let slot = {
             let mut held = lock(&self.held);
@@ -151,7 +152,7 @@ impl Transactions {
         let id = self.task.id(&self.settings.prefix, slot);
         let mut config = self.settings.config.clone();
         config.set("transactional.id", &id);
-        // Brokers may take a while to end what another has begun: commits do not wait for it.
+        // Brokers may be slow to end another producer's transaction; commits must not wait for that.
         let mut cluster = Cluster::of(&config, Doing::Writing)?;
         let identity = cluster.take_over(&id, is_wanted, self.settings.timeout, self.deadline())?;
         let producer = Producer::new(&config)?;
@@ -159,12 +160,13 @@ impl Transactions {
         Ok(Open { id, producer, identity, slot })
     }
 
-    /// A client that is done with its last transaction, and in the next one.
+    /// Takes a client that has finished its last transaction and begun the next.
     pub fn take_idle(&self) -> Option<Open> {
         lock(&self.held).idle.pop()
     }
 
-    /// Waits until all that was written is confirmed, and asks how the transaction is known. If that fails it is aborted.
+    /// Waits until all writes are acknowledged, then looks up the transaction's identity. Aborts it on
+    /// failure.
     pub fn prepare(&self, mut open: Open, is_wanted: &dyn Fn() -> bool) -> Result<(Open, KafkaCommittable)> {
         let identified = open.producer.flush(is_wanted).and_then(|()| self.identify(&open));
         match identified {
@@ -181,10 +183,10 @@ impl Transactions {
 
     fn identify(&self, open: &Open) -> Result<KafkaCommittable> {
         let id = open.id.as_str();
-        // Counted from when nobody else asks.
+        // The timeout starts once the lock is held.
         let described = self.with_cluster(|cluster| cluster.describe(id, self.deadline()))?;
         match described {
-            // Somebody else may have taken the id, and have one of his own.
+            // Another producer may have taken over the id and begun its own transaction.
             Some(Described { state, producer_id, producer_epoch, started_ms })
                 if state == "Ongoing"
                     && (producer_id, producer_epoch) == (open.identity.producer_id, open.identity.epoch) =>
@@ -211,9 +213,10 @@ impl Transactions {
         }
     }
 
-    /// Aborts a transaction whose records come again, so that readers need not wait for its timeout. One that another producer has begun since goes on.
+    /// Aborts a transaction whose records will be replayed, so that consumers need not wait for its timeout.
+    /// A later transaction of another producer is left alone.
     pub fn abort(&self, Open { id, producer, identity, .. }: Open) {
-        // What it still sends is of no use.
+        // Pending sends are useless now.
         drop(producer);
         let (timeout, deadline) = (self.settings.timeout, Instant::now() + ABORT);
         let aborted = self
@@ -230,15 +233,16 @@ impl Transactions {
         held.prepared.insert(open.id.clone(), open);
     }
 
-    /// What a later writer has to know.
+    /// The state that a later writer needs.
     pub fn left(&self) -> Left {
         let prepared = lock(&self.held).uncommitted.values().map(KafkaCommittable::prepared).collect();
         Left { prefix: self.settings.prefix.clone(), task: self.task, prepared }
     }
 
-    /// Commits it if the client is here that has written it: then its id has had no other transaction since. Else `false`.
+    /// Commits if the client that wrote the transaction is still here, which means the id has had no later
+    /// one. Otherwise returns `false`.
     pub fn commit_here(&self, committable: &KafkaCommittable, deadline: Instant) -> Result<bool> {
-        // One at a time: a commit may come again while the first still takes effect.
+        // Serialize commits: a retry may arrive while the first is still taking effect.
         self.with_cluster(|cluster| {
             {
                 let held = lock(&self.held);
@@ -251,17 +255,17 @@ impl Transactions {
             match &ended {
                 Ok(Requests::AllAnswered) => self.committed(committable),
                 Ok(Requests::InFlight) => self.retire(committable),
-                // It may yet take effect: nobody writes on under this identity.
+                // The commit may still take effect, so this identity must not write again.
                 Err(_) => drop(lock(&self.held).prepared.remove(&committable.transactional_id)),
             }
             ended.map(|_| true)
         })
     }
 
-    /// It is known to be committed: its client, if there is one, can begin another one.
+    /// Marks the transaction committed, freeing its client, if any, for another.
     pub fn committed(&self, committable: &KafkaCommittable) {
         let mut held = lock(&self.held);
-        // Its id may have another one by now.
+        // The id may have a newer transaction by now.
         if held.uncommitted.get(&committable.transactional_id).is_some_and(|now| now != committable) {
             return;
         }
@@ -275,7 +279,8 @@ impl Transactions {
         }
     }
 
-    /// It has ended, and its client must not write on: the next transaction of its id gets a new epoch.
+    /// Retires an ended transaction's client, which must not write again: the id's next transaction gets a
+    /// new epoch.
     pub fn retire(&self, committable: &KafkaCommittable) {
         let mut held = lock(&self.held);
         if held.uncommitted.get(&committable.transactional_id).is_some_and(|now| now != committable) {
@@ -286,19 +291,19 @@ impl Transactions {
         held.free.extend(slot);
     }
 
-    /// How the last transaction of its id stands.
+    /// The status of the id's latest transaction.
     pub fn describe(&self, committable: &KafkaCommittable, deadline: Instant) -> Result<Option<Described>> {
         self.with_cluster(|cluster| cluster.describe(&committable.transactional_id, deadline))
     }
 
-    /// Commits it, whoever has written.
+    /// Commits the transaction, whichever producer wrote it.
     pub fn commit(&self, committable: &KafkaCommittable, deadline: Instant) -> Result<()> {
         self.with_cluster(|cluster| {
             cluster.commit(&committable.transactional_id, committable.identity(), deadline).map(drop)
         })
     }
 
-    /// How it ended according to its topic; none if that cannot tell.
+    /// The transaction's outcome according to its topic; `None` if unknown.
     pub fn marker(&self, committable: &KafkaCommittable, deadline: Instant) -> Result<Option<Marker>> {
         let Some(batch) = &committable.last_batch else { return Ok(None) };
         self.with_cluster(|cluster| cluster.marker_behind(batch, committable.producer_id, deadline))
@@ -316,6 +321,6 @@ impl KafkaCommittable {
     }
 }
 
-/// The remedy where transactions are too short.
+/// The remedy for a transaction timeout that is too short.
 pub const LONGER: &str = "make `transaction_timeout` of the sink longer than checkpoints and outages together, and \
                           `transaction.max.timeout.ms` of the brokers at least as long, or take checkpoints more often";

@@ -1,8 +1,8 @@
-//! Requests about producers and their transactions: who one is, to what a transaction writes, how it stands, its end, also of one that another
-//! producer began, and those that are open.
+//! Producer and transaction requests: obtain a producer id, add partitions, describe or end a transaction
+//! (even another producer's), and list open ones.
 //!
-//! Who may call it: the transactions of the sink, on threads that may wait. What must never happen here: a transaction that is ended though it is not
-//! the one that was meant.
+//! Used by the sink's transactions, on threads that may block. Must never end a transaction other than the
+//! intended one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,28 +24,28 @@ use super::leftovers::Prepared;
 use crate::client::wire::{Cluster, Connection, Coordinated, code_of, topic_name};
 use crate::records::Identity;
 
-/// The last versions for transactions that keep their epoch from one to the next, and are told of their partitions.
+/// The last versions in which successive transactions keep their epoch and add partitions explicitly.
 const END_TXN: i16 = 4;
 const ADD_PARTITIONS: i16 = 3;
 const INIT_PRODUCER_ID: i16 = 4;
-/// An older description of a transaction is no ground for an abort, unless the broker stays that slow.
+/// A transaction description older than this does not justify an abort, unless the broker stays that slow.
 const STALE: Duration = Duration::from_secs(1);
 
-/// What became of the requests of a commit.
+/// The status of a commit's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requests {
     AllAnswered,
-    /// One may still arrive, and would commit the next transaction of the same epoch.
+    /// A request may still arrive, and would commit the next transaction of the same epoch.
     InFlight,
 }
 
-/// How a transaction stands at its broker.
+/// A transaction's status at its broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Described {
     pub state: String,
     pub producer_id: i64,
     pub producer_epoch: i16,
-    /// When it began; -1 if there was none.
+    /// Start time; -1 if there was no transaction.
     pub started_ms: i64,
 }
 
@@ -65,7 +65,7 @@ impl Described {
 }
 
 impl Cluster {
-    /// How the last transaction of an id stands; `None` if no broker knows the id.
+    /// The status of an id's latest transaction; `None` if no broker knows the id.
     pub fn describe(&mut self, id: &str, deadline: Instant) -> Result<Option<Described>> {
         let described =
             self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
@@ -74,7 +74,7 @@ impl Cluster {
         described.map_err(|error| because(&format!("transactional id '{id}' cannot be looked up"), error))
     }
 
-    /// Commits the transaction that this producer has begun. An error of the broker says nothing for certain: see how it stands.
+    /// Commits this producer's transaction. A broker error is inconclusive: check the transaction's status.
     pub fn commit(&mut self, id: &str, identity: Identity, deadline: Instant) -> Result<Requests> {
         let request = EndTxnRequest::default()
             .with_transactional_id(name(id))
@@ -92,9 +92,9 @@ impl Cluster {
         Ok(requests)
     }
 
-    /// Aborts the open transaction of an id and fences its producer, if `is_meant` says so.
+    /// Aborts an id's open transaction and fences its producer, if `is_meant` returns true.
     ///
-    /// The request hits whatever is open when it arrives, so every attempt looks first.
+    /// The request aborts whichever transaction is open on arrival, so every attempt checks first.
     pub fn abort(
         &mut self,
         id: &str,
@@ -119,7 +119,8 @@ impl Cluster {
         aborted.map_err(|error| because(&format!("the open transaction of '{id}' cannot be aborted"), error))
     }
 
-    /// Takes an id: its last producer is fenced, and what that left open is aborted. Gives up when the task has ended, whose successor uses the same ids.
+    /// Takes over an id, fencing its last producer and aborting any open transaction. Gives up once the task
+    /// has ended, because its successor uses the same ids.
     pub fn take_over(
         &mut self,
         id: &str,
@@ -138,7 +139,8 @@ impl Cluster {
         taken.at(what)?.map_err(|error| because(&what(), error))
     }
 
-    /// An identity without a transactional id, so that repeated requests write nothing twice. The inner error is the brokers' refusal.
+    /// Obtains a non-transactional identity for idempotent writes. The inner error is a rejection by the
+    /// brokers.
     pub fn identify(&mut self, deadline: Instant) -> Result<Result<Identity>> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(None)
@@ -152,7 +154,8 @@ impl Cluster {
         Ok(identified.map_err(|error| because("cannot write so that nothing is there twice", error)))
     }
 
-    /// Says that a transaction writes to these partitions, of which the broker must know before. The inner error is its refusal.
+    /// Adds partitions to a transaction, as required before writing to them. The inner error is a rejection
+    /// by the broker.
     pub fn add_to_transaction(
         &mut self,
         id: &str,
@@ -175,7 +178,7 @@ impl Cluster {
             self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
                 let answer: AddPartitionsToTxnResponse =
                     connection.ask(ApiKey::AddPartitionsToTxn, ADD_PARTITIONS, &request, deadline)?;
-                // All or none are added; those that are not to blame say so.
+                // All or none are added; partitions not at fault report `OperationNotAttempted`.
                 let not_tried = ResponseError::OperationNotAttempted.code();
                 let all = answer.results_by_topic_v3_and_below.iter().flat_map(|topic| {
                     topic.results_by_partition.iter().map(|one| (&topic.name, one.partition_error_code))
@@ -231,7 +234,7 @@ fn describe(connection: &mut Connection, id: &str, deadline: Instant) -> Result<
     })
 }
 
-/// While it aborts what is open, the broker answers that another transaction is under way.
+/// While aborting an open transaction, the broker responds with a concurrent transactions error.
 fn become_producer(
     connection: &mut Connection,
     id: &str,

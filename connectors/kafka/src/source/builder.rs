@@ -1,4 +1,4 @@
-//! How jobs say what they read.
+//! The source's public API.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::split::{KafkaSplit, TopicPartition};
 use super::topics::Subscription;
 use crate::client::Properties;
 
-/// Reads topics of Kafka, each record once.
+/// Reads Kafka topics, each record once.
 ///
 /// ```no_run
 /// use flott_kafka::source::{KafkaSource, OffsetsInitializer};
@@ -45,12 +45,12 @@ pub struct KafkaSource<F = NoFormat> {
     progress: Progress,
 }
 
-/// Where no format is chosen yet.
+/// Placeholder until a format is chosen.
 #[derive(Clone, Copy, Debug)]
 pub struct NoFormat;
 
 impl KafkaSource {
-    /// What is to be read, and how.
+    /// Returns a builder for the source.
     pub fn builder() -> KafkaSourceBuilder {
         KafkaSourceBuilder {
             settings: Settings {
@@ -67,7 +67,7 @@ impl KafkaSource {
     }
 }
 
-/// Builds a [`KafkaSource`]. What makes no sense is refused when the job is executed.
+/// Builds a [`KafkaSource`]. Invalid settings are rejected when the job is executed.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct KafkaSourceBuilder<F = NoFormat> {
@@ -77,7 +77,7 @@ pub struct KafkaSourceBuilder<F = NoFormat> {
 }
 
 impl<F> KafkaSourceBuilder<F> {
-    /// Brokers to begin with, as in `"kafka-1:9092,kafka-2:9092"`; the others are found by them.
+    /// Bootstrap brokers, such as `"kafka-1:9092,kafka-2:9092"`; the rest are discovered through them.
     pub fn bootstrap_servers(self, servers: impl Into<String>) -> Self {
         self.property("bootstrap.servers", servers)
     }
@@ -87,12 +87,13 @@ impl<F> KafkaSourceBuilder<F> {
         self.subscribe(Ok(Subscription::Topics(topics.into_iter().map(Into::into).collect())))
     }
 
-    /// Reads all topics whose whole name matches a regular expression, also those that are made while the job runs.
+    /// Reads all topics whose full name matches a regular expression, including those created while the job
+    /// runs.
     pub fn topic_pattern(self, pattern: &str) -> Self {
         self.subscribe(Subscription::pattern(pattern))
     }
 
-    /// Reads these partitions alone.
+    /// Reads only these partitions.
     pub fn partitions<P: Into<TopicPartition>>(self, partitions: impl IntoIterator<Item = P>) -> Self {
         self.subscribe(Ok(Subscription::Partitions(partitions.into_iter().map(Into::into).collect())))
     }
@@ -110,39 +111,42 @@ impl<F> KafkaSourceBuilder<F> {
         self
     }
 
-    /// The group that offsets are committed to, for tools that show how far a job has read. Its other members do not matter: the job reads all
-    /// partitions by itself, and goes on from its own checkpoints.
+    /// The consumer group that offsets are committed to, for lag monitoring tools. Other group members do not
+    /// matter: the job reads all partitions itself, and resumes from its own checkpoints.
     pub fn group_id(self, group: impl Into<String>) -> Self {
         self.property("group.id", group)
     }
 
-    /// Where partitions begin that are there when the job first starts. Default [`OffsetsInitializer::earliest`].
+    /// Starting offsets of the partitions that exist when the job first starts. Default:
+    /// [`OffsetsInitializer::earliest`].
     pub fn starting_offsets(mut self, starting: OffsetsInitializer) -> Self {
         self.settings.starting = starting;
         self
     }
 
-    /// Ends the source where all partitions have reached these offsets, which are found when the job first starts. The records at the offsets are not read.
+    /// Ends the source once all partitions reach these offsets (exclusive), which are resolved when the job
+    /// first starts.
     pub fn bounded(mut self, stopping: OffsetsInitializer) -> Self {
         self.settings.stopping = Some(stopping);
         self.settings.boundedness = Boundedness::Bounded;
         self
     }
 
-    /// Stops reading each partition at these offsets; the source goes on, since there may be new partitions.
+    /// Stops reading each partition at these offsets. The source keeps running, since new partitions may
+    /// appear.
     pub fn unbounded(mut self, stopping: OffsetsInitializer) -> Self {
         self.settings.stopping = Some(stopping);
         self.settings.boundedness = Boundedness::Unbounded;
         self
     }
 
-    /// A setting of the source or of its clients, by its name in Java's client or in librdkafka.
+    /// Sets a source or client property, by its Java client or librdkafka name.
     pub fn property(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.settings.properties.set(key, value);
         self
     }
 
-    /// Several of them.
+    /// Sets several properties.
     pub fn properties<K: Into<String>, V: Into<String>>(
         self,
         properties: impl IntoIterator<Item = (K, V)>,
@@ -150,17 +154,17 @@ impl<F> KafkaSourceBuilder<F> {
         properties.into_iter().fold(self, |builder, (key, value)| builder.property(key, value))
     }
 
-    /// How the clients call themselves in front of the brokers, followed by their number. Default: the group.
+    /// The prefix of the client ids; each client's number is appended. Default: the group id.
     pub fn client_id_prefix(self, prefix: impl Into<String>) -> Self {
         self.property("client.id.prefix", prefix)
     }
 
-    /// How often to look for new partitions and topics. Default 5 minutes; zero for once.
+    /// How often to discover new partitions and topics. Default: 5 minutes; zero discovers only once.
     pub fn partition_discovery_interval(self, interval: Duration) -> Self {
         self.property("partition.discovery.interval.ms", interval.as_millis().to_string())
     }
 
-    /// What to do with messages that the format does not understand. Default: fail.
+    /// How to handle messages that the format cannot decode. Default: fail.
     pub fn on_bad_record(mut self, policy: OnBadRecord) -> Self {
         self.on_bad_record = policy;
         self
@@ -171,14 +175,15 @@ impl<F> KafkaSourceBuilder<F> {
         self.deserializer(ValueOnly(format))
     }
 
-    /// A format that sees whole messages: topic, partition, offset, timestamp, key, value and headers. A function does: [`from_fn`](super::from_fn).
+    /// A format that sees whole messages: topic, partition, offset, timestamp, key, value and headers. For a
+    /// function, use [`from_fn`](super::from_fn).
     pub fn deserializer<G: KafkaFormat>(self, format: G) -> KafkaSourceBuilder<G> {
         KafkaSourceBuilder { settings: self.settings, format, on_bad_record: self.on_bad_record }
     }
 }
 
 impl<F: KafkaFormat> KafkaSourceBuilder<F> {
-    /// The source.
+    /// Builds the source.
     pub fn build(self) -> KafkaSource<F> {
         KafkaSource {
             settings: Arc::new(self.settings),
@@ -190,8 +195,8 @@ impl<F: KafkaFormat> KafkaSourceBuilder<F> {
 }
 
 impl<F> KafkaSource<F> {
-    /// How far the source has read in this process; its clones share it. Records that are left are told some times a second, and at once when a task has
-    /// read all that it has fetched.
+    /// The source's read progress in this process, shared by its clones. Lag is updated several times a
+    /// second, and immediately when a task has read all fetched records.
     pub fn progress(&self) -> Progress {
         self.progress.clone()
     }

@@ -1,6 +1,7 @@
-//! Which offsets go to the group, and when. Pure.
+//! Decides which offsets to commit to the group, and when. Pure.
 //!
-//! One commit is under way at a time. What completes meanwhile waits, of each partition the newest: one that is read to its end is in one checkpoint.
+//! One commit is in flight at a time. Offsets that complete meanwhile are merged, keeping the newest per
+//! partition, because a finished partition appears in only one checkpoint.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +16,13 @@ pub(super) struct Commits {
 }
 
 impl Commits {
-    /// These splits are in a complete checkpoint, or given out as far.
+    /// Queues the offsets of splits that a completed checkpoint holds, or that were emitted this far.
     pub fn completed<'a>(&mut self, splits: impl IntoIterator<Item = &'a KafkaSplit>) {
         let offsets = splits.into_iter().filter(|split| split.next >= 0);
         self.waiting.extend(offsets.map(|split| (split.partition.clone(), split.next)));
     }
 
-    /// What is to be committed now.
+    /// The offsets to commit now.
     pub fn begin(&mut self) -> Option<&Offsets> {
         if self.under_way.is_some() || self.waiting.is_empty() {
             return None;
@@ -30,12 +31,12 @@ impl Commits {
         self.under_way.as_ref()
     }
 
-    /// There was an answer to these.
+    /// Ends the in-flight commit and returns its offsets.
     pub fn answered(&mut self) -> Offsets {
         self.under_way.take().unwrap_or_default()
     }
 
-    /// Whether nothing is open.
+    /// Whether no commit is queued or in flight.
     pub fn is_done(&self) -> bool {
         self.under_way.is_none() && self.waiting.is_empty()
     }

@@ -1,5 +1,6 @@
-//! Where partitions end that go on behind their last record. This is asked on a thread, and the answer goes into their splits at once: with "behind the
-//! last" in its checkpoint, a job that starts again in front of the next record would skip what came in between.
+//! Resolves the end offsets of partitions that resume at "latest". The lookup runs on a thread and its result
+//! goes into the splits immediately: with an unresolved "latest" in its checkpoint, a job that restarts
+//! before reading the next record would skip records written in between.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +14,11 @@ use super::settings::Settings;
 use super::split::TopicPartition;
 use crate::client::Call;
 
-/// What became of a question: the offset, or nothing where the client may find out more.
+/// A lookup result: the offset, or `None` if the client may find out more.
 pub(super) type Ended = (TopicPartition, Option<i64>);
 
-/// Ends that are wanted. One question is under way at a time, about all that are wanted when it begins.
+/// Pending end offset lookups. One request is in flight at a time, covering all that were pending at its
+/// start.
 #[derive(Default)]
 pub(super) struct Ends {
     wanted: BTreeSet<TopicPartition>,
@@ -39,7 +41,7 @@ impl Ends {
         self.under_way.is_some() || !self.wanted.is_empty()
     }
 
-    /// What is known since the last call. The waker is woken when there is more.
+    /// Returns the results since the last call, and wakes the waker when there are more.
     pub fn poll(&mut self, settings: &Arc<Settings>, cx: &mut Context<'_>) -> Result<Vec<Ended>> {
         let mut known = Vec::new();
         loop {
@@ -49,7 +51,7 @@ impl Ends {
                 self.under_way = None;
                 match answer {
                     Ok(ends) => known.extend(partitions.into_iter().zip(ends.into_iter().map(Some))),
-                    // The brokers were away for as long as a question may take.
+                    // The brokers were unreachable for the whole timeout.
                     Err(error) if error.kind() == ErrorKind::Resources => {
                         warn!("{error}; they are asked again");
                         self.wanted.extend(partitions);

@@ -1,4 +1,4 @@
-//! Which partitions there are, and whose they are. Pure but for the look.
+//! Tracks partitions and assigns them to readers. Pure except for discovery.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,21 +13,22 @@ use super::look::Look;
 use super::settings::Settings;
 use super::split::{KafkaSplit, TopicPartition, id_of};
 
-/// The form of the state, in front of it. Splits are part of it: it grows with them.
+/// The state's format version, written as a prefix. Bump it when splits change, since the state includes
+/// them.
 const VERSION: u8 = 1;
 
-/// What checkpoints hold.
+/// The checkpointed state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct State {
-    /// Whether the first look is done: partitions found later were made later, and are read from their first record on.
+    /// Whether initial discovery is done. Partitions found later are new, and are read from the start.
     is_begun: bool,
     /// All partitions that were ever found.
     seen: BTreeSet<TopicPartition>,
-    /// Those that no reader has.
+    /// Unassigned splits.
     waiting: Vec<KafkaSplit>,
 }
 
-/// Finds partitions, and deals them out to the readers.
+/// Discovers partitions and assigns them to readers.
 pub struct KafkaEnumerator {
     settings: Arc<Settings>,
     state: State,
@@ -84,12 +85,12 @@ impl SplitEnumerator for KafkaEnumerator {
 
     fn assign(&mut self, reader: &ReaderInfo<'_>) -> Result<Assigned<KafkaSplit>> {
         let owned = self.state.waiting.extract_if(.., |split| {
-            // Partitions of a topic go round, and topics begin at different readers.
+            // A topic's partitions are assigned round-robin, and topics start at different readers.
             let first = id_of(&split.partition.topic, 0).0;
             reader.owns(first.wrapping_add(split.partition.partition.unsigned_abs().into()))
         });
         let splits = Assigned::splits(owned.collect());
-        // Readers that are told so count no more when the rest is dealt out.
+        // Readers that get "no more splits" are excluded when the rest is assigned.
         let is_last = !self.goes_on && self.state.waiting.is_empty();
         Ok(if is_last { splits.and_no_more() } else { splits })
     }

@@ -1,4 +1,4 @@
-//! Commits offsets to a group, on a thread that may wait.
+//! Commits offsets to a consumer group, on a thread that may block.
 
 use std::collections::BTreeMap;
 use std::task::{Context, Poll};
@@ -17,12 +17,12 @@ use super::commits::Offsets;
 use crate::client::wire::{Cluster, Coordinated, code_of, topic_name};
 use crate::client::{Call, Doing, explain};
 
-/// The newest request that knows topics by name.
+/// The newest version that identifies topics by name.
 const OFFSET_COMMIT: i16 = 8;
-/// How long a commit may take, with all its attempts.
+/// Commit timeout, including retries.
 const COMMIT: Duration = Duration::from_secs(30);
 
-/// The group of a reader, which does not join it.
+/// A reader's consumer group, which the reader does not join.
 pub(super) struct Group {
     id: String,
     config: ClientConfig,
@@ -36,7 +36,7 @@ impl Group {
         Group { id: id.into(), config, cluster: None, under_way: None }
     }
 
-    /// Begins to commit; one commit is under way at a time.
+    /// Starts a commit; only one is in flight at a time.
     pub fn commit(&mut self, offsets: &Offsets) -> Result<()> {
         let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for (place, offset) in offsets {
@@ -64,7 +64,7 @@ impl Group {
         Ok(())
     }
 
-    /// The result of a commit, once; nothing while none is under way.
+    /// Returns a commit's result once; `None` if no commit is in flight.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<()>>> {
         let Some(call) = &mut self.under_way else { return Poll::Ready(None) };
         let Poll::Ready(answer) = call.poll(cx) else { return Poll::Pending };
@@ -83,7 +83,7 @@ fn commit(cluster: &mut Cluster, group: &Coordinated, request: &OffsetCommitRequ
         let answer: OffsetCommitResponse =
             connection.ask(ApiKey::OffsetCommit, OFFSET_COMMIT, request, deadline)?;
         let mut codes = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|one| one.error_code);
-        // A topic that was deleted takes none, and is no reason to keep those of others.
+        // A deleted topic rejects offsets, which must not fail the commit for other topics.
         let counts = |code: &i16| ![0, ResponseError::UnknownTopicOrPartition.code()].contains(code);
         Ok((codes.find(counts).unwrap_or(0), ()))
     });

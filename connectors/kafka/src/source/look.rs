@@ -1,4 +1,4 @@
-//! Looks for partitions, and asks where they begin and end. It runs on a thread of its own, and may wait.
+//! Discovers partitions and their start and end offsets. Runs on its own thread and may block.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -18,15 +18,15 @@ use super::settings::Settings;
 use super::split::{BEGINNING, END, KafkaSplit, TopicPartition};
 use crate::client::{Alive, Doing, explain, failed_connection, is_lasting, refused_setting};
 
-/// How long one question waits at first, and each following one twice as long: in between it is seen whether the client has given up.
+/// Initial request timeout, doubled on each retry. Between retries, the client is checked for fatal errors.
 const QUESTION: Duration = Duration::from_millis(500);
-/// Between two questions that were answered with "not yet".
+/// Backoff after a "not yet" response.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How many events of the client are looked at between two questions.
+/// Client events polled between requests.
 const EVENTS: usize = 32;
 
-/// Keeps the reason why a client does not get through.
+/// Records why a client cannot connect.
 #[derive(Default)]
 struct Context(Mutex<Option<(Code, String)>>);
 
@@ -42,7 +42,7 @@ impl ClientContext for Context {
     fn error(&self, error: KafkaError, reason: &str) {
         let Some(code) = error.rdkafka_error_code() else { return };
         let mut kept = self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        // "All brokers are down" says less than what came before it.
+        // "All brokers are down" is less informative than the preceding error.
         if code != Code::AllBrokersDown && !kept.as_ref().is_some_and(|(kept, _)| is_lasting(*kept)) {
             *kept = Some((code, reason.to_string()));
         }
@@ -51,7 +51,7 @@ impl ClientContext for Context {
 
 impl ConsumerContext for Context {}
 
-/// What a look has to remember.
+/// State kept between discoveries.
 pub(super) struct Look {
     settings: Arc<Settings>,
     known: BTreeSet<TopicPartition>,
@@ -61,7 +61,7 @@ pub(super) struct Look {
 
 struct Client {
     consumer: BaseConsumer<Context>,
-    /// Dropped when the client has ended.
+    /// Dropped after the client shuts down.
     _alive: Alive,
 }
 
@@ -72,7 +72,7 @@ impl Client {
     }
 }
 
-/// The offsets behind the last records of partitions, as of now. Waits.
+/// The current end offsets of `partitions`. Blocks.
 pub(super) fn ends(settings: &Settings, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
     let client = Client::new(settings, "ends")?;
     Asking::new(&client, settings)?.offsets(&OffsetsInitializer::latest(), partitions)
@@ -83,8 +83,8 @@ impl Look {
         Look { settings, known, is_begun, client: None }
     }
 
-    /// The partitions that were not there before. Brokers that are away fail a job that has yet to begin; one that goes on from a checkpoint, or runs,
-    /// has its partitions, and reads on when they are back.
+    /// Returns the new partitions. Unreachable brokers fail a job that has yet to start; a restored or
+    /// running job already has its partitions, and resumes when the brokers return.
     pub fn look(&mut self) -> Result<Vec<KafkaSplit>> {
         let is_first = self.client.is_none();
         match self.find() {
@@ -115,7 +115,7 @@ impl Look {
     }
 }
 
-/// Questions to the brokers, all within one time.
+/// Broker requests that share one deadline.
 struct Asking<'a> {
     client: &'a BaseConsumer<Context>,
     settings: &'a Settings,
@@ -127,7 +127,7 @@ impl<'a> Asking<'a> {
         Ok(Asking { client: &client.consumer, settings, until: Instant::now() + settings.api_timeout()? })
     }
 
-    /// Repeats a question until it is answered, there is no more time, or the client says that it will never be.
+    /// Retries a request until it succeeds, time runs out, or the client reports a permanent error.
     fn ask<T>(&self, what: &dyn Fn() -> String, question: &dyn Fn(Duration) -> KafkaResult<T>) -> Result<T> {
         let mut patience = QUESTION;
         loop {
@@ -137,7 +137,7 @@ impl<'a> Asking<'a> {
                 Err(error) => error,
             };
             let code = error.rdkafka_error_code().unwrap_or(Code::Fail);
-            // Reasons come as events, one a call.
+            // Causes arrive as events, one per poll.
             (0..EVENTS).for_each(|_| drop(self.client.poll(Duration::ZERO)));
             let reason =
                 self.client.context().0.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).take();
@@ -151,7 +151,7 @@ impl<'a> Asking<'a> {
             if left <= patience {
                 let seconds = self.settings.api_timeout()?.as_secs_f32();
                 let what = format!("{} within {seconds} s (`default.api.timeout.ms`)", what());
-                // It was repeated for as long as was said: the job fails, and may be restarted.
+                // The configured timeout has passed: the job fails, and may be restarted.
                 return Err(explain(Doing::Reading, &what, code, &detail).with_kind(ErrorKind::Resources));
             }
             std::thread::sleep(PAUSE);
@@ -200,7 +200,7 @@ impl<'a> Asking<'a> {
         Ok(all.difference(known).cloned().collect())
     }
 
-    /// Partitions that were found later have been made since, and are read as a whole.
+    /// Partitions discovered later are new, and are read from the start.
     fn splits(&self, partitions: Vec<TopicPartition>, later: bool) -> Result<Vec<KafkaSplit>> {
         let starting = if later { &OffsetsInitializer::earliest() } else { &self.settings.starting };
         let starts = self.offsets(starting, &partitions)?;
@@ -216,7 +216,7 @@ impl<'a> Asking<'a> {
             .collect())
     }
 
-    /// The offsets that an initializer means, in the order of the partitions.
+    /// Resolves an initializer to offsets, in the order of `partitions`.
     fn offsets(&self, initializer: &OffsetsInitializer, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
         let mut asks: Vec<Ask> = partitions.iter().map(|partition| initializer.ask(partition)).collect();
         let committed = |ask: &Ask| if let Ask::Committed(_) = ask { Some(Offset::Invalid) } else { None };
@@ -241,7 +241,7 @@ impl<'a> Asking<'a> {
                 )));
             }
         }
-        // The second time for those that have no record of that time or later.
+        // The second pass is for partitions with no record at or after the timestamp.
         for _ in 0..2 {
             let at = |ask: &Ask| match ask {
                 Ask::At(BEGINNING) => Some(Offset::Beginning),
@@ -265,7 +265,7 @@ impl<'a> Asking<'a> {
             .collect()
     }
 
-    /// Asks about those for which `wanted` gives something to ask, in one question, and makes those known that have an answer.
+    /// Sends one request for the partitions that `wanted` selects, and marks those with a result as known.
     fn settle(
         &self,
         partitions: &[TopicPartition],

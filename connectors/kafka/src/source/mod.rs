@@ -1,9 +1,10 @@
 //! The source: partitions as splits.
 //!
-//! The enumerator (`enumerator`) finds partitions (`look`), decides where each begins and ends (`offsets`), and deals them out. A reader (`reader`) fetches
-//! its partitions ([`fetch`]) and commits offsets to the group (`group`). What a message becomes is up to a format (`format`).
+//! The enumerator (`enumerator`) discovers partitions (`look`), decides where each starts and ends
+//! (`offsets`), and assigns them. A reader (`reader`) fetches its partitions ([`fetch`]) and commits offsets
+//! to the group (`group`). A format (`format`) decodes the messages.
 //!
-//! What must never happen here: a wait on a slot's thread, an offset committed that no checkpoint covers, a record dropped without a word.
+//! Must never block a slot's thread, commit an offset that no checkpoint covers, or drop a record silently.
 
 mod builder;
 mod commits;

@@ -1,23 +1,23 @@
-//! Where partitions begin and end.
+//! Starting and stopping offsets.
 
 use std::collections::BTreeMap;
 
 use super::split::{BEGINNING, END, TopicPartition};
 
-/// Where to go on where an offset is missing: none was committed or given, or its record is gone.
+/// Where to resume if no offset was committed or specified, or its record is gone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OffsetResetStrategy {
-    /// At the first record that is there.
+    /// At the earliest available record.
     Earliest,
-    /// Behind the last one.
+    /// After the last record.
     Latest,
-    /// Nowhere: the job fails, and says what is missing.
+    /// Fail the job, reporting what is missing.
     #[default]
     None,
 }
 
 impl OffsetResetStrategy {
-    /// What the protocol calls it.
+    /// The protocol's sentinel timestamp.
     pub(super) fn time(self) -> Option<i64> {
         match self {
             OffsetResetStrategy::Earliest => Some(BEGINNING),
@@ -27,7 +27,8 @@ impl OffsetResetStrategy {
     }
 }
 
-/// Says at which offset each partition begins, or in front of which it ends. Partitions found while the job runs begin at their first record.
+/// Determines each partition's starting or (exclusive) stopping offset. Partitions discovered while the job
+/// runs start at their first record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetsInitializer(Kind);
 
@@ -39,46 +40,46 @@ enum Kind {
     Given(BTreeMap<TopicPartition, i64>, OffsetResetStrategy),
 }
 
-/// What has to be asked about a partition.
+/// The lookup needed for a partition's offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ask {
-    /// Nothing.
+    /// No lookup needed.
     Known(i64),
-    /// The offset of the first record of this time or later.
+    /// The offset of the first record at or after this time.
     At(i64),
-    /// What the group has committed.
+    /// The group's committed offset.
     Committed(OffsetResetStrategy),
-    /// Nothing that could be: no offset was given, and there is no strategy.
+    /// Unresolvable: no offset was specified, and there is no reset strategy.
     Missing,
 }
 
 impl OffsetsInitializer {
-    /// The first record that is there.
+    /// The earliest available record.
     pub fn earliest() -> Self {
         OffsetsInitializer(Kind::At(BEGINNING))
     }
 
-    /// Behind the last record when the job starts.
+    /// The end offset when the job starts.
     pub fn latest() -> Self {
         OffsetsInitializer(Kind::At(END))
     }
 
-    /// What the group has committed, or what `reset` says where it has nothing.
+    /// The group's committed offsets, falling back to `reset`.
     pub fn committed_offsets(reset: OffsetResetStrategy) -> Self {
         OffsetsInitializer(Kind::Committed(reset))
     }
 
-    /// The first record whose timestamp is this one or later, in epoch milliseconds; behind the last one where there is none.
+    /// The first record at or after this timestamp in epoch milliseconds, or the end offset if there is none.
     pub fn timestamp(timestamp_ms: i64) -> Self {
         OffsetsInitializer(Kind::At(timestamp_ms.max(0)))
     }
 
-    /// These offsets; for partitions not named, the first record that is there.
+    /// The given offsets; unlisted partitions use the earliest available record.
     pub fn offsets<P: Into<TopicPartition>>(offsets: impl IntoIterator<Item = (P, i64)>) -> Self {
         Self::offsets_or(offsets, OffsetResetStrategy::Earliest)
     }
 
-    /// These offsets; for partitions not named, and where the record is gone, what `reset` says.
+    /// The given offsets; `reset` applies to unlisted partitions and to records that are gone.
     pub fn offsets_or<P: Into<TopicPartition>>(
         offsets: impl IntoIterator<Item = (P, i64)>,
         reset: OffsetResetStrategy,
@@ -91,14 +92,14 @@ impl OffsetsInitializer {
         matches!(self.0, Kind::Committed(_))
     }
 
-    /// An offset that can be none.
+    /// Describes an invalid offset, if any.
     pub(super) fn problem(&self) -> Option<String> {
         let Kind::Given(offsets, _) = &self.0 else { return None };
         let (partition, offset) = offsets.iter().find(|(_, offset)| **offset < 0)?;
         Some(format!("{partition} is given the offset {offset}; offsets begin at 0"))
     }
 
-    /// Where to go on when the next record of a partition is gone.
+    /// Where to resume when a partition's next record is gone.
     pub(super) fn reset(&self) -> OffsetResetStrategy {
         match &self.0 {
             Kind::At(BEGINNING) => OffsetResetStrategy::Earliest,

@@ -1,24 +1,24 @@
-//! How far partitions are read, for people who want to know.
+//! Read progress of partitions, for monitoring.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::split::TopicPartition;
 
-/// How far one partition is.
+/// One partition's read progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PartitionProgress {
-    /// The offset of the record that is read next.
+    /// The next offset to read.
     pub next: i64,
-    /// The offset behind the last record, as far as the client has heard.
+    /// The last known end offset.
     pub end: Option<i64>,
-    /// What this job has committed to the group.
+    /// The offset that this job committed to the group.
     pub committed: Option<i64>,
 }
 
 impl PartitionProgress {
-    /// Records that are still to be read.
+    /// The number of unread records.
     pub fn lag(&self) -> u64 {
         self.end.map_or(0, |end| end.saturating_sub(self.next.max(0)).max(0).unsigned_abs())
     }
@@ -29,12 +29,12 @@ impl PartitionProgress {
 pub struct Progress(Arc<Mutex<BTreeMap<TopicPartition, PartitionProgress>>>);
 
 impl Progress {
-    /// How far each partition is.
+    /// The progress of each partition.
     pub fn partitions(&self) -> BTreeMap<TopicPartition, PartitionProgress> {
         self.lock().clone()
     }
 
-    /// Records that are still to be read, of all partitions together.
+    /// The number of unread records across all partitions.
     pub fn lag(&self) -> u64 {
         self.lock().values().map(PartitionProgress::lag).sum()
     }

@@ -1,4 +1,4 @@
-//! What a source was told, for its enumerator and its readers.
+//! A source's settings, for its enumerator and readers.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use super::offsets::OffsetsInitializer;
 use super::topics::Subscription;
 use crate::client::Properties;
 
-/// As Flink's.
+/// As in Flink.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(300);
-/// How long brokers may take to answer when the job starts; as Java's client.
+/// Timeout for broker responses at job start; as in the Java client.
 const API_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// As Kafka's clients.
+/// As in Kafka's clients.
 const AUTO_COMMIT_MS: i64 = 5000;
 
-/// A client's defaults, where they are not librdkafka's.
+/// Client defaults that differ from librdkafka's.
 const DEFAULTS: [(&str, &str); 4] = [
-    // As Java's client, and with it Flink.
+    // As in the Java client, and therefore Flink.
     ("isolation.level", "read_uncommitted"),
     ("enable.auto.commit", "false"),
-    // What waits in memory for a reader that is slow: all partitions together.
+    // The buffer limit for a slow reader, across all partitions.
     ("queued.max.messages.kbytes", "16384"),
     ("client.id", "flott"),
 ];
@@ -35,12 +35,12 @@ pub(super) struct Settings {
     pub starting: OffsetsInitializer,
     pub stopping: Option<OffsetsInitializer>,
     pub boundedness: Boundedness,
-    /// What the builder could not take.
+    /// Errors collected by the builder.
     pub problems: Vec<String>,
 }
 
 impl Settings {
-    /// The configuration of one client; `role` tells it from the others of this source.
+    /// The configuration of one client; `role` distinguishes it from the source's other clients.
     pub fn client_config(&self, role: &str) -> ClientConfig {
         let mut config = self.properties.client_config(&DEFAULTS);
         let prefix = self.properties.get("client.id.prefix").or(self.group());
@@ -48,7 +48,7 @@ impl Settings {
             config.set("client.id", format!("{prefix}-{role}"));
         }
         if config.get("group.id").is_none() {
-            // The client wants one. Nothing is committed to it, and nobody joins it.
+            // The client requires a group id. This group is never joined or committed to.
             config.set("group.id", "flott");
         }
         config
@@ -68,14 +68,14 @@ impl Settings {
         Ok(self.group().is_some() && said.unwrap_or(true))
     }
 
-    /// Between two commits of what was given out, where checkpoints do not see to them.
+    /// The interval for committing emitted offsets when checkpoints do not commit them.
     pub fn auto_commit_ms(&self) -> Result<Option<i64>> {
         let is_on = self.properties.parse("enable.auto.commit", "true or false")?.unwrap_or(false);
         let every = self.properties.parse("auto.commit.interval.ms", "a number of milliseconds")?;
         Ok(is_on.then(|| every.unwrap_or(AUTO_COMMIT_MS)))
     }
 
-    /// Between two looks for new partitions; `None` for a single look.
+    /// The partition discovery interval; `None` discovers only once.
     pub fn discovery_interval(&self) -> Result<Option<Duration>> {
         let said: Option<i64> =
             self.properties.parse("partition.discovery.interval.ms", "a number of milliseconds")?;
@@ -89,7 +89,7 @@ impl Settings {
         Ok(said.map_or(API_TIMEOUT, Duration::from_millis))
     }
 
-    /// Refuses what makes no sense, before the job runs.
+    /// Rejects invalid settings before the job runs.
     pub fn check(&self) -> Result<()> {
         if let Some(problem) = self.problems.first() {
             return Err(Error::configuration(problem.clone()));

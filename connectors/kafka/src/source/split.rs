@@ -1,4 +1,4 @@
-//! A partition, and how far it is read.
+//! A partition and its read position.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub struct TopicPartition {
 }
 
 impl TopicPartition {
-    /// The partition of this number.
+    /// Identifies `partition` of `topic`.
     pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> Self {
         TopicPartition { topic: topic.into(), partition }
     }
@@ -34,21 +34,22 @@ impl fmt::Display for TopicPartition {
     }
 }
 
-/// A partition with the positions in it. Checkpoints hold it. A field may be added, which needs a new version of the enumerator's state.
+/// A partition and its offsets, stored in checkpoints. Adding a field requires a new version of the
+/// enumerator's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KafkaSplit {
-    /// Which one.
+    /// The partition to read.
     pub partition: TopicPartition,
-    /// The offset of the record that is read next; [`BEGINNING`] or [`END`] while that is for the broker to say.
+    /// The next offset to read; [`BEGINNING`] or [`END`] until the broker resolves it.
     pub next: i64,
-    /// The offset in front of which reading ends.
+    /// The exclusive stopping offset.
     pub stop: Option<i64>,
 }
 
-/// The first record that is there, as Kafka's protocol writes it.
+/// The Kafka protocol's sentinel for the earliest offset.
 pub const BEGINNING: i64 = -2;
-/// Behind the last one.
+/// The sentinel for the end offset.
 pub const END: i64 = -1;
 
 impl KafkaSplit {
@@ -57,7 +58,7 @@ impl KafkaSplit {
         self.stop.is_some_and(|stop| self.next >= stop)
     }
 
-    /// Names it among those of a reader.
+    /// Identifies the split within a reader.
     pub fn id(&self) -> SplitId {
         id_of(&self.partition.topic, self.partition.partition)
     }

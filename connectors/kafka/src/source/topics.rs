@@ -8,25 +8,25 @@ use regex::Regex;
 
 use super::split::TopicPartition;
 
-/// Topics that Kafka keeps for itself; patterns do not mean them.
+/// Kafka's internal topics, which patterns never match.
 const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
 /// What a source subscribes to.
 #[derive(Clone, Debug)]
 pub(super) enum Subscription {
-    /// All partitions of these.
+    /// All partitions of these topics.
     Topics(BTreeSet<Arc<str>>),
     /// All partitions of topics whose whole name matches.
     Pattern(Regex),
-    /// These alone.
+    /// Only these partitions.
     Partitions(BTreeSet<TopicPartition>),
 }
 
 impl Subscription {
-    /// Topics whose name matches from its beginning to its end, as in Java.
+    /// Topics whose full name matches, as in Java.
     pub fn pattern(pattern: &str) -> Result<Self> {
         let whole = Regex::new(&format!("^(?:{pattern})$"));
-        // The text of the error shows the pattern over several lines; its last one says what is wrong.
+        // The error shows the pattern over several lines; the last line has the reason.
         whole.map(Subscription::Pattern).map_err(|error| {
             let text = error.to_string();
             let reason = text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_string();
@@ -34,7 +34,7 @@ impl Subscription {
         })
     }
 
-    /// Whether nothing was named.
+    /// Whether the subscription lists nothing.
     pub fn is_empty(&self) -> bool {
         match self {
             Subscription::Topics(topics) => topics.is_empty(),
@@ -43,7 +43,7 @@ impl Subscription {
         }
     }
 
-    /// The topics to ask for; `None` for all that there are.
+    /// The topics to request; `None` means all.
     pub fn topics(&self) -> Option<BTreeSet<Arc<str>>> {
         match self {
             Subscription::Topics(topics) => Some(topics.clone()),
@@ -54,7 +54,7 @@ impl Subscription {
         }
     }
 
-    /// Whether a topic is meant, as a whole or in part.
+    /// Whether any part of a topic is subscribed to.
     pub fn takes_topic(&self, topic: &str) -> bool {
         match self {
             Subscription::Topics(topics) => topics.contains(topic),
@@ -65,7 +65,7 @@ impl Subscription {
         }
     }
 
-    /// Whether a partition is meant.
+    /// Whether a partition is subscribed to.
     pub fn takes(&self, partition: &TopicPartition) -> bool {
         match self {
             Subscription::Partitions(partitions) => partitions.contains(partition),

@@ -1,4 +1,4 @@
-//! What a reader does about partitions and records that are gone, and about messages that it cannot read.
+//! How a reader handles missing partitions, missing records and unreadable messages.
 
 use flott_connectors::bad_record::{BadRecords, Place, Undecodable};
 use flott_schema::{Error, Result};
@@ -12,7 +12,7 @@ use super::split::{BEGINNING, END, KafkaSplit, TopicPartition};
 use super::topics::Subscription;
 use crate::client::{Doing, explain};
 
-/// A partition was there and is no more. Topics of a pattern may come and go.
+/// Handles a partition that disappeared. Topics matched by a pattern may come and go.
 pub(super) fn gone(split: &KafkaSplit, settings: &Settings) -> Result<()> {
     let partition = &split.partition;
     if let Some(Subscription::Pattern(_)) = settings.subscription {
@@ -23,7 +23,7 @@ pub(super) fn gone(split: &KafkaSplit, settings: &Settings) -> Result<()> {
     Err(explain(Doing::Reading, &what, Code::UnknownTopicOrPartition, ""))
 }
 
-/// The record at a split's position is gone.
+/// Handles a split whose next record is gone.
 pub(super) fn reset(split: &mut KafkaSplit, strategy: OffsetResetStrategy, lost: Lost) -> Result<()> {
     if let Lost::BehindLeader(end) = lost
         && strategy != OffsetResetStrategy::None

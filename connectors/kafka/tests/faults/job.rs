@@ -1,9 +1,11 @@
-//! A job from topic to topic whose output can be checked to the last record, for the test that makes all fail that it needs.
+//! A topic-to-topic job with fully verifiable output, for the test that injects faults into all its
+//! dependencies.
 //!
 //! usage: kafka_checker_job SERVERS FROM TO
 //!
-//! Each partition of FROM is a lane, and a message's offset its number there. Every message becomes one in TO, `lane number count sum`: how many numbers of its
-//! key came up to it, and their sum. That is a function of lane and number alone.
+//! Each partition of FROM is a lane, and a message's offset is its number in the lane. Each message produces
+//! one in TO, `lane number count sum`, with the running count and sum of its key's numbers. These depend only
+//! on lane and number.
 
 use flott::connectors::message::{MessageEncoder, Taken};
 use flott::prelude::*;
@@ -11,7 +13,7 @@ use flott_kafka::sink::{DeliveryGuarantee, KafkaSink, RecordSerializer};
 use flott_kafka::source::{KafkaSource, from_fn};
 use serde::{Deserialize, Serialize};
 
-/// Keys of a lane.
+/// Keys per lane.
 const KEYS: i64 = 64;
 
 #[derive(Clone, Serialize, Deserialize)]

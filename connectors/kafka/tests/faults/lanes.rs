@@ -1,4 +1,4 @@
-//! What goes into the job's first topic.
+//! Feeds the job's input topic.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,13 +9,13 @@ use rdkafka::producer::{BaseProducer, Producer};
 
 use crate::support::{Broker, put};
 
-/// Messages of a lane at once, and the pause behind them.
+/// Messages per lane and burst, and the pause between bursts.
 const STEP: usize = 10;
 const PAUSE: Duration = Duration::from_millis(50);
-/// A broker that is killed is back long before.
+/// Much longer than a broker restart.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// Writes to all partitions of a topic until it is told to stop.
+/// Writes to all partitions of a topic until stopped.
 pub struct Lanes {
     is_over: Arc<AtomicBool>,
     thread: JoinHandle<()>,
@@ -40,7 +40,7 @@ impl Lanes {
         Lanes { is_over, thread }
     }
 
-    /// Returns when all is in the topic.
+    /// Returns once all messages are in the topic.
     pub fn stop(self) {
         self.is_over.store(true, Ordering::Relaxed);
         self.thread.join().expect("the lanes are written");

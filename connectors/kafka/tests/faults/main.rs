@@ -1,6 +1,7 @@
-//! Exactly once from topic to topic, whatever fails. A job runs in a cluster of processes while executors, workers and the broker are killed, connections to
-//! the broker are cut and held up, processes are killed at chosen steps of a checkpoint, and the job is rescaled; at the end whoever reads what is
-//! committed finds every expected message once.
+//! Exactly once from topic to topic under faults. A job runs in a multi-process cluster while executors,
+//! workers and the broker are killed, broker connections are cut or stalled, processes are killed at chosen
+//! checkpoint steps, and the job is rescaled. At the end, a `read_committed` consumer finds every expected
+//! message once.
 //!
 //! `FLOTT_CHAOS="FAULTS SEED WORKERS"` makes it longer (`scripts/chaos.sh --kafka`).
 
@@ -26,31 +27,31 @@ use lanes::Lanes;
 use process::{example_text, run};
 use support::{Broker, broker_to_kill};
 
-/// How long the job may make no progress, on a machine that does other work and with a broker that has to come back.
+/// How long the job may make no progress, allowing for a busy machine and a broker restart.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// How long a point may stay unpassed until another one is tried.
+/// How long to wait for a fault point to be hit before trying another.
 const PASSAGE: Duration = Duration::from_secs(15);
-/// Between two looks.
+/// Polling interval.
 const LOOK: Duration = Duration::from_millis(50);
-/// Slots of a worker.
+/// Slots per worker.
 const SLOTS: u64 = 2;
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     Executor,
     Worker,
-    /// The next faults meet the time in which it is away.
+    /// The following faults overlap the broker's downtime.
     Broker,
-    /// All connections to the broker break, and for a while there are no new ones.
+    /// All broker connections break, and new ones fail for a while.
     Cut,
-    /// They stay open, and nothing passes; then they go on or break.
+    /// Connections stay open but stall, then resume or break.
     Hold,
-    /// A process, at a step of a checkpoint.
+    /// Kills a process at a checkpoint step.
     Point,
     Rescale,
 }
 
-/// They come in an order of chance, and then again.
+/// Injected in random order, repeatedly.
 const DOZEN: [Fault; 12] = [
     Fault::Executor,
     Fault::Executor,
@@ -86,7 +87,7 @@ impl Run {
         }
     }
 
-    /// What the coordinator has to say about the job.
+    /// The coordinator's report on the job.
     fn story(&self) -> String {
         let read = |path: &str| {
             get(&self.cluster, &format!("/jobs/{}{path}", self.job)).unwrap_or_default().to_string()
@@ -105,13 +106,13 @@ impl Run {
         });
     }
 
-    /// Has something fail, and says what.
+    /// Injects a fault and returns its description.
     fn strike(&mut self, fault: Fault) -> String {
         match fault {
             Fault::Executor => {
                 self.wait_until("there is an executor", || !self.cluster.executors().is_empty());
                 let executors = self.cluster.executors();
-                // It may have ended since.
+                // The executor may have exited meanwhile.
                 if !executors.is_empty() {
                     kill(self.random.one_of(&executors));
                 }
@@ -162,7 +163,7 @@ impl Run {
         }
     }
 
-    /// Another fault may come in its way: a broker that is not back yet.
+    /// Another fault may interfere: the broker may still be down.
     fn rescale(&mut self) -> String {
         let others: Vec<u64> =
             (1..=self.workers * SLOTS).filter(|number| *number != self.parallelism).collect();
@@ -181,7 +182,8 @@ impl Run {
         }
     }
 
-    /// Waits until all that is in the first topic is in complete checkpoints, and ends the job; gives how many messages each lane has.
+    /// Waits until completed checkpoints cover the whole input topic, then ends the job. Returns the message
+    /// count per lane.
     fn finish(&self, from: &str) -> Vec<i64> {
         self.broker.wait_until_up();
         restart_coordinator(&self.cluster);
@@ -211,7 +213,7 @@ fn whoever_reads_what_is_committed_sees_each_record_once_whatever_fails() {
     let (from, to) = (broker.topic("numbers", LANES as i32), broker.topic("lines", LANES as i32));
     let lanes = Lanes::start(broker, &from, LANES as i32);
     let faults = Faults::new();
-    // Some files of checkpoints cannot be stored, all the time.
+    // Throughout the run, some checkpoint files fail to be stored.
     let environment = faults.environment_with(plan.seed, "executor/storage.link=eio:0.01");
     let cluster = Cluster::start_with(plan.workers as usize, environment);
     let folder = tempfile::tempdir().unwrap();

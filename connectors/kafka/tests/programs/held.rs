@@ -1,4 +1,4 @@
-//! A job that takes no record of a topic until a file is there: the lag is what it leaves.
+//! A job that stops consuming a topic until a file exists, to create lag.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use flott_kafka::source::{KafkaSource, Message, from_fn};
 
 /// Longer than any test.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// Records that a task takes in front of it.
+/// Records that a task consumes before stalling.
 const TAKEN: usize = 10;
 
 fn main() -> flott::Result<()> {

@@ -1,4 +1,4 @@
-//! Certificates that a test makes for itself.
+//! Generates test certificates.
 
 use openssl::asn1::Asn1Time;
 use openssl::bn::BigNum;
@@ -40,7 +40,7 @@ fn begin(of: &str, key: &PKey<Private>, number: u32) -> X509Builder {
 }
 
 impl Identity {
-    /// Of somebody who signs others.
+    /// Creates a certificate authority.
     pub fn authority(of: &str) -> Self {
         let key = key();
         let mut builder = begin(of, &key, 1);
@@ -50,7 +50,7 @@ impl Identity {
         Identity { certificate: builder.build(), key }
     }
 
-    /// Signs somebody else, who answers at this address.
+    /// Issues a certificate for `address`.
     pub fn sign(&self, of: &str, address: &str) -> Identity {
         let key = key();
         let mut builder = begin(of, &key, 2);
@@ -63,17 +63,17 @@ impl Identity {
         Identity { certificate: builder.build(), key }
     }
 
-    /// The certificate as text.
+    /// The certificate as PEM.
     pub fn certificate(&self) -> String {
         String::from_utf8(self.certificate.to_pem().unwrap()).unwrap()
     }
 
-    /// Key and certificate as text.
+    /// Key and certificate as PEM.
     pub fn whole(&self) -> String {
         String::from_utf8(self.key.private_key_to_pem_pkcs8().unwrap()).unwrap() + &self.certificate()
     }
 
-    /// Both in a store.
+    /// Key and certificate as a PKCS#12 store.
     pub fn store(&self, password: &str) -> Vec<u8> {
         let store = Pkcs12::builder().name("client").pkey(&self.key).cert(&self.certificate).build2(password);
         store.unwrap().to_der().unwrap()

@@ -1,4 +1,4 @@
-//! What goes wrong has a message that names it, and the remedy.
+//! Error messages name the cause and the remedy.
 
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ const SOON: Duration = Duration::from_secs(10);
 
 #[test]
 fn brokers_that_are_away() {
-    // Bound and not listening: the port is nobody else's, and refuses.
+    // Bound but not listening: the port is reserved and refuses connections.
     let bound = tokio::net::TcpSocket::new_v4().unwrap();
     bound.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = bound.local_addr().unwrap().to_string();
@@ -117,7 +117,7 @@ fn a_group_that_may_not_be_used() {
         SOON,
         &["group 'closed'", "let its user use the group"],
     );
-    // Offsets that cannot be committed are no reason to stop.
+    // A failed offset commit does not stop the job.
     assert_eq!(read(builder.bounded(OffsetsInitializer::latest())).unwrap(), numbers(0..3));
 }
 

@@ -15,7 +15,7 @@ pub fn splits<S: Source>(source: &S) -> Vec<S::Split> {
     enumerator.assign(&ReaderInfo::new(0, true, &[0])).unwrap().splits
 }
 
-/// A reader of these.
+/// A reader of `splits`.
 pub fn reader<S: Source>(source: &S, splits: Vec<S::Split>) -> S::Reader {
     let task = TaskContext::new("job", "vertex", 0, 1, 128, Settings::default());
     let mut reader = source.reader(&OperatorContext::new(Rc::new(task), "Kafka", "kafka")).unwrap();
@@ -23,7 +23,7 @@ pub fn reader<S: Source>(source: &S, splits: Vec<S::Split>) -> S::Reader {
     reader
 }
 
-/// The next batch; nothing where none comes for three seconds.
+/// The next batch; `None` if none arrives within three seconds.
 pub fn next<R: SourceReader<Record = String>>(reader: &mut R) -> Option<(SplitId, Vec<String>)> {
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(3) {

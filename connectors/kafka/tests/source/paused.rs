@@ -17,7 +17,7 @@ fn a_paused_partition_gives_nothing_and_goes_on_where_it_was() {
     let topic = filled(broker, 2, &numbers(0..COUNT));
     let source = texts(&broker.address, &topic).build();
     let mut reader = reader(&source, splits(&source));
-    // The first answer of a broker may take longer than a second on a busy machine.
+    // The broker's first response may take over a second on a busy machine.
     let (ahead, mut read) = (0..30).find_map(|_| next(&mut reader)).expect("there are records");
     reader.pause_splits(&[ahead], &[]).unwrap();
     while let Some((split, records)) = next(&mut reader) {
@@ -47,7 +47,7 @@ fn what_was_fetched_of_a_partition_when_it_was_paused_comes_again() {
         sent.push(format!("{partition}-{round}"));
         broker.send(&topic, partition, &sent[sent.len() - 1..]);
     }
-    // An answer has room for one message of each partition, so that they come in turns.
+    // A response fits one message per partition, so the partitions alternate.
     let source = texts(&broker.address, &topic).property("max.partition.fetch.bytes", "100").build();
     let mut reader = reader(&source, splits(&source));
     let begun = reader.read_split(100, &mut Context::from_waker(Waker::noop())).unwrap();
@@ -55,7 +55,7 @@ fn what_was_fetched_of_a_partition_when_it_was_paused_comes_again() {
     std::thread::sleep(Duration::from_secs(2));
     let (paused, mut read) = (0..30).find_map(|_| next(&mut reader)).expect("there are records");
     reader.pause_splits(&[paused], &[]).unwrap();
-    // Past what was fetched of it in between.
+    // Read past the records fetched in the meantime.
     let begun = read.len();
     while read.len() < begun + 2 {
         let (split, records) = (0..30).find_map(|_| next(&mut reader)).expect("the other one goes on");

@@ -1,4 +1,4 @@
-//! A reader whose next record is gone, and that goes on behind the last one.
+//! A reader whose next record is gone resumes at the end offset.
 
 use flott_dataflow::source::SourceReader;
 use flott_kafka::source::{OffsetResetStrategy, OffsetsInitializer};

@@ -1,6 +1,7 @@
-//! A real broker on the loopback, one for all tests of a binary, and what tests do with it. `scripts/lib/kafka.sh` starts it.
+//! A real broker on loopback, shared by all tests of a binary, and helpers for it. `scripts/lib/kafka.sh`
+//! starts it.
 
-// Each test binary uses its share of these.
+// Each test binary uses only some of the helpers.
 #![allow(dead_code)]
 
 pub mod running;
@@ -23,37 +24,37 @@ use rdkafka::producer::{BaseProducer, BaseRecord, DefaultProducerContext, Produc
 use rdkafka::types::RDKafkaErrorCode;
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-/// Who may log in at [`Broker::guarded`].
+/// Credentials for [`Broker::guarded`].
 pub const USER: &str = "ann";
 pub const PASSWORD: &str = "as-secret-as-can-be";
 
-/// Exit code of the script where Kafka cannot be had on this machine.
+/// The script's exit code if Kafka is unavailable on this machine.
 const LEFT_OUT: i32 = 77;
-/// It is up long before, even on a machine that does other work.
+/// Much longer than broker startup, even on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// The addresses lead to one broker.
+/// One broker with several addresses.
 pub struct Broker {
     /// Where clients connect.
     pub address: String,
-    /// Over a line that can be cut: [`Broker::line`].
+    /// Through a proxy that can cut connections: [`Broker::line`].
     pub detour: String,
-    /// For those who log in.
+    /// Requires authentication.
     pub guarded: String,
     line: Mutex<Proxy>,
-    /// It ends when its standard input does, which is when this process ends.
+    /// Exits when its stdin closes, that is, when this process exits.
     script: Mutex<Script>,
 }
 
 struct Script {
     process: Child,
     lines: BufReader<ChildStdout>,
-    /// How often the broker was killed, and is not yet known to be back.
+    /// Broker kills whose restart is not yet confirmed.
     restarts: u32,
 }
 
 impl Script {
-    /// Waits until the broker is up. False: the script has ended before.
+    /// Waits until the broker is up. Returns false if the script exits first.
     fn is_up(&mut self) -> bool {
         let mut answer = String::new();
         self.lines.read_line(&mut answer).expect("the script says something");
@@ -61,7 +62,7 @@ impl Script {
     }
 }
 
-/// The broker of this test binary. Nothing where Kafka cannot be had; the reason is printed.
+/// This test binary's broker. `None` if Kafka is unavailable; the reason is printed.
 pub fn broker() -> Option<&'static Broker> {
     static BROKER: OnceLock<Option<Broker>> = OnceLock::new();
     BROKER.get_or_init(|| start(None)).as_ref()
@@ -137,7 +138,7 @@ fn start(version: Option<&str>) -> Option<Broker> {
     })
 }
 
-/// A message as it is in a topic.
+/// A message as stored in a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stored {
     pub partition: i32,
@@ -148,24 +149,24 @@ pub struct Stored {
 }
 
 impl Broker {
-    /// The line of [`Broker::detour`], which the check of an outage cuts.
+    /// The proxy behind [`Broker::detour`], which the outage check cuts.
     pub fn line(&self) -> std::sync::MutexGuard<'_, impl Server + use<>> {
         self.line.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 
-    /// Lets nothing pass on that line, which stays open, or lets it pass again.
+    /// Stalls or resumes the proxy's traffic, keeping connections open.
     pub fn hold(&self, is_held: bool) {
         self.line.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).hold(is_held);
     }
 
-    /// Kills the broker, which then comes up again with its data.
+    /// Kills the broker, which then restarts with its data.
     pub fn kill(&self) {
         let mut script = self.script.lock().unwrap();
         script.process.stdin.as_mut().unwrap().write_all(b"\n").expect("the script listens");
         script.restarts += 1;
     }
 
-    /// Waits until it is up again.
+    /// Waits until the broker has restarted.
     pub fn wait_until_up(&self) {
         let mut script = self.script.lock().unwrap();
         while script.restarts > 0 {
@@ -184,7 +185,7 @@ impl Broker {
         config
     }
 
-    /// Makes a topic with a name of its own.
+    /// Creates a uniquely named topic.
     pub fn topic(&self, name: &str, partitions: i32) -> String {
         let topic = fresh(name);
         self.create(&topic, partitions);
@@ -225,12 +226,12 @@ impl Broker {
         results.into_iter().for_each(|result| drop(result.expect("the broker does it")));
     }
 
-    /// Sends values to a partition, and waits until they are there.
+    /// Sends values to a partition and waits for delivery.
     pub fn send<V: AsRef<[u8]>>(&self, topic: &str, partition: i32, values: impl IntoIterator<Item = V>) {
         self.send_with(&[("linger.ms", "5")], topic, partition, values);
     }
 
-    /// The same, with settings of the client that sends.
+    /// Like `send`, with custom producer settings.
     pub fn send_with<V: AsRef<[u8]>>(
         &self,
         settings: &[(&str, &str)],
@@ -243,7 +244,7 @@ impl Broker {
         producer.flush(DEADLINE).expect("all is sent");
     }
 
-    /// Sends one message with all that a message can have.
+    /// Sends one message with all fields set.
     pub fn send_whole(
         &self,
         topic: &str,
@@ -321,7 +322,7 @@ impl Broker {
         stored
     }
 
-    /// The offsets behind the last messages, by partition.
+    /// The end offsets, by partition.
     pub fn ends(&self, topic: &str) -> Vec<i64> {
         let consumer: BaseConsumer = self.config(&[]).create().unwrap();
         let end =
@@ -364,7 +365,7 @@ fn options() -> AdminOptions {
     AdminOptions::new().operation_timeout(Some(DEADLINE)).request_timeout(Some(DEADLINE))
 }
 
-/// Hands values to a producer.
+/// Queues values on a producer.
 pub fn put<V: AsRef<[u8]>>(
     producer: &BaseProducer<DefaultProducerContext>,
     topic: &str,

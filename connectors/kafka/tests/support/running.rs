@@ -1,4 +1,4 @@
-//! A job that does not end by itself.
+//! An unbounded job.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 const LOOK_MS: i64 = 20;
 const END: &str = "the test ends the job";
 
-/// Runs until it is ended, and gathers what a stream gives.
+/// Runs until stopped, collecting a stream's output.
 pub struct Running<T> {
     pub arrived: Collected<T>,
     ends: Arc<AtomicBool>,
@@ -50,7 +50,7 @@ impl<T: 'static> Operator for Tap<T> {
 }
 
 impl<T: Record> Running<T> {
-    /// Two tasks each, a checkpoint every 100 ms, and the settings that `build` adds to the environment.
+    /// Uses parallelism 2, a checkpoint every 100 ms, and any settings that `build` adds.
     pub fn start(build: impl FnOnce(&StreamEnv) -> DataStream<T>) -> Self {
         let env = StreamEnv::new();
         env.set_parallelism(2).enable_checkpointing(Duration::from_millis(100));
@@ -72,7 +72,7 @@ impl<T: Record> Running<T> {
         Running { arrived, ends, thread }
     }
 
-    /// Waits until something is so.
+    /// Polls until the condition holds.
     #[track_caller]
     pub fn wait_until(&self, what: &str, mut is_so: impl FnMut() -> bool) {
         let began = Instant::now();
@@ -83,7 +83,7 @@ impl<T: Record> Running<T> {
         }
     }
 
-    /// Ends it.
+    /// Stops the job.
     #[track_caller]
     pub fn end(self) -> Vec<T> {
         self.ends.store(true, Ordering::Relaxed);
@@ -92,7 +92,7 @@ impl<T: Record> Running<T> {
         self.arrived.take()
     }
 
-    /// Waits for a failure, and gives its text.
+    /// Waits for a failure and returns its message.
     #[track_caller]
     pub fn failure(self) -> String {
         self.wait_for_end();

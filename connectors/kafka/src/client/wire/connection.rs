@@ -1,4 +1,4 @@
-//! One connection to a broker: a request out, its answer in, within a deadline.
+//! One broker connection: request and response, within a deadline.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -19,12 +19,12 @@ use flott_schema::{Context, Error, ErrorKind, Result};
 use super::security::Security;
 use crate::client::explain;
 
-/// The largest answer that is taken. Brokers take no larger message than 100 MiB by default, and it comes whole.
+/// Maximum response size. By default brokers accept messages up to 100 MiB, and return them whole.
 const ANSWER_MAX_BYTES: usize = 256 << 20;
-/// What is read between two looks at the time.
+/// Bytes read between deadline checks.
 const PIECE: usize = 4 << 20;
 
-/// A socket whose every step ends by a deadline.
+/// A socket with a deadline on every operation.
 pub struct Timed {
     socket: TcpStream,
     deadline: Instant,
@@ -100,9 +100,9 @@ impl Line {
 }
 
 impl Line {
-    /// Reads so many bytes, by the deadline that was set last.
+    /// Reads `length` bytes within the current deadline.
     fn read_whole(&mut self, length: usize) -> io::Result<Vec<u8>> {
-        // The system gives memory as bytes come: the length may be a lie.
+        // The length may be bogus, but the OS only commits memory as bytes arrive.
         let mut bytes = Vec::with_capacity(length);
         while bytes.len() < length {
             let wanted = (length - bytes.len()).min(PIECE);
@@ -121,7 +121,7 @@ impl Line {
 trait ReadWrite: Read + Write {}
 impl<T: Read + Write> ReadWrite for T {}
 
-/// A connection that has logged in.
+/// An authenticated connection.
 pub(crate) struct Connection {
     line: Line,
     broker: String,
@@ -131,7 +131,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port`, and logs in if that is asked for.
+    /// Connects to `host:port`, and authenticates if configured.
     pub fn open(broker: &str, security: &Security, deadline: Instant) -> Result<Self> {
         let (host, port) = host_and_port(broker)?;
         let away = |error: io::Error| {
@@ -168,7 +168,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Another handle to its socket, with which somebody else can cut it off.
+    /// A second handle to the socket, for shutting it down from elsewhere.
     pub fn handle(&self) -> io::Result<TcpStream> {
         match &self.line {
             Line::Plain(line) => line.socket.try_clone(),
@@ -176,14 +176,15 @@ impl Connection {
         }
     }
 
-    /// The newest version of a request that both sides know, `newest` at most.
+    /// The newest request version that both sides support, up to `newest`.
     pub fn version<Q: Message>(&self, key: ApiKey, newest: i16) -> Option<i16> {
         let theirs = self.versions.iter().find(|version| version.api_key == key as i16)?;
         let version = theirs.max_version.min(Q::VERSIONS.max).min(newest);
         (version >= theirs.min_version.max(Q::VERSIONS.min)).then_some(version)
     }
 
-    /// Sends a request in the newest version that both sides know, `newest` at most, and waits for the answer.
+    /// Sends a request in the newest version that both sides support, up to `newest`, and waits for the
+    /// response.
     pub fn ask<Q, A>(&mut self, key: ApiKey, newest: i16, request: &Q, deadline: Instant) -> Result<A>
     where
         Q: Encodable + HeaderVersion + Message,
@@ -195,7 +196,7 @@ impl Connection {
         }
     }
 
-    /// The same where the broker gives no answer.
+    /// Like `ask`, for requests that get no response.
     pub fn tell<Q: Encodable + HeaderVersion + Message>(
         &mut self,
         key: ApiKey,
@@ -216,7 +217,7 @@ impl Connection {
         ))
     }
 
-    /// A request as it is sent, and its number.
+    /// Returns the encoded request and its correlation id.
     fn frame<Q: Encodable + HeaderVersion>(
         &mut self,
         key: ApiKey,
@@ -286,9 +287,9 @@ impl Connection {
     }
 }
 
-/// Splits an address; IPv6 addresses stand in brackets.
+/// Splits an address; IPv6 addresses are in brackets.
 fn host_and_port(broker: &str) -> Result<(String, u16)> {
-    // As the client does, which takes them too.
+    // Accept a scheme prefix, as librdkafka does.
     let address = broker.rsplit("://").next().unwrap_or(broker).trim();
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) if !host.ends_with(':') && (!host.contains(':') || host.ends_with(']')) => {
@@ -306,7 +307,7 @@ fn connect(host: &str, port: u16, deadline: Instant) -> io::Result<Timed> {
     let mut failure = io::Error::new(io::ErrorKind::NotFound, "its name leads to no address");
     let addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
     for (tried, address) in addresses.iter().enumerate() {
-        // One that is silent leaves time for the others.
+        // An unresponsive address must leave time for the others.
         let share = deadline.saturating_duration_since(Instant::now()) / (addresses.len() - tried) as u32;
         let remaining = share.max(Duration::from_millis(1));
         match TcpStream::connect_timeout(address, remaining) {

@@ -1,8 +1,9 @@
-//! Requests in Kafka's own protocol, for what librdkafka has no call, or a slow one.
+//! Direct Kafka protocol requests, where librdkafka has no API or a slow one.
 //!
-//! [`Cluster`] knows the brokers and repeats what fails in passing; `connection` is one broker, `security` how it is made safe and logged in to.
+//! [`Cluster`] tracks the brokers and retries transient failures; `connection` talks to one broker;
+//! `security` handles TLS and authentication.
 //!
-//! Who may call it: source and sink, on threads that may wait. What must never happen here: a wait without a deadline, a record.
+//! Used by source and sink, on threads that may block. Must never wait without a deadline, or handle records.
 
 mod connection;
 mod security;
@@ -26,14 +27,14 @@ use super::Doing;
 pub(crate) use connection::Connection;
 pub(crate) use security::Security;
 
-/// How long an attempt may take, of which there may be several.
+/// Timeout per attempt.
 const ATTEMPT: Duration = Duration::from_secs(10);
-/// Between two attempts.
+/// Backoff between attempts.
 const PAUSE: Duration = Duration::from_millis(30);
-/// The newest form of questions about topics that knows them by name.
+/// The newest Metadata version that identifies topics by name.
 const METADATA: i16 = 9;
 
-/// Whose coordinator is meant.
+/// Selects a Kafka coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Coordinated {
     /// Offsets of this group.
@@ -51,16 +52,16 @@ pub(crate) struct Cluster {
     coordinators: BTreeMap<Coordinated, String>,
 }
 
-/// Why a request did not do what it should.
+/// Why a request failed.
 enum Failure {
-    /// Another attempt may help, here or at another broker.
+    /// Transient: a retry may succeed, on this or another broker.
     Passing(Error),
-    /// The broker says no.
+    /// Rejected by the broker.
     Final(ResponseError),
 }
 
 impl Cluster {
-    /// By the settings of a client. Connects when it is asked something.
+    /// Creates a cluster from client settings. Connects lazily.
     pub fn of(config: &ClientConfig, doing: Doing) -> Result<Self> {
         let bootstrap = config.get("bootstrap.servers").unwrap_or_default();
         let bootstrap =
@@ -80,7 +81,8 @@ impl Cluster {
         Ok(answer.brokers.iter().map(|broker| address(&broker.host, broker.port)).collect())
     }
 
-    /// The brokers, and who leads the partitions of these topics. With `creates`, brokers that are set up so make those that are missing.
+    /// Fetches the brokers and the partition leaders of `topics`. With `creates`, missing topics are
+    /// auto-created if the brokers allow it.
     pub fn topics(
         &mut self,
         topics: &BTreeSet<&str>,
@@ -99,7 +101,7 @@ impl Cluster {
         answer.map_err(|error| Error::new(ErrorKind::Io, format!("the brokers cannot be listed: {error}")))
     }
 
-    /// Asks the broker that knows about a group or a transactional id.
+    /// Sends a request to the coordinator of a group or transactional id.
     pub fn of_coordinator<A>(
         &mut self,
         of: &Coordinated,
@@ -115,7 +117,7 @@ impl Cluster {
                 },
             };
             cluster.coordinators.insert(of.clone(), broker.clone());
-            // Forgotten if this fails: it may have moved.
+            // On failure, forget the coordinator: it may have moved.
             let answer =
                 cluster.connection(&broker, deadline).and_then(|connection| ask(connection, deadline));
             if !matches!(answer, Ok((0, _))) {
@@ -138,7 +140,7 @@ impl Cluster {
         Ok((answer.error_code, address(&answer.host, answer.port)))
     }
 
-    /// Repeats what fails in passing until the deadline. `attempt` gives the broker's code with its answer.
+    /// Retries transient failures until the deadline. `attempt` returns the broker's error code and response.
     pub fn repeat<A>(
         &mut self,
         deadline: Instant,
@@ -165,7 +167,7 @@ impl Cluster {
             };
             match failure {
                 Failure::Final(error) => return Ok(Err(error)),
-                // The deadline may have cut the last attempt short: the one before knows the cause.
+                // The deadline may have cut the last attempt short; the previous error has the real cause.
                 Failure::Passing(error) if Instant::now() + PAUSE >= deadline => {
                     return Err(earlier.unwrap_or(error));
                 }
@@ -185,7 +187,7 @@ impl Cluster {
         Ok(self.connections.get_mut(broker).expect("it is there now"))
     }
 
-    /// A connection to whom it may be.
+    /// A connection to any broker.
     pub fn any(&mut self, deadline: Instant) -> Result<&mut Connection> {
         if let Some(known) = self.connections.keys().next().cloned() {
             return self.connection(&known, deadline);
@@ -193,7 +195,7 @@ impl Cluster {
         let mut failure = Error::configuration("`bootstrap.servers` names no broker");
         let brokers = self.bootstrap.clone();
         for (tried, broker) in brokers.iter().enumerate() {
-            // One that is silent leaves time for the others, and is the last the next time.
+            // An unresponsive broker must leave time for the others, and is tried last next time.
             let left = deadline.saturating_duration_since(Instant::now()) / (brokers.len() - tried) as u32;
             match self.connection(broker, Instant::now() + left) {
                 Ok(_) => return self.connection(broker, deadline),

@@ -1,4 +1,5 @@
-//! TLS and logging in, by the settings of the client: its own library for TLS, so that they mean the same.
+//! TLS and authentication from the client settings. Uses librdkafka's TLS library, so that the settings mean
+//! the same.
 
 use std::time::Instant;
 
@@ -24,11 +25,11 @@ use flott_schema::{Context, Error, ErrorKind, Result};
 use super::connection::{Connection, Timed};
 use crate::client::{Doing, explain};
 
-/// How connections are made safe, and who logs in.
+/// TLS and authentication settings.
 #[derive(Clone)]
 pub(crate) struct Security {
     pub doing: Doing,
-    /// By this name brokers know who asks.
+    /// Identifies the client to brokers.
     pub client_id: String,
     tls: Option<Tls>,
     login: Option<Login>,
@@ -48,7 +49,7 @@ struct Login {
 }
 
 impl Security {
-    /// By the settings of a client, under its own names for them.
+    /// Reads the client settings, by their librdkafka names.
     pub fn of(config: &ClientConfig, doing: Doing) -> Result<Self> {
         let get = |key| config.get(key).unwrap_or_default();
         let client_id = config.get("client.id").unwrap_or("flott").to_string();
@@ -72,7 +73,7 @@ impl Security {
         Ok(Security { doing, client_id, tls, login: Some(login) })
     }
 
-    /// Encrypts a line, or gives it back.
+    /// Wraps the socket in TLS, or returns it unchanged if TLS is off.
     pub fn encrypt(&self, host: &str, line: Timed) -> Result<Result<SslStream<Timed>, Timed>> {
         let Some(tls) = &self.tls else { return Ok(Err(line)) };
         let connect = tls.connector.configure()?.verify_hostname(tls.checks_host);
@@ -81,7 +82,7 @@ impl Security {
             Err(HandshakeError::SetupFailure(error)) => Err(error.into()),
             Err(HandshakeError::Failure(line) | HandshakeError::WouldBlock(line)) => {
                 let why = line.error().to_string();
-                // A broker that is just ending: the next attempt may find another one.
+                // The broker is shutting down; a retry may reach another one.
                 let is_cut = line.error().io_error().is_some() || why.contains("unexpected eof");
                 let code = if is_cut { Code::BrokerTransportFailure } else { Code::SSL };
                 Err(explain(self.doing, "cannot encrypt the connection", code, &why))
@@ -89,7 +90,7 @@ impl Security {
         }
     }
 
-    /// Logs in, if that is asked for.
+    /// Authenticates, if configured.
     pub fn log_in(&self, connection: &mut Connection, deadline: Instant) -> Result<()> {
         let Some(login) = &self.login else { return Ok(()) };
         let mechanism = StrBytes::from_string(login.mechanism.clone());
@@ -134,7 +135,7 @@ impl Tls {
         let get = |key| config.get(key).filter(|value| !value.is_empty());
         let mut builder = SslConnector::builder(SslMethod::tls_client())?;
         match get("ssl.ca.location") {
-            // Those of the system.
+            // Use the system's CA certificates.
             None | Some("probe") => {}
             Some(path) if std::path::Path::new(path).is_dir() => builder
                 .load_verify_locations(None, Some(path.as_ref()))
@@ -212,7 +213,7 @@ impl Login {
         Ok(())
     }
 
-    /// The last message, and the broker's signature that is to follow.
+    /// Returns the client's final message and the expected server signature.
     fn answer(&self, nonce: &str, first: &str, challenge: &str) -> Result<(String, Vec<u8>)> {
         let digest = match self.mechanism.as_str() {
             "SCRAM-SHA-512" => MessageDigest::sha512(),

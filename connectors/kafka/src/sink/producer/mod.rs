@@ -1,12 +1,13 @@
-//! A client that writes.
+//! A Kafka producer.
 //!
-//! Records go into batches as they are sent (`crate::records`), under one lock for all records that a task has at hand; one thread for each broker sends
-//! them (`threads`). What is sent when, and what follows from an answer, is decided in `state`, which is pure; `topic` is its view of one topic. All of it
-//! costs a fraction of librdkafka's producer, which makes an object of each message. Settings mean what they mean there (`settings`), and keys go to the
-//! same partitions (`partitioner`).
+//! Records are appended to batches as they are sent (`crate::records`), taking the lock once for all of a
+//! task's current records; one thread per broker sends the batches (`threads`). The pure `state` module
+//! schedules sends and handles responses; `topic` is its per-topic state. This costs a fraction of
+//! librdkafka's producer, which allocates an object per message. Settings (`settings`) and key partitioning
+//! (`partitioner`) match librdkafka.
 //!
-//! Who may call it: the writer and the transactions of the sink. What must never happen here: a record that is lost without an error, or overtaken by a
-//! later one of its partition; a wait on the thread of a task.
+//! Used by the sink's writer and transactions. Must never lose a record silently, reorder records within a
+//! partition, or block a task thread.
 
 mod partitioner;
 mod settings;
@@ -23,17 +24,17 @@ use crate::client::wire::Security;
 
 pub use threads::Producer;
 
-/// Refuses settings that make no sense, before a job starts.
+/// Rejects invalid settings before a job starts.
 pub fn check(config: &ClientConfig) -> Result<()> {
     Security::of(config, Doing::Writing)?;
     settings::Settings::of(config).map(drop)
 }
 
-/// What became of a message.
+/// The result of sending a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
-    /// It is on its way.
+    /// Queued for delivery.
     Queued,
-    /// There is no room, or its topic is not known yet: to be given again later.
+    /// The buffer is full, or the topic is not known yet: retry later.
     Full,
 }

@@ -1,4 +1,4 @@
-//! To which partition a key belongs: as the client has it, so that a key stays where it has always been.
+//! Maps keys to partitions as librdkafka does, so that keys keep their partitions.
 
 use std::ffi::c_void;
 use std::ptr;
@@ -16,18 +16,18 @@ type Hash = unsafe extern "C" fn(
     *mut c_void,
 ) -> i32;
 
-/// How partitions are chosen where records do not.
+/// Chooses the partition for records that specify none.
 #[derive(Clone, Copy, Debug)]
 pub struct Partitioner {
-    /// None: keys do not count.
+    /// `None` ignores keys.
     hash: Option<Hash>,
-    /// Messages without a key go anywhere, and not to where no key belongs.
+    /// Keyless messages go to any partition, instead of the one a missing key hashes to.
     spreads_keyless: bool,
     spreads_empty: bool,
 }
 
 impl Partitioner {
-    /// By the client's names for them.
+    /// Looks up a partitioner by its librdkafka name.
     pub fn of(name: &str) -> Result<Self> {
         let (hash, spreads_keyless): (Option<Hash>, _) = match name {
             "random" => (None, true),
@@ -44,7 +44,7 @@ impl Partitioner {
         Ok(Partitioner { hash, spreads_keyless, spreads_empty: name == "consistent_random" })
     }
 
-    /// The partition of a key, of `count`; `None`: any will do.
+    /// The key's partition out of `count`; `None` means any.
     #[inline]
     pub fn partition(&self, key: Option<&[u8]>, count: usize) -> Option<usize> {
         let hash = self.hash?;
@@ -55,7 +55,7 @@ impl Partitioner {
             Some(key) => key,
         };
         let count = i32::try_from(count).unwrap_or(i32::MAX);
-        // SAFETY: these functions read the key, and none of the pointers.
+        // SAFETY: these functions read only the key, not the other pointers.
         let partition = unsafe {
             hash(ptr::null(), key.as_ptr().cast(), key.len(), count, ptr::null_mut(), ptr::null_mut())
         };
@@ -72,7 +72,7 @@ mod tests {
         let partition = |name: &str, key: Option<&str>| {
             Partitioner::of(name).unwrap().partition(key.map(str::as_bytes), 1000)
         };
-        // Hashes that the tests of Java's client name.
+        // Hashes from the Java client's tests.
         assert_eq!(
             partition("murmur2_random", Some("21")),
             Some(((-973932308i32 & i32::MAX) % 1000) as usize)

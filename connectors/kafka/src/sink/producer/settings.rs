@@ -1,4 +1,4 @@
-//! What a client's configuration says of writing.
+//! Producer settings from a client configuration.
 
 use std::time::Duration;
 
@@ -13,15 +13,15 @@ use crate::records::Compression;
 
 /// How long a leader may wait for its followers.
 const FOLLOWERS_MS: u64 = 30_000;
-/// No request is given up sooner.
+/// Minimum request timeout.
 const ANSWER_MIN: Duration = Duration::from_secs(5);
-/// What one request may hold; brokers take 100 MiB by default.
+/// Maximum request size; brokers accept 100 MiB by default.
 const REQUEST_MAX_BYTES: usize = 4 << 20;
 
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub brokers: String,
-    /// How many replicas have to confirm: -1 stands for all, 0 for no answer at all.
+    /// Required replica acknowledgements: -1 for all, 0 for no response.
     pub acks: i16,
     pub followers_ms: i32,
     pub timeout: Duration,
@@ -30,7 +30,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Under the client's own names, with its defaults.
+    /// Uses librdkafka's names and defaults.
     pub fn of(config: &ClientConfig) -> Result<Self> {
         let millis = |key: &str, default: u64| number(config, key, default).map(Duration::from_millis);
         let text = |key: &str, default: &str| config.get(key).unwrap_or(default).trim().to_ascii_lowercase();
@@ -43,7 +43,7 @@ impl Settings {
             Error::configuration(format!("`compression.type` is '{codec}', which is not known"))
         })?;
         let timeout = millis("socket.timeout.ms", 60_000)?;
-        // It may be part of a millisecond.
+        // May be a fraction of a millisecond.
         let linger: f64 = number(config, "queue.buffering.max.ms", 5.0)?;
         let message_bytes = number(config, "message.max.bytes", 1_000_000)?;
         let is_transactional = config.get("transactional.id").is_some();
@@ -75,7 +75,7 @@ impl Settings {
             is_idempotent,
             is_transactional,
         };
-        // There is to be time for another leader.
+        // Leave time to retry with another leader.
         let timeout = timeout.min((limits.delivery / 2).max(ANSWER_MIN));
         Ok(Settings {
             brokers: config.get("bootstrap.servers").unwrap_or_default().into(),

@@ -1,6 +1,7 @@
-//! What waits for the brokers, in order, and what follows from their answers. Pure: time comes with each call.
+//! The producer's ordered queues and response handling. Pure: callers pass in the time.
 //!
-//! A partition has one batch under way at a time, so that nothing overtakes a batch that has to be sent again. While it is under way, the next one fills.
+//! Each partition has one batch in flight at a time, so retries cannot reorder batches. The next batch fills
+//! meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,28 +20,28 @@ use super::topic::{Destination, Member, Topic, Waiting};
 use crate::client::wire::code_of;
 use crate::records::{Identity, NO_HEADERS, Pack, Stamp, put_header, put_number};
 
-/// How often it is looked whether something waits for too long.
+/// Interval between timeout checks.
 const LOOK: Duration = Duration::from_millis(100);
-/// Memory of batches that is kept for the next ones.
+/// Batch buffers kept for reuse.
 const ROOMS: usize = 8;
 
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// What may wait for brokers, of all partitions.
+    /// Buffer limits across all partitions.
     pub waiting_bytes: usize,
     pub waiting_messages: u64,
     pub message_bytes: usize,
-    /// Of one batch.
+    /// Per-batch limits.
     pub pack_bytes: usize,
     pub pack_messages: u32,
     pub request_bytes: usize,
     /// How long a batch waits for more records.
     pub linger: Duration,
-    /// How long a record may wait for its confirmation.
+    /// How long a record may wait for its acknowledgement.
     pub delivery: Duration,
-    /// After this topics are asked about again: they may have more partitions.
+    /// Metadata refresh interval: topics may gain partitions.
     pub refresh: Duration,
-    /// How long a topic may be unknown before it is taken for missing.
+    /// How long a topic may be unknown before it counts as missing.
     pub propagation: Duration,
     pub tries: u32,
     pub pause: Duration,
@@ -49,20 +50,21 @@ pub struct Limits {
     pub is_transactional: bool,
 }
 
-/// What has to be asked beside the leaders of partitions.
+/// A request other than those to partition leaders.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Errand {
-    /// Who leads the partitions of these topics. Those that are missing may be made if somebody writes to one of them.
+    /// Fetch these topics' partition leaders. Missing topics may be auto-created if one of them is being
+    /// written to.
     Find(BTreeSet<Arc<str>>, bool),
-    /// Who we are.
+    /// Obtain a producer id.
     Identify,
-    /// Tell that the transaction writes to these partitions.
+    /// Add these partitions to the transaction.
     Add(Identity, BTreeMap<Arc<str>, Vec<i32>>),
-    /// Until something changes, or then.
+    /// Wait for a state change, or until this time.
     Wait(Option<Instant>),
 }
 
-/// A batch on its way.
+/// An in-flight batch.
 #[derive(Debug)]
 pub struct Parcel {
     pub name: Arc<str>,
@@ -72,18 +74,18 @@ pub struct Parcel {
     topic: usize,
 }
 
-/// What a leader says of a batch.
+/// A leader's response for a batch.
 #[derive(Clone, Debug, Default)]
 pub struct Answer {
     pub code: i16,
-    /// Where the batch begins in its partition.
+    /// The batch's base offset.
     pub offset: Option<i64>,
-    /// The record that is to blame.
+    /// The record that caused the error.
     pub record: Option<u32>,
     pub text: Option<String>,
 }
 
-/// Who leads the partitions of a topic.
+/// A topic's partition leaders.
 pub struct Found {
     pub name: Arc<str>,
     pub code: i16,
@@ -99,18 +101,18 @@ pub struct State {
     identity: Option<Identity>,
     waiting_bytes: usize,
     waiting_messages: u64,
-    /// Somebody waits until all is confirmed.
+    /// A caller is waiting for all acknowledgements.
     pub is_flushing: bool,
-    /// Somebody has something to do.
+    /// A thread has work and needs waking.
     is_called: bool,
     headers: Vec<u8>,
     rooms: Vec<Vec<u8>>,
     looked: Option<Instant>,
-    /// Why nothing can be written any more.
+    /// The fatal error, if any.
     failure: Option<(ErrorKind, String)>,
-    /// What went wrong last, until something is confirmed.
+    /// The last error, cleared by an acknowledgement.
     trouble: Option<String>,
-    /// Topic, partition and offset of the batch that was confirmed last in this transaction.
+    /// Topic, partition and offset of this transaction's last acknowledged batch.
     pub last_batch: Option<(Arc<str>, i32, i64)>,
 }
 
@@ -135,7 +137,7 @@ impl State {
         }
     }
 
-    /// Takes a message, if there is room, and its partition is known.
+    /// Queues a message if there is space and its partition is known.
     #[inline]
     pub fn push(&mut self, message: &ProducerRecord, timestamp_ms: i64, now: Instant) -> Result<Sent> {
         if self.waiting_bytes >= self.limits.waiting_bytes
@@ -206,12 +208,12 @@ impl State {
         self.topics.len() - 1
     }
 
-    /// Whether somebody should look what there is to do, which is said once.
+    /// Returns and clears the wake-up flag.
     pub fn take_call(&mut self) -> bool {
         std::mem::take(&mut self.is_called)
     }
 
-    /// Messages that no broker has confirmed yet.
+    /// The number of unacknowledged messages.
     pub fn waiting_messages(&self) -> u64 {
         self.waiting_messages
     }
@@ -234,13 +236,13 @@ impl State {
         partitions.filter(|one| !one.packs.is_empty()).filter_map(|one| one.leader).collect()
     }
 
-    /// What is to be asked beside the leaders.
+    /// The next request other than those to partition leaders.
     pub fn errand(&mut self, now: Instant) -> Errand {
         let mut wake: Option<Instant> = None;
         let mut earlier = |then: Option<Instant>| wake = wake.into_iter().chain(then).min();
         let (mut topics, mut creates) = (BTreeSet::new(), false);
         for topic in &self.topics {
-            // Too far away to be a time.
+            // The deadline may overflow `Instant`.
             let refresh = topic.found.and_then(|found| found.checked_add(self.limits.refresh));
             if let Some(until) = topic.rest.left(now).filter(|_| topic.is_stale) {
                 earlier(Some(until));
@@ -270,12 +272,12 @@ impl State {
         }
     }
 
-    /// Writes as this producer from now on, which has written nothing yet.
+    /// Switches to this producer identity, which has written nothing yet.
     pub fn identified(&mut self, identity: Identity) {
         self.identity = Some(identity);
     }
 
-    /// The transaction writes to these partitions.
+    /// Marks these partitions as added to the transaction.
     pub fn added(&mut self, partitions: &BTreeMap<Arc<str>, Vec<i32>>) {
         for topic in &mut self.topics {
             for number in partitions.get(&topic.name).into_iter().flatten() {
@@ -286,14 +288,14 @@ impl State {
         }
     }
 
-    /// The last transaction has ended, and nothing waits.
+    /// Call once the previous transaction has ended and nothing is queued.
     pub fn begin_transaction(&mut self) {
         self.last_batch = None;
         let partitions = self.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         partitions.for_each(|one| one.member = Member::No);
     }
 
-    /// These topics were asked about.
+    /// Applies a metadata response.
     pub fn found(&mut self, brokers: BTreeMap<i32, String>, found: &[Found], now: Instant) {
         self.brokers = brokers;
         let mut failure = None;
@@ -302,7 +304,7 @@ impl State {
             let is_idle = topic.missing_since.is_none()
                 && topic.partitions.iter().all(|one| one.waits_since().is_none());
             if is_idle && found.code != 0 {
-                // It matters when somebody writes to it again.
+                // This only matters once the topic is written to again.
                 (topic.found, topic.unknown_since, topic.is_stale) = (Some(now), None, false);
                 topic.rest.end();
                 continue;
@@ -347,13 +349,13 @@ impl State {
         }
     }
 
-    /// Nobody could be asked about topics.
+    /// Handles a failed metadata request.
     pub fn not_found(&mut self, error: &Error, now: Instant) {
         self.trouble = Some(error.to_string());
         self.topics.iter_mut().filter(|topic| topic.is_stale).for_each(|topic| topic.rest.begin(now));
     }
 
-    /// The batches for a broker; else when there may be some.
+    /// Returns the batches ready for a broker, or else when to check again.
     pub fn todo(&mut self, broker: i32, now: Instant) -> Result<Vec<Parcel>, Option<Instant>> {
         let (mut parcels, mut wake) = (Vec::new(), None::<Instant>);
         let mut room = self.limits.request_bytes;
@@ -377,7 +379,7 @@ impl State {
                 }
             }
         }
-        // There may be no room for all.
+        // Not all may fit in the request.
         ready.sort_unstable();
         for (since, topic_at, at) in ready {
             let topic = &mut self.topics[topic_at];
@@ -389,7 +391,7 @@ impl State {
             }
             room = room.saturating_sub(waiting.pack.len_bytes());
             one.under_way = Some(since);
-            // What may be at the broker comes again as who sent it.
+            // A batch that may have reached the broker is retried under its original identity.
             if one.next.0 != identity && (waiting.tries == 0 || one.next.0.is_none()) {
                 one.next = (identity, 0);
             }
@@ -404,14 +406,14 @@ impl State {
         if parcels.is_empty() { Err(wake) } else { Ok(parcels) }
     }
 
-    /// A leader has answered.
+    /// Handles a leader's response.
     pub fn answered(&mut self, parcel: Parcel, answer: &Answer, now: Instant) {
         use ResponseError::*;
         let partition = &mut self.topics[parcel.topic].partitions[parcel.partition];
         let identity = parcel.stamp.identity.map(|(identity, _)| identity);
         let count = parcel.waiting.pack.count();
         let error = match ResponseError::try_from_code(answer.code) {
-            // It was there already.
+            // A duplicate was already written.
             None | Some(DuplicateSequenceNumber) => {
                 (partition.under_way, self.trouble) = (None, None);
                 partition.rest.end();
@@ -429,7 +431,7 @@ impl State {
             Some(error) => error,
         };
         match error {
-            // The topic takes smaller batches than others.
+            // This topic has a lower batch size limit.
             MessageTooLarge if count > 1 => {
                 partition.under_way = None;
                 self.waiting_bytes -= parcel.waiting.pack.len_bytes();
@@ -439,7 +441,7 @@ impl State {
                     partition.packs.push_front(Waiting { pack, since, tries: 0, is_closed: true });
                 }
             }
-            // The broker has forgotten who we are: as somebody else the batch is new.
+            // The broker has forgotten this producer; resend the batch under a new identity.
             UnknownProducerId
             | OutOfOrderSequenceNumber
             | InvalidProducerEpoch
@@ -456,7 +458,7 @@ impl State {
                 self.send_again(parcel, error, now);
             }
             error if error.is_retriable() && parcel.waiting.tries < self.limits.tries => {
-                // Somebody else may lead by now.
+                // The leader may have changed.
                 partition.leader = None;
                 let topic = &mut self.topics[parcel.topic];
                 (topic.is_stale, self.is_called) = (true, true);
@@ -486,7 +488,7 @@ impl State {
         partition.rest.begin(now);
     }
 
-    /// A broker does not answer: whether it has taken the batches is not known, and somebody else may lead by now.
+    /// Handles a missing response: the batches may or may not be written, and the leader may have changed.
     pub fn unanswered(&mut self, parcels: Vec<Parcel>, broker: i32, error: &Error, now: Instant) {
         for parcel in parcels {
             if parcel.waiting.tries >= self.limits.tries {
@@ -503,13 +505,13 @@ impl State {
         }
     }
 
-    /// Nothing more can be written. The first reason counts.
+    /// Fails the producer permanently. The first error wins.
     pub fn fail(&mut self, error: &Error) {
         self.failure.get_or_insert_with(|| (error.kind(), error.to_string()));
         self.is_called = true;
     }
 
-    /// Fails if a message is lost, or has waited for too long.
+    /// Fails if a message was lost or timed out.
     pub fn check(&mut self, now: Instant) -> Result<()> {
         if self.failure.is_none() && self.looked.is_none_or(|looked| looked + LOOK <= now) {
             self.looked = Some(now);

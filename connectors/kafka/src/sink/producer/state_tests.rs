@@ -40,13 +40,13 @@ fn find(state: &mut State, partitions: i32, leader: Option<i32>, now: Instant) {
     state.found([(BROKER, "b".into())].into(), &[found], now);
 }
 
-/// One that knows its topic.
+/// A state with its topic's metadata loaded.
 fn state(limits: Limits, partitions: i32, now: Instant) -> State {
     let mut state = State::new(limits);
     assert_eq!(state.push(&message(None, 0), 0, now).unwrap(), Sent::Full);
     assert_eq!(state.errand(now), Errand::Find(["t".into()].into(), true));
     find(&mut state, partitions, Some(BROKER), now);
-    // As when the record comes again.
+    // As if the record were pushed again.
     state.topics[0].missing_since = None;
     state.identified(ME);
     state
@@ -64,7 +64,8 @@ fn code(error: ResponseError) -> Answer {
     Answer { code: error.code(), ..Answer::default() }
 }
 
-/// Whatever brokers answer, each partition gets its records once and in order, if it knows again what it has had.
+/// Whatever brokers respond, each partition gets its records once and in order, provided it detects
+/// duplicates.
 fn run(answers: Vec<u8>, count: u32) {
     let mut now = Instant::now();
     let mut state = state(limits(), 2, now);
@@ -87,7 +88,7 @@ fn run(answers: Vec<u8>, count: u32) {
         for parcel in &parcels {
             let (identity, sequence) = parcel.stamp.identity.unwrap();
             assert_eq!(identity, ME);
-            // Half of what is not confirmed was written.
+            // Half of the unacknowledged batches were written.
             let is_written = answer % 5 == 0 || answer > 127;
             if is_written && sequence == next[parcel.partition] {
                 next[parcel.partition] += parcel.waiting.pack.count() as i32;
@@ -131,7 +132,7 @@ fn a_batch_waits_for_more_records_until_it_is_full_or_old() {
     let parcels = state.todo(BROKER, now + Duration::from_millis(5)).unwrap();
     assert_eq!(values(&parcels[0]), [0]);
     (1..=5).for_each(|value| assert_eq!(state.push(&message(None, value), 0, now).unwrap(), Sent::Queued));
-    // One at a time.
+    // One batch in flight at a time.
     assert!(state.todo(BROKER, now).is_err());
     parcels.into_iter().for_each(|parcel| state.answered(parcel, &Answer::default(), now));
     assert_eq!(values(&state.todo(BROKER, now).unwrap()[0]), [1, 2, 3, 4]);
@@ -192,7 +193,7 @@ fn a_transaction_tells_first_where_it_writes() {
         state.answered(parcel, &Answer::default(), now);
         state.begin_transaction();
     }
-    // Here it would hide a loss.
+    // In a transaction, a new identity would hide a loss.
     state.push(&message(Some(1), 0), 0, now).unwrap();
     let Errand::Add(_, partitions) = state.errand(now) else { panic!("nothing is told") };
     state.added(&partitions);
@@ -204,7 +205,7 @@ fn a_transaction_tells_first_where_it_writes() {
 #[test]
 fn what_is_missing_is_told_in_time() {
     let now = Instant::now();
-    // A topic, and a partition.
+    // A missing topic, and a missing partition.
     let mut state = State::new(limits());
     state.identified(ME);
     state.push(&message(None, 0), 0, now).unwrap();
@@ -219,14 +220,14 @@ fn what_is_missing_is_told_in_time() {
     assert!(error.contains("topic 't'") && error.contains("create the topic"), "{error}");
 
     let mut state = self::state(limits(), 2, now);
-    // It may be new.
+    // The partition may be new.
     assert_eq!(state.push(&message(Some(2), 0), 0, now).unwrap(), Sent::Full);
     assert!(matches!(state.errand(now), Errand::Find(..)));
     find(&mut state, 2, Some(BROKER), now + SECOND);
     let error = state.push(&message(Some(2), 0), 0, now + SECOND).unwrap_err().to_string();
     assert!(error.contains("partition 2") && error.contains("give the topic more"), "{error}");
 
-    // A leader.
+    // A missing leader.
     let mut state = self::state(limits(), 1, now);
     state.push(&message(None, 0), 0, now).unwrap();
     let parcels = state.todo(BROKER, now + SECOND).unwrap();

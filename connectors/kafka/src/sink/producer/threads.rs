@@ -1,4 +1,4 @@
-//! The threads that write to brokers, and the queue in front of them.
+//! The threads that write to brokers, and the queue that feeds them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpStream;
@@ -23,24 +23,25 @@ use crate::client::wire::{Cluster, Connection, Security, address, topic_name};
 use crate::client::{Complaints, Doing, start};
 use crate::records::Identity;
 
-/// The newest request that knows topics by name, and takes transactions that tell of their partitions before.
+/// The newest version that identifies topics by name and supports adding partitions to a transaction up
+/// front.
 const PRODUCE: i16 = 11;
-/// How long a flush waits before it looks whether anybody still wants it.
+/// How often a flush checks for cancellation.
 const LOOK: Duration = Duration::from_millis(100);
-/// How long somebody may be asked for what is missing; less where records may not wait for so long.
+/// Timeout of auxiliary requests; shorter if the delivery timeout requires it.
 const ASK: Duration = Duration::from_secs(5);
 const ASK_MIN: Duration = Duration::from_millis(300);
-/// A thread without records ends after this: before brokers hang up, which they do after ten minutes.
+/// An idle thread exits after this, before brokers close its connection at ten minutes.
 const IDLE: Duration = Duration::from_secs(240);
 
-/// Writes to brokers. Dropped, it gives up what is not confirmed; its threads end soon after.
+/// Writes to brokers. Dropping it discards unacknowledged messages; its threads exit soon after.
 pub struct Producer {
     shared: Arc<Shared>,
     /// Whether anything was written since the last `take_written`.
     written: bool,
 }
 
-/// Takes messages, as long as it is there.
+/// A guard for queueing messages.
 pub struct Queue<'a> {
     shared: &'a Shared,
     guarded: MutexGuard<'a, Guarded>,
@@ -54,21 +55,21 @@ struct Shared {
     security: Security,
     transactional_id: Option<TransactionalId>,
     guarded: Mutex<Guarded>,
-    /// There may be records to send.
+    /// Signaled when there may be records to send.
     has_work: Condvar,
-    /// There may be something to ask, or all is confirmed.
+    /// Signaled when a request may be due, or everything is acknowledged.
     has_news: Condvar,
 }
 
 struct Guarded {
     state: State,
     is_closed: bool,
-    /// The brokers that have a thread, with a handle to cut off its wait.
+    /// The brokers that have a thread, each with a socket handle to interrupt it.
     threads: BTreeMap<i32, Option<TcpStream>>,
 }
 
 impl Producer {
-    /// By the settings of a client. In transactions it writes nothing until [`Self::write_as`].
+    /// Creates a producer from client settings. If transactional, it writes nothing until [`Self::write_as`].
     pub fn new(config: &ClientConfig) -> Result<Self> {
         let settings = Settings::of(config)?;
         let state = State::new(settings.limits.clone());
@@ -86,7 +87,7 @@ impl Producer {
         Ok(Producer { shared, written: false })
     }
 
-    /// Takes over an identity that has written nothing.
+    /// Adopts an identity that has written nothing.
     pub fn write_as(&self, identity: Identity) {
         self.shared.lock().state.identified(identity);
         self.shared.has_news.notify_all();
@@ -97,7 +98,7 @@ impl Producer {
         self.shared.lock().state.begin_transaction();
     }
 
-    /// Where messages are put. Fails if one was lost.
+    /// Locks the message queue. Fails if a message was lost.
     pub fn queue(&mut self) -> Result<Queue<'_>> {
         let (now, now_ms) = (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH));
         let mut guarded = self.shared.lock();
@@ -111,28 +112,29 @@ impl Producer {
         self.shared.lock().state.check(Instant::now())
     }
 
-    /// Messages that no broker has confirmed yet.
+    /// The number of unacknowledged messages.
     pub fn in_flight(&self) -> u64 {
         self.shared.lock().state.waiting_messages()
     }
 
-    /// The batch that was confirmed last in this transaction.
+    /// This transaction's last acknowledged batch.
     pub fn last_batch(&self) -> Option<Position> {
         let (topic, partition, offset) = self.shared.lock().state.last_batch.clone()?;
         Some(Position { topic: topic.to_string(), partition, offset })
     }
 
-    /// Whether anything was written since this was last asked.
+    /// Whether anything was written since the last call.
     pub fn take_written(&mut self) -> bool {
         std::mem::take(&mut self.written)
     }
 
-    /// See [`Self::take_written`], which it leaves as it is.
+    /// Like [`Self::take_written`], without clearing the flag.
     pub fn has_written(&self) -> bool {
         self.written
     }
 
-    /// Blocks until all messages are confirmed, or one is lost, which happens to each by its own deadline at the latest; or until nobody wants it.
+    /// Blocks until all messages are acknowledged, one is lost, or the caller cancels. Each message resolves
+    /// by its own deadline.
     pub fn flush(&self, is_wanted: impl Fn() -> bool) -> Result<()> {
         let mut guarded = self.shared.lock();
         guarded.state.is_flushing = true;
@@ -159,7 +161,7 @@ impl Drop for Producer {
         let mut guarded = self.shared.lock();
         guarded.is_closed = true;
         for line in guarded.threads.values().flatten() {
-            // It may have been closed already.
+            // The socket may already be closed.
             let _ = line.shutdown(std::net::Shutdown::Both);
         }
         self.shared.has_work.notify_all();
@@ -168,7 +170,7 @@ impl Drop for Producer {
 }
 
 impl Queue<'_> {
-    /// Takes a message. Without a time of its own it has that of the record, else the present one.
+    /// Queues a message. Its timestamp defaults to the record's, then to the current time.
     #[inline]
     pub fn push(&mut self, message: &ProducerRecord, timestamp_ms: Option<i64>) -> Result<Sent> {
         let timestamp_ms = message.timestamp_ms().or(timestamp_ms).unwrap_or(self.now_ms);
@@ -191,7 +193,7 @@ impl Shared {
         self.guarded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes whoever has something to do.
+    /// Wakes the threads that have work.
     fn call(&self, guarded: &Guarded) {
         self.has_work.notify_all();
         let is_missing = |broker: &i32| !guarded.threads.contains_key(broker);
@@ -200,7 +202,7 @@ impl Shared {
         }
     }
 
-    /// Finds out what is missing, and gives brokers their threads, until the writer is gone.
+    /// Runs auxiliary requests and starts broker threads until the writer is dropped.
     fn ask(self: &Arc<Self>, mut cluster: Cluster) {
         let patience = (self.settings.limits.delivery / 4).clamp(ASK_MIN, ASK);
         let mut complaints = Complaints::new(Doing::Writing);
@@ -232,7 +234,7 @@ impl Shared {
         }
     }
 
-    /// Asks the brokers; gives what follows from their answer.
+    /// Sends a request and returns the resulting state update.
     fn run(
         &self,
         cluster: &mut Cluster,
@@ -270,7 +272,7 @@ impl Shared {
         })
     }
 
-    /// Gives each broker that leads partitions with records a thread.
+    /// Starts a thread for each broker that leads partitions with queued records.
     fn attend(self: &Arc<Self>, guarded: &mut Guarded) {
         for broker in guarded.state.in_use() {
             if guarded.threads.contains_key(&broker) {
@@ -284,7 +286,7 @@ impl Shared {
         }
     }
 
-    /// Sends one broker what there is for it.
+    /// The send loop for one broker.
     fn write(self: &Arc<Self>, broker: i32) {
         let (mut connection, mut complaints) = (None, Complaints::new(Doing::Writing));
         let mut used = Instant::now();
@@ -353,14 +355,14 @@ impl Shared {
             if guarded.is_closed {
                 return Err(Error::new(ErrorKind::Cancelled, "nobody writes any more"));
             }
-            // Without it the thread ends a little later.
+            // Without the handle the thread just exits a little later.
             guarded.threads.insert(broker, new.handle().ok());
             *connection = Some(new);
         }
         connection.as_mut().ok_or_else(|| Error::internal("a connection that was just made is gone"))
     }
 
-    /// Sends batches, and waits for what the broker says of each.
+    /// Sends batches and waits for the result of each.
     fn send(&self, connection: &mut Connection, parcels: &mut [Parcel]) -> Result<Vec<Answer>> {
         let sealed: Vec<_> = parcels
             .iter_mut()
@@ -389,7 +391,7 @@ impl Shared {
         Ok(parcels.iter().map(of).collect())
     }
 
-    /// `None`: no answer is wanted.
+    /// Returns `None` if no response is expected.
     fn exchange(
         &self,
         connection: &mut Connection,

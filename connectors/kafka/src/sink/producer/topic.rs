@@ -1,4 +1,4 @@
-//! A topic as its writer sees it: partitions, their leaders, and the batches that wait for them.
+//! The producer's view of a topic: partitions, their leaders, and their queued batches.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use super::super::record::ProducerRecord;
 use super::partitioner::Partitioner;
 use crate::records::{Identity, Pack};
 
-/// What fails in passing is tried again after a pause that doubles, up to this.
+/// Cap of the doubling backoff after transient failures.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// When something is tried again.
+/// Retry backoff.
 #[derive(Clone, Copy, Debug)]
 pub struct Rest {
     first: Duration,
@@ -33,28 +33,28 @@ impl Rest {
         *self = Rest::new(self.first);
     }
 
-    /// Until when it lasts, if it does.
+    /// When the backoff ends, if it is active.
     pub fn left(&self, now: Instant) -> Option<Instant> {
         self.until.filter(|until| *until > now)
     }
 }
 
-/// A batch, and since when its first record waits.
+/// A batch, and when its first record was queued.
 #[derive(Debug)]
 pub struct Waiting {
     pub pack: Pack,
     pub since: Instant,
-    /// How often it was sent.
+    /// Send attempts so far.
     pub tries: u32,
-    /// It takes no more records: what was sent may be at the broker.
+    /// Accepts no more records: a sent batch may have reached the broker.
     pub is_closed: bool,
 }
 
-/// Whether the transaction at hand writes to a partition.
+/// Whether a partition is part of the current transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Member {
     No,
-    /// The broker is yet to be told.
+    /// Yet to be added at the broker.
     Soon,
     Yes,
 }
@@ -62,11 +62,11 @@ pub enum Member {
 #[derive(Debug)]
 pub struct Partition {
     pub leader: Option<i32>,
-    /// In their order. The last may take more records.
+    /// Queued batches, in order. The last may accept more records.
     pub packs: VecDeque<Waiting>,
-    /// Since when the records wait that are being sent.
+    /// When the in-flight records were queued.
     pub under_way: Option<Instant>,
-    /// The number of the next record, and who counts.
+    /// The producer identity and its next sequence number.
     pub next: (Option<Identity>, i32),
     pub member: Member,
     pub rest: Rest,
@@ -75,17 +75,17 @@ pub struct Partition {
 #[derive(Debug)]
 pub struct Topic {
     pub name: Arc<str>,
-    /// None before they are known.
+    /// Empty until metadata arrives.
     pub partitions: Vec<Partition>,
-    /// Where messages go that belong nowhere.
+    /// The sticky partition, for messages that can go anywhere.
     any: usize,
-    /// When the brokers were last asked.
+    /// Time of the last metadata lookup.
     pub found: Option<Instant>,
-    /// There is a leader to be found, or a partition.
+    /// A leader or partition needs looking up.
     pub is_stale: bool,
     pub rest: Rest,
     pub unknown_since: Option<Instant>,
-    /// Since when a record waits for its partition to be known.
+    /// When a record started waiting for its partition to be known.
     pub missing_since: Option<Instant>,
 }
 
@@ -95,7 +95,7 @@ pub enum Destination {
     Partition(usize),
     /// Any partition will do.
     Any,
-    /// That is yet to be found out.
+    /// Not known yet.
     NotKnown,
     /// There is no such partition.
     Nowhere,
@@ -137,7 +137,7 @@ impl Topic {
         match message.partition() {
             Some(number) => match usize::try_from(number) {
                 Ok(number) if number < count => Destination::Partition(number),
-                // It may be new.
+                // The partition may be new.
                 Ok(_) if self.missing_since.is_none_or(|since| self.found < Some(since)) => {
                     Destination::NotKnown
                 }
@@ -149,7 +149,7 @@ impl Topic {
         }
     }
 
-    /// Where messages go now that may go anywhere: to one partition, until its batch is full or sent.
+    /// The sticky partition: messages that can go anywhere go to it until its batch is full or sent.
     #[inline]
     pub fn any_that(&mut self, takes: impl Fn(&Waiting) -> bool) -> usize {
         let now = &self.partitions[self.any];
@@ -159,7 +159,7 @@ impl Topic {
         self.any
     }
 
-    /// A batch has left a partition.
+    /// Called when a batch leaves a partition's queue.
     pub fn left(&mut self, partition: usize) {
         if self.any == partition && self.partitions[partition].packs.is_empty() {
             self.turn();
@@ -174,7 +174,7 @@ impl Topic {
 }
 
 impl Partition {
-    /// Since when its oldest record waits.
+    /// When the oldest record was queued.
     pub fn waits_since(&self) -> Option<Instant> {
         self.under_way.or(self.packs.front().map(|first| first.since))
     }

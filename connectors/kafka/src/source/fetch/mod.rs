@@ -1,10 +1,10 @@
-//! Fetches what partitions hold.
+//! Fetches records from partitions.
 //!
-//! One thread for each broker that leads partitions asks it for more (`threads`); what is to be asked, and what an answer means, is decided in `state`,
-//! which is pure. Records stay in the answer's own memory until a format reads them (`crate::records`), which costs a fraction of librdkafka's consumer: that
-//! makes an object of each message.
+//! One thread per leader broker sends fetches (`threads`); the pure `state` module plans requests and handles
+//! responses. Records stay in the response buffer until a format reads them (`crate::records`). This costs a
+//! fraction of librdkafka's consumer, which allocates an object per message.
 //!
-//! Who may call it: the reader, through [`Fetcher`]. What must never happen here: a wait on the thread of the reader, a record that is skipped.
+//! Used by the reader, through [`Fetcher`]. Must never block the reader's thread or skip a record.
 
 mod state;
 mod threads;

@@ -1,4 +1,4 @@
-//! Which partitions are fetched, from where, and what follows from an answer. Pure: time comes with each call.
+//! Decides which partitions to fetch from where, and handles responses. Pure: callers pass in the time.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -12,72 +12,72 @@ use crate::client::wire::code_of;
 use crate::records::{Chunk, Damage, Read};
 use crate::source::split::{END, TopicPartition};
 
-/// Before what failed in passing is tried again; twice as long each time, up to the second.
+/// Backoff after a transient failure; doubles up to `PAUSE_MAX`.
 const PAUSE: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// How old the end of a partition may be that is not fetched, because its reader is slow.
+/// Maximum age of a partition's end offset while a slow reader holds back its fetches.
 const END_AGE: Duration = Duration::from_secs(1);
-/// After this people hear of a partition that cannot be read.
+/// An unreadable partition is reported after this long.
 const TROUBLE: Duration = Duration::from_secs(10);
-/// How long a replica nearby is read before its leader is asked again whether it is the right one.
+/// How long to read from a preferred replica before checking with the leader again.
 const FOLLOWED: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// What may wait for the reader, of all partitions and of one. One answer may go beyond it.
+    /// Buffer limits, in total and per partition. One response may exceed them.
     pub waiting_bytes: usize,
     pub partition_bytes: usize,
-    /// How long a topic may be unknown before it is gone.
+    /// How long a topic may be unknown before it counts as deleted.
     pub propagation: Duration,
 }
 
-/// What the reader hears of a partition. After anything but records it is not fetched until it is assigned again.
+/// A partition event for the reader. Any event but records stops fetching until the partition is reassigned.
 #[derive(Debug)]
 pub enum News {
     Records(Chunk),
-    /// The record that is next is gone.
+    /// The next record is gone.
     Lost(Lost),
     /// The partition is gone.
     Gone,
-    /// It cannot be read.
+    /// The partition cannot be read.
     Failed(Code, String),
 }
 
-/// How a record came to be gone.
+/// Why a record is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lost {
-    /// Deleted, or never there.
+    /// Deleted, or never existed.
     Deleted,
-    /// A new leader has only what is in front of this offset.
+    /// A new leader has only the records before this offset.
     BehindLeader(i64),
 }
 
 #[derive(Debug)]
 struct Partition {
-    /// Tells one assignment from the next.
+    /// Distinguishes successive assignments.
     turn: u64,
     place: TopicPartition,
     next: i64,
-    /// Of the last batch.
+    /// The leader epoch of the last batch.
     epoch: Option<i32>,
     /// Broker and epoch.
     leader: Option<(i32, i32)>,
     follower: Option<(i32, Instant)>,
-    /// What waits for the reader.
+    /// Bytes buffered for the reader.
     waiting_bytes: usize,
     not_before: Option<Instant>,
     pause: Duration,
     unknown_since: Option<Instant>,
-    /// Since when it cannot be read, and why.
+    /// When the partition became unreadable, and why.
     trouble: Option<(Instant, String)>,
     /// The reader has to act first.
     is_stopped: bool,
-    /// When it last had records: an answer may have no room for all.
+    /// When the partition last got records: a response may not have room for all partitions.
     served: u64,
     end_known: Option<Instant>,
 }
 
-/// What to ask a broker about a partition.
+/// One partition's part of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Want {
     pub split: SplitId,
@@ -88,32 +88,32 @@ pub struct Want {
     pub last_epoch: i32,
 }
 
-/// Whether an answer is wanted before there are records.
+/// Whether the broker should respond early, without waiting for records.
 pub type Soon = bool;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Todo {
-    /// Records from `next` on, as many bytes at most.
-    /// The answer is wanted soon where partitions are left out, whose reader may be ready in the meantime.
+    /// Fetch records from `next`, up to this many bytes. An early response is requested if partitions were
+    /// left out, since their reader may become ready.
     Fetch(Vec<Want>, usize, Soon),
-    /// The offsets for which `next` stands.
+    /// Resolve `next` to actual offsets.
     Offsets(Vec<Want>),
-    /// Until something changes, or then.
+    /// Wait for a state change, or until this time.
     Wait(Option<Instant>),
 }
 
-/// A broker's answer about a partition.
+/// A broker's response for one partition.
 #[derive(Debug, Default)]
 pub struct Fetched {
     pub code: i16,
     pub end: Option<i64>,
-    /// Where the leader's log differs from what was read.
+    /// Where the leader's log diverges from the records read.
     pub diverges_at: Option<i64>,
     pub better_replica: Option<i32>,
     pub read: Option<Result<Read, Damage>>,
 }
 
-/// Who leads the partitions of a topic: number, broker and epoch.
+/// A topic's leaders: partition number, broker and epoch.
 pub struct Topic {
     pub name: Arc<str>,
     pub code: i16,
@@ -125,10 +125,10 @@ pub struct State {
     partitions: HashMap<SplitId, Partition>,
     news: VecDeque<(SplitId, News)>,
     waiting_bytes: usize,
-    /// Also of partitions that are paused.
+    /// Includes paused partitions.
     ends: HashMap<TopicPartition, i64>,
     brokers: BTreeMap<i32, String>,
-    /// Numbers assignments and questions.
+    /// Sequence counter for assignments and requests.
     count: u64,
 }
 
@@ -167,7 +167,7 @@ impl State {
         self.partitions.insert(split, partition);
     }
 
-    /// All that was fetched of it is dropped.
+    /// Drops all of the partition's fetched data.
     pub fn unassign(&mut self, split: SplitId) {
         if let Some(partition) = self.partitions.remove(&split) {
             self.waiting_bytes -= partition.waiting_bytes;
@@ -175,7 +175,7 @@ impl State {
         }
     }
 
-    /// What the reader hears next.
+    /// The next event for the reader.
     pub fn take(&mut self) -> Option<(SplitId, News)> {
         let (split, news) = self.news.pop_front()?;
         if let (News::Records(chunk), Some(partition)) = (&news, self.partitions.get_mut(&split)) {
@@ -185,7 +185,7 @@ impl State {
         Some((split, news))
     }
 
-    /// The offset behind the last record, as far as it is known.
+    /// The partition's end offset, if known.
     pub fn end_of(&self, place: &TopicPartition) -> Option<i64> {
         self.ends.get(place).copied()
     }
@@ -194,7 +194,7 @@ impl State {
         self.brokers.get(&broker).map(String::as_str)
     }
 
-    /// The topics whose leaders are to be found; else when there may be some.
+    /// Returns the topics that need a leader lookup, or else when to check again.
     pub fn to_find(&self, now: Instant) -> Result<BTreeSet<Arc<str>>, Option<Instant>> {
         let without = || self.partitions.values().filter(|one| one.leader.is_none() && !one.is_stopped);
         let due = without().filter(|one| one.not_before.is_none_or(|then| then <= now));
@@ -205,7 +205,7 @@ impl State {
         }
     }
 
-    /// These topics were asked about.
+    /// Applies a metadata response.
     pub fn found(&mut self, brokers: BTreeMap<i32, String>, topics: &[Topic], now: Instant) {
         self.brokers = brokers;
         for (split, partition) in &mut self.partitions {
@@ -227,7 +227,7 @@ impl State {
                 }
                 (None | Some(ResponseError::UnknownTopicOrPartition | ResponseError::UnknownTopicId), _) => {
                     let since = *partition.unknown_since.get_or_insert(now);
-                    // One of this name that is made later has other records.
+                    // A topic recreated under this name has different records.
                     partition.epoch = None;
                     partition.rest(now, "the brokers do not know it");
                     if now.saturating_duration_since(since) >= self.limits.propagation {
@@ -247,7 +247,7 @@ impl State {
         }
     }
 
-    /// Nobody could be asked about leaders.
+    /// Handles a failed leader lookup.
     pub fn not_found(&mut self, now: Instant) {
         self.partitions
             .values_mut()
@@ -269,12 +269,12 @@ impl State {
         self.partitions.values().filter_map(Partition::broker).collect()
     }
 
-    /// What to ask a broker.
+    /// The next request for a broker.
     pub fn todo(&mut self, broker: i32, now: Instant) -> Todo {
         let (mut fetch, mut offsets, mut ends, mut wake) = (Vec::new(), Vec::new(), Vec::new(), None);
         let mut earlier = |then: Instant| wake = Some(wake.map_or(then, |wake: Instant| wake.min(then)));
         let has_room = self.waiting_bytes < self.limits.waiting_bytes;
-        // One answer is read while the next one comes.
+        // The reader consumes one response while the next arrives.
         let full = self.limits.partition_bytes * 2;
         let mut soon = false;
         for (split, one) in &self.partitions {
@@ -300,7 +300,7 @@ impl State {
         if !offsets.is_empty() {
             return Todo::Offsets(offsets);
         }
-        // While all is taken, readers of many partitions have enough to do.
+        // While the buffer is full, readers of many partitions have enough to do.
         if !fetch.is_empty() && (has_room || self.waiting_bytes == 0) {
             fetch.sort_unstable_by_key(|(served, _)| *served);
             let room = self.limits.waiting_bytes.saturating_sub(self.waiting_bytes);
@@ -316,7 +316,7 @@ impl State {
         self.partitions.get_mut(&want.split).filter(|one| one.turn == want.turn && !one.is_stopped)
     }
 
-    /// A broker has named an offset.
+    /// Handles an offset response.
     pub fn offset(&mut self, want: &Want, code: i16, offset: i64, now: Instant) {
         if code != 0 || offset < 0 {
             return self.fetched(want, Fetched { code, ..Fetched::default() }, now);
@@ -331,7 +331,7 @@ impl State {
         }
     }
 
-    /// A broker has answered.
+    /// Handles a fetch response.
     pub fn fetched(&mut self, want: &Want, fetched: Fetched, now: Instant) {
         self.count += 1;
         let count = self.count;
@@ -348,7 +348,7 @@ impl State {
                     None => None,
                     Some(Ok(Read { chunk, epoch })) => {
                         one.epoch = epoch.or(one.epoch);
-                        // What is behind marks of transactions, too.
+                        // Also advance past transaction markers.
                         (chunk.end > one.next).then_some(chunk)
                     }
                     Some(Err(damage)) => {
@@ -368,7 +368,7 @@ impl State {
                 }
                 return;
             }
-            // A replica may be behind: its leader knows.
+            // The replica may be lagging; ask the leader.
             (Some(_), _) if one.follower.take().is_some() => return,
             (Some(ResponseError::OffsetOutOfRange), _) => News::Lost(Lost::Deleted),
             (Some(error), _) if is_passing(error) => {
@@ -385,7 +385,7 @@ impl State {
         self.news.push_back((want.split, news));
     }
 
-    /// A broker does not answer: somebody else may lead by now.
+    /// Handles an unresponsive broker: the leader may have changed.
     pub fn failed(&mut self, broker: i32, now: Instant) {
         for one in self.partitions.values_mut().filter(|one| one.broker() == Some(broker)) {
             (one.leader, one.follower) = (None, None);
@@ -398,10 +398,10 @@ impl State {
     }
 }
 
-/// Whether the leader is to be looked for, and asked again.
+/// Whether to look up the leader and retry.
 fn is_passing(error: ResponseError) -> bool {
     match error {
-        // It is as damaged the next time.
+        // A retry would return the same corrupt data.
         ResponseError::CorruptMessage => false,
         ResponseError::FencedLeaderEpoch | ResponseError::UnknownServerError => true,
         error => error.is_retriable(),
@@ -409,7 +409,7 @@ fn is_passing(error: ResponseError) -> bool {
 }
 
 impl Partition {
-    /// Waits longer each time.
+    /// Backs off, longer each time.
     fn rest(&mut self, now: Instant, why: &str) {
         self.trouble.get_or_insert_with(|| (now, why.into()));
         self.not_before = Some(now + self.pause);

@@ -62,7 +62,7 @@ fn more_is_fetched_while_there_is_room() {
     assert_eq!((want.next, want.last_epoch), (20, 7));
     world.answer(&want, records(30, 500));
     assert_eq!(world.state.todo(1, world.now), Todo::Wait(Some(world.now + END_AGE)));
-    // The reader is slow: people still want to know how far it is behind.
+    // Lag must still be reported while the reader is slow.
     world.pass(1000);
     let Todo::Offsets(ends) = world.state.todo(1, world.now) else { panic!("the end is not asked for") };
     assert_eq!(ends[0].next, END);
@@ -98,7 +98,7 @@ fn a_topic_is_gone_when_it_is_unknown_for_long() {
     world.find(3, None);
     assert!(matches!(world.state.take(), Some((SPLIT, News::Gone))));
     assert!(world.state.trouble(world.now).is_some_and(|text| text.contains("topic 'orders', partition 0")));
-    // There may be another one of this name later.
+    // The topic may be recreated later.
     assert!(matches!(world.state.to_find(world.now), Err(Some(then)) if then > world.now));
 }
 
@@ -132,7 +132,7 @@ fn a_replica_nearby_is_read_until_it_fails() {
     assert!(world.state.take().is_none(), "it may only be behind");
     let want = world.wanted(1);
     assert_eq!(want.next, 10);
-    // It is followed for a while; then the leader is asked again, and needs a thread for that.
+    // The replica is used for a while; then fetches return to the leader, which needs a thread.
     world.answer(&want, Fetched { better_replica: Some(2), ..Fetched::default() });
     assert_eq!(world.state.in_use(), BTreeSet::from([2]));
     world.pass(300_000);

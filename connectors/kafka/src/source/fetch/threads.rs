@@ -1,4 +1,4 @@
-//! The threads that ask brokers, and the hand-over to the reader.
+//! The fetch threads, and the handoff to the reader.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -22,23 +22,23 @@ use crate::client::{Complaints, Doing, number, start};
 use crate::records::Chunk;
 use crate::source::split::TopicPartition;
 
-/// The newest requests that know topics by name.
+/// The newest versions that identify topics by name.
 const FETCH: i16 = 12;
 const LIST_OFFSETS: i16 = 7;
-/// How long a broker waits for records where others may be wanted soon.
+/// How long a broker waits for records when other partitions may need fetching soon.
 const SOON_MS: i32 = 20;
-/// How long somebody may be asked who leads a partition.
+/// Timeout of a leader lookup.
 const FIND: Duration = Duration::from_secs(5);
-/// A thread without partitions ends after this.
+/// A thread without partitions exits after this.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Fetches for one reader. Dropping it takes no time; its threads end soon after.
+/// Fetches for one reader. Dropping it does not block; its threads exit soon after.
 pub struct Fetcher(Arc<Shared>);
 
 struct Shared {
     settings: Settings,
     guarded: Mutex<Guarded>,
-    /// Something may be to do.
+    /// Signaled when there may be work.
     changed: Condvar,
 }
 
@@ -46,11 +46,11 @@ struct Guarded {
     state: State,
     waker: Option<Waker>,
     is_closed: bool,
-    /// The brokers that have a thread, with a handle to cut off its wait.
+    /// The brokers that have a thread, each with a socket handle to interrupt it.
     threads: BTreeMap<i32, Option<std::net::TcpStream>>,
 }
 
-/// What a client's configuration says of fetching.
+/// Fetch settings from a client configuration.
 struct Settings {
     brokers: String,
     security: Security,
@@ -64,7 +64,7 @@ struct Settings {
 }
 
 impl Fetcher {
-    /// By the settings of a client.
+    /// Creates a fetcher from client settings.
     pub fn new(config: &ClientConfig) -> Result<Self> {
         let number = |key: &str, default: i32| number(config, key, default);
         let millis =
@@ -96,7 +96,7 @@ impl Fetcher {
         Ok(Fetcher(shared))
     }
 
-    /// Fetches partitions as well, from these offsets on.
+    /// Adds partitions to fetch, starting at these offsets.
     pub fn assign(&self, partitions: impl IntoIterator<Item = (SplitId, TopicPartition, i64)>) {
         let mut guarded = self.0.lock();
         for (split, place, next) in partitions {
@@ -105,19 +105,19 @@ impl Fetcher {
         self.0.changed.notify_all();
     }
 
-    /// Fetches a partition no longer, and drops what was fetched of it.
+    /// Stops fetching a partition and drops its fetched data.
     pub fn unassign(&self, split: SplitId) {
         self.0.lock().state.unassign(split);
-        // There may be room for others.
+        // Other partitions may have buffer space now.
         self.0.changed.notify_all();
     }
 
-    /// The next news; if there are none, `waker` is woken when there are.
+    /// Returns the next event, or registers `waker` if there is none.
     pub fn take(&self, waker: &Waker) -> Option<(SplitId, News)> {
         let mut guarded = self.0.lock();
         let news = guarded.state.take();
         match &news {
-            // There may be room for more.
+            // There may be buffer space now.
             Some(_) => self.0.changed.notify_all(),
             None if guarded.waker.as_ref().is_some_and(|known| known.will_wake(waker)) => {}
             None => guarded.waker = Some(waker.clone()),
@@ -125,7 +125,7 @@ impl Fetcher {
         news
     }
 
-    /// The offset behind the last record of a partition, as far as it is known.
+    /// A partition's end offset, if known.
     pub fn end_of(&self, partition: &TopicPartition) -> Option<i64> {
         self.0.lock().state.end_of(partition)
     }
@@ -136,7 +136,7 @@ impl Drop for Fetcher {
         let mut guarded = self.0.lock();
         guarded.is_closed = true;
         for line in guarded.threads.values().flatten() {
-            // It may have been closed already.
+            // The socket may already be closed.
             let _ = line.shutdown(std::net::Shutdown::Both);
         }
         self.0.changed.notify_all();
@@ -157,13 +157,13 @@ impl Shared {
         start(name, move || work(&shared))
     }
 
-    /// Waits until something has changed, or until then.
+    /// Waits for a state change, at most until `until`.
     fn wait<'a>(&self, guarded: MutexGuard<'a, Guarded>, until: Option<Instant>) -> MutexGuard<'a, Guarded> {
         let time = until.map_or(IDLE, |until| until.saturating_duration_since(Instant::now()));
         self.changed.wait_timeout(guarded, time).unwrap_or_else(PoisonError::into_inner).0
     }
 
-    /// Tells the reader that there is something for it.
+    /// Wakes the reader if it has events.
     fn wake(guarded: &mut Guarded) {
         if guarded.state.has_news()
             && let Some(waker) = guarded.waker.take()
@@ -172,7 +172,7 @@ impl Shared {
         }
     }
 
-    /// Finds leaders, and gives them threads, until the reader is gone.
+    /// Looks up leaders and starts their threads until the reader is dropped.
     fn find(self: &Arc<Self>, mut cluster: Cluster) {
         let (mut complaints, mut troubles) =
             (Complaints::new(Doing::Reading), Complaints::new(Doing::Reading));
@@ -226,7 +226,7 @@ impl Shared {
         }
     }
 
-    /// Gives each broker that is to be asked a thread.
+    /// Starts a thread for each broker in use.
     fn attend(self: &Arc<Self>, guarded: &mut Guarded) {
         for broker in guarded.state.in_use() {
             if guarded.threads.contains_key(&broker) {
@@ -242,7 +242,7 @@ impl Shared {
         }
     }
 
-    /// Asks one broker for more, as long as it has partitions for this reader.
+    /// Fetches from one broker while it has partitions for this reader.
     fn fetch(self: &Arc<Self>, broker: i32) {
         let (mut connection, mut complaints, mut idle_since) =
             (None, Complaints::new(Doing::Reading), Instant::now());
@@ -284,10 +284,10 @@ impl Shared {
                     for (want, code, offset) in answer.offsets {
                         guarded.state.offset(&want, code, offset, now);
                     }
-                    // A replica nearby may have been named.
+                    // The response may have named a preferred replica.
                     self.attend(&mut guarded);
                     Self::wake(&mut guarded);
-                    // Others may have to look for a leader, or to read from one.
+                    // Other threads may need to look up a leader, or fetch from one.
                     self.changed.notify_all();
                 }
                 Err(_) if guarded.is_closed => return,
@@ -310,7 +310,7 @@ impl Shared {
     ) -> Result<&'a mut Connection> {
         if connection.is_none() {
             let new = Connection::open(address, &self.settings.security, self.deadline())?;
-            // Without it the thread ends a little later.
+            // Without the handle the thread just exits a little later.
             self.lock().threads.insert(broker, new.handle().ok());
             *connection = Some(new);
         }
@@ -330,7 +330,7 @@ impl Shared {
     ) -> Result<Answer> {
         let settings = &self.settings;
         let wait_ms = if soon { settings.wait_ms.min(SOON_MS) } else { settings.wait_ms };
-        // Older brokers do not compare what was read with their own log.
+        // Older brokers do not detect log divergence.
         let compares = connection.version::<FetchRequest>(ApiKey::Fetch, FETCH) == Some(FETCH);
         let topics = by_topic(wants, |want| {
             FetchPartition::default()
@@ -410,14 +410,14 @@ impl Shared {
     }
 }
 
-/// What a broker says of partitions.
+/// A broker's per-partition results.
 #[derive(Default)]
 struct Answer {
     fetched: Vec<(Want, Fetched)>,
     offsets: Vec<(Want, i16, i64)>,
 }
 
-/// In the order in which they are wanted: there may be no room for all.
+/// Keeps the priority order: the response may not have room for all.
 fn by_topic<P>(wants: &[Want], ask: impl Fn(&Want) -> P) -> Vec<(&str, Vec<P>)> {
     let (mut topics, mut index): (Vec<(&str, Vec<P>)>, HashMap<&str, usize>) = Default::default();
     for want in wants {
