@@ -4,9 +4,10 @@
 //! cargo run -p flott-connector-kit --example message_folder -- in out
 //! ```
 //!
-//! reads messages as they appear in `in`, and puts what it makes of each into `out`, once, whatever fails. Messages must appear there whole:
-//! write them under a name that begins with a dot, and rename them. One that is taken away before it is read, or is not UTF-8, is left out, with a
-//! word to the people who watch the job: it must not hold up the others. `tests/message_folder.rs` has it pass the checks of the kit.
+//! reads messages as they appear in `in` and writes each result to `out` exactly once, despite failures.
+//! Messages must appear atomically: write them under a name that starts with a dot, then rename them. A
+//! message that is removed before it is read, or is not UTF-8, is reported and skipped, so that it cannot
+//! block the others. `tests/message_folder.rs` runs the kit's checks on this connector.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -41,7 +42,7 @@ pub struct MessageFolder(pub PathBuf);
 
 impl Source for MessageFolder {
     type Record = Message;
-    /// The name of a file that is not read yet.
+    /// The name of an unread file.
     type Split = String;
     type Enumerator = Names;
     type Reader = Reader;
@@ -63,7 +64,7 @@ impl Source for MessageFolder {
     }
 }
 
-/// Finds messages and deals them out. In checkpoints are the names that are still there, and those that no reader has yet.
+/// Discovers and assigns messages. Checkpoints hold the names still present and those not yet assigned.
 pub struct Names {
     folder: PathBuf,
     seen: BTreeSet<String>,
@@ -83,7 +84,7 @@ impl SplitEnumerator for Names {
     fn discovered(&mut self, found: Vec<String>) -> Result<()> {
         let found: BTreeSet<String> = found.into_iter().collect();
         self.waiting.extend(found.difference(&self.seen).cloned());
-        // Those that were taken away since need not be remembered.
+        // Forget files that have been removed.
         self.seen = found;
         Ok(())
     }
@@ -109,7 +110,7 @@ impl SplitEnumerator for Names {
     }
 }
 
-/// Reads the messages that it is given.
+/// Reads its assigned messages.
 pub struct Reader {
     folder: PathBuf,
     names: VecDeque<String>,
@@ -140,7 +141,7 @@ impl SourceReader for Reader {
     }
 }
 
-/// A message, unless it is to be left out.
+/// Reads a message; `None` if it should be skipped.
 fn read(folder: &Path, name: String) -> Result<Option<Message>> {
     let path = folder.join(&name);
     let error = match fs::read_to_string(&path) {
@@ -149,7 +150,7 @@ fn read(folder: &Path, name: String) -> Result<Option<Message>> {
     };
     let is_bad = match error.kind() {
         io::ErrorKind::InvalidData => true,
-        // Where the folder is away as well, its messages will come back.
+        // If the folder is missing too, its messages will come back.
         io::ErrorKind::NotFound => !names_in(folder).at(|| folder.display().to_string())?.contains(&name),
         _ => false,
     };
@@ -176,7 +177,7 @@ impl Sink<Message> for MessageFolder {
     }
 }
 
-/// Writes messages under hidden names. One that is written again after a failure takes the place of the first.
+/// Writes messages under hidden names. A message rewritten after a failure replaces the earlier copy.
 pub struct Writer {
     folder: PathBuf,
     written: Vec<String>,
@@ -195,7 +196,7 @@ impl SinkWriter<Message> for Writer {
     }
 
     fn prepare_commit(&mut self, _end_of_input: bool) -> Result<Vec<String>> {
-        // In the checkpoint only when on the disk.
+        // Files must be durable before they enter the checkpoint.
         for name in &self.written {
             fs::File::open(hidden(&self.folder, name))
                 .and_then(|file| file.sync_all())
@@ -208,10 +209,10 @@ impl SinkWriter<Message> for Writer {
 impl BlockingCommitter for MessageFolder {
     type Committable = String;
 
-    /// Gives a message its name, for good. Done twice it is the same as once.
+    /// Durably renames a message to its final name. Idempotent.
     fn commit(&self, commit: Commit<String>) -> CommitResult {
         let path = self.0.join(&commit.committable);
-        // Whoever reads the messages may have taken away one that was committed before.
+        // A consumer may have removed a message that was already committed.
         let may_be_gone = commit.restored || commit.attempt > 1 || path.exists();
         match fs::rename(hidden(&self.0, &commit.committable), &path) {
             Ok(()) => fs::File::open(&self.0).and_then(|folder| folder.sync_all())?,

@@ -1,4 +1,5 @@
-//! The jobs that checks run: started in an embedded cluster, watched, failed, stopped, and started again from their last checkpoint.
+//! The jobs that checks run: started in an embedded cluster, monitored, failed, stopped, and restarted from
+//! their last checkpoint.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,31 +22,31 @@ use flott_schema::job::JobSettings;
 use flott_schema::snapshot::RestoreFrom;
 use serde::Serialize;
 
-/// How long one step of a check may take: starting servers again takes some a minute.
+/// Timeout per step of a check: some servers take a minute to restart.
 const STEP: Duration = Duration::from_secs(120);
-/// Between two looks at a job.
+/// Job polling interval.
 const LOOK: Duration = Duration::from_millis(20);
 /// How long files may still change when a cluster has ended.
 const SETTLING: Duration = Duration::from_millis(300);
-/// How often a tap looks whether its job is to end.
+/// How often a tap checks whether to end its job.
 const TAP_MS: i64 = 20;
-/// Records that are missing or too many, as named by a failed check.
+/// Maximum missing or extra records that a failed check lists.
 const NAMED_MAX: usize = 5;
 
 /// How one job of a check runs.
 #[derive(Clone, Default)]
 pub struct Stage {
-    /// Tasks of each operator.
+    /// Tasks per operator.
     pub parallelism: u32,
-    /// After how many records it fails, once each.
+    /// Record counts at which the job fails, once each.
     pub failures: Vec<u64>,
-    /// Whether it starts again after failures of any kind.
+    /// Whether the job restarts after any kind of failure.
     pub restarts: bool,
-    /// How long the tap takes for a record: jobs are to be caught in the middle.
+    /// The tap's delay per record, so that jobs can be interrupted mid-run.
     pub pause: Duration,
 }
 
-/// What a job's taps obey, and what they tell.
+/// Commands to a job's taps, and their counters.
 #[derive(Default)]
 pub struct Control {
     passed: AtomicU64,
@@ -53,19 +54,19 @@ pub struct Control {
     ends: AtomicBool,
 }
 
-/// Where the jobs of one check keep their checkpoints, and the records of a source.
+/// Holds the checkpoints of one check's jobs, and a source's output.
 pub struct Bench {
     folder: tempfile::TempDir,
 }
 
-/// A job that runs.
+/// A running job.
 pub struct Job {
     /// See [`Control`].
     control: Arc<Control>,
     thread: JoinHandle<Result<JobResult>>,
 }
 
-/// Passes records on, and fails as it is told.
+/// Forwards records, and fails on command.
 struct Tap<T> {
     control: Arc<Control>,
     pause: Duration,
@@ -94,7 +95,7 @@ impl<T: 'static> Operator for Tap<T> {
     fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, _out: &mut Collector<T>) -> Result<Flow> {
         self.next_look_ms = now_ms + TAP_MS;
         match self.control.ends.load(Ordering::Relaxed) {
-            // No restart follows errors of this kind.
+            // This error kind causes no restart.
             true => Err(Error::new(ErrorKind::Configuration, "the check ends the job")),
             false => Ok(Flow::Done),
         }
@@ -106,13 +107,14 @@ impl<T: 'static> Operator for Tap<T> {
 }
 
 impl Bench {
-    /// An empty one.
+    /// Creates an empty bench.
     pub fn new() -> Self {
         let folder = tempfile::tempdir().expect("a folder for the checkpoints of the check");
         Bench { folder }
     }
 
-    /// Starts a job, from the newest checkpoint if there is one. `build` gets the environment, and a function that puts the tap behind a stream.
+    /// Starts a job, from the newest checkpoint if any. `build` gets the environment, and a function that
+    /// appends the tap to a stream.
     pub fn start<T: Record>(
         &self,
         stage: &Stage,
@@ -149,24 +151,25 @@ impl Bench {
         Job { control, thread }
     }
 
-    /// Where the records of a source arrive.
+    /// The sink for a source's records.
     pub fn arrivals<T: Record + Serialize>(&self) -> FileSink<T, JsonEncoder> {
         FileSink::json(self.folder.path().join("arrived"))
     }
 
-    /// What has arrived there for good.
+    /// The records committed to that sink.
     pub fn arrived(&self) -> Vec<String> {
         let entries = fs::read_dir(self.folder.path().join("arrived")).into_iter().flatten().flatten();
         let files = entries.map(|entry| entry.path()).filter(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             path.is_file() && !name.starts_with('.') && name != MANIFESTS
         });
-        // One that is gone by now was renamed.
+        // A file that has disappeared was renamed.
         let texts = files.filter_map(|path| fs::read_to_string(path).ok());
         texts.flat_map(|text| text.lines().map(canonical_line).collect::<Vec<_>>()).collect()
     }
 
-    /// The last one of the job before, whose cluster may have ended while files were still being written and deleted.
+    /// The previous job's last checkpoint. Its cluster may have stopped while still writing and deleting
+    /// files.
     fn settled_checkpoint(&self) -> Option<RestoreFrom> {
         self.newest_checkpoint()?;
         std::thread::sleep(SETTLING);
@@ -191,12 +194,12 @@ impl Bench {
 }
 
 impl Job {
-    /// How many records have passed the taps, again after restarts too.
+    /// Records that have passed the taps, including replays after restarts.
     pub fn passed(&self) -> u64 {
         self.control.passed.load(Ordering::Relaxed)
     }
 
-    /// Waits until something is so; whether it is, and not the job at its end.
+    /// Polls until the condition holds. Returns false if the job ends first.
     #[track_caller]
     pub fn wait_until(&self, what: &str, mut is_so: impl FnMut() -> bool) -> bool {
         let began = Instant::now();
@@ -213,8 +216,8 @@ impl Job {
         }
     }
 
-    /// Ends the job if it has not ended, as a kill would: nothing is committed but by the next job. False: it had come to its own end, and
-    /// left no checkpoint to go on from.
+    /// Stops the job as a kill would, leaving pending commits to the next job. Returns false if it had
+    /// already finished, leaving no checkpoint to resume from.
     #[track_caller]
     pub fn end(self) -> bool {
         self.control.ends.store(true, Ordering::Relaxed);
@@ -225,7 +228,7 @@ impl Job {
         }
     }
 
-    /// Waits for the end of a job that ends by itself.
+    /// Waits for a bounded job to finish.
     #[track_caller]
     pub fn finish(self) {
         self.wait_until("the job ended", || false);
@@ -245,7 +248,7 @@ fn canonical_line(line: &str) -> String {
         .map_or_else(|_| line.to_string(), |value| value.to_string())
 }
 
-/// Fails unless the same records are there, each as often.
+/// Fails unless both sides have the same records with the same counts.
 #[track_caller]
 pub fn compare(check: &str, sent: &[String], arrived: &[String]) {
     let mut balance: BTreeMap<&str, i64> = BTreeMap::new();

@@ -1,9 +1,9 @@
-//! Checks that a connector passes with its real server: [`SourceCheck`] and [`SinkCheck`].
+//! Conformance checks for a connector against its real server: [`SourceCheck`] and [`SinkCheck`].
 //!
-//! Each runs jobs in embedded clusters, makes them fail, stops them and starts them again with more and fewer tasks, takes the server away
-//! and gives it back, and compares what arrived with what was sent: every record, once. `connectors/README.md` shows how a connector uses it.
+//! Each runs jobs in embedded clusters, fails them, stops and rescales them, interrupts the server, and
+//! verifies that every record sent arrives exactly once. See `connectors/README.md` for usage.
 //!
-//! Who may call it: tests of connectors, here and elsewhere. What must never happen here: knowledge of a single connector.
+//! Used by connector tests, here and elsewhere. Must contain nothing connector-specific.
 
 mod job;
 mod memory;

@@ -1,8 +1,8 @@
-//! How much memory this process has in use.
+//! This process's memory usage.
 
 use std::fs;
 
-/// Resident memory without the pages of files, in bytes; 0 where the system does not say.
+/// Resident bytes, excluding file-backed pages; 0 if unavailable.
 pub fn resident_bytes() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));

@@ -1,4 +1,4 @@
-//! A stretch of network between a connector and its server, which can be cut and made slow.
+//! A proxy between a connector and its server that can cut and throttle connections.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use crate::server::Server;
 
-/// What is read at once.
+/// Bytes per read.
 const PIECE: usize = 16 << 10;
-/// How long a connection to the server may take.
+/// Timeout for connecting to the server.
 const CONNECT: Duration = Duration::from_secs(5);
-/// Between two looks whether bytes may go on.
+/// Polling interval while traffic is stalled.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// Listens on the loopback and passes all on to a server, while it may.
+/// Listens on loopback and forwards traffic to a server, unless cut or stalled.
 ///
-/// Fits servers whose clients keep to the address that they were given; those of Kafka, for one, go on to the address that the broker names.
+/// Suits clients that keep using their configured address. Kafka clients, for example, switch to the broker's
+/// advertised address.
 pub struct Proxy {
     address: SocketAddr,
     shared: Arc<Shared>,
@@ -27,13 +28,13 @@ struct Shared {
     is_cut: AtomicBool,
     is_held: AtomicBool,
     is_closed: AtomicBool,
-    /// 0 for as many as there are.
+    /// 0 means unlimited.
     bytes_per_second: AtomicU64,
     connections: Mutex<Vec<TcpStream>>,
 }
 
 impl Proxy {
-    /// A way to the server at this address of the loopback.
+    /// Starts a proxy to a server on loopback.
     pub fn to(server: SocketAddr) -> Self {
         assert!(server.ip().is_loopback(), "checks run against servers on the loopback, not {server}");
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port on the loopback");
@@ -51,7 +52,7 @@ impl Proxy {
                 if of_thread.is_closed.load(Ordering::Relaxed) {
                     return;
                 }
-                // Dropped: whoever asks while the line is cut is sent away.
+                // While the proxy is cut, new connections are dropped.
                 if !of_thread.is_cut.load(Ordering::Relaxed) {
                     let _ = of_thread.connect(client, server);
                 }
@@ -60,17 +61,18 @@ impl Proxy {
         Proxy { address, shared }
     }
 
-    /// Where clients are to connect.
+    /// The address for clients.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// How many bytes pass in a second, of each connection and in each direction; `None` for as many as there are.
+    /// Limits bytes per second, per connection and direction; `None` is unlimited.
     pub fn limit(&self, bytes_per_second: Option<u64>) {
         self.shared.bytes_per_second.store(bytes_per_second.unwrap_or(0), Ordering::Relaxed);
     }
 
-    /// Lets nothing pass, as a network that has lost its way: connections stay open, and what was sent arrives when this is undone.
+    /// Stalls all traffic, like a network partition: connections stay open, and sent data arrives once
+    /// released.
     pub fn hold(&self, is_held: bool) {
         self.shared.is_held.store(is_held, Ordering::Relaxed);
     }
@@ -92,7 +94,7 @@ impl Drop for Proxy {
         self.shared.is_closed.store(true, Ordering::Relaxed);
         self.hold(false);
         self.shared.cut();
-        // Wakes the listener, which then ends.
+        // Wakes the listener so that it exits.
         let _ = TcpStream::connect_timeout(&self.address, CONNECT);
     }
 }
@@ -111,7 +113,7 @@ impl Shared {
     fn connect(self: &Arc<Self>, client: TcpStream, server: SocketAddr) -> std::io::Result<()> {
         let server = TcpStream::connect_timeout(&server, CONNECT)?;
         self.connections().extend([client.try_clone()?, server.try_clone()?]);
-        // It may have been cut since it was looked at.
+        // The proxy may have been cut since the last check.
         if self.is_cut.load(Ordering::Relaxed) {
             self.cut();
         }

@@ -1,14 +1,14 @@
-//! What the checks do to the server of a connector.
+//! Server outages for the checks.
 
-/// A server that a check can take away and give back. Closures do for most: [`Away`].
+/// A server that a check can take down and restore. Closures usually suffice: [`Away`].
 pub trait Server {
-    /// Breaks its connections and lets it take no new ones.
+    /// Breaks the server's connections and refuses new ones.
     fn take_away(&mut self);
-    /// Undoes that. When this returns, the server need not be ready yet.
+    /// Ends the outage. The server need not be ready when this returns.
     fn give_back(&mut self);
 }
 
-/// A server that one closure takes away and another gives back: by a signal, by a script, by renaming a folder.
+/// A server that one closure takes down and another restores, e.g. by signal, script or folder rename.
 pub struct Away<A, B>(pub A, pub B);
 
 impl<A: FnMut(), B: FnMut()> Server for Away<A, B> {

@@ -1,4 +1,4 @@
-//! What a sink has to pass.
+//! Conformance checks for sinks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use crate::job::{Bench, Job, Stage, canonical, compare};
 use crate::memory::resident_bytes;
 use crate::server::Server;
 
-/// How long all records of a check take to be written, so that jobs are caught in the middle.
+/// Time to write all of a check's records, so that jobs can be interrupted mid-run.
 const WRITING: Duration = Duration::from_millis(1500);
-/// How long a server is away.
+/// Duration of a server outage.
 const ABSENCE: Duration = Duration::from_secs(2);
 
-/// A sink, and what others see of what it has written. Each check writes the same records, to a place of its own, and fails by a panic that
-/// names the records which are missing or too many.
+/// A sink and its externally visible output. Each check writes the same records to its own destination, and
+/// fails with a panic that lists missing or extra records.
 pub struct SinkCheck<T, F, G> {
     records: Arc<[T]>,
     attach: F,
@@ -31,8 +31,8 @@ where
     F: Fn(&DataStream<T>, &str),
     G: Fn(&str) -> Vec<T>,
 {
-    /// `attach` puts the sink behind a stream; `visible` gives what a reader sees that honours commits. Both are told the name of the check,
-    /// for a table, topic or folder of its own.
+    /// `attach` adds the sink to a stream; `visible` returns what a read-committed reader sees. Both get the
+    /// check's name, to select a separate table, topic or folder.
     pub fn new(records: Vec<T>, attach: F, visible: G) -> Self {
         assert!(
             records.len() >= 100,
@@ -52,7 +52,7 @@ where
         self.compare("a sink whose job fails", place);
     }
 
-    /// The job is killed and goes on from its checkpoint, with more tasks and then with one.
+    /// The job is killed and resumes from its checkpoint, with more tasks and then with one.
     #[track_caller]
     pub fn goes_on_with_other_parallelism(&self) {
         let (bench, place) = (Bench::new(), "rescaled");
@@ -62,7 +62,7 @@ where
                 (self.visible)(place).len() >= self.records.len() * share / 3
             });
             if !job.end() {
-                // On a very slow machine all is written before it is seen that a part is.
+                // On a very slow machine the job finishes before partial output is observed.
                 return self.compare("a sink whose job had ended", place);
             }
         }
@@ -70,7 +70,7 @@ where
         self.compare("a sink that was rescaled", place);
     }
 
-    /// The server goes away for two seconds.
+    /// The server is down for two seconds.
     #[track_caller]
     pub fn outlives_its_server(&self, server: &mut dyn Server) {
         let (bench, place) = (Bench::new(), "outage");
@@ -83,7 +83,7 @@ where
         self.compare("a sink whose server was away", place);
     }
 
-    /// While the server is away, and records come as fast as they are taken, the sink holds no more of them than `growth_max_bytes`.
+    /// With the server down and unthrottled input, the sink buffers at most `growth_max_bytes`.
     #[track_caller]
     pub fn keeps_memory_flat(&self, server: &mut dyn Server, growth_max_bytes: u64) {
         let (bench, place) = (Bench::new(), "memory");

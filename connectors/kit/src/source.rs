@@ -1,4 +1,4 @@
-//! What a source has to pass.
+//! Conformance checks for sources.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use crate::job::{Bench, Job, Stage, canonical, compare};
 use crate::memory::resident_bytes;
 use crate::server::Server;
 
-/// How long all records of a check take to be read, so that jobs are caught in the middle.
+/// Time to read all of a check's records, so that jobs can be interrupted mid-run.
 const READING: Duration = Duration::from_millis(1500);
-/// How long a server is away.
+/// Duration of a server outage.
 const ABSENCE: Duration = Duration::from_secs(2);
-/// How long after the last record one too many may come.
+/// How long to wait for extra records after the last expected one.
 const SETTLING: Duration = Duration::from_millis(300);
 
-/// A source, and the records that its server holds. Each check reads them from the beginning, and fails by a panic that names the records
-/// which are missing or too many.
+/// A source and the records on its server. Each check reads them from the start, and fails with a panic that
+/// lists missing or extra records.
 ///
 /// ```
 /// use flott::prelude::*;
@@ -34,7 +34,8 @@ pub struct SourceCheck<F> {
 }
 
 impl<T: Record + Serialize, F: Fn(&StreamEnv) -> DataStream<T>> SourceCheck<F> {
-    /// `build` reads the source on an environment; `sent` is all that it is to read. A source that does not end is ended by the check.
+    /// `build` adds the source to an environment; `sent` is the expected records. The check stops unbounded
+    /// sources.
     pub fn new(sent: &[T], build: F) -> Self {
         assert!(
             sent.len() >= 100,
@@ -53,7 +54,7 @@ impl<T: Record + Serialize, F: Fn(&StreamEnv) -> DataStream<T>> SourceCheck<F> {
         self.read_the_rest("a source whose job fails", &bench, job);
     }
 
-    /// The job is killed and goes on from its checkpoint, with more tasks and then with one.
+    /// The job is killed and resumes from its checkpoint, with more tasks and then with one.
     #[track_caller]
     pub fn goes_on_with_other_parallelism(&self) {
         let bench = Bench::new();
@@ -61,7 +62,7 @@ impl<T: Record + Serialize, F: Fn(&StreamEnv) -> DataStream<T>> SourceCheck<F> {
             let job = self.start(&bench, &Stage { parallelism, ..self.stage() });
             job.wait_until("a part was read", || bench.arrived().len() >= self.sent.len() * share / 3);
             if !job.end() {
-                // On a very slow machine all is read before it is seen that a part is.
+                // On a very slow machine the job finishes before partial output is observed.
                 return compare("a source whose job had ended", &self.sent, &bench.arrived());
             }
         }
@@ -69,7 +70,7 @@ impl<T: Record + Serialize, F: Fn(&StreamEnv) -> DataStream<T>> SourceCheck<F> {
         self.read_the_rest("a source that was rescaled", &bench, job);
     }
 
-    /// The server goes away for two seconds.
+    /// The server is down for two seconds.
     #[track_caller]
     pub fn outlives_its_server(&self, server: &mut dyn Server) {
         let bench = Bench::new();
@@ -81,7 +82,7 @@ impl<T: Record + Serialize, F: Fn(&StreamEnv) -> DataStream<T>> SourceCheck<F> {
         self.read_the_rest("a source whose server was away", &bench, job);
     }
 
-    /// The job takes a thousand records a second, and the source holds no more of the others than `growth_max_bytes`.
+    /// With a job that consumes 1,000 records a second, the source buffers at most `growth_max_bytes`.
     #[track_caller]
     pub fn keeps_memory_flat(&self, growth_max_bytes: u64) {
         let bench = Bench::new();

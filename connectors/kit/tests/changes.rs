@@ -36,7 +36,7 @@ fn source(env: &StreamEnv, batches: u64, rows: u64) -> ChangeStream {
     env.from_change_source(batches, WatermarkStrategy::monotonous().with_timestamp(latest), "Numbers")
 }
 
-/// Holds its input back for as long as it may, and has no state. Notes input and subtask in the timestamp.
+/// Buffers its input as long as allowed, without state. Encodes input and subtask in the timestamp.
 #[derive(Default)]
 struct Hold {
     subtask: u32,

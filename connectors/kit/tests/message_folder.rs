@@ -1,4 +1,4 @@
-//! The example connector passes what every connector has to pass.
+//! The example connector passes the conformance checks.
 
 #[path = "../examples/message_folder.rs"]
 mod example;
@@ -74,7 +74,7 @@ fn a_message_that_is_gone_or_no_text_does_not_hold_up_the_others() {
         panic!("a message is there")
     };
     assert_eq!(batch.records, sent);
-    // While the folder is away nothing is left out.
+    // Nothing is skipped while the folder is missing.
     reader.add_split(sent[0].name.clone()).unwrap();
     fs::remove_dir_all(folder.path()).unwrap();
     assert!(reader.read_split(9, &mut cx).is_err());
