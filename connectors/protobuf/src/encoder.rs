@@ -12,13 +12,13 @@ use crate::front::{name, places};
 use crate::schema::Schema;
 use crate::value::Plan;
 
-/// What stands in front of a message.
+/// The prefix of a message.
 #[derive(Clone)]
 struct Front {
     registration: Registration,
-    /// Which message of its file it is.
+    /// Identifies the message type within its file.
     place: Vec<u8>,
-    /// The schema cannot be registered.
+    /// Why the schema cannot be registered.
     trouble: Option<String>,
 }
 
@@ -38,7 +38,7 @@ impl Front {
             Ok(draft) => (draft, None),
             Err(error) => (Draft::new(Kind::Protobuf, ""), Some(error.to_string())),
         };
-        // Who writes long ids writes names too.
+        // Clients that write long ids also write names.
         let place = if has_names { name(message) } else { places(message) };
         Front {
             registration: Registration::new(registry.clone(), subject.name(schema.name()), draft),
@@ -56,7 +56,7 @@ fn check(front: Option<&Front>) -> Result<()> {
     }
 }
 
-/// Appends the front; `false` if the id is not there yet.
+/// Appends the prefix; `false` if the id is not known yet.
 #[inline]
 fn put(front: Option<&Front>, message: &mut Vec<u8>) -> bool {
     let Some(front) = front else { return true };
@@ -70,7 +70,7 @@ fn poll_ready(front: Option<&mut Front>, cx: &mut Context<'_>) -> Poll<Result<()
     front.map_or(Poll::Ready(Ok(())), |front| front.registration.poll_ready(cx))
 }
 
-/// Writes messages of types that prost knows.
+/// Writes messages of prost types.
 ///
 /// ```
 /// use flott_protobuf::{ProtobufEncoder, Schema};
@@ -85,17 +85,18 @@ fn poll_ready(front: Option<&mut Front>, cx: &mut Context<'_>) -> Poll<Result<()
 pub struct ProtobufEncoder(Option<Front>);
 
 impl ProtobufEncoder {
-    /// Messages with nothing in front.
+    /// Writes messages without a prefix.
     pub fn new() -> Self {
         ProtobufEncoder(None)
     }
 
-    /// Puts the id of the schema in a registry in front, and registers it, with what it imports, before the first message.
+    /// Prefixes messages with the schema's registry id, and registers the schema and its imports before the
+    /// first message.
     pub fn to_registry(self, registry: &Registry, subject: Subject, schema: &Schema) -> Self {
         ProtobufEncoder(Some(Front::new(registry, &subject, schema)))
     }
 
-    /// Does not register the schema: it has to be there.
+    /// Disables registration: the schema must already be registered.
     pub fn without_registering(mut self) -> Self {
         self.0 = self.0.map(|front| Front { registration: front.registration.has_to_be_there(), ..front });
         self
@@ -131,19 +132,20 @@ pub struct ProtobufValueEncoder {
 }
 
 impl ProtobufValueEncoder {
-    /// Messages with nothing in front.
+    /// Writes messages without a prefix.
     pub fn new(schema: Schema) -> Result<Self> {
         let plan = Plan::new(schema.message()).map_err(Error::configuration)?;
         Ok(ProtobufValueEncoder { schema, plan: plan.into(), front: None })
     }
 
-    /// Puts the id of the schema in a registry in front, and registers it, with what it imports, before the first message.
+    /// Prefixes messages with the schema's registry id, and registers the schema and its imports before the
+    /// first message.
     pub fn to_registry(mut self, registry: &Registry, subject: Subject) -> Self {
         self.front = Some(Front::new(registry, &subject, &self.schema));
         self
     }
 
-    /// Does not register the schema: it has to be there.
+    /// Disables registration: the schema must already be registered.
     pub fn without_registering(mut self) -> Self {
         self.front =
             self.front.map(|front| Front { registration: front.registration.has_to_be_there(), ..front });

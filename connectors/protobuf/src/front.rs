@@ -1,19 +1,19 @@
-//! Which message of its file a message is: it stands between the id of the schema and the message.
+//! The prefix between the schema id and the payload, which identifies the message type within its file.
 //!
-//! Confluent's clients write places: how many, and each, as signed numbers; the first message of a file is a lone zero. Apicurio's write a message with
-//! the name.
+//! Confluent's clients write message indexes: a count, then each index, as signed varints; a single zero
+//! means the file's first message. Apicurio's clients write a message that holds the name.
 
 use flott_connectors::bad_record::Undecodable;
 use flott_registry::binary::{put_varint, varint};
 use prost_reflect::{FileDescriptor, MessageDescriptor};
 
-/// Messages within one another.
+/// Maximum nesting depth of message types.
 const DEPTH_MAX: u64 = 64;
 
-/// The bytes of a message's place or name, and the message behind them.
+/// Splits the index or name prefix from the payload.
 #[inline]
 pub fn split_front(message: &[u8]) -> Result<(&[u8], &[u8]), Undecodable> {
-    // The first message of its file, as most are.
+    // The common case: the file's first message.
     if let [0, ..] = message {
         return Ok(message.split_at(1));
     }
@@ -29,7 +29,7 @@ pub fn split_front(message: &[u8]) -> Result<(&[u8], &[u8]), Undecodable> {
     Ok(message.split_at(front))
 }
 
-/// The name, and the length with it, if there is one: `len 0x0a len name`.
+/// Parses a name prefix (`len 0x0a len name`), if present, into the name and the prefix length.
 fn named(front: &[u8]) -> Option<(&str, usize)> {
     let [whole @ 3..=0x7f, 0x0a, len, rest @ ..] = front else { return None };
     let name = std::str::from_utf8(rest.get(..usize::from(*len))?).ok()?;
@@ -37,7 +37,7 @@ fn named(front: &[u8]) -> Option<(&str, usize)> {
     (whole - 2 == *len && is_name).then_some((name, usize::from(*whole) + 1))
 }
 
-/// The message that is meant.
+/// The message type that a prefix identifies.
 pub fn find(file: &FileDescriptor, front: &[u8]) -> Option<MessageDescriptor> {
     if let Some((name, _)) = named(front) {
         return file.messages().find(|message| message.name() == name || message.full_name() == name);
@@ -56,9 +56,9 @@ pub fn find(file: &FileDescriptor, front: &[u8]) -> Option<MessageDescriptor> {
     Some(message)
 }
 
-/// The place of a message in its file.
+/// Encodes a message's indexes within its file.
 pub fn places(message: &MessageDescriptor) -> Vec<u8> {
-    // In a path numbers of fields and places take turns.
+    // A path alternates field numbers and indexes.
     let places: Vec<i32> = message.path().iter().copied().skip(1).step_by(2).collect();
     let mut front = Vec::new();
     if places == [0] {

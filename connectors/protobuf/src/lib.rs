@@ -1,13 +1,13 @@
 //! Protobuf messages.
 //!
-//! [`ProtobufMessages`] reads messages as types that prost knows; [`ProtobufValues`] reads them as [`Value`]s by a [`Schema`], which is a `.proto` file, a
-//! descriptor set, or in a registry. [`ProtobufEncoder`] and [`ProtobufValueEncoder`] write them. [`build`] makes Rust types of `.proto` files, without
-//! `protoc`.
+//! [`ProtobufMessages`] reads messages as prost types; [`ProtobufValues`] reads them as [`Value`]s using a
+//! [`Schema`] from a `.proto` file, a descriptor set or a registry. [`ProtobufEncoder`] and
+//! [`ProtobufValueEncoder`] write them. [`build`] generates Rust types from `.proto` files, without `protoc`.
 //!
-//! `schema`: messages and the files that define them. `front`: what stands between the id of a schema and the message. `typed`, `values`, `encoder`:
-//! messages. `value`: values in Protobuf's binary form.
+//! `schema`: message types and their files. `front`: the prefix between schema id and payload. `typed`,
+//! `values`, `encoder`: messages. `value`: values in the Protobuf wire format.
 //!
-//! Who may call it: job authors. What must never happen here: an allocation that a message only announces.
+//! Used by job authors. Must never allocate based only on a size that a message claims.
 
 pub mod build;
 mod encoder;
@@ -19,7 +19,7 @@ mod typed;
 mod value;
 mod values;
 
-/// Its examples are compiled.
+/// Compiles the manual's examples.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Manual;

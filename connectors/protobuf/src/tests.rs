@@ -153,7 +153,7 @@ fn moments_choices_and_enums_are_what_one_expects() {
     ]);
     let value = decode(&ProtobufValues::with_schema(schema()), &encode(&order).unwrap()).unwrap();
     assert_eq!(value["at"], order["at"]);
-    // Of several that exclude one another the last counts.
+    // The last field of a oneof wins.
     assert_eq!((&value["card"], value["cash"].as_i64()), (&Value::Null, Some(5)));
     assert_eq!(
         (value["lines"][0]["kind"].as_str(), value["lines"][1]["kind"].as_i64()),

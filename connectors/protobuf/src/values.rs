@@ -1,4 +1,4 @@
-//! Messages whose fields are known only when the job runs.
+//! Messages whose fields are known only at run time.
 
 use std::task::{Context, Poll};
 
@@ -11,10 +11,10 @@ use crate::front::{find, split_front};
 use crate::schema::{Compiled, Schema, registered};
 use crate::value::Plan;
 
-/// Messages of one schema that a task keeps in the form it reads by.
+/// Maximum decoding plans that a task caches per schema.
 const MESSAGES_MAX: usize = 1000;
 
-/// Protobuf messages as [`Value`]s, by their schema.
+/// Decodes Protobuf messages into [`Value`]s using their schema.
 ///
 /// ```
 /// use flott_protobuf::{ProtobufValues, Schema};
@@ -35,12 +35,12 @@ enum Schemas {
 }
 
 impl ProtobufValues {
-    /// Messages with nothing in front, all of this kind.
+    /// Messages of this schema, without a prefix.
     pub fn with_schema(schema: Schema) -> Self {
         ProtobufValues(Schemas::Given(schema))
     }
 
-    /// Messages that begin with the id of their schema in a registry.
+    /// Messages prefixed with their schema's registry id.
     pub fn from_registry(registry: &Registry) -> Self {
         ProtobufValues(Schemas::Registry(registry.clone()))
     }
@@ -73,7 +73,7 @@ enum State {
 }
 
 impl ValuesDecoder {
-    /// Decodes a message whose schema's id stands in a header of it, and not in front.
+    /// Decodes a message whose schema id is in a message header instead of a prefix.
     pub fn decode_with_id(
         &mut self,
         id: u64,
@@ -116,10 +116,10 @@ fn read(plan: &Plan, message: &[u8], records: &mut Vec<Value>) -> Result<(), Und
 
 struct ValueBody;
 
-/// A file of a registry, and the messages of it that have been met.
+/// A file from a registry, and its message types seen so far.
 struct File {
     compiled: Compiled,
-    /// By what stands in front of them. There are few.
+    /// Keyed by message prefix; there are few.
     plans: std::cell::RefCell<Vec<(Vec<u8>, Plan)>>,
 }
 

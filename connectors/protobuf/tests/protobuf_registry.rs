@@ -61,7 +61,7 @@ fn round_trips(registry: &Registry) {
     let message = encode(encoder, &value);
     assert_eq!(decode(&ProtobufValues::from_registry(registry), &message).to_string(), json);
 
-    // A message within another one has a place of its own in the file.
+    // A nested message has its own indexes in the file.
     let schema = Schema::from_file(file, "Line").unwrap();
     let line = Line { item: "tea".into() };
     let encoder = ProtobufEncoder::new().to_registry(registry, Subject::topic("lines"), &schema);

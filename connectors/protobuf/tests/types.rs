@@ -1,4 +1,4 @@
-//! The types that the build helper makes compile, are records as they are, and read and write what their file says.
+//! The generated types compile, work as records, and read and write according to their `.proto` file.
 
 use flott_connectors::message::{MessageDecoder, MessageEncoder, MessageFormat};
 use flott_protobuf::{ProtobufEncoder, ProtobufMessages, ProtobufValues, Schema};

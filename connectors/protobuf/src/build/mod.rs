@@ -22,15 +22,16 @@ use std::path::{Path, PathBuf};
 use flott_schema::{Error, Result};
 use prost_build::{Config, Module};
 
-/// Writes the types of a `.proto` file and of its imports, which stand beside it, to a file of the same name, with the ending `.rs`, in the folder of the
-/// build's output: a module for each package. They have serde, so that they are records as they are. The crate needs `prost` and `serde`.
+/// Generates the types of a `.proto` file and its imports (found next to it) into a `.rs` file of the same
+/// name in the build's output directory, one module per package. The types derive serde, so they work as
+/// records. The crate needs `prost` and `serde`.
 pub fn types(path: impl AsRef<Path>) -> Result<()> {
     let path = path.as_ref();
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     types_in(path, [folder])
 }
 
-/// The same, with the folders in which the names of imports begin.
+/// Like `types`, with include directories for imports.
 pub fn types_in<P: AsRef<Path>>(path: impl AsRef<Path>, folders: impl IntoIterator<Item = P>) -> Result<()> {
     let path = path.as_ref();
     let folder = std::env::var_os("OUT_DIR").map(PathBuf::from);
@@ -50,7 +51,7 @@ fn write<P: AsRef<Path>>(path: &Path, folders: impl IntoIterator<Item = P>, targ
     std::fs::write(&target, code(path, folders)?).map_err(|error| Error::io(target.display(), error))
 }
 
-/// The text of the types of a `.proto` file and of its imports: a module for each package.
+/// The Rust source for a `.proto` file and its imports, one module per package.
 pub fn code<P: AsRef<Path>>(path: impl AsRef<Path>, folders: impl IntoIterator<Item = P>) -> Result<String> {
     let path = path.as_ref();
     let files = protox::compile([path], folders).map_err(|error| {
@@ -58,7 +59,7 @@ pub fn code<P: AsRef<Path>>(path: impl AsRef<Path>, folders: impl IntoIterator<I
     })?;
     let files = files.file.into_iter().map(|file| (Module::from_protobuf_package_name(file.package()), file));
     let modules = Config::new()
-        // Google's own types get serde as well.
+        // Google's well-known types derive serde too.
         .compile_well_known_types()
         .type_attribute(".", "#[derive(serde::Serialize, serde::Deserialize)]")
         .message_attribute(".", "#[serde(default)]")
@@ -76,7 +77,7 @@ pub fn code<P: AsRef<Path>>(path: impl AsRef<Path>, folders: impl IntoIterator<I
     Ok(code)
 }
 
-/// The types of a package, and the packages within it.
+/// A package's types and subpackages.
 #[derive(Default)]
 struct Package {
     text: String,

@@ -1,4 +1,4 @@
-/// `tests/types.rs` compiles and uses them. `UPDATE=1 cargo test` writes them anew.
+/// `tests/types.rs` compiles and uses the generated types. `UPDATE=1 cargo test` regenerates them.
 #[test]
 fn the_types_are_those_of_the_schema() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/");

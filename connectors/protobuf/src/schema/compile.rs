@@ -1,4 +1,4 @@
-//! `.proto` files to descriptors.
+//! Compiles `.proto` files to descriptors.
 
 use std::path::Path;
 
@@ -8,15 +8,15 @@ use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver, In
 
 use super::known;
 
-/// The name of a file that has none.
+/// The name given to an unnamed file.
 const OWN: &str = "schema.proto";
 
-/// What a file defines, and all that it imports.
+/// A file's definitions and all its imports.
 pub struct Compiled {
     pub pool: DescriptorPool,
-    /// The name of the file itself; none for a descriptor set.
+    /// The root file's name; `None` for a descriptor set.
     pub file: Option<String>,
-    /// Imports first, but for those that everybody has.
+    /// Imports first, excluding built-in ones.
     pub sources: Vec<Source>,
 }
 
@@ -29,7 +29,7 @@ pub struct Source {
 }
 
 impl Compiled {
-    /// The file itself.
+    /// The root file.
     pub fn own(&self) -> Option<FileDescriptor> {
         self.pool.get_file_by_name(self.file.as_deref()?)
     }
@@ -65,7 +65,7 @@ pub fn file<P: AsRef<Path>>(path: &Path, folders: impl IntoIterator<Item = P>) -
     Ok(finish(&compiler, own, sources))
 }
 
-/// Compiles a text, whose imports are given with their names.
+/// Compiles source text, with named imports.
 pub fn text(text: &str, imports: &[(&str, &str)]) -> Result<Compiled, String> {
     let mut texts: Vec<_> = imports.iter().map(|(name, text)| (name.to_string(), text.to_string())).collect();
     let own = free_name(&texts);
@@ -96,7 +96,7 @@ fn compiler(mut resolver: ChainFileResolver) -> Compiler {
 
 fn finish(compiler: &Compiler, own: Option<String>, mut texts: Vec<(String, String)>) -> Compiled {
     let pool = compiler.descriptor_pool();
-    // In the order of the compiler, in which each file stands behind its imports.
+    // In compiler order: each file follows its imports.
     let sources = pool.files().filter_map(|file| {
         let at = texts.iter().position(|(name, _)| name == file.name())?;
         let (name, text) = texts.swap_remove(at);
@@ -110,7 +110,7 @@ fn finish(compiler: &Compiler, own: Option<String>, mut texts: Vec<(String, Stri
     Compiled { pool, file: own, sources }
 }
 
-/// An error with what caused it, on one line.
+/// An error and its causes, on one line.
 fn shown(error: &protox::Error) -> String {
     let mut text = error.to_string();
     let mut cause = std::error::Error::source(error);

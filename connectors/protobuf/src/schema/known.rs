@@ -1,6 +1,6 @@
-//! Files that registries take for granted: schemas import them, and nobody registers them.
+//! Files built into registries: schemas import them without registering them.
 
-/// Their names and texts. Google's own come with the compiler.
+/// File names and contents. Google's well-known types come with the compiler.
 pub const FILES: &[(&str, &str)] = &[
     (
         "confluent/meta.proto",

@@ -1,6 +1,6 @@
 //! A message, and the files that define it.
 //!
-//! `compile`: `.proto` files to descriptors. `known`: files that registries take for granted.
+//! `compile`: `.proto` files to descriptors. `known`: files built into registries.
 
 mod compile;
 mod known;
@@ -15,7 +15,7 @@ use prost_reflect::{DescriptorPool, MessageDescriptor};
 
 pub(crate) use compile::{Compiled, Source};
 
-/// A message of Protobuf, with all that it refers to.
+/// A Protobuf message type and its dependencies.
 ///
 /// ```
 /// use flott_protobuf::Schema;
@@ -28,19 +28,20 @@ pub struct Schema(Arc<Inner>);
 
 struct Inner {
     message: MessageDescriptor,
-    /// The file of the message last; none if they come from a descriptor set.
+    /// The message's file comes last. Empty for a descriptor set.
     sources: Vec<Source>,
 }
 
 impl Schema {
-    /// A message of a `.proto` file, which finds its imports beside it. `message` is the full name, `acme.Order`, or the name alone.
+    /// Loads a message from a `.proto` file, with imports resolved next to it. `message` is the full name,
+    /// such as `acme.Order`, or the short name.
     pub fn from_file(path: impl AsRef<Path>, message: &str) -> Result<Schema> {
         let path = path.as_ref();
         let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         Schema::from_file_in(path, [folder], message)
     }
 
-    /// The same, with the folders in which the names of imports begin.
+    /// Like `from_file`, with include directories for imports.
     pub fn from_file_in<P: AsRef<Path>>(
         path: impl AsRef<Path>,
         folders: impl IntoIterator<Item = P>,
@@ -52,14 +53,15 @@ impl Schema {
         Schema::find(compiled?, message)
     }
 
-    /// A message of a `.proto` file with this text, which imports nothing but Google's own files.
+    /// Loads a message from `.proto` source that imports only Google's well-known types.
     pub fn from_text(text: &str, message: &str) -> Result<Schema> {
         let compiled = compile::text(text, &[])
             .map_err(|why| Error::configuration(format!("Protobuf schema: {why}")))?;
         Schema::find(compiled, message)
     }
 
-    /// A message of a descriptor set, as `protoc --include_imports --descriptor_set_out` writes it. Such a schema cannot be registered.
+    /// Loads a message from a descriptor set, as written by `protoc --include_imports --descriptor_set_out`.
+    /// Such a schema cannot be registered.
     pub fn from_descriptor_set(set: &[u8], message: &str) -> Result<Schema> {
         let pool = DescriptorPool::decode(set).map_err(|error| {
             Error::configuration(format!(
@@ -98,7 +100,7 @@ impl Schema {
         &self.0.message
     }
 
-    /// What a registry gets: the file, and those that it imports, each under its name.
+    /// The draft to register: the file and its imports, each under its name.
     pub(crate) fn draft(&self) -> Result<Draft> {
         let Some((own, imports)) = self.0.sources.split_last() else {
             return Err(Error::configuration(format!(
@@ -110,7 +112,7 @@ impl Schema {
             let needed = imports.iter().filter(|other| source.imports.contains(&other.name));
             (source.text.clone(), needed.map(|other| other.name.clone()).collect::<Vec<_>>())
         };
-        // Each stands behind what it needs.
+        // Each file follows its dependencies.
         let mut drafts: Vec<(String, Draft)> = Vec::new();
         for source in imports.iter().chain([own]) {
             let (text, needs) = draft(source);

@@ -1,6 +1,7 @@
-//! Values in Protobuf's binary form.
+//! Values in the Protobuf wire format.
 //!
-//! `wire`: tags and lengths. `plan`: the fields of messages. `special`: messages that stand for a moment, a number or any value.
+//! `wire`: tags and lengths. `plan`: the fields of messages. `special`: well-known types for times, numbers
+//! and dynamic values.
 
 mod plan;
 mod read;

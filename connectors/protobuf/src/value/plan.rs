@@ -7,10 +7,10 @@ use prost_reflect::{Cardinality, FieldDescriptor, Kind as Described, MessageDesc
 
 use super::special::Special;
 
-/// Messages that one may lead to.
+/// Maximum message types reachable from the root.
 const MESSAGES_MAX: usize = 10_000;
 
-/// A message, and all that it leads to.
+/// A message type and all types reachable from it.
 pub struct Plan {
     pub messages: Vec<Message>,
 }
@@ -19,9 +19,9 @@ pub struct Plan {
 pub struct Message {
     pub name: String,
     pub names: Names,
-    /// In the order of the file, which is that of the values.
+    /// In declaration order, like the values.
     pub fields: Vec<Field>,
-    /// What the fields hold that are not in a message.
+    /// The values of absent fields.
     pub absent: Vec<Value>,
     pub special: Option<Special>,
 }
@@ -30,11 +30,11 @@ pub struct Field {
     pub number: u32,
     pub kind: Kind,
     pub repeat: Repeat,
-    /// Whether a value that is the default is written too.
+    /// Whether default values are written too.
     pub has_presence: bool,
     pub is_packed: bool,
     pub is_group: bool,
-    /// The places of those of which only one can be there, itself left out.
+    /// Indexes of the other fields in this field's oneof.
     pub others: Vec<usize>,
 }
 
@@ -42,11 +42,11 @@ pub struct Field {
 pub enum Repeat {
     Once,
     List,
-    /// By keys of this kind.
+    /// A map with this key type.
     Map(KeyKind),
 }
 
-/// What the keys of a map are. They become text.
+/// A map's key type. Keys are converted to strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyKind {
     Text,
@@ -55,7 +55,7 @@ pub enum KeyKind {
     Unsigned(Number),
 }
 
-/// How a whole number is written.
+/// An integer encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Number {
     Plain32,
@@ -77,18 +77,18 @@ pub enum Kind {
     Bytes,
     /// Numbers with their names.
     Enum(Vec<(i32, String)>),
-    /// A message of the plan.
+    /// The index of a message in the plan.
     Message(usize),
 }
 
 impl Plan {
-    /// For this message, the first of the plan.
+    /// Builds a plan with `message` first.
     pub fn new(message: &MessageDescriptor) -> Result<Plan, String> {
         let mut known = HashMap::new();
         let mut described = vec![message.clone()];
         known.insert(message.full_name().to_string(), 0);
         let mut messages = Vec::new();
-        // Grows while it is walked over.
+        // `described` grows during iteration.
         while let Some(message) = described.get(messages.len()).cloned() {
             let mut place = |other: &MessageDescriptor| {
                 *known.entry(other.full_name().to_string()).or_insert_with(|| {
@@ -108,7 +108,7 @@ impl Plan {
 impl Message {
     fn new(message: &MessageDescriptor, place: &mut impl FnMut(&MessageDescriptor) -> usize) -> Message {
         let all: Vec<FieldDescriptor> = {
-            // Those of a descriptor come by their numbers.
+            // A descriptor lists its fields by number.
             let mut fields: Vec<_> = message.fields().collect();
             fields.sort_by_key(|field| field.path().last().copied());
             fields
@@ -150,7 +150,7 @@ impl Message {
         }
     }
 
-    /// The place of the field with this number; it is the next one as a rule.
+    /// The index of the field with this number; usually `next`.
     #[inline]
     pub fn place(&self, number: u32, next: usize) -> Option<usize> {
         match self.fields.get(next) {
@@ -161,7 +161,7 @@ impl Message {
 }
 
 impl Field {
-    /// What a field holds that is not in a message: nothing, or its default if the schema cannot tell the two apart.
+    /// An absent field's value: null, or its default if the field does not track presence.
     fn absent(&self, described: &FieldDescriptor) -> Value {
         use prost_reflect::Value as Default;
         match (self.repeat, &self.kind) {
@@ -190,7 +190,7 @@ impl Field {
     }
 }
 
-/// The name of an enum's value; its number if it has none, as one of a later version.
+/// An enum value's name, or its number if unknown, e.g. from a newer version.
 #[inline]
 pub fn enum_value(names: &[(i32, String)], number: i32) -> Value {
     match names.iter().find(|(own, _)| *own == number) {

@@ -1,4 +1,4 @@
-//! Messages to values.
+//! Decodes messages into values.
 
 use flott_registry::Fault;
 use flott_registry::binary::{Input, with_sign};
@@ -7,23 +7,23 @@ use flott_registry::value::{Fields, Value};
 use super::plan::{Field, KeyKind, Kind, Message, Number, Plan, Repeat, enum_value};
 use super::wire::{Wire, skip, tag};
 
-/// Messages within one another.
+/// Maximum nesting depth.
 pub const DEPTH_MAX: usize = 64;
-/// Fields of a message and all within it, empty ones too: a message of two bytes has all that its type has.
+/// Maximum fields per message, including nested and absent ones: two bytes expand to all fields of a type.
 const FIELDS_MAX: usize = 4_000_000;
-/// Items for which there is room before they have been read.
+/// Maximum number of items to preallocate.
 const ROOM_MAX: usize = 1024;
 
 type Read<T> = Result<T, Fault>;
 
 impl Plan {
-    /// The value of a message.
+    /// Decodes a message.
     pub fn read(&self, message: &[u8]) -> Read<Value> {
         Reader { plan: self, fields_left: FIELDS_MAX }.message(0, &mut Input::new(message), None, DEPTH_MAX)
     }
 }
 
-/// Reads one message with all that lies within.
+/// Reads one message and its nested messages.
 struct Reader<'p> {
     plan: &'p Plan,
     fields_left: usize,
@@ -60,7 +60,7 @@ impl<'p> Reader<'p> {
             next = if field.repeat == Repeat::Once { place + 1 } else { place };
             let read = self.field(field, wire, &mut values[place], input, within);
             read.map_err(|fault| fault.in_field(message.names.get(place).unwrap_or_default()))?;
-            // Of several that exclude one another the last counts.
+            // The last field of a oneof wins.
             field.others.iter().for_each(|other| values[*other] = Value::Null);
         }
         let fields = Fields::new(message.names.clone(), values);
@@ -98,7 +98,7 @@ impl<'p> Reader<'p> {
                     return Err(wrong(input, wire));
                 }
                 let (key, value) = self.entry(field, keys, &mut input.part()?, depth)?;
-                // Of two with one key the last one is found.
+                // With duplicate keys, lookups find the last.
                 entries.push((key, value));
             }
             _ => return Err(input.fault("a list is no list")),
@@ -133,7 +133,7 @@ impl<'p> Reader<'p> {
         Ok((key.unwrap_or_else(|| missing.into()), value))
     }
 
-    /// The value of an entry that has none.
+    /// The default for a map entry without a value.
     fn default(&mut self, kind: &Kind, depth: usize) -> Read<Value> {
         Ok(match kind {
             Kind::Signed(_) | Kind::Unsigned(Number::Plain32 | Number::Fixed32) => Value::Int(0),
@@ -177,7 +177,7 @@ fn wrong(input: &Input<'_>, wire: Wire) -> Fault {
 }
 
 impl Kind {
-    /// How one value is written.
+    /// The wire type of a single value.
     #[inline]
     pub fn wire(&self) -> Wire {
         match self {
@@ -203,7 +203,7 @@ impl Number {
 #[inline]
 fn signed(number: Number, input: &mut Input<'_>) -> Read<i64> {
     Ok(match number {
-        // Longer ones are cut, as everywhere with Protobuf: a type may have been widened.
+        // Wider values are truncated, as usual in Protobuf: the type may have been widened.
         Number::Plain32 => (input.varint()? as i32).into(),
         Number::Plain64 => input.varint()? as i64,
         Number::ZigZag32 => {
@@ -248,7 +248,7 @@ fn read_key(keys: KeyKind, wire: Wire, input: &mut Input<'_>) -> Read<String> {
     })
 }
 
-/// A value that is no message.
+/// Reads a non-message value.
 #[inline]
 fn scalar(kind: &Kind, input: &mut Input<'_>) -> Read<Value> {
     Ok(match kind {

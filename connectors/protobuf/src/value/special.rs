@@ -1,13 +1,13 @@
-//! Messages that stand for a moment, a number or any value.
+//! Well-known types for times, numbers and dynamic values.
 
 use flott_registry::value::{Decimal, Fields, Interval, Moment, Names, Value};
 
-/// One that is read as what it stands for.
+/// A message type that is decoded as the value it represents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Special {
     Timestamp,
     Duration,
-    /// A value that may be missing.
+    /// A nullable value.
     Wrapper,
     /// Any JSON value, an object, and a list.
     Any,
@@ -45,7 +45,7 @@ impl Special {
         })
     }
 
-    /// What a message of this kind stands for.
+    /// Converts a message of this kind to its value.
     pub fn read(self, fields: Fields) -> Result<Value, String> {
         let whole = |name: &str| fields.get(name).and_then(Value::as_i64).unwrap_or_default();
         match self {
@@ -74,7 +74,7 @@ impl Special {
                 Ok(fields.into_values().pop().unwrap_or_default())
             }
             Special::Any => {
-                // `null_value` is a field as well; it is no number.
+                // `null_value` is a field too, but must not be read as a number.
                 let is_null = |name: &str| name == "null_value";
                 let given = fields.iter().find(|(name, value)| !is_null(name) && !value.is_null());
                 Ok(given.map(|(_, value)| value.clone()).unwrap_or_default())
@@ -82,7 +82,7 @@ impl Special {
         }
     }
 
-    /// The fields of the message for a value; `None` if it does not stand for this.
+    /// Converts a value to message fields; `None` if this kind cannot represent it.
     pub fn write(self, value: &Value, names: &Names) -> Option<Fields> {
         let fields = |values: Vec<(&str, Value)>| {
             let find =

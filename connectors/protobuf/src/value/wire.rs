@@ -3,7 +3,7 @@
 use flott_registry::Fault;
 use flott_registry::binary::{Input, put_varint};
 
-/// How a field is written.
+/// A field's wire type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wire {
     Varint,
@@ -28,7 +28,7 @@ pub fn put_tag(number: u32, wire: Wire, message: &mut Vec<u8>) {
     put_varint(u64::from(number) << 3 | wire, message);
 }
 
-/// Puts the length of what has been written since `begin` in front of it.
+/// Length-prefixes the bytes written since `begin`.
 pub fn put_len_at(begin: usize, message: &mut Vec<u8>) {
     let len = message.len() - begin;
     put_varint(len as u64, message);
@@ -37,7 +37,7 @@ pub fn put_len_at(begin: usize, message: &mut Vec<u8>) {
 
 type Read<T> = Result<T, Fault>;
 
-/// The number of a field, and how it is written.
+/// Reads a field number and wire type.
 #[inline]
 pub fn tag(input: &mut Input<'_>) -> Read<(u32, Wire)> {
     let tag = input.varint()?;
@@ -56,7 +56,7 @@ pub fn tag(input: &mut Input<'_>) -> Read<(u32, Wire)> {
     }
 }
 
-/// Passes over a field that nobody knows.
+/// Skips an unknown field.
 pub fn skip(input: &mut Input<'_>, number: u32, wire: Wire, depth: usize) -> Read<()> {
     match wire {
         Wire::Varint => input.varint().map(drop),

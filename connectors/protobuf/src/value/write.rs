@@ -1,4 +1,4 @@
-//! Values to messages.
+//! Encodes values into messages.
 
 use flott_registry::Fault;
 use flott_registry::binary::put_varint;
@@ -11,7 +11,7 @@ use super::wire::{Wire, put_len_at, put_tag};
 type Written = Result<(), Fault>;
 
 impl Plan {
-    /// Appends the message of a value.
+    /// Appends a value as a message.
     pub fn write(&self, value: &Value, message: &mut Vec<u8>) -> Written {
         self.put_message(0, value, message, DEPTH_MAX)
     }
@@ -38,13 +38,13 @@ impl Plan {
     fn put_fields(&self, message: &Message, value: &Value, bytes: &mut Vec<u8>, depth: usize) -> Written {
         for (at, field) in message.fields.iter().enumerate() {
             let name = message.names.get(at).unwrap_or_default();
-            // In the order of the schema as a rule.
+            // Fields are usually in schema order.
             let in_order = value
                 .as_record()
                 .filter(|fields| fields.names() == &message.names)
                 .and_then(|fields| fields.values().get(at));
             let Some(own) = in_order.or_else(|| value.get(name)) else { continue };
-            // What cannot be told from its absence is left out.
+            // Omit values that are indistinguishable from an absent field.
             if own.is_null()
                 || !field.has_presence && field.repeat == Repeat::Once && *own == message.absent[at]
             {
@@ -159,7 +159,7 @@ fn put_scalar(kind: &Kind, value: &Value, bytes: &mut Vec<u8>) -> Written {
             let short =
                 || i32::try_from(whole).map_err(|_| Fault::new(format!("{whole} does not fit 32 bits")));
             match number {
-                // Negative ones have ten bytes in either width.
+                // Negative values take ten bytes at either width.
                 Number::Plain32 => put_varint(i64::from(short()?) as u64, bytes),
                 Number::Plain64 => put_varint(whole as u64, bytes),
                 Number::ZigZag32 => {
