@@ -1,11 +1,11 @@
-//! What binary formats have in common: numbers of as many bytes as they need, and messages that are read with their bounds.
+//! Shared by binary formats: varints and bounds-checked message reading.
 
 use super::Fault;
 
-/// What is left of a message, or of a part of it.
+/// The unread rest of a message, or of a part of it.
 pub struct Input<'a> {
     rest: &'a [u8],
-    /// Where it ends in the whole message.
+    /// The end offset of `rest` in the whole message.
     end: usize,
 }
 
@@ -16,25 +16,25 @@ impl<'a> Input<'a> {
         Input { rest: message, end: message.len() }
     }
 
-    /// The bytes that are left.
+    /// The unread bytes.
     #[inline]
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// The place in the whole message.
+    /// The current offset in the whole message.
     #[inline]
     pub fn at(&self) -> usize {
         self.end - self.rest.len()
     }
 
-    /// What is wrong at this place.
+    /// An error at the current offset.
     #[cold]
     pub fn fault(&self, why: impl Into<String>) -> Fault {
         Fault::new(why).at(self.at())
     }
 
-    /// The next bytes.
+    /// Reads `len` bytes.
     #[inline]
     pub fn take(&mut self, len: usize) -> Result<&'a [u8], Fault> {
         match self.rest.split_at_checked(len) {
@@ -46,7 +46,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// The next bytes, of a number that is known.
+    /// Reads `N` bytes.
     #[inline]
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
         match self.rest.split_first_chunk() {
@@ -58,14 +58,14 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// A number.
+    /// Reads a varint.
     #[inline]
     pub fn varint(&mut self) -> Result<u64, Fault> {
         varint(&mut self.rest)
             .ok_or_else(|| self.fault("the message ends inside a number, or it has more than 64 bits"))
     }
 
-    /// A part with its length in front.
+    /// Reads a length-prefixed part.
     #[inline]
     pub fn part(&mut self) -> Result<Input<'a>, Fault> {
         let len = self.varint()?;
@@ -74,10 +74,10 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Takes a number off the front: seven bits a byte, the lowest first.
+/// Consumes a varint: seven bits per byte, least significant first.
 #[inline]
 pub fn varint(rest: &mut &[u8]) -> Option<u64> {
-    // One byte, as most are.
+    // The common case: one byte.
     if let [byte, behind @ ..] = *rest
         && *byte < 0x80
     {
@@ -88,7 +88,7 @@ pub fn varint(rest: &mut &[u8]) -> Option<u64> {
     for (at, byte) in rest.iter().take(10).enumerate() {
         number |= u64::from(byte & 0x7f) << (7 * at);
         if *byte < 0x80 {
-            // The tenth has one bit left.
+            // The tenth byte holds only one bit.
             if at == 9 && *byte > 1 {
                 return None;
             }
@@ -99,7 +99,7 @@ pub fn varint(rest: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// Appends a number.
+/// Appends a varint.
 #[inline]
 pub fn put_varint(mut number: u64, message: &mut Vec<u8>) {
     while number >= 0x80 {
@@ -109,13 +109,13 @@ pub fn put_varint(mut number: u64, message: &mut Vec<u8>) {
     message.push(number as u8);
 }
 
-/// The number with a sign that a number stands for: 0, -1, 1, -2 and so on.
+/// Zigzag decoding: 0, -1, 1, -2 and so on.
 #[inline]
 pub fn with_sign(number: u64) -> i64 {
     (number >> 1) as i64 ^ -((number & 1) as i64)
 }
 
-/// The number that stands for one with a sign.
+/// Zigzag encoding.
 #[inline]
 pub fn without_sign(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)) as u64

@@ -15,22 +15,23 @@ use crate::client::{Call, Lookup, Registry};
 use crate::frame::split_frame;
 use crate::schema::Registered;
 
-/// Schemas that a task keeps in the form it reads by.
+/// Maximum prepared schemas that a task caches.
 const SCHEMAS_MAX: usize = 1000;
-/// How long an id counts as unknown: a schema may reach one registry of several later than its first messages do the job.
+/// How long an id is cached as unknown: a schema may reach a registry instance after its first messages reach
+/// the job.
 const UNKNOWN_FOR: Duration = Duration::from_secs(1);
 
-/// How the message behind the id is decoded.
+/// Decodes the payload after the schema id.
 pub trait Body: 'static {
-    /// What comes out.
+    /// The decoded record type.
     type Record: Record;
-    /// A schema in the form that this format reads by.
+    /// A schema prepared for decoding.
     type Schema: 'static;
 
-    /// Makes ready to read by a schema. An error counts for every message with it.
+    /// Prepares a schema for decoding. An error applies to every message with that schema.
     fn prepare(&self, schema: &Registered) -> Result<Self::Schema, String>;
 
-    /// Appends what a message holds. After an error nothing is appended.
+    /// Appends a message's records, or nothing on error.
     fn decode(
         &mut self,
         schema: &Self::Schema,
@@ -42,17 +43,17 @@ pub trait Body: 'static {
 /// Why messages with an id cannot be decoded.
 struct Unusable {
     why: String,
-    /// Until then, if the registry may have a schema for it later.
+    /// When this entry expires, if the registry may get the schema later.
     until: Option<Instant>,
 }
 
 type Prepared<B> = Rc<Result<<B as Body>::Schema, Unusable>>;
 
-/// Reads the id in front of each message, gets the schema once, and has [`Body`] decode the rest.
+/// Reads each message's id prefix, fetches the schema once, and lets [`Body`] decode the rest.
 pub struct RegistryDecoder<B: Body> {
     registry: Registry,
     body: B,
-    /// The schema of the message before, which is that of the next one as a rule.
+    /// The previous message's schema, which the next one usually shares.
     last: Option<(u64, Prepared<B>)>,
     schemas: std::collections::HashMap<u64, Prepared<B>>,
     wanted: Option<(u64, Call<Lookup>)>,
@@ -64,7 +65,7 @@ impl<B: Body> RegistryDecoder<B> {
         RegistryDecoder { registry, body, last: None, schemas: Default::default(), wanted: None }
     }
 
-    /// Decodes a message whose id stands elsewhere, as in a header.
+    /// Decodes a message whose id is carried elsewhere, such as in a header.
     #[inline]
     pub fn decode_with_id(
         &mut self,
@@ -89,7 +90,7 @@ impl<B: Body> RegistryDecoder<B> {
         }
     }
 
-    /// Whether the schema is there; asks for it if not.
+    /// Returns whether the schema is cached, and requests it if not.
     #[cold]
     fn turn_to(&mut self, id: u64) -> bool {
         if let Some(schema) = self.schemas.get(&id) {
@@ -121,7 +122,7 @@ impl<B: Body> MessageDecoder for RegistryDecoder<B> {
                 why: format!("schema id {id} of the registry {}: {why}", self.registry.url()),
                 until: None,
             }),
-            // The message is bad, not the job: what is done with it is up to the user.
+            // This is a bad record, not a job failure: the user's policy applies.
             Lookup::Unknown(why) => Err(Unusable { why, until: Some(Instant::now() + UNKNOWN_FOR) }),
         };
         if self.schemas.len() >= SCHEMAS_MAX {

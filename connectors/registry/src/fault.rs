@@ -1,12 +1,12 @@
-//! Where in a message or a record something is wrong.
+//! Errors with a location in a message or record.
 
 use std::fmt::{self, Display, Write};
 
 #[derive(Debug)]
 struct Inner {
-    /// From the inside to the outside.
+    /// Innermost first.
     path: Vec<Part>,
-    /// The byte, where there is one.
+    /// The byte offset, if any.
     byte: Option<usize>,
     why: String,
 }
@@ -17,33 +17,33 @@ enum Part {
     Item(usize),
 }
 
-/// What is wrong, and where. It goes from the inside to the outside, and each part that it passes adds its name.
+/// An error and its location. Each enclosing part adds its name as the error propagates.
 // Boxed, since it is rare and large.
 #[derive(Debug)]
 pub struct Fault(Box<Inner>);
 
 impl Fault {
-    /// For this reason.
+    /// Creates an error with this reason.
     #[cold]
     pub fn new(why: impl Into<String>) -> Fault {
         Fault(Box::new(Inner { path: Vec::new(), byte: None, why: why.into() }))
     }
 
-    /// At this byte, unless an inner one is known.
+    /// Sets the byte offset, unless already set.
     #[cold]
     pub fn at(mut self, byte: usize) -> Fault {
         self.0.byte.get_or_insert(byte);
         self
     }
 
-    /// In this field.
+    /// Adds the enclosing field.
     #[cold]
     pub fn in_field(mut self, name: &str) -> Fault {
         self.0.path.push(Part::Field(name.into()));
         self
     }
 
-    /// In the item with this number, from 0.
+    /// Adds the enclosing item's zero-based index.
     #[cold]
     pub fn in_item(mut self, at: usize) -> Fault {
         self.0.path.push(Part::Item(at));

@@ -1,13 +1,13 @@
-//! What stands in front of a message: a zero, and the id of its schema.
+//! The message prefix: a zero byte and the schema id.
 
 use flott_connectors::bad_record::Undecodable;
 
-/// How long the id in front of a message is.
+/// The width of the schema id in a message prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Frame {
     /// Four bytes: Confluent's clients, and Apicurio's since version 3.
     Short,
-    /// Eight bytes: Apicurio's clients before.
+    /// Eight bytes: Apicurio's clients before version 3.
     Long,
 }
 
@@ -15,7 +15,7 @@ pub enum Frame {
 const MAGIC: u8 = 0;
 
 impl Frame {
-    /// How many bytes stand in front of the message itself.
+    /// The prefix length in bytes.
     pub const fn size(self) -> usize {
         match self {
             Frame::Short => 5,
@@ -40,7 +40,7 @@ impl Frame {
     }
 }
 
-/// The id of a message's schema, and the message behind it.
+/// Splits a message into schema id and payload.
 #[inline]
 pub fn split_frame(frame: Frame, message: &[u8]) -> Result<(u64, &[u8]), Undecodable> {
     match (frame, message) {
@@ -72,8 +72,8 @@ fn no_frame(frame: Frame, message: &[u8]) -> Undecodable {
     })
 }
 
-/// The global id in the headers of a message, where Apicurio's clients write it if they are told to; `header` finds the value of a header.
-/// Decoders take it with `decode_with_id`.
+/// The global id from a message's headers, where Apicurio's clients can be configured to write it; `header`
+/// looks up a header value. Pass the id to a decoder's `decode_with_id`.
 pub fn id_in_headers<'a>(header: impl Fn(&str) -> Option<&'a [u8]>) -> Option<u64> {
     let value = header("apicurio.value.globalId").or_else(|| header("apicurio.key.globalId"))?;
     value.try_into().ok().map(u64::from_be_bytes)

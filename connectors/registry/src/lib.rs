@@ -1,11 +1,11 @@
-//! Schemas of messages from a registry, and what formats with such schemas share.
+//! Message schemas from a registry, and code shared by the formats that use them.
 //!
-//! [`Registry`] says where the registry is and who we are. [`RegistryDecoder`] and [`Registration`] put it under any format: they read and
-//! write the id in front of a message, and get the schema on a thread of the registry's own, never on the thread of a task. [`value`] holds
-//! records whose fields are known only when the job runs.
+//! [`Registry`] holds the address and credentials. [`RegistryDecoder`] and [`Registration`] add registry
+//! support to any format: they read and write the id prefix, and fetch schemas on the registry client's
+//! thread, never on a task thread. [`value`] holds records whose fields are known only at run time.
 //!
-//! Who may call it: the formats Avro and Protobuf, and job authors who name a registry. What must never happen here: a request to an address
-//! that the user has not given.
+//! Used by the Avro and Protobuf formats, and by job authors who configure a registry. Must never contact an
+//! address that the user did not configure.
 
 pub mod binary;
 mod client;
@@ -17,7 +17,7 @@ mod schema;
 mod subject;
 pub mod value;
 
-/// Its examples are compiled.
+/// Compiles the manual's examples.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Manual;

@@ -1,4 +1,4 @@
-//! The id in front of messages that are written.
+//! The schema id prefix of outgoing messages.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,36 +9,36 @@ use flott_schema::{Error, Result};
 use crate::client::{Call, Registry};
 use crate::schema::Draft;
 
-/// The schema of a sink in a registry. Each task has a clone; the registry is asked once.
+/// A sink's schema registration. Each task has a clone; the registry is queried once.
 pub struct Registration {
     registry: Registry,
     subject: String,
     draft: Draft,
     has_to_be_there: bool,
-    /// What stands in front of every message, once the id is known.
+    /// The message prefix, once the id is known.
     frame: Option<Vec<u8>>,
     call: Option<Call<u64>>,
 }
 
 impl Registration {
-    /// Has `draft` registered under `subject` before the first message.
+    /// Registers `draft` under `subject` before the first message.
     pub fn new(registry: Registry, subject: String, draft: Draft) -> Self {
         Registration { registry, subject, draft, has_to_be_there: false, frame: None, call: None }
     }
 
-    /// Does not register anything: the schema has to be there.
+    /// Disables registration: the schema must already be registered.
     #[must_use]
     pub fn has_to_be_there(mut self) -> Self {
         self.has_to_be_there = true;
         self
     }
 
-    /// Refuses settings that make no sense.
+    /// Rejects invalid settings.
     pub fn check(&self) -> Result<()> {
         self.registry.check()
     }
 
-    /// What stands in front of every message; `None` until `poll_ready` is ready.
+    /// The message prefix; `None` until `poll_ready` is ready.
     #[inline]
     pub fn frame(&self) -> Option<&[u8]> {
         self.frame.as_deref()

@@ -1,4 +1,4 @@
-//! Schemas as a registry keeps them.
+//! Schemas as a registry stores them.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// As registries spell it.
+    /// The name that registries use.
     pub fn word(self) -> &'static str {
         match self {
             Kind::Avro => "AVRO",
@@ -23,7 +23,7 @@ impl Kind {
         }
     }
 
-    /// What a registry says; Avro if it says nothing.
+    /// Parses a registry's schema type, which defaults to Avro.
     pub(crate) fn from_word(word: Option<&str>) -> Option<Kind> {
         match word {
             None | Some("") => Some(Kind::Avro),
@@ -44,17 +44,17 @@ impl fmt::Display for Kind {
     }
 }
 
-/// A schema that the registry has.
+/// A registered schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Registered {
-    /// Its id, as it stands in messages.
+    /// The id used in messages.
     pub id: u64,
-    /// Its language.
+    /// The schema language.
     pub kind: Kind,
-    /// Its text.
+    /// The schema text.
     pub text: String,
-    /// The schemas that it refers to, and theirs; one stands behind those that it needs.
+    /// The transitive references, dependencies first.
     pub references: Vec<Referenced>,
 }
 
@@ -62,20 +62,20 @@ pub struct Registered {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Referenced {
-    /// What the other one calls it: a full name in Avro, an imported file in Protobuf.
+    /// The reference name: a full name in Avro, an imported file in Protobuf.
     pub name: String,
-    /// Its text.
+    /// The schema text.
     pub text: String,
 }
 
-/// Where the registry has a schema that another one refers to.
+/// The registry location of a referenced schema.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Reference {
-    /// What the other one calls it.
+    /// The name used by the referring schema.
     pub name: String,
     /// The subject under which it is registered.
     pub subject: String,
-    /// Its version there.
+    /// The version within the subject.
     pub version: i32,
 }
 
@@ -83,21 +83,21 @@ pub struct Reference {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Draft {
-    /// Its language.
+    /// The schema language.
     pub kind: Kind,
-    /// Its text.
+    /// The schema text.
     pub text: String,
-    /// What it refers to, where that is registered.
+    /// References that are already registered.
     pub references: Vec<Reference>,
-    /// What it refers to, and has to be registered before it.
+    /// References that must be registered first.
     pub imports: Vec<Import>,
 }
 
-/// A schema that another one refers to, and that comes with it.
+/// A referenced schema supplied with the schema that imports it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Import {
-    /// What the other one calls it.
+    /// The name used by the importing schema.
     pub name: String,
     /// The subject under which it is registered.
     pub subject: String,
@@ -106,26 +106,26 @@ pub struct Import {
 }
 
 impl Import {
-    /// A schema that another one calls `name`.
+    /// A schema imported as `name`.
     pub fn new(name: impl Into<String>, subject: impl Into<String>, draft: Draft) -> Self {
         Import { name: name.into(), subject: subject.into(), draft }
     }
 }
 
 impl Draft {
-    /// One that refers to no other.
+    /// A draft without references.
     pub fn new(kind: Kind, text: impl Into<String>) -> Self {
         Draft { kind, text: text.into(), references: Vec::new(), imports: Vec::new() }
     }
 
-    /// The same, with schemas that it refers to.
+    /// Adds imported schemas.
     #[must_use]
     pub fn importing(mut self, imports: impl IntoIterator<Item = Import>) -> Self {
         self.imports.extend(imports);
         self
     }
 
-    /// The same, which refers to these.
+    /// Adds references to registered schemas.
     #[must_use]
     pub fn referring_to(mut self, references: impl IntoIterator<Item = Reference>) -> Self {
         self.references.extend(references);

@@ -1,10 +1,10 @@
-//! Under which name a schema is registered.
+//! The name under which a schema is registered.
 
-/// The subject of a schema, by the strategies that Confluent's clients know.
+/// A schema's subject, following Confluent's subject name strategies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Subject {
-    /// This one.
+    /// An explicit name.
     Named(String),
     /// The full name of the record: `com.acme.Order`.
     Record,
@@ -13,7 +13,7 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// The values of a topic: `orders-value`. What most people have.
+    /// The values of a topic: `orders-value`. The usual choice.
     pub fn topic(topic: &str) -> Self {
         Subject::Named(format!("{topic}-value"))
     }

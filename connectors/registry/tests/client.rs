@@ -1,4 +1,5 @@
-//! What the client does when a registry refuses, is slow or away. The registries of these tests are sockets of their own.
+//! Client behavior when a registry rejects requests, is slow or is down. The tests mock registries on their
+//! own sockets.
 
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
@@ -89,7 +90,7 @@ fn it_ends_with_the_last_that_waits() {
         std::thread::sleep(Duration::from_millis(5));
     }
     drop(call);
-    // At most one more was on its way.
+    // At most one more request was in flight.
     std::thread::sleep(Duration::from_millis(50));
     let asked = mock.asked().len();
     std::thread::sleep(Duration::from_millis(1000));
@@ -98,7 +99,7 @@ fn it_ends_with_the_last_that_waits() {
 
 #[test]
 fn an_id_that_was_unknown_is_asked_for_again() {
-    /// Gives the text of its schema for each message.
+    /// Decodes each message to its schema's text.
     struct Texts;
     impl Body for Texts {
         type Record = String;

@@ -1,4 +1,4 @@
-//! The client with a real registry, by both of its APIs.
+//! The client against a real registry, through both APIs.
 
 use flott_registry::{Draft, Import, Kind, Lookup, Registry};
 
@@ -28,7 +28,7 @@ fn registers_and_finds(registry: &Registry, subject: &str) {
         Draft::new(Kind::Avro, MONEY),
     )]);
     let id = registry.register(subject, draft.clone()).wait().unwrap();
-    // As another process does.
+    // A fresh client, as in another process.
     let fresh = registry.clone().timeout(std::time::Duration::from_secs(20));
     assert_eq!(fresh.register(subject, draft.clone()).wait().unwrap(), id);
     assert_eq!(fresh.find(subject, draft).wait().unwrap(), id);

@@ -1,5 +1,5 @@
-//! A registry behind TLS, whose certificate comes from an authority of one's own. The server is that of the command `openssl`; without it the test is
-//! left out.
+//! A registry behind TLS, with a certificate from a private CA. The `openssl` command is the server; the test
+//! is skipped without it.
 
 use std::net::TcpStream;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What an answer of a registry means.
+//! Interprets registry responses.
 
 use std::time::Duration;
 
@@ -6,19 +6,19 @@ use serde::Deserialize;
 
 use flott_schema::{Error, ErrorKind};
 
-/// The first pause before a request is repeated, and the longest.
+/// Initial and maximum retry backoff.
 const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
-/// Characters of an answer that an error shows.
+/// Maximum response characters shown in an error.
 const SHOWN_MAX: usize = 500;
 
-/// What the registry said.
+/// A registry response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub status: u16,
     pub text: String,
 }
 
-/// How a registry says no: Confluent's code with its message; Apicurio has the same names for other codes.
+/// An error body: Confluent's code and message. Apicurio uses the same fields with different codes.
 #[derive(Debug, Default, Deserialize)]
 struct Refusal {
     #[serde(default)]
@@ -32,7 +32,7 @@ impl Answer {
         (200..300).contains(&self.status)
     }
 
-    /// Whether the same request may be answered later.
+    /// Whether a retry may succeed.
     pub fn is_passing(&self) -> bool {
         matches!(self.status, 408 | 429 | 500 | 502 | 503 | 504) && !self.is_incompatible()
     }
@@ -41,7 +41,7 @@ impl Answer {
         self.status == 404
     }
 
-    /// Some registries answer so with 500 where the schema itself is the reason.
+    /// Some registries report an incompatible schema with status 500.
     fn is_incompatible(&self) -> bool {
         self.status == 409 || self.refusal().error_code == 409
     }
@@ -50,7 +50,7 @@ impl Answer {
         serde_json::from_str(&self.text).unwrap_or_default()
     }
 
-    /// The reason in the registry's own words.
+    /// The registry's error message.
     pub fn reason(&self) -> String {
         let refusal = self.refusal();
         let text = if refusal.message.is_empty() { self.text.trim() } else { refusal.message.trim() };
@@ -62,7 +62,7 @@ impl Answer {
         }
     }
 
-    /// An error that says what to do. `what` was asked for: `schema id 7`, `subject 'orders-value'`.
+    /// An error with a remedy. `what` names the resource: `schema id 7`, `subject 'orders-value'`.
     pub fn error(&self, url: &str, what: &str) -> Error {
         let reason = self.reason();
         let (kind, remedy) = match self.status {
@@ -92,7 +92,7 @@ impl Answer {
     }
 }
 
-/// How long to wait before the attempt with this number, from 1.
+/// The backoff before `attempt`, counted from 1.
 pub(crate) fn pause_before(attempt: u32) -> Duration {
     let [first, longest] = PAUSES;
     first.saturating_mul(1 << attempt.saturating_sub(1).min(16)).min(longest)

@@ -27,7 +27,7 @@ struct Reference {
     name: String,
 }
 
-/// A schema with what it refers to.
+/// A schema with its references.
 #[derive(Serialize)]
 struct Extended<'a> {
     content: &'a str,
@@ -82,7 +82,7 @@ fn look_up(http: &mut Http, subject: &str, draft: &Draft) -> Result<Meta> {
     read(http, &what, &answer)
 }
 
-/// What a schema refers to, with the versions that this has in the registry.
+/// A schema's references, with their registry versions.
 fn references_of(
     http: &mut Http,
     draft: &Draft,
@@ -91,7 +91,7 @@ fn references_of(
     let reference = |name: &str, subject: &str, version: String| {
         let (group, artifact) = split(subject);
         Reference {
-            // In references the group of those without one has no name.
+            // References leave the default group unnamed.
             group_id: (group != "default").then(|| group.into()),
             artifact_id: artifact.into(),
             version: Some(version),
@@ -124,7 +124,7 @@ fn content(http: &Http, what: &str, answer: Answer) -> Result<String> {
 
 fn references(http: &mut Http, what: &str, path: &str) -> Result<Vec<Pointer>> {
     let answer = get(http, what, format!("{path}/references"))?;
-    // Releases before references do not know the question.
+    // Releases that predate references lack this endpoint.
     if answer.is_missing() {
         return Ok(Vec::new());
     }
@@ -159,7 +159,7 @@ fn artifact(subject: &str) -> String {
     format!("/groups/{}/artifacts/{}", in_path(group), in_path(name))
 }
 
-/// The API gives the text without its type; only Protobuf's is no JSON.
+/// The API returns the schema without its type; only Protobuf schemas are not JSON.
 fn guess(text: &str) -> Kind {
     let begins_as_json = text.trim_start().starts_with(['{', '[', '"']);
     match begins_as_json {

@@ -1,9 +1,9 @@
-//! The schemas that were asked for last.
+//! A cache of recently requested schemas.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 
-/// Keeps a number of values; the oldest makes room.
+/// A bounded cache that evicts the oldest entry.
 pub(crate) struct Cache<K, V> {
     values: HashMap<K, V>,
     order: VecDeque<K>,

@@ -23,7 +23,7 @@ struct Stored {
 #[derive(Serialize)]
 struct New<'a> {
     schema: &'a str,
-    // Registries from before there were others know Avro without its name only.
+    // Old Avro-only registries require the type to be omitted.
     #[serde(rename = "schemaType", skip_serializing_if = "Option::is_none")]
     kind: Option<&'a str>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
@@ -65,7 +65,7 @@ pub fn find(http: &mut Http, subject: &str, draft: &Draft) -> Result<u64> {
     version(http, subject, draft, &references).map(|found| found.id)
 }
 
-/// Where a schema of the job is.
+/// The registry id and version of a job's schema.
 #[derive(Deserialize)]
 struct Version {
     id: u64,
@@ -77,7 +77,7 @@ fn version(http: &mut Http, subject: &str, draft: &Draft, references: &[Referenc
     post(http, &what, format!("/subjects/{}", in_path(subject)), draft, references)
 }
 
-/// What a schema refers to, with the versions that this has in the registry.
+/// A schema's references, with their registry versions.
 fn references(http: &mut Http, draft: &Draft, registers: bool) -> Result<Vec<Reference>> {
     let mut all = draft.references.clone();
     for import in &draft.imports {

@@ -1,4 +1,4 @@
-//! A request, repeated while the registry is away.
+//! HTTP requests, retried while the registry is unavailable.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,15 +14,15 @@ use super::answers::{Answer, pause_before};
 use super::service::Line;
 use super::settings::Settings;
 
-/// How long one attempt may take.
+/// Timeout per attempt.
 const ATTEMPT: Duration = Duration::from_secs(10);
-/// The longest answer.
+/// Maximum response size.
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
 
-/// What is asked.
+/// A request.
 pub(crate) struct Question {
     pub method: Method,
-    /// Behind the address that the user gave.
+    /// Appended to the configured URL.
     pub path: String,
     pub headers: Vec<(&'static str, String)>,
     pub body: Option<String>,
@@ -43,10 +43,10 @@ impl Question {
     }
 }
 
-/// What came of one attempt.
+/// The outcome of one attempt.
 enum Tried {
     Answered(Answer),
-    /// It may go better later.
+    /// A transient failure.
     Away(String),
     Failed(String),
 }
@@ -66,7 +66,7 @@ impl Http {
         &self.settings.url
     }
 
-    /// The answer to a question about `what`, of whatever status.
+    /// Sends a request about `what` and returns the response, whatever its status.
     pub fn ask(&mut self, what: &str, question: &Question) -> Result<Answer> {
         let agent = match &self.agent {
             Some(agent) => agent.clone(),
@@ -138,7 +138,7 @@ impl Http {
     }
 }
 
-/// Whether an attempt that gave no answer is worth another.
+/// Decides whether to retry an attempt that got no response.
 fn failed(error: &ureq::Error) -> Tried {
     let is_tls = match error {
         ureq::Error::Io(error) => error.kind() == std::io::ErrorKind::InvalidData,
@@ -158,7 +158,7 @@ fn agent(settings: &Settings) -> Result<Agent> {
     let tls = TlsConfig::builder().root_certs(roots(settings)?).build();
     let config = Agent::config_builder()
         .http_status_as_error(false)
-        // Only the address that the user gave is asked.
+        // Contact only the configured address.
         .proxy(None)
         .max_redirects(0)
         .max_redirects_will_error(false)
@@ -167,7 +167,7 @@ fn agent(settings: &Settings) -> Result<Agent> {
     Ok(config.new_agent())
 }
 
-/// Who may vouch for the registry.
+/// The trusted root certificates.
 pub(crate) fn roots(settings: &Settings) -> Result<RootCerts> {
     let Some(path) = &settings.ca_certificates else { return Ok(RootCerts::WebPki) };
     let name = format!("file of certificates '{}'", path.display());

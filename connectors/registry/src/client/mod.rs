@@ -1,8 +1,8 @@
-//! The client of a registry.
+//! The registry client.
 //!
-//! `settings`: what users say. `service`: the thread on which requests run, and what waits for them. `requests`: what is asked; `confluent`,
-//! `apicurio`: how, in each API.
-//! `http`: one request, repeated while the registry is away. `answers`: what an answer means, without I/O. `cache`: schemas that it has had.
+//! `settings`: user configuration. `service`: the request thread and its futures. `requests`: the operations;
+//! `confluent`, `apicurio`: their implementation per API. `http`: one request, retried while the registry is
+//! unavailable. `answers`: response handling, without I/O. `cache`: fetched schemas.
 
 mod answers;
 mod apicurio;

@@ -1,4 +1,4 @@
-//! What is asked of a registry, whatever its API.
+//! Registry operations, independent of the API.
 
 use std::sync::Arc;
 
@@ -15,28 +15,28 @@ use super::settings::{Api, Settings};
 use super::{apicurio, confluent};
 use crate::schema::{Draft, Referenced, Registered};
 
-/// Schemas that are kept.
+/// Schema cache capacity.
 const SCHEMAS_MAX: usize = 1000;
-/// Schemas that one may refer to, with all that these refer to.
+/// Maximum transitive references of a schema.
 const REFERENCES_MAX: usize = 200;
 
-/// What a registry knows of an id.
+/// The result of looking up a schema id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
-    /// This schema.
+    /// The schema was found.
     Found(Arc<Registered>),
-    /// Nothing, for this reason.
+    /// Not found, with the reason.
     Unknown(String),
 }
 
-/// Where a schema is that another one refers to.
+/// The location of a referenced schema.
 pub(crate) struct Pointer {
     pub name: String,
-    /// Its path in the API.
+    /// The API path.
     pub path: String,
 }
 
-/// Requests of one registry, with what it has answered before.
+/// Requests to one registry, with cached responses.
 pub(crate) struct Requests {
     http: Http,
     api: Api,
@@ -75,7 +75,7 @@ impl Requests {
         })
     }
 
-    /// Not kept: it may be another one the next time.
+    /// Not cached: the latest version may change.
     pub fn latest(&mut self, subject: &str) -> Result<Arc<Registered>> {
         let schema = match self.api {
             Api::Confluent => confluent::latest(&mut self.http, subject)?,
@@ -98,7 +98,7 @@ impl Requests {
         })
     }
 
-    /// The id of a schema; all tasks of a sink ask for the same.
+    /// A schema's id, cached because all tasks of a sink request the same one.
     fn known(
         &mut self,
         subject: &str,
@@ -115,7 +115,7 @@ impl Requests {
     }
 }
 
-/// A good answer's content.
+/// Parses the body of a successful response.
 pub(crate) fn read<T: DeserializeOwned>(http: &Http, what: &str, answer: &Answer) -> Result<T> {
     if !answer.is_good() {
         return Err(answer.error(http.url(), what));
@@ -129,13 +129,13 @@ pub(crate) fn read<T: DeserializeOwned>(http: &Http, what: &str, answer: &Answer
     })
 }
 
-/// A name in a path.
+/// Percent-encodes a path segment.
 pub(crate) fn in_path(name: &str) -> String {
     const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
     utf8_percent_encode(name, PLAIN).to_string()
 }
 
-/// Fetches what a schema refers to, and what that refers to; what is needed by another stands in front of it.
+/// Fetches a schema's transitive references, dependencies first.
 pub(crate) fn follow(
     http: &mut Http,
     pointers: Vec<Pointer>,
@@ -170,7 +170,7 @@ pub(crate) fn follow(
     Ok(found)
 }
 
-/// A question without a body.
+/// Sends a GET request.
 pub(crate) fn get(http: &mut Http, what: &str, path: String) -> Result<Answer> {
     http.ask(what, &Question::get(path))
 }

@@ -1,4 +1,4 @@
-//! The thread on which requests run, and what waits for their answers.
+//! The request thread, and futures for its responses.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -12,18 +12,18 @@ use flott_schema::{Error, ErrorKind, Result};
 use super::requests::Requests;
 use super::settings::Settings;
 
-/// Requests that may wait. A task has one at a time.
+/// Maximum queued requests. A task has one at a time.
 const WAITING_MAX: usize = 10_000;
 
 type Work = Box<dyn FnOnce(&mut Requests) + Send>;
 
-/// Runs requests one after the other, on a thread that begins with the first and ends with the service.
+/// Runs requests sequentially, on a thread that starts with the first request and ends with the service.
 pub(crate) struct Service {
     settings: Settings,
     line: Arc<Line>,
 }
 
-/// What waits for the thread.
+/// The thread's request queue.
 pub(crate) struct Line {
     state: Mutex<State>,
     changed: Condvar,
@@ -41,7 +41,7 @@ impl Service {
         Service { settings, line: Arc::new(Line { state: Mutex::new(state), changed: Condvar::new() }) }
     }
 
-    /// Has `work` done on the thread.
+    /// Runs `work` on the thread.
     pub fn ask<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&mut Requests) -> Result<T> + Send + 'static,
@@ -57,7 +57,7 @@ impl Service {
             return call;
         }
         state.waiting.push_back(Box::new(move |requests| {
-            // Who asked may have ended meanwhile.
+            // The caller may be gone by now.
             if answer.is_wanted() {
                 let given = work(requests);
                 answer.give(given);
@@ -68,7 +68,7 @@ impl Service {
             let thread = std::thread::Builder::new().name("schema-registry".into());
             match thread.spawn(move || serve(settings, line)) {
                 Ok(_) => state.has_thread = true,
-                // Dropped work answers for itself.
+                // Dropping the work completes its call.
                 Err(_) => state.waiting.clear(),
             }
         }
@@ -91,7 +91,7 @@ impl Line {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The next request; `None` at the end.
+    /// The next request; `None` on shutdown.
     fn next(&self) -> Option<Work> {
         let state = self.lock();
         let mut state = self
@@ -101,7 +101,7 @@ impl Line {
         state.waiting.pop_front()
     }
 
-    /// Waits, unless the service ends; answers whether it goes on.
+    /// Sleeps, waking early on shutdown. Returns whether the service is still running.
     pub fn pause(&self, time: Duration) -> bool {
         let state = self.lock();
         let (state, _) = self
@@ -113,7 +113,7 @@ impl Line {
 }
 
 fn serve(settings: Settings, line: Arc<Line>) {
-    /// Lets the next request begin a thread if this one ends by a bug.
+    /// Lets the next request start a new thread if this one panics.
     struct End(Arc<Line>);
     impl Drop for End {
         fn drop(&mut self) {
@@ -129,11 +129,11 @@ fn serve(settings: Settings, line: Arc<Line>) {
     }
 }
 
-/// An answer that is on its way. Tasks poll it; a program may [`wait`](Call::wait) for it.
+/// A pending response. Tasks poll it; a program may [`wait`](Call::wait) for it.
 #[must_use]
 pub struct Call<T> {
     waited: Arc<Mutex<Waited<T>>>,
-    /// Does not end before the answer is there or nobody wants it.
+    /// Keeps the service alive until the response arrives or the call is dropped.
     _service: Arc<Service>,
 }
 
@@ -150,7 +150,7 @@ impl<T> Answer<T> {
         Arc::strong_count(&self.0) > 1
     }
 
-    /// The first answer counts.
+    /// The first result wins.
     fn give(&self, answer: Result<T>) {
         let mut waited = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Waited::Open(waker) = &mut *waited {
@@ -187,7 +187,7 @@ impl<T> Future for Call<T> {
 }
 
 impl<T> Call<T> {
-    /// Waits for the answer, on this thread: for programs that look at a registry before their job begins.
+    /// Blocks until the response arrives; for programs that query a registry before their job starts.
     pub fn wait(mut self) -> Result<T> {
         struct Unpark(std::thread::Thread);
         impl Wake for Unpark {

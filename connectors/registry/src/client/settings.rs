@@ -1,4 +1,4 @@
-//! Where a registry is, and who we are to it.
+//! A registry's address and credentials.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -13,10 +13,10 @@ use super::service::{Call, Service};
 use crate::frame::Frame;
 use crate::schema::{Draft, Registered};
 
-/// How long an answer is waited for, with all repetitions, unless the user says otherwise.
+/// Default request timeout, including retries.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A schema registry. Clones share one thread for requests, and the schemas that it has fetched.
+/// A schema registry. Clones share one request thread and its schema cache.
 ///
 /// ```
 /// use flott_registry::Registry;
@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 #[must_use]
 pub struct Registry {
     settings: Settings,
-    /// Made anew with each setting, so that no other settings are in use.
+    /// Recreated on every settings change, so that it never uses stale settings.
     service: Arc<Service>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) enum Api {
 #[derive(Clone)]
 pub(crate) struct Settings {
     pub api: Api,
-    /// Without user, password and slashes at its end.
+    /// Without credentials or trailing slashes.
     pub url: String,
     pub authorization: Option<String>,
     pub ca_certificates: Option<PathBuf>,
@@ -52,8 +52,8 @@ pub(crate) struct Settings {
 }
 
 impl Registry {
-    /// One that speaks Confluent's API: Confluent's own, Karapace, Redpanda's, and Apicurio under `/apis/ccompat/v6` or `/apis/ccompat/v7`.
-    /// `https://user:password@host` is understood too.
+    /// A registry with Confluent's API: Confluent, Karapace, Redpanda, or Apicurio under `/apis/ccompat/v6`
+    /// or `/apis/ccompat/v7`. Also accepts `https://user:password@host`.
     pub fn new(url: impl AsRef<str>) -> Self {
         Registry::from_settings(Settings::new(Api::Confluent, Frame::Short, url.as_ref()))
     }
@@ -73,42 +73,42 @@ impl Registry {
         Registry::from_settings(self.settings)
     }
 
-    /// A user and a password. To Confluent Cloud these are key and secret.
+    /// Sets user and password. For Confluent Cloud, these are the key and secret.
     pub fn basic_auth(self, user: &str, password: &str) -> Self {
         self.with(|settings| settings.authorization = Some(basic(user, password)))
     }
 
-    /// A token.
+    /// Authenticates with a bearer token.
     pub fn bearer_token(self, token: &str) -> Self {
         self.with(|settings| settings.authorization = Some(format!("Bearer {token}")))
     }
 
-    /// A file in PEM form: the authorities that may vouch for the registry, in place of the public ones.
+    /// A PEM file of CA certificates to trust instead of the public ones.
     pub fn ca_certificates(self, path: impl Into<PathBuf>) -> Self {
         self.with(|settings| settings.ca_certificates = Some(path.into()))
     }
 
-    /// How long an answer is waited for while the registry is away; 30 seconds unless set.
+    /// How long to wait for a response while the registry is unavailable. Default: 30 seconds.
     pub fn timeout(self, timeout: Duration) -> Self {
         self.with(|settings| settings.timeout = timeout)
     }
 
-    /// How long the ids in messages are, where it is not what the API has as a rule.
+    /// Overrides the API's default width of schema ids in messages.
     pub fn frame(self, frame: Frame) -> Self {
         self.with(|settings| settings.frame = frame)
     }
 
-    /// How long the ids in messages are.
+    /// The width of schema ids in messages.
     pub fn frame_of_messages(&self) -> Frame {
         self.settings.frame
     }
 
-    /// Its address, without user and password.
+    /// The URL, without credentials.
     pub fn url(&self) -> &str {
         &self.settings.url
     }
 
-    /// Refuses settings that make no sense. Asks nobody.
+    /// Rejects invalid settings, without contacting the registry.
     pub fn check(&self) -> Result<()> {
         let url = &self.settings.url;
         if !["http://", "https://"].iter().any(|scheme| url.len() > scheme.len() && url.starts_with(scheme)) {
@@ -119,7 +119,7 @@ impl Registry {
         super::http::roots(&self.settings).map(|_| ())
     }
 
-    /// The schema with an id.
+    /// Looks up a schema by id.
     pub fn schema(&self, id: u64) -> Call<Lookup> {
         self.service.ask(move |requests| requests.schema(id))
     }
@@ -130,13 +130,13 @@ impl Registry {
         self.service.ask(move |requests| requests.latest(&subject))
     }
 
-    /// Registers a schema under a subject, unless it is there, and gives its id.
+    /// Registers a schema under a subject if needed, and returns its id.
     pub fn register(&self, subject: &str, draft: Draft) -> Call<u64> {
         let subject = subject.to_string();
         self.service.ask(move |requests| requests.register(&subject, &draft))
     }
 
-    /// The id of a schema that has to be there under a subject.
+    /// The id of a schema that must already be registered under a subject.
     pub fn find(&self, subject: &str, draft: Draft) -> Call<u64> {
         let subject = subject.to_string();
         self.service.ask(move |requests| requests.find(&subject, &draft))
@@ -161,7 +161,7 @@ fn basic(user: &str, password: &str) -> String {
     format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}")))
 }
 
-/// Takes `user:password@` out of an address. Also out of one that is refused, which is shown then.
+/// Strips `user:password@` from a URL, even an invalid one, since errors show it.
 fn cut_user(url: &str) -> (String, Option<String>) {
     let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
     let host = &rest[..rest.find(['/', '?', '#']).unwrap_or(rest.len())];
@@ -176,7 +176,7 @@ fn cut_user(url: &str) -> (String, Option<String>) {
     (format!("{scheme}{}", &rest[at + 1..]), Some(basic(&plain(user), &plain(password))))
 }
 
-/// Text that an address has with percent signs.
+/// Percent-decodes part of a URL.
 fn plain(text: &str) -> String {
     percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
 }

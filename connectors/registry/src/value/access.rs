@@ -4,7 +4,7 @@ use std::ops::Index;
 
 use super::{Decimal, Fields, Moment, Names, Value};
 
-/// What is not there.
+/// Returned for missing fields and elements.
 static NOTHING: Value = Value::Null;
 
 impl Value {
@@ -30,7 +30,7 @@ impl Value {
         }
     }
 
-    /// The same, to be changed.
+    /// Like `get`, but mutable.
     pub fn get_mut(&mut self, name: &str) -> Option<&mut Value> {
         match self {
             Value::Record(fields) => {
@@ -44,7 +44,7 @@ impl Value {
         }
     }
 
-    /// Whether there is nothing.
+    /// Whether the value is null.
     pub fn is_null(&self) -> bool {
         matches!(self, Value::Null)
     }
@@ -54,12 +54,12 @@ impl Value {
         if let Value::Text(text) = self { Some(text) } else { None }
     }
 
-    /// True or false.
+    /// A boolean.
     pub fn as_bool(&self) -> Option<bool> {
         if let Value::Bool(value) = self { Some(*value) } else { None }
     }
 
-    /// A whole number, if it fits.
+    /// An integer, if it fits.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Value::Int(value) => Some(*value),
@@ -81,7 +81,7 @@ impl Value {
         }
     }
 
-    /// A decimal, or a whole number as one.
+    /// A decimal, or an integer as a decimal.
     pub fn as_decimal(&self) -> Option<Decimal> {
         match self {
             Value::Decimal(value) => Some(*value),
@@ -96,7 +96,7 @@ impl Value {
         if let Value::Bytes(bytes) = self { Some(bytes) } else { None }
     }
 
-    /// A moment.
+    /// A timestamp.
     pub fn as_moment(&self) -> Option<Moment> {
         match self {
             Value::Timestamp(moment) | Value::LocalTimestamp(moment) => Some(*moment),
@@ -104,12 +104,12 @@ impl Value {
         }
     }
 
-    /// Milliseconds since 1970: a moment, or a whole number that is taken for them. What a record's timestamp is made of.
+    /// Epoch milliseconds from a timestamp or an integer, as used for record timestamps.
     pub fn as_millis(&self) -> Option<i64> {
         self.as_moment().map(Moment::millis).or_else(|| self.as_i64())
     }
 
-    /// Several values.
+    /// The elements of a list.
     pub fn as_list(&self) -> Option<&[Value]> {
         if let Value::List(values) = self { Some(values) } else { None }
     }
@@ -129,7 +129,7 @@ impl Index<&str> for Value {
     }
 }
 
-/// The element at this place; null if there is none.
+/// The element at this index; null if there is none.
 impl Index<usize> for Value {
     type Output = Value;
 

@@ -1,19 +1,19 @@
-//! Numbers with a fixed number of digits behind the point.
+//! Fixed-point decimals.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Digits that a decimal may have, as in SQL.
+/// Maximum precision, as in SQL.
 const DIGITS_MAX: usize = 38;
-/// Digits behind the point.
+/// Maximum digits after the point.
 const SCALE_MAX: u32 = 38;
 
 /// A decimal number of up to 38 digits, such as an amount of money. `12.50` and `12.5` are equal.
 #[derive(Clone, Copy, Default)]
 pub struct Decimal {
-    // Two halves: as one number it would make every value larger.
+    // Two halves, because an `i128` would make every value larger.
     high: i64,
     low: u64,
     scale: u32,
@@ -26,22 +26,22 @@ impl Decimal {
         fits.then_some(Decimal { high: (unscaled >> 64) as i64, low: unscaled as u64, scale })
     }
 
-    /// The number without its point.
+    /// The unscaled value.
     pub fn unscaled(self) -> i128 {
         (i128::from(self.high) << 64) | i128::from(self.low)
     }
 
-    /// Digits behind the point.
+    /// Digits after the point.
     pub fn scale(self) -> u32 {
         self.scale
     }
 
-    /// How many digits the number without its point has.
+    /// The number of digits in the unscaled value.
     pub fn digits(self) -> usize {
         self.unscaled().unsigned_abs().checked_ilog10().map_or(1, |log| log as usize + 1)
     }
 
-    /// By the bytes of the number without its point, the highest first, in two's complement; `None` beyond 38 digits.
+    /// Parses an unscaled value in big-endian two's complement; `None` beyond 38 digits.
     pub fn from_bytes(bytes: &[u8], scale: u32) -> Option<Self> {
         let filling = if bytes.first().is_some_and(|byte| *byte >= 0x80) { 0xff } else { 0 };
         let (above, kept) = bytes.split_at(bytes.len().saturating_sub(16));
@@ -52,12 +52,13 @@ impl Decimal {
         fits.then(|| Decimal::new(i128::from_be_bytes(all), scale)).flatten()
     }
 
-    /// Appends these bytes: as few as hold the number, or as many as are wanted, if it fits them.
+    /// Appends the unscaled value in that encoding: in as few bytes as possible, or in `size` bytes if it
+    /// fits.
     pub fn put_bytes(self, size: Option<usize>, bytes: &mut Vec<u8>) -> Option<()> {
         let number = self.unscaled();
         let all = number.to_be_bytes();
         let filling = if number < 0 { 0xff } else { 0 };
-        // A byte can go if the next one has the sign.
+        // A leading byte is redundant if the next one carries the sign.
         let needless =
             (0..15).take_while(|at| all[*at] == filling && (all[*at + 1] ^ filling) < 0x80).count();
         let shortest = &all[needless..];
@@ -68,7 +69,7 @@ impl Decimal {
         Some(())
     }
 
-    /// The same number with another number of digits behind the point; `None` if that changes it, or it has too many.
+    /// The same number at another scale; `None` if that is lossy or needs too many digits.
     pub fn rescale(self, scale: u32) -> Option<Self> {
         let unscaled = self.unscaled();
         if scale >= self.scale {
@@ -80,11 +81,11 @@ impl Decimal {
 
     /// The nearest float.
     pub fn to_f64(self) -> f64 {
-        // Through text it is rounded once.
+        // Converting via text rounds only once.
         self.to_string().parse().unwrap_or(f64::NAN)
     }
 
-    /// Without zeros at the end.
+    /// Strips trailing zeros.
     fn shortest(self) -> (i128, u32) {
         let (mut unscaled, mut scale) = (self.unscaled(), self.scale);
         while scale > 0 && unscaled % 10 == 0 {
@@ -126,7 +127,7 @@ impl fmt::Debug for Decimal {
     }
 }
 
-/// Why text is no decimal.
+/// A decimal parse error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoDecimal(String);
 
@@ -206,7 +207,7 @@ impl serde::de::Visitor<'_> for Text {
     }
 
     fn visit_f64<E: serde::de::Error>(self, number: f64) -> Result<Decimal, E> {
-        // The shortest text of a float is what people mean by it.
+        // A float's shortest representation is the intended decimal.
         self.visit_str(&number.to_string())
     }
 }

@@ -13,28 +13,28 @@ use super::Value;
 pub struct Names(Arc<[Box<str>]>);
 
 impl Names {
-    /// In this order.
+    /// Keeps the names in the given order.
     pub fn new<S: Into<Box<str>>>(names: impl IntoIterator<Item = S>) -> Self {
         Names(names.into_iter().map(Into::into).collect())
     }
 
-    /// How many.
+    /// The number of names.
     #[allow(clippy::len_without_is_empty)]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// One after the other.
+    /// Iterates over the names.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &str> {
         self.0.iter().map(|name| &**name)
     }
 
-    /// The name at a place.
+    /// The name at an index.
     pub fn get(&self, at: usize) -> Option<&str> {
         self.0.get(at).map(|name| &**name)
     }
 
-    /// The place of a name.
+    /// The index of a name.
     pub fn position(&self, name: &str) -> Option<usize> {
         self.0.iter().position(|own| **own == *name)
     }
@@ -48,7 +48,7 @@ pub struct Fields {
 }
 
 impl Fields {
-    /// Names and values, one for one: what is missing is null, what is too much is left out.
+    /// Pairs names with values. Missing values become null, and extra ones are dropped.
     pub fn new(names: Names, mut values: Vec<Value>) -> Self {
         if values.len() != names.0.len() {
             values.resize(names.0.len(), Value::Null);
@@ -66,17 +66,17 @@ impl Fields {
         &self.values
     }
 
-    /// The values, to be changed.
+    /// Mutable access to the values.
     pub fn values_mut(&mut self) -> &mut [Value] {
         &mut self.values
     }
 
-    /// The values alone.
+    /// Takes the values, dropping the names.
     pub fn into_values(self) -> Vec<Value> {
         self.values
     }
 
-    /// The value with a name.
+    /// Looks up a value by name.
     #[inline]
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.names.position(name).map(|at| &self.values[at])
@@ -95,7 +95,7 @@ impl Serialize for Names {
 }
 
 thread_local! {
-    /// What was read last: the records of a stream have the same names as a rule.
+    /// The last names read: a stream's records usually share them.
     static LAST: RefCell<Names> = RefCell::new(Names(Arc::from([])));
 }
 
@@ -133,7 +133,7 @@ impl<'de> Deserialize<'de> for Names {
     }
 }
 
-/// Reads a name; `None` if it is this one.
+/// Reads a name; `None` if it equals the expected one.
 struct Unless<'a>(Option<&'a str>);
 
 impl<'de> DeserializeSeed<'de> for Unless<'_> {

@@ -1,7 +1,8 @@
-//! Records whose fields are known only when the job runs.
+//! Records whose fields are known only at run time.
 //!
-//! `value`: the type. `access`: reading and building one. `decimal`, `time`: numbers and moments that keep all their digits. `fields`: a record's
-//! fields with their names. `uuid`: UUIDs. `serial`: its two forms, one for people and JSON, one for state and other workers.
+//! `value`: the type. `access`: accessors and constructors. `decimal`, `time`: lossless numbers and times.
+//! `fields`: a record's named fields. `uuid`: UUIDs. `serial`: two serializations, one for display and JSON,
+//! one for state and other workers.
 
 mod access;
 mod decimal;
@@ -19,43 +20,44 @@ pub use fields::{Fields, Names};
 pub use time::{Date, Interval, Moment, TimeOfDay};
 pub use uuid::{NoUuid, Uuid};
 
-/// What a field holds. As JSON it is what one expects: a record is an object, a moment is `"2026-01-31T08:30:00Z"`, bytes are Base64.
+/// A field's value. In JSON a record is an object, a timestamp is `"2026-01-31T08:30:00Z"`, and bytes are
+/// Base64.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 #[non_exhaustive]
 pub enum Value {
-    /// Nothing.
+    /// No value.
     #[default]
     Null,
-    /// True or false.
+    /// A boolean.
     Bool(bool),
-    /// A whole number.
+    /// A signed integer.
     Int(i64),
-    /// A whole number of a type without sign.
+    /// An unsigned integer.
     UInt(u64),
-    /// A number with a fraction, of 32 bits.
+    /// A 32-bit float.
     Float(f32),
-    /// A number with a fraction, of 64 bits.
+    /// A 64-bit float.
     Double(f64),
-    /// A number with a known number of digits behind the point.
+    /// A fixed-point decimal.
     Decimal(Decimal),
     /// Text, or a symbol of an enum.
     Text(String),
     /// Bytes.
     Bytes(Vec<u8>),
-    /// A day.
+    /// A date.
     Date(Date),
     /// A time of day.
     Time(TimeOfDay),
-    /// A moment, the same everywhere.
+    /// An absolute point in time.
     Timestamp(Moment),
-    /// A day and a time of day, wherever it was.
+    /// A date and time without a time zone.
     LocalTimestamp(Moment),
     /// A span of time.
     Interval(Interval),
     /// A UUID.
     Uuid(Uuid),
-    /// Several values.
+    /// A list of values.
     List(Vec<Value>),
     /// Values by name, in the order of the message.
     Map(Vec<(String, Value)>),

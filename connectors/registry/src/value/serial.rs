@@ -1,4 +1,5 @@
-//! The two forms of a value: for people and JSON what one expects, for state and other workers all that it is.
+//! A value's two serializations: a natural one for display and JSON, and a lossless one for state and other
+//! workers.
 
 use std::fmt;
 
@@ -56,7 +57,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// Reads what JSON can hold.
+/// Reads any JSON value.
 struct Plain;
 
 impl<'de> Visitor<'de> for Plain {

@@ -1,4 +1,4 @@
-//! Days and moments, which keep the digits of all formats.
+//! Dates and times, at the full precision of every format.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use flott_schema::calendar::date_of;
 const NANOS: i128 = 1_000_000_000;
 const DAY_SECONDS: i64 = 86_400;
 
-/// A day of the Gregorian calendar, by days since 1970-01-01.
+/// A Gregorian date, in days since 1970-01-01.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Date(pub i32);
 
@@ -17,7 +17,7 @@ pub struct Date(pub i32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TimeOfDay(pub i64);
 
-/// A moment: seconds since 1970-01-01T00:00:00Z and the nanoseconds behind them.
+/// A timestamp: seconds since 1970-01-01T00:00:00Z, plus nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Moment {
     seconds: i64,
@@ -44,7 +44,7 @@ impl Interval {
 }
 
 impl Moment {
-    /// By seconds, and nanoseconds below a second; `None` if these are more.
+    /// From seconds and subsecond nanoseconds; `None` if `nanos` is a second or more.
     pub fn new(seconds: i64, nanos: u32) -> Option<Self> {
         (i128::from(nanos) < NANOS).then_some(Moment { seconds, nanos })
     }
@@ -54,17 +54,17 @@ impl Moment {
         Moment { seconds: count.div_euclid(a_second), nanos: nanos as u32 }
     }
 
-    /// By milliseconds, as Flott's own timestamps.
+    /// From epoch milliseconds, the unit of Flott's timestamps.
     pub fn from_millis(millis: i64) -> Self {
         Moment::from_parts(millis, 1_000)
     }
 
-    /// By microseconds.
+    /// From epoch microseconds.
     pub fn from_micros(micros: i64) -> Self {
         Moment::from_parts(micros, 1_000_000)
     }
 
-    /// By nanoseconds.
+    /// From epoch nanoseconds.
     pub fn from_nanos(nanos: i64) -> Self {
         Moment::from_parts(nanos, 1_000_000_000)
     }
@@ -75,7 +75,7 @@ impl Moment {
         count.try_into().ok()
     }
 
-    /// Milliseconds since 1970, rounded down: the timestamp of a record. The ends of time where it is beyond them.
+    /// Milliseconds since 1970, rounded down, as for record timestamps. Saturates on overflow.
     pub fn millis(self) -> i64 {
         self.parts(1_000).unwrap_or(if self.seconds < 0 { i64::MIN } else { i64::MAX })
     }
@@ -95,7 +95,7 @@ impl Moment {
         self.seconds
     }
 
-    /// Nanoseconds behind the second.
+    /// Nanoseconds within the second.
     pub fn subsecond_nanos(self) -> u32 {
         self.nanos
     }
@@ -109,7 +109,7 @@ fn write_day(f: &mut fmt::Formatter<'_>, days: i64) -> fmt::Result {
     }
 }
 
-/// Digits behind the second: none, or as many groups of three as are needed.
+/// Writes fractional seconds only as needed, in groups of three digits.
 fn write_time(f: &mut fmt::Formatter<'_>, seconds: i64, nanos: i64) -> fmt::Result {
     write!(f, "{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)?;
     match nanos {
@@ -133,7 +133,7 @@ impl fmt::Display for TimeOfDay {
     }
 }
 
-/// As ISO 8601 has it, without a zone.
+/// ISO 8601, without a zone.
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_day(f, self.seconds.div_euclid(DAY_SECONDS))?;
@@ -142,7 +142,7 @@ impl fmt::Display for Moment {
     }
 }
 
-/// As ISO 8601 has it: `P1M2DT3.5S`.
+/// ISO 8601: `P1M2DT3.5S`.
 impl fmt::Display for Interval {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("P")?;

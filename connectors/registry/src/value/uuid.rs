@@ -6,11 +6,11 @@ use std::str::FromStr;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A UUID, as `67e55044-10b1-426f-9247-bb680e5fe0c8`.
+/// A UUID, such as `67e55044-10b1-426f-9247-bb680e5fe0c8`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uuid(pub [u8; 16]);
 
-/// Where the dashes stand in its text.
+/// Dash positions in the text form.
 const DASHES: [usize; 4] = [8, 13, 18, 23];
 
 impl fmt::Display for Uuid {
@@ -25,7 +25,7 @@ impl fmt::Display for Uuid {
     }
 }
 
-/// The text is no UUID.
+/// The text is not a UUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoUuid;
 

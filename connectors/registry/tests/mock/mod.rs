@@ -1,4 +1,4 @@
-//! A server on the loopback that gives the answers it was told to, and keeps the questions.
+//! A loopback server that returns canned responses and records the requests.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -10,7 +10,7 @@ pub struct Mock {
 }
 
 impl Mock {
-    /// Answers the first question with the first of these, and so on; the last one from then on.
+    /// Returns `answers` in order, then repeats the last one.
     pub fn start(answers: Vec<(u16, &'static str)>) -> Mock {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -36,7 +36,7 @@ impl Mock {
         Mock { url, asked }
     }
 
-    /// Heads and bodies of all questions, in lower case.
+    /// Headers and bodies of all requests, in lower case.
     pub fn asked(&self) -> Vec<String> {
         self.asked.lock().unwrap().clone()
     }

@@ -1,6 +1,6 @@
 //! A real schema registry over a temporary folder, on a free port. `scripts/lib/schema-registry.sh` fetches it once.
 
-// Each test binary uses its share of these.
+// Each test binary uses only some of the helpers.
 #![allow(dead_code)]
 
 use std::path::Path;
@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use flott_registry::Registry;
 use tempfile::TempDir;
 
-/// Exit code of the script where the server cannot be had on this machine.
+/// The script's exit code if the server is unavailable on this machine.
 const LEFT_OUT: i32 = 77;
-/// It is up long before, even on a machine that does other work.
+/// Much longer than server startup, even on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(90);
 
 pub struct Server {
@@ -22,7 +22,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts it. Nothing where it cannot be had; the reason is printed.
+    /// Starts the server. `None` if it is unavailable; the reason is printed.
     pub fn start() -> Option<Self> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/lib/schema-registry.sh");
         let fetched = Command::new(&script).arg("fetch").output().expect("the script runs");
@@ -58,12 +58,12 @@ impl Server {
         Some(server)
     }
 
-    /// By Confluent's API.
+    /// A client for Confluent's API.
     pub fn confluent(&self) -> Registry {
         Registry::new(format!("{}/apis/ccompat/v6", self.url))
     }
 
-    /// By its own.
+    /// A client for Apicurio's own API.
     pub fn apicurio(&self) -> Registry {
         Registry::apicurio(format!("{}/apis/registry/v2", self.url))
     }
