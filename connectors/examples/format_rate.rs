@@ -1,8 +1,9 @@
-//! How many messages formats decode and encode in a second of one core. Run it in release:
+//! Messages decoded and encoded per second on one core, by format. Run in release mode:
 //!
 //! `cargo run --release -p flott-connectors --example format_rate [MILLION MESSAGES]`
 //!
-//! A record has six fields: two integers, two texts, a float and a bool. Time is that of the processor, and includes the dropping of the records.
+//! A record has six fields: two integers, two strings, a float and a bool. Time is CPU time, and includes
+//! dropping the records.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use flott_connectors::message::{MessageDecoder, MessageEncoder, MessageFormat};
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-/// Messages that are made before time is taken; they are decoded again and again.
+/// Messages prepared before timing starts, and decoded repeatedly.
 const MESSAGES: usize = 1000;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -80,11 +81,11 @@ where
     Ok(())
 }
 
-/// What this process has used of the processors, to a hundredth of a second.
+/// CPU time of this process, at 10 ms resolution.
 fn processor_time() -> Result<Duration> {
     let path = "/proc/self/stat";
     let text = std::fs::read_to_string(path).map_err(|error| Error::io(path, error))?;
-    // Behind the name, which may have blanks, user and system time are the 12th and 13th field.
+    // User and system time are fields 12 and 13 after the name, which may contain spaces.
     let fields = text.rsplit_once(')').map_or("", |(_, fields)| fields).split_whitespace();
     let ticks: u64 = fields.skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
     Ok(Duration::from_millis(ticks * 10))

@@ -1,8 +1,8 @@
-//! How many Nexmark events one core makes. Run it in release:
+//! Nexmark event generation rate on one core. Run in release mode:
 //!
 //! `cargo run --release -p flott-connectors --example nexmark_rate [EVENTS]`
 //!
-//! Each line is one way to take events, in batches as a source would take them, the dropping of the batches included.
+//! Each line measures one way to generate events, batched as in a source, including dropping the batches.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -84,7 +84,7 @@ fn report(name: &str, events: u64, mut run: impl FnMut() -> Outcome<u64>) -> Out
     Ok(())
 }
 
-/// The time that this thread has spent on a processor. A pause makes the kernel bring its figure up to date.
+/// CPU time of this thread. Sleeping makes the kernel update the counter.
 fn cpu_seconds() -> Outcome<f64> {
     std::thread::sleep(std::time::Duration::from_millis(1));
     let line = std::fs::read_to_string("/proc/thread-self/schedstat")?;

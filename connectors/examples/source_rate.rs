@@ -1,8 +1,8 @@
-//! How fast the sources and the file sink are on one core. Run it in release:
+//! Throughput of the sources and the file sink on one core. Run in release mode:
 //!
 //! `cargo run --release -p flott-connectors --example source_rate [MILLION RECORDS]`
 //!
-//! Each line is one source or sink, driven batch by batch as a task would, the dropping of the batches included.
+//! Each line measures one source or sink, driven batch by batch as in a task, including dropping the batches.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -107,7 +107,7 @@ where
     let mut writer = sink.writer(&ctx)?;
     let mut spent = Duration::ZERO;
     for _ in 0..count / 1024 {
-        // Copies are the price of the measurement, not of the sink.
+        // The clone is benchmark overhead, so it is not timed.
         let batch = Batch::of(template.clone());
         let start = Instant::now();
         writer.write(batch)?;

@@ -1,8 +1,9 @@
-//! Methods of serde's traits that several types here have alike.
+//! Serde trait methods shared by several types.
 //!
-//! Who may call it: formats. What must never happen here: anything that one type alone has.
+//! Used by formats. Must contain nothing specific to one type.
 
-/// In a `Deserializer`: lists and tuples are read by one method of the type, and a struct around a value as that value.
+/// For a `Deserializer`: reads sequences and tuples with one method, and newtype structs as their inner
+/// value.
 macro_rules! read_lists {
     ($lifetime:lifetime, $read:ident) => {
         fn deserialize_seq<V: serde::de::Visitor<$lifetime>>(
@@ -39,8 +40,8 @@ macro_rules! read_lists {
     };
 }
 
-/// In a `Serializer`: of an enum the name of the variant is written, one with fields is refused, and what lies around a value is not
-/// written.
+/// For a `Serializer`: writes enum variants by name, rejects variants with fields, and treats wrappers as
+/// transparent.
 macro_rules! write_names_of_variants {
     () => {
         fn serialize_unit_variant(

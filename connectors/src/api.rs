@@ -1,7 +1,6 @@
-//! Short forms: the connectors as methods of environments and streams.
+//! Shorthands: the connectors as methods of environments and streams.
 //!
-//! Who may call it: job authors, who bring the two traits into scope. What must never happen here: a connector that can be
-//! had no other way.
+//! Used by job authors, who import the two traits. Every connector must also be available without them.
 
 use std::fmt::{Debug, Display};
 use std::path::PathBuf;
@@ -25,14 +24,14 @@ use crate::socket::SocketText;
 use crate::text::TextFiles;
 
 /// Sources with their default settings, without timestamps; for others see [`StreamEnv::from_source`].
-// `from_collection` is Flink's word.
+// `from_collection` is Flink's name.
 #[allow(clippy::wrong_self_convention)]
 pub trait Connectors {
     /// The lines of a file, or of all files under a folder.
     fn read_text(&self, path: impl Into<PathBuf>) -> DataStream<String>;
-    /// The records of CSV files; how these are written is found out. See [`CsvFiles`].
+    /// The records of CSV files; the dialect is detected. See [`CsvFiles`].
     fn read_csv<T: Record>(&self, path: impl Into<PathBuf>) -> DataStream<T>;
-    /// The records of files of JSON lines.
+    /// The records of JSON Lines files.
     fn read_json<T: Record>(&self, path: impl Into<PathBuf>) -> DataStream<T>;
     /// The values of a vector, read by one task, in order.
     fn from_collection<T: Record>(&self, records: Vec<T>) -> DataStream<T>;
@@ -74,7 +73,7 @@ impl Connectors for StreamEnv {
     }
 }
 
-/// What can be written as a line of text: whatever has [`Display`].
+/// A record that can be written as a line of text: any type that implements [`Display`].
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has no `Display`, so it cannot be written as a line of text",
     label = "the records of this stream are no text",
@@ -88,11 +87,11 @@ impl<T: Display + ?Sized> Line for T {}
 
 /// Sinks with their default settings; for others see [`DataStream::sink_to`].
 pub trait SinkConnectors<T: Record> {
-    /// Prints each record as it displays itself.
+    /// Prints each record with `Display`.
     fn print(&self) -> StreamSink
     where
         T: Line;
-    /// Prints each record as its `Debug` shows it.
+    /// Prints each record with `Debug`.
     fn print_debug(&self) -> StreamSink
     where
         T: Debug;
@@ -108,22 +107,22 @@ pub trait SinkConnectors<T: Record> {
     fn write_json(&self, folder: impl Into<PathBuf>) -> StreamSink
     where
         T: Serialize;
-    /// Writes one file of lines, by one task, at the end of the input.
+    /// Writes a single text file, from one task, at the end of the input.
     fn write_text_file(&self, path: impl Into<PathBuf>) -> StreamSink
     where
         T: Line;
-    /// Writes one CSV file with a header, if records are structs, by one task, at the end of the input. For other separators,
-    /// and for spreadsheets, see [`CsvEncoder`](crate::csv::CsvEncoder).
+    /// Writes a single CSV file, from one task, at the end of the input. Struct records get a header. For
+    /// other separators, and for spreadsheets, see [`CsvEncoder`](crate::csv::CsvEncoder).
     fn write_csv_file(&self, path: impl Into<PathBuf>) -> StreamSink
     where
         T: Serialize,
     {
-        // What else implements this trait writes part files until it has better.
+        // Other implementors write part files unless they override this.
         self.write_csv(path)
     }
     /// Drops all records.
     fn discard(&self) -> StreamSink;
-    /// Gathers the records in memory.
+    /// Collects the records in memory.
     fn collect_into(&self, collected: &Collected<T>) -> StreamSink;
 }
 

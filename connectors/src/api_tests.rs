@@ -41,7 +41,7 @@ fn run(env: &StreamEnv) -> Result<()> {
         for signal in [Signal::Watermark(MAX_WATERMARK), Signal::EndOfInput] {
             while task.signal(signal)? == Flow::Again {}
         }
-        // Files get their names on threads.
+        // Files are renamed on background threads.
         while ctx.snapshots.is_committing() {
             ctx.snapshots.poll_commits(ctx.now_ms(), &mut cx)?;
             std::thread::sleep(std::time::Duration::from_millis(1));

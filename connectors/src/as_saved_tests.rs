@@ -1,4 +1,4 @@
-//! Files as people, spreadsheets and other programs save them give what a clean file gives.
+//! Files as saved by people, spreadsheets and other programs yield the same records as a clean file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -48,7 +48,7 @@ fn read<T: Record + PartialEq + std::fmt::Debug>(content: impl AsRef<[u8]>) -> V
     let path = folder.path().join("f.csv");
     fs::write(&path, content).unwrap();
     let whole = records(&CsvFiles::<T>::new(&path));
-    // Each split looks at the head of the file anew: a few hundred of them are enough.
+    // Each split re-reads the head of the file, so a few hundred splits are enough.
     let coarse = 1 + fs::metadata(&path).unwrap().len() / 200;
     for split_bytes in [1, 7, 16].map(|bytes| bytes * coarse) {
         assert_eq!(read_by(&CsvFiles::<T>::new(&path).split_bytes(split_bytes), 1, 3).concat(), whole);
@@ -104,7 +104,7 @@ fn lines_may_end_as_on_old_macs() {
     let path = saved("csv-mac-line-ends/input.csv");
     assert_eq!(records(&CsvFiles::<Sale>::new(&path)), sales());
     assert_eq!(records(&TextFiles::new(&path)), ["id,region,amount", "7,North,12.5", "8,South,3.25"]);
-    // The last one may be of another kind.
+    // The last line ending may differ.
     for end in ["", "\r", "\n", "\r\n"] {
         assert_eq!(
             read::<Sale>(&format!("id,region,amount\r7,North,12.5\r8,South,3.25{end}")),
@@ -112,7 +112,7 @@ fn lines_may_end_as_on_old_macs() {
             "{end:?}"
         );
     }
-    // Where a program has written them, line feeds may stand in quotes.
+    // Program-written files may have line feeds inside quotes.
     for end in ["", "\r", "\n"] {
         let content = format!("id,region,amount\r7,\"North\nand\n\",12.5\r8,South,3.25{end}");
         for content in [content.clone().into_bytes(), wide(&format!("\u{feff}{content}"), u16::to_le_bytes)] {
@@ -120,12 +120,12 @@ fn lines_may_end_as_on_old_macs() {
             assert_eq!(regions, ["North\nand\n", "South"], "{end:?}");
         }
     }
-    // A quote that nobody closes is an inch.
+    // An unclosed quote is an inch mark.
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("f.log");
     fs::write(&path, "10%\r100% of 5\" pipe\nb\nc\n").unwrap();
     assert_eq!(records(&TextFiles::new(&path)).len(), 3);
-    // They end lines where no quotes are open.
+    // Line feeds end lines outside quotes.
     assert_eq!(read::<(u32, String)>("1,a\r\"b\"\n2,\"c\nd\"\n").len(), 2);
 }
 
@@ -356,7 +356,7 @@ fn what_is_no_table_is_named_with_what_to_do() {
         assert!(text.contains(words) && !text.contains("has_header(false)"), "{text}");
         assert!(!text.chars().any(char::is_control), "{text:?}");
     }
-    // In a folder, and named by itself.
+    // Both in a folder and by its own path.
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("sales.xlsx");
     fs::write(&path, sheet).unwrap();
@@ -374,7 +374,7 @@ fn what_is_no_table_is_named_with_what_to_do() {
     }
 }
 
-/// A text of this form, with 9 for any digit: the types of the usual crates want dates like that.
+/// A string of this pattern, with 9 for any digit: the date format that common crates expect.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 struct Iso<const WITH_TIME: bool>(String);
@@ -507,7 +507,7 @@ fn a_message_may_hold_thousands_of_records_with_dates_of_people() {
     let array = format!("[{}]", [one; 5000].join(", "));
     let began = std::time::Instant::now();
     assert_eq!(message(&JsonMessages::<Visit>::arrays(), &array).unwrap().len(), 5000);
-    // Each is read some times more: far below a second. Five thousand times more would take minutes.
+    // Each element is re-read a few times, in well under a second. 5,000 times more would take minutes.
     assert!(began.elapsed() < std::time::Duration::from_secs(30), "{:?}", began.elapsed());
     assert!(message(&JsonMessages::<Visit>::arrays(), &array.replacen(", ", ", soon, ", 1)).is_err());
 }
@@ -518,7 +518,7 @@ fn a_date_that_may_be_two_is_named_in_json_and_messages() {
     let json = r#"{"day":"2/1/2024","at":"2024-01-31T09:05:00","note":""}"#;
     let text = message(&JsonMessages::<Visit>::new(), json).unwrap_err();
     assert!(text.starts_with("field 'day' (column ") && text.ends_with(expected), "{text}");
-    // What would be read does not hide what is wrong.
+    // Values that can be read must not mask the real error.
     for (json, words) in [
         (
             r#"{"day":"31.1.2024","at":"2024-01-31 09:05","note":7}"#,
@@ -566,7 +566,7 @@ fn table() -> impl Strategy<Value = Vec<Sale>> {
         .prop_map(|rows| rows.into_iter().map(|(id, region, amount)| Sale { id, region, amount }).collect())
 }
 
-/// For comparison with NaN in it.
+/// Allows comparing records that contain NaN.
 fn shown(sales: &[Sale]) -> Vec<String> {
     sales.iter().map(|sale| format!("{sale:?}")).collect()
 }
@@ -580,7 +580,7 @@ proptest! {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("f.csv");
         fs::write(&path, bytes).unwrap();
-        // What the rows cannot show: whether a point stands between thousands.
+        // The rows cannot show whether a point is a thousands separator.
         let source = CsvFiles::<Sale>::new(&path).decimal_comma(false).split_bytes(split_bytes);
         prop_assert_eq!(shown(&records(&source)), shown(&rows));
     }
@@ -643,7 +643,7 @@ proptest! {
         let mut read = read_by(&source, readers, 5).concat();
         let mut expected: Vec<String> = lines.iter().map(|line| format!("x{line}")).collect();
         if kind == 4 {
-            // What the encoding does not have it writes as a number.
+            // The encoder writes unmappable characters as numeric references.
             expected = expected.iter().map(|line| {
                 let (bytes, ..) = encoding_rs::WINDOWS_1251.encode(line);
                 encoding_rs::WINDOWS_1251.decode(&bytes).0.into_owned()

@@ -10,16 +10,16 @@ use serde::Serialize;
 use flott_dataflow::context::{OperatorMetrics, count};
 use flott_schema::{Error, ErrorKind, Result};
 
-/// Characters of a bad record that an error shows.
+/// Maximum characters of a bad record shown in an error.
 const EXCERPT_CHARS: usize = 200;
 
-/// What to do with a record that cannot be decoded. Whatever is chosen, it is never silently lost.
+/// How to handle a record that cannot be decoded. No policy drops it silently.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum OnBadRecord {
-    /// Fail the job with an error that names the place.
+    /// Fail the job with an error that includes the location.
     #[default]
     Fail,
-    /// Leave it out, and count it in `undecodable_records`.
+    /// Skip it, and count it in `undecodable_records`.
     SkipAndCount,
     /// Count it, and append it to this file as one line of JSON: `file`, `line`, `offset`, `error`, `text`; for text that
     /// is not UTF-8 also `hex`. All tasks may share the file. After a restart from a checkpoint a record may be in it
@@ -28,7 +28,7 @@ pub enum OnBadRecord {
 }
 
 impl OnBadRecord {
-    /// Refuses a dead-letter file that cannot be written.
+    /// Rejects an unwritable dead-letter file.
     pub fn check(&self) -> Result<()> {
         let OnBadRecord::DeadLetter(path) = self else { return Ok(()) };
         if path.is_dir() {
@@ -55,16 +55,16 @@ impl OnBadRecord {
 /// Where a record came from.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
-    /// A path, an address, the name of an operator.
+    /// A path, address or operator name.
     pub origin: &'a str,
-    /// Line number from 1, where it is known.
+    /// The 1-based line number, if known.
     pub line: Option<u64>,
-    /// Offset of its first byte in the (decompressed) input, where it is known.
+    /// The record's byte offset in the (decompressed) input, if known.
     pub offset: Option<u64>,
 }
 
 impl Place<'_> {
-    /// An error about the record at this place.
+    /// An error about the record at this location.
     pub fn error(&self, what: &str) -> Error {
         let place = match (self.line, self.offset) {
             (Some(line), Some(offset)) => format!("{}: line {line} (byte {offset})", self.origin),
@@ -81,13 +81,13 @@ impl Place<'_> {
 pub struct Undecodable(pub String);
 
 impl Undecodable {
-    /// Bytes that are no text.
+    /// The error for invalid UTF-8.
     pub fn not_utf8(error: std::str::Utf8Error) -> Self {
         Undecodable(format!("column {}: not valid UTF-8", error.valid_up_to() + 1))
     }
 }
 
-/// Carries out [`OnBadRecord`] in one task.
+/// Applies [`OnBadRecord`] in one task.
 pub struct BadRecords {
     policy: OnBadRecord,
     metrics: Arc<OperatorMetrics>,
@@ -111,7 +111,7 @@ struct DeadLetter<'a> {
 }
 
 impl BadRecords {
-    /// For a task with these counters.
+    /// Creates a handler that counts in `metrics`.
     pub fn new(policy: OnBadRecord, metrics: Arc<OperatorMetrics>) -> Self {
         BadRecords { policy, metrics, file: None, lines: Vec::new(), skipped: 0 }
     }
@@ -121,7 +121,7 @@ impl BadRecords {
         self.policy == OnBadRecord::Fail
     }
 
-    /// Deals with one bad record, or fails.
+    /// Handles one bad record, or fails.
     #[cold]
     pub fn reject(&mut self, place: Place<'_>, why: &Undecodable, raw: &[u8]) -> Result<()> {
         match self.policy {
@@ -141,7 +141,7 @@ impl BadRecords {
         Ok(())
     }
 
-    /// Writes and counts what was rejected; called once per batch.
+    /// Writes and counts the rejected records; called once per batch.
     #[inline]
     pub fn flush(&mut self) -> Result<()> {
         if self.skipped == 0 { Ok(()) } else { self.write_out() }
@@ -160,7 +160,7 @@ impl BadRecords {
                     self.file.insert(opened)
                 }
             };
-            // One call for whole lines: appends of several tasks do not mix.
+            // Write whole lines in one call, so that appends from several tasks do not interleave.
             file.write_all(&self.lines).map_err(failed)?;
             self.lines.clear();
         }
@@ -170,7 +170,7 @@ impl BadRecords {
     }
 }
 
-/// The beginning of a record for people: quoted, on one line.
+/// The start of a record for display: quoted, on one line.
 pub fn excerpt(raw: &[u8]) -> String {
     // A character has at most four bytes; an invalid one becomes one replacement character or more.
     let head = String::from_utf8_lossy(&raw[..raw.len().min(EXCERPT_CHARS * 4)]);

@@ -1,6 +1,6 @@
 //! A sink that drops everything.
 //!
-//! Who may call it: job authors, benchmarks. What must never happen here: work per record.
+//! Used by job authors and benchmarks. Must never do per-record work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,8 +10,8 @@ use flott_dataflow::context::{OperatorContext, count};
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
 use flott_schema::Result;
 
-/// Counts records and drops them. The count is that of the tasks in this process; records that come again after a failure
-/// count again (at least once).
+/// Counts and drops records. The count covers the tasks in this process, and includes records replayed after
+/// a failure (at least once).
 #[derive(Clone, Debug, Default)]
 pub struct Blackhole {
     dropped: Arc<AtomicU64>,
@@ -23,7 +23,7 @@ impl Blackhole {
         Self::default()
     }
 
-    /// How many records it has dropped.
+    /// The number of records dropped.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }

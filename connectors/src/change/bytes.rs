@@ -1,14 +1,14 @@
-//! What tools write as bytes in base64: bytes, and decimals.
+//! Base64-encoded values from CDC tools: bytes and decimals.
 
 use serde::de::Error as _;
 use serde_json::Error;
 
 use crate::bad_record::excerpt;
 
-/// Digits in front of or behind the point of a decimal as bytes.
+/// Maximum scale, positive or negative, of a binary decimal.
 const SCALE_MAX: u32 = 1000;
 
-/// The decimal that a number in big-endian bytes is when it is shifted by `scale` digits.
+/// Formats a decimal from its big-endian unscaled bytes and `scale`.
 pub fn decimal_text(base64: &str, scale: i32) -> Result<String, Error> {
     let bytes = from_base64(base64)
         .ok_or_else(|| Error::custom(format!("{} is no decimal in base64", excerpt(base64.as_bytes()))))?;
@@ -33,7 +33,7 @@ pub fn decimal_text(base64: &str, scale: i32) -> Result<String, Error> {
     Ok(format!("{sign}{whole}.{fraction}"))
 }
 
-/// The bytes of a text in base64, with or without the signs at its end.
+/// Decodes base64, with or without padding.
 pub fn from_base64(text: &str) -> Option<Vec<u8>> {
     let text = text.trim_end_matches('=').as_bytes();
     let mut bytes = Vec::with_capacity(text.len() * 3 / 4);

@@ -1,4 +1,4 @@
-//! Changes as Canal writes them: several rows in a message, and of the rows before an update what has changed.
+//! Canal's change format: several rows per message; an update's before images hold only changed columns.
 
 use std::rc::Rc;
 
@@ -13,7 +13,7 @@ use super::{Change, Operation};
 use crate::bad_record::Undecodable;
 use crate::json::write_json;
 
-/// Reads a change; `None` if it is none of a row.
+/// Reads a change; `None` if it is not a row change.
 pub fn read(message: &str, columns: Rc<Columns>) -> Result<Option<Event<'_>>, Undecodable> {
     let names = ["data", "old", "type", "database", "table", "es", "ts"];
     let [data, old, kind, database, table, changed, written] = fields(message, names)?;
@@ -23,7 +23,7 @@ pub fn read(message: &str, columns: Rc<Columns>) -> Result<Option<Event<'_>>, Un
         "UPDATE" => (Operation::Update, old, data),
         "DELETE" => (Operation::Delete, data, None),
         "TRUNCATE" => (Operation::Truncate, None, None),
-        // Statements that change tables and not rows: QUERY, CREATE, ALTER and others.
+        // DDL statements: QUERY, CREATE, ALTER and others.
         other if data.is_none() && !other.is_empty() => return Ok(None),
         other => return Err(unknown("type", other, "Canal")),
     };

@@ -1,4 +1,4 @@
-//! What the columns of a table hold where their values do not show it: the schemas that Kafka Connect writes into messages.
+//! Column types that the values do not reveal, from the schemas that Kafka Connect embeds in messages.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -7,45 +7,45 @@ use serde::Deserialize;
 
 use crate::bad_record::Undecodable;
 
-/// Schemas that are kept; a topic has one for each of its tables.
+/// Schema cache capacity; a topic has one schema per table.
 const KEPT_MAX: usize = 32;
 
-/// What a value stands for.
+/// A value's logical type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Kind {
-    /// What it shows.
+    /// No conversion.
     #[default]
     Plain,
-    /// A decimal with so many digits behind the point, as bytes.
+    /// A binary decimal with this scale.
     Decimal(i32),
-    /// A decimal that says where its point is.
+    /// A decimal that carries its own scale.
     VariableDecimal,
     /// Days since 1970.
     Date,
-    /// A time of day, in seconds with so many digits behind the point.
+    /// A time of day, with this many fractional-second digits.
     Time(u32),
-    /// The same since 1970.
+    /// Time since 1970, with this many fractional-second digits.
     Timestamp(u32),
 }
 
-/// The columns that do not show what they hold.
+/// The columns whose values do not reveal their type.
 pub type Columns = HashMap<String, Kind>;
 
-/// The schemas that messages have brought.
+/// A cache of the schemas seen in messages.
 pub struct Schemas {
-    /// What the program has said; it counts for messages without a schema.
+    /// Columns declared by the program, for messages without a schema.
     declared: Rc<Columns>,
-    /// The last one first.
+    /// Most recently used first.
     kept: Vec<(String, Rc<Columns>)>,
 }
 
 impl Schemas {
-    /// With what the program says.
+    /// Starts with the program's declared columns.
     pub fn new(declared: Columns) -> Self {
         Schemas { declared: Rc::new(declared), kept: Vec::new() }
     }
 
-    /// What the program says.
+    /// The program's declared columns.
     pub fn declared(&self) -> Rc<Columns> {
         self.declared.clone()
     }
@@ -68,7 +68,7 @@ impl Schemas {
     }
 }
 
-/// A schema of Kafka Connect, or a field of one.
+/// A Kafka Connect schema, or one of its fields.
 #[derive(Deserialize)]
 struct Schema {
     name: Option<String>,
@@ -80,7 +80,7 @@ struct Schema {
 }
 
 impl Schema {
-    /// The columns: of a change those of the row behind it, which are those of the row before it.
+    /// The row's columns. For a change, those of `after`, which match those of `before`.
     fn row(&self) -> &[Schema] {
         let is_change = self.fields.iter().any(|field| field.field.as_deref() == Some("op"));
         let after = self.fields.iter().find(|field| is_change && field.field.as_deref() == Some("after"));

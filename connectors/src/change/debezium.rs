@@ -1,4 +1,4 @@
-//! Changes as Debezium writes them, with or without the schema that Kafka Connect puts around them.
+//! Debezium's change format, with or without Kafka Connect's schema envelope.
 
 use std::rc::Rc;
 
@@ -13,8 +13,8 @@ use super::{Change, Operation};
 use crate::bad_record::Undecodable;
 use crate::json::write_json;
 
-/// What stands in the envelope of Kafka Connect, and what its schema says of the columns; a message without one as it is. `None` if it is
-/// empty.
+/// Unwraps a Kafka Connect envelope into its payload (`None` if empty) and column types. A message without an
+/// envelope is returned as is.
 pub fn open<'a>(
     message: &'a str,
     schemas: &mut Schemas,
@@ -40,7 +40,7 @@ pub fn open<'a>(
     }
 }
 
-/// Reads a change; `None` if it is none of a row.
+/// Reads a change; `None` if it is not a row change.
 pub fn read<'a>(message: &'a str, schemas: &mut Schemas) -> Result<Option<Event<'a>>, Undecodable> {
     let (Some(body), columns) = open(message, schemas)? else { return Ok(None) };
     let (mut before, mut after, mut operation, mut written) = (None, None, "".into(), None);
@@ -63,12 +63,12 @@ pub fn read<'a>(message: &'a str, schemas: &mut Schemas) -> Result<Option<Event<
         "u" => Operation::Update,
         "d" => Operation::Delete,
         "t" => Operation::Truncate,
-        // A text that somebody wrote to the log of PostgreSQL, and a change of a table's columns.
+        // Skip messages written to PostgreSQL's log, and schema changes.
         "m" => return Ok(None),
         "" if is_of_schema => return Ok(None),
         other => return Err(unknown("op", other, "Debezium")),
     };
-    // The time in the database; in its absence that at which Debezium read the change.
+    // The database's timestamp, or else the time when Debezium read the change.
     let time_ms = time_ms.or(written);
     Ok(Some(Event { operation, table, time_ms, before, after, partial: Partial::Neither, columns }))
 }

@@ -14,7 +14,7 @@ use super::{Change, Operation};
 use crate::bad_record::Undecodable;
 use crate::json::write_json;
 
-/// Reads a change; `None` if it is none of a row.
+/// Reads a change; `None` if it is not a row change.
 pub fn read(message: &str, columns: Rc<Columns>) -> Result<Option<Event<'_>>, Undecodable> {
     let [data, old, metadata] = fields(message, ["data", "before-image", "metadata"])?;
     let names = ["operation", "record-type", "schema-name", "table-name", "timestamp"];
@@ -30,7 +30,7 @@ pub fn read(message: &str, columns: Rc<Columns>) -> Result<Option<Event<'_>>, Un
         _ if is_control => return Ok(None),
         other => return Err(unknown("operation", other, "AWS DMS")),
     };
-    // An image may hold the key alone, and then does not tell what has changed.
+    // A before image may hold only the key, and then does not show what changed.
     Ok(Some(Event { operation, table, time_ms, before, after, partial: Partial::Neither, columns }))
 }
 

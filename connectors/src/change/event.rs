@@ -1,4 +1,4 @@
-//! What all tools say of a change, before its rows are decoded.
+//! A tool-independent change event, before its rows are decoded.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -10,41 +10,39 @@ use crate::bad_record::Undecodable;
 
 /// A change, or several of one kind.
 pub struct Event<'a> {
-    /// What happened.
     pub operation: Operation,
-    /// Where.
     pub table: TableText<'a>,
-    /// When, epoch milliseconds.
+    /// The time of the change in epoch milliseconds.
     pub time_ms: Option<i64>,
-    /// The rows before it: an object, or a list of them.
+    /// The before images: an object, or a list of them.
     pub before: Option<&'a str>,
-    /// The rows behind it.
+    /// The after images.
     pub after: Option<&'a str>,
-    /// Which rows lack what has not changed.
+    /// Which images omit unchanged columns.
     pub partial: Partial,
-    /// What the columns hold, if that does not show.
+    /// Column types that the values do not reveal.
     pub columns: Rc<Columns>,
 }
 
-/// Which of the two rows of an update lacks the columns that have not changed, so that they are taken from the other.
+/// Which image of an update omits unchanged columns, which are then taken from the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partial {
-    /// None.
+    /// Neither image.
     Neither,
-    /// Those before it.
+    /// The before image.
     Before,
-    /// Those behind it.
+    /// The after image.
     After,
 }
 
-/// The name of a table; what a tool does not say is empty.
+/// A table name; parts that a tool omits are empty.
 #[derive(Default)]
 pub struct TableText<'a> {
     /// The database.
     pub database: Cow<'a, str>,
-    /// The schema in it.
+    /// The schema within the database.
     pub schema: Cow<'a, str>,
-    /// The table alone.
+    /// The unqualified table name.
     pub name: Cow<'a, str>,
 }
 
@@ -58,7 +56,7 @@ pub fn time(raw: Option<&str>) -> Option<i64> {
     raw?.trim_matches('"').parse().ok().filter(|time| *time > 0)
 }
 
-/// A word that a tool should not write there.
+/// The error for an unexpected field value.
 #[cold]
 pub fn unknown(field: &str, word: &str, tool: &str) -> Undecodable {
     Undecodable(match word {

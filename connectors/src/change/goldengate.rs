@@ -19,7 +19,7 @@ pub fn read(message: &str, columns: Rc<Columns>) -> Result<Option<Event<'_>>, Un
     let names = ["before", "after", "op_type", "op_ts", "table"];
     let [before, after, kind, time, table] = fields(message, names)?;
     let name = text(table)?;
-    // The owner, and in front of it the pluggable database, if there is one.
+    // The name is qualified by the owner, optionally preceded by the pluggable database.
     let mut parts = name.rsplitn(3, '.').map(|part| part.to_string().into());
     let mut part = || parts.next().unwrap_or_default();
     let table = TableText { name: part(), schema: part(), database: part() };

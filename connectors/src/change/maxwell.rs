@@ -1,4 +1,4 @@
-//! Changes as Maxwell's daemon writes them: of the row before an update what has changed.
+//! The change format of Maxwell's daemon: an update's before image holds only changed columns.
 
 use std::rc::Rc;
 
@@ -13,7 +13,7 @@ use super::{Change, Operation};
 use crate::bad_record::Undecodable;
 use crate::json::write_json;
 
-/// Reads a change; `None` if it is none of a row.
+/// Reads a change; `None` if it is not a row change.
 pub fn read(message: &str, columns: Rc<Columns>) -> Result<Option<Event<'_>>, Undecodable> {
     let names = ["data", "old", "type", "database", "table", "ts"];
     let [data, old, kind, database, table, seconds] = fields(message, names)?;
@@ -24,7 +24,7 @@ pub fn read(message: &str, columns: Rc<Columns>) -> Result<Option<Event<'_>>, Un
         "update" => (Operation::Update, old, data),
         "delete" => (Operation::Delete, data, None),
         "bootstrap-start" | "bootstrap-complete" => return Ok(None),
-        // Statements that change tables and not rows.
+        // DDL statements.
         other if other.starts_with("table-") || other.starts_with("database-") => return Ok(None),
         other => return Err(unknown("type", other, "Maxwell")),
     };
@@ -47,7 +47,7 @@ struct Written<'a, T> {
 /// Appends a change.
 pub fn write<T: Serialize>(change: &Change<T>, message: &mut Vec<u8>) -> Result<()> {
     let (kind, old) = match change.operation {
-        // Not all readers know the rows of a first copy.
+        // Not all readers support initial snapshot rows.
         Operation::Insert | Operation::Snapshot => ("insert", None),
         Operation::Update => ("update", change.before.as_ref()),
         Operation::Delete => ("delete", None),

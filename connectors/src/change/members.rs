@@ -1,30 +1,30 @@
-//! Cuts an object or a list of JSON into its members without decoding them.
+//! Splits a JSON object or list into its members without decoding them.
 //!
-//! Whatever is taken from a member is decoded by others, and checked then; what nobody wants is passed over, however deep it is.
+//! Callers decode and validate the members they use. Unused members are skipped, however deeply nested.
 
 use std::borrow::Cow;
 
 use crate::bad_record::Undecodable;
 
-/// Values that are neither numbers nor in quotes or brackets; Java writes the last two.
+/// Bare literals; Java writes the last two.
 const WORDS: [&[u8]; 5] = [b"true", b"false", b"null", b"NaN", b"Infinity"];
 
 /// The members of an object or a list.
 #[derive(Clone, Copy)]
 pub struct Members<'a> {
-    /// Behind the last member.
+    /// The input after the last member read.
     rest: &'a str,
     close: u8,
     is_first: bool,
 }
 
 impl<'a> Members<'a> {
-    /// Of an object.
+    /// Iterates over an object.
     pub fn of_object(text: &'a str) -> Result<Self, Undecodable> {
         Self::open(text, b'{', b'}', "an object")
     }
 
-    /// Of a list.
+    /// Iterates over a list.
     pub fn of_list(text: &'a str) -> Result<Self, Undecodable> {
         Self::open(text, b'[', b']', "a list")
     }
@@ -60,7 +60,7 @@ impl<'a> Members<'a> {
         if self.advance()? { self.cut().map(Some) } else { Ok(None) }
     }
 
-    /// Goes to the next member, if there is one.
+    /// Advances to the next member, if any.
     #[inline]
     fn advance(&mut self) -> Result<bool, Undecodable> {
         let rest = self.rest.trim_ascii_start();
@@ -79,7 +79,7 @@ impl<'a> Members<'a> {
         }
     }
 
-    /// Takes the value at the beginning of the rest.
+    /// Consumes the next value.
     #[inline]
     fn cut(&mut self) -> Result<&'a str, Undecodable> {
         let cut = value_len(self.rest.as_bytes()).and_then(|len| self.rest.split_at_checked(len));
@@ -89,7 +89,7 @@ impl<'a> Members<'a> {
     }
 }
 
-/// The fields of an object that have these names, in this order; null is none.
+/// Extracts the named fields of an object, in the order of `names`. Null becomes `None`.
 #[inline]
 pub fn fields<'a, const N: usize>(
     object: &'a str,
@@ -109,7 +109,7 @@ fn cut_short() -> Undecodable {
     Undecodable("it is no JSON, or is cut off".into())
 }
 
-/// How long the value at the beginning of `text` is.
+/// The length of the value at the start of `text`.
 #[inline]
 fn value_len(text: &[u8]) -> Option<usize> {
     match text.first()? {
@@ -139,7 +139,7 @@ fn value_len(text: &[u8]) -> Option<usize> {
     }
 }
 
-/// How long the string at the beginning of `text` is, with its quotes.
+/// The length of the string at the start of `text`, including quotes.
 #[inline]
 fn string_len(text: &[u8]) -> Option<usize> {
     let mut at = 1;
@@ -152,7 +152,7 @@ fn string_len(text: &[u8]) -> Option<usize> {
     }
 }
 
-/// The text of a string, or of whatever else stands there.
+/// Unquotes a string; other values are returned as is.
 #[inline]
 pub fn unquote(raw: &str) -> Result<Cow<'_, str>, Undecodable> {
     let Some(inner) = raw.strip_prefix('"').and_then(|raw| raw.strip_suffix('"')) else {
@@ -169,7 +169,7 @@ pub fn not_null(raw: &str) -> Option<&str> {
     (raw != "null").then_some(raw)
 }
 
-/// The field of this name.
+/// Finds a field by name.
 pub fn find<'a>(object: &'a str, name: &str) -> Result<Option<&'a str>, Undecodable> {
     let mut members = Members::of_object(object)?;
     while let Some((found, raw)) = members.next_field()? {

@@ -1,4 +1,4 @@
-//! Messages that are changes.
+//! Change data capture messages.
 
 use std::marker::PhantomData;
 
@@ -18,11 +18,11 @@ use crate::bad_record::Undecodable;
 use crate::json::without_mark;
 use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 
-/// A message is a change of rows of type `T`, as one of these tools writes it. Values become what their fields are: the text `"12"` a number
-/// where a field wants one. Columns that `T` does not have are passed over. A blank message, as a tombstone is, and a change of
-/// a table's columns are no record.
+/// Each message is a change to rows of type `T`, as written by one of these tools. Values are coerced to
+/// their field types: `"12"` becomes a number in a numeric field. Columns that `T` lacks are ignored. Blank
+/// messages, such as tombstones, and schema changes produce no record.
 ///
-/// Written changes are read by the tool's readers, Flink's formats among them.
+/// Encoded changes are compatible with the tool's consumers, including Flink's formats.
 ///
 /// ```
 /// use flott_connectors::change::ChangeMessages;
@@ -50,7 +50,7 @@ pub struct ChangeMessages<T> {
     row: PhantomData<fn() -> T>,
 }
 
-/// Who writes the messages.
+/// The tool that writes the messages.
 #[derive(Clone, Copy)]
 enum Tool {
     Debezium,
@@ -65,40 +65,41 @@ impl<T> ChangeMessages<T> {
         ChangeMessages { tool, tables: Vec::new(), columns: Columns::new(), row: PhantomData }
     }
 
-    /// Debezium's, with the schema of Kafka Connect around them or without. Decimals may be numbers, texts or bytes. Where the schema names
-    /// dates and times, a field of text gets them in ISO 8601; a field of a number gets what is written, see
-    /// [`times`](super::times).
+    /// Debezium's format, with or without Kafka Connect's schema envelope. Decimals may be numbers, strings
+    /// or bytes. Where the schema declares dates and times, string fields get ISO 8601 and numeric fields get
+    /// the raw value; see [`times`](super::times).
     pub fn debezium() -> Self {
         Self::of(Tool::Debezium)
     }
 
-    /// Canal's.
+    /// Canal's format.
     pub fn canal() -> Self {
         Self::of(Tool::Canal)
     }
 
-    /// Those of Maxwell's daemon.
+    /// The format of Maxwell's daemon.
     pub fn maxwell() -> Self {
         Self::of(Tool::Maxwell)
     }
 
-    /// Those of Oracle GoldenGate.
+    /// Oracle GoldenGate's format.
     pub fn goldengate() -> Self {
         Self::of(Tool::GoldenGate)
     }
 
-    /// Those of AWS Database Migration Service.
+    /// The format of AWS Database Migration Service.
     pub fn dms() -> Self {
         Self::of(Tool::Dms)
     }
 
-    /// Reads these tables only: names like `orders` or `shop.orders`, in which `*` stands for any characters. Default: all.
+    /// Reads only these tables: names like `orders` or `shop.orders`, where `*` matches any characters.
+    /// Default: all.
     pub fn tables(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.tables = names.into_iter().map(Into::into).collect();
         self
     }
 
-    /// Says that a column is a decimal with so many digits behind the point, written as bytes. Needed for Debezium's messages without a
+    /// Declares a column as a binary decimal with scale `digits`. Needed for Debezium messages without a
     /// schema, unless `decimal.handling.mode` is `string` or `double`.
     pub fn decimal(mut self, column: &str, digits: u16) -> Self {
         self.columns.insert(column.to_string(), Kind::Decimal(digits.into()));
@@ -163,7 +164,7 @@ impl<T: DeserializeOwned + 'static> MessageDecoder for ChangeDecoder<T> {
     }
 }
 
-/// Decodes the rows of an event, and gives each with the one before it.
+/// Decodes an event's rows, and passes each to `add` with its before image.
 fn read_rows<T: DeserializeOwned>(
     event: &Event<'_>,
     mut add: impl FnMut(Option<T>, Option<T>),
@@ -219,7 +220,7 @@ fn expect_rows(count: usize, which: &str) -> Result<(), Undecodable> {
     }
 }
 
-/// PostgreSQL logs of an old row its key alone, unless it is told to log all.
+/// PostgreSQL logs only an old row's key, unless configured to log all columns.
 #[cold]
 fn key_alone(why: Undecodable) -> Undecodable {
     match why.0.contains("\"null\"") || why.0.contains("missing field") {

@@ -1,7 +1,8 @@
-//! Changes of databases, as tools write them that read a database's log: Debezium, Canal, Maxwell, GoldenGate and AWS DMS.
+//! Change data capture (CDC) formats of log-based tools: Debezium, Canal, Maxwell, GoldenGate and AWS DMS.
 //!
-//! All of them become a [`Change`], typed by serde: [`ChangeMessages`]. Who may call it: job authors, connectors of messages. What must
-//! never happen here: a row that is guessed; what a tool leaves out is taken from the other row of the change, or is missing.
+//! [`ChangeMessages`] decodes all of them into a [`Change`], typed by serde. Used by job authors and message
+//! connectors. Must never guess a row: columns that a tool omits come from the change's other row, or are
+//! missing.
 
 mod bytes;
 mod canal;
@@ -32,26 +33,26 @@ pub use rows::{RowDecoder, RowMessages};
 /// What happened to a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Operation {
-    /// It is new.
+    /// The row was inserted.
     Insert,
-    /// It has other values.
+    /// The row was updated.
     Update,
-    /// It is gone.
+    /// The row was deleted.
     Delete,
-    /// It was there when the tool began, and was read for a first copy of the table. Elsewhere this is an insert.
+    /// An existing row, read during the tool's initial snapshot. Elsewhere this is an insert.
     Snapshot,
-    /// All rows of the table are gone; the change has neither a row before nor after it.
+    /// All rows of the table were deleted; the change has no before or after row.
     Truncate,
 }
 
-/// A table, as its database names it. What a database does not have is empty.
+/// A qualified table name. Parts that the database lacks are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableName {
     /// The database.
     pub database: String,
-    /// The schema in it, or the owner.
+    /// The schema within the database, or the owner.
     pub schema: String,
-    /// The table alone.
+    /// The unqualified table name.
     pub name: String,
 }
 
@@ -75,16 +76,16 @@ impl fmt::Display for TableName {
 /// ```
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Change<T> {
-    /// What happened.
+    /// The kind of change.
     pub operation: Operation,
-    /// The row before an update or a delete. `None` in an update if the database does not log it, as PostgreSQL without
-    /// `REPLICA IDENTITY FULL`.
+    /// The row before an update or delete. `None` for an update if the database does not log it, as in
+    /// PostgreSQL without `REPLICA IDENTITY FULL`.
     pub before: Option<T>,
-    /// The row behind everything but a delete.
+    /// The row after the change; `None` for a delete.
     pub after: Option<T>,
     /// The table.
     pub table: Arc<TableName>,
-    /// When the database made the change, epoch milliseconds, if the tool says it.
+    /// When the database made the change, in epoch milliseconds, if the tool reports it.
     pub time_ms: Option<i64>,
 }
 
@@ -98,29 +99,29 @@ impl<T> Change<T> {
         Self::new(Operation::Insert, None, Some(row))
     }
 
-    /// A row with other values.
+    /// An updated row.
     pub fn update(before: T, after: T) -> Self {
         Self::new(Operation::Update, Some(before), Some(after))
     }
 
-    /// A row that is gone.
+    /// A deleted row.
     pub fn delete(row: T) -> Self {
         Self::new(Operation::Delete, Some(row), None)
     }
 
-    /// The same, made at this time, epoch milliseconds.
+    /// Sets the time of the change, in epoch milliseconds.
     pub fn at(mut self, time_ms: i64) -> Self {
         self.time_ms = Some(time_ms);
         self
     }
 
-    /// The same, in this table.
+    /// Sets the table.
     pub fn in_table(mut self, table: impl Into<Arc<TableName>>) -> Self {
         self.table = table.into();
         self
     }
 
-    /// The row behind the change, or the one that is gone.
+    /// The row after the change, or the deleted row.
     pub fn row(&self) -> Option<&T> {
         self.after.as_ref().or(self.before.as_ref())
     }

@@ -1,4 +1,4 @@
-//! A row, from one object of JSON or from two that complete each other.
+//! Decodes a row from one JSON object, or by merging two.
 
 use std::borrow::Cow;
 
@@ -18,9 +18,9 @@ use crate::bad_record::Undecodable;
 pub struct Row<'a> {
     /// All columns, or most of them.
     pub whole: &'a str,
-    /// Columns that have other values here, or are only here.
+    /// Columns that override or add to `whole`.
     pub changed: Option<&'a str>,
-    /// What the columns hold.
+    /// The column types.
     pub columns: &'a Columns,
 }
 
@@ -41,7 +41,7 @@ impl<'a> Row<'a> {
     }
 }
 
-/// The message of an error without the place, which is that in the value alone.
+/// An error's message without its position, which is relative to the single value.
 fn without_place(error: &Error) -> String {
     let place = format!(" at line {} column {}", error.line(), error.column());
     let text = error.to_string();
@@ -74,11 +74,11 @@ impl<'a> Deserializer<'a> for Row<'a> {
     }
 }
 
-/// The columns of a row, one after the other.
+/// Iterates over a row's columns.
 struct Cells<'a> {
     row: Row<'a>,
     members: Members<'a>,
-    /// Whether the columns are read that are among the changed ones alone.
+    /// Whether iteration has reached the columns that occur only in `changed`.
     is_behind: bool,
     current: Option<(Cow<'a, str>, &'a str)>,
 }

@@ -1,4 +1,4 @@
-//! Messages that are rows, as tools of change records write them where they write no changes.
+//! Messages from CDC tools that hold plain rows instead of changes.
 
 use std::marker::PhantomData;
 
@@ -15,9 +15,10 @@ use crate::bad_record::Undecodable;
 use crate::json::{without_mark, write_json};
 use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 
-/// A message is a row alone, with the schema of Kafka Connect around it or without: the keys of Debezium's messages, its messages behind
-/// `ExtractNewRecordState`, and what other connectors of Kafka Connect write. Values are read as in
-/// [`ChangeMessages`](super::ChangeMessages). It is written without a schema. A blank message, as a tombstone is, is no record.
+/// Each message is a plain row, with or without Kafka Connect's schema envelope: Debezium's message keys, its
+/// messages after `ExtractNewRecordState`, and the output of other Kafka Connect connectors. Values are read
+/// as in [`ChangeMessages`](super::ChangeMessages). Rows are written without a schema. Blank messages, such
+/// as tombstones, produce no record.
 ///
 /// ```
 /// use flott_connectors::change::RowMessages;
@@ -39,12 +40,12 @@ impl<T> Default for RowMessages<T> {
 }
 
 impl<T> RowMessages<T> {
-    /// Rows whose values show what they are.
+    /// Rows with no declared column types.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Says that a column is a decimal with so many digits behind the point, written as bytes. Needed for messages without a schema.
+    /// Declares a column as a binary decimal with scale `digits`. Needed for messages without a schema.
     pub fn decimal(mut self, column: &str, digits: u16) -> Self {
         self.columns.insert(column.to_string(), Kind::Decimal(digits.into()));
         self

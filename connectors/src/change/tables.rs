@@ -1,28 +1,28 @@
-//! Which tables are read, and their names, which many records share.
+//! Table filtering, and table names shared between records.
 
 use std::sync::Arc;
 
 use super::TableName;
 use super::event::TableText;
 
-/// Names that are kept; beyond it a name is made anew.
+/// Name cache capacity; beyond it, names are reallocated.
 const KEPT_MAX: usize = 64;
 
 /// The tables that are read.
 pub struct Tables {
-    /// Any of these; all tables if there are none.
+    /// A table must match one of these; empty matches all.
     patterns: Vec<String>,
-    /// With whether they are read, the last one first.
+    /// Cached names and whether they match, most recent first.
     kept: Vec<(Arc<TableName>, bool)>,
 }
 
 impl Tables {
-    /// Those that one of `patterns` fits.
+    /// Selects the tables that match one of `patterns`.
     pub fn new(patterns: Vec<String>) -> Self {
         Tables { patterns, kept: Vec::new() }
     }
 
-    /// The name of a table; `None` if it is not read.
+    /// A table's shared name; `None` if it is filtered out.
     #[inline]
     pub fn find(&mut self, table: &TableText<'_>) -> Option<Arc<TableName>> {
         let is_it = |(kept, _): &(Arc<TableName>, bool)| {
@@ -45,7 +45,7 @@ impl Tables {
         };
         let whole = name.to_string();
         let fits = |pattern: &String| {
-            // A pattern without a point is one of the table's name alone.
+            // A pattern without a dot matches the unqualified name.
             fits(pattern, if pattern.contains('.') { &whole } else { &name.name })
         };
         let is_read = self.patterns.is_empty() || self.patterns.iter().any(fits);
@@ -54,7 +54,7 @@ impl Tables {
     }
 }
 
-/// Whether `text` is `pattern`, in which `*` stands for any characters.
+/// Whether `text` matches `pattern`, where `*` matches any characters.
 fn fits(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(mut text) = text.strip_prefix(start) else { return false };

@@ -29,7 +29,7 @@ fn table(database: &str, schema: &str, name: &str) -> TableName {
     TableName { database: database.into(), schema: schema.into(), name: name.into() }
 }
 
-/// Read by a format: a message and what it is.
+/// Checks that `format` decodes `message` to `expected`.
 fn check(format: &Format, message: &str, expected: &[Change<Product>]) {
     assert_eq!(read(format, message).as_deref(), Ok(expected), "{message}");
 }
@@ -79,7 +79,7 @@ fn changes_of_debezium() {
     }
 }
 
-/// A schema as Kafka Connect writes it, with two columns whose values do not show what they are.
+/// A Kafka Connect schema with two columns whose values do not reveal their type.
 const SCHEMA: &str = r#"{"type":"struct","fields":[
     {"type":"struct","field":"before","fields":[]},
     {"type":"struct","field":"after","fields":[
@@ -133,7 +133,7 @@ fn changes_of_canal() {
     ];
     check(&format, &message("UPDATE", rows, old), &updates);
     check(&format, &message("QUERY", "null", "null"), &[]);
-    // Rows of tables that nobody reads need not fit.
+    // Rows of filtered-out tables need not match the type.
     check(&Format::canal().tables(["users"]), &message("INSERT", r#"[{"user":1}]"#, "null"), &[]);
 }
 
@@ -271,7 +271,7 @@ proptest! {
             1 => Change::update(old, new),
             _ => Change::delete(old),
         };
-        // Each tool says another part of a table's name.
+        // Each tool reports different parts of a table name.
         let change = change.at(seconds * 1000).in_table(table("", "", &place));
         for mut format in formats() {
             let mut message = Vec::new();

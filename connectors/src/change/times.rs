@@ -1,7 +1,8 @@
-//! Times as databases' tools write them.
+//! Times as CDC tools write them.
 //!
-//! Debezium writes dates as days and times as micro- or nanoseconds since 1970, which a field of a number takes as they are. With one of the
-//! modules here the field holds epoch milliseconds, and is written as it was read:
+//! Debezium writes dates as days, and times as micro- or nanoseconds, since 1970; numeric fields get them
+//! unchanged. With one of these modules, the field holds epoch milliseconds and is written back in the
+//! original unit:
 //!
 //! ```
 //! use serde::{Deserialize, Serialize};
@@ -23,12 +24,12 @@ use serde::ser::{Error as _, Serialize, Serializer};
 
 use flott_schema::calendar::{date_text, days_of};
 
-/// Milliseconds a day.
+/// Milliseconds per day.
 const DAY_MS: i64 = 86_400_000;
 
 /// Epoch milliseconds, or `None`.
 pub trait EpochMs: Sized {
-    /// The same with another number.
+    /// Maps the contained number.
     fn try_map(self, change: impl FnOnce(i64) -> Option<i64>) -> Option<Self>;
 }
 
@@ -53,7 +54,7 @@ macro_rules! units {
         pub mod $name {
             use super::*;
 
-            /// Reads them as epoch milliseconds.
+            /// Deserializes this unit into epoch milliseconds.
             pub fn deserialize<'de, T, D>(deserializer: D) -> Result<T, D::Error>
             where
                 T: EpochMs + Deserialize<'de>,
@@ -64,7 +65,7 @@ macro_rules! units {
                     .ok_or_else(|| D::Error::custom("a time beyond what milliseconds can say"))
             }
 
-            /// Writes epoch milliseconds as them.
+            /// Serializes epoch milliseconds in this unit.
             pub fn serialize<T, S>(time: &T, serializer: S) -> Result<S::Ok, S::Error>
             where
                 T: EpochMs + Serialize + Clone,
@@ -86,7 +87,8 @@ units! {
     nanos: |nanos: i64| Some(nanos.div_euclid(1_000_000)), |ms: i64| ms.checked_mul(1_000_000);
 }
 
-/// Epoch milliseconds of a date and a time in UTC, like `2020-05-13 15:40:06.123456` and `2021-02-18T23:57:11.970360Z`.
+/// Parses a UTC timestamp, like `2020-05-13 15:40:06.123456` or `2021-02-18T23:57:11.970360Z`, into epoch
+/// milliseconds.
 pub(super) fn parse_utc(text: &str) -> Option<i64> {
     let (date, time) = text.trim_end_matches('Z').split_once([' ', 'T'])?;
     let numbers = |text: &str, mark: char| -> Option<[i64; 3]> {
@@ -105,13 +107,14 @@ pub(super) fn parse_utc(text: &str) -> Option<i64> {
     Some(days * DAY_MS + ((hour * 60 + minute) * 60 + second) * 1000 + ms)
 }
 
-/// A date and a time in UTC with a blank between them; `digits` behind the seconds, of a number of such parts since 1970.
+/// Formats a UTC date and time, joined by `separator`, with `digits` fractional digits. `time` counts those
+/// fractions of a second since 1970.
 pub(super) fn utc_text(time: i64, digits: u32, separator: char) -> String {
     let day = day_parts(digits);
     format!("{}{separator}{}", date_text(time.div_euclid(day)), time_text(time.rem_euclid(day), digits))
 }
 
-/// A time of day, of a number of parts of a second.
+/// Formats a time of day given in fractions of a second.
 pub(super) fn time_text(time: i64, digits: u32) -> String {
     let (seconds, parts) = (time.div_euclid(10i64.pow(digits)), time.rem_euclid(10i64.pow(digits)));
     let mut text = format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
