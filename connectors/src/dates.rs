@@ -2,10 +2,10 @@
 
 use flott_schema::calendar::date_text;
 
-/// In which order a file has the numbers of a date with slashes or dashes; with points the day comes first.
+/// The order of day and month in dates with slashes or dashes; with dots the day comes first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DateOrder {
-    /// Nothing has shown it: `31/1/2024` can be read, and `2/1/2024` is refused.
+    /// Not detected: `31/1/2024` is accepted, and `2/1/2024` is rejected.
     #[default]
     Unknown,
     /// `31/1/2024`
@@ -29,7 +29,7 @@ const MONTHS: [&str; 12] = [
     "december",
 ];
 
-/// The date, and the time behind it if there is one, as ISO 8601 has them; `None` if the text is no date in this order, or has no
+/// Converts a date and optional time to ISO 8601; `None` if the text is not a date in this order, or has no
 /// century.
 pub fn iso_date(text: &str, order: DateOrder) -> Option<String> {
     let (date, time) = cut_time(text.trim());
@@ -58,7 +58,7 @@ pub fn iso_date(text: &str, order: DateOrder) -> Option<String> {
     }
 }
 
-/// What a date says of the order in its file.
+/// The order that a date implies.
 pub fn order_shown_by(text: &str) -> Option<DateOrder> {
     let (date, _) = cut_time(text.trim());
     match parts(date)?[..] {
@@ -77,7 +77,7 @@ fn shown_order(one: u32, other: u32) -> Option<DateOrder> {
     }
 }
 
-/// The time stands behind a `T`, or behind a blank and has a colon.
+/// The time follows a `T`, or follows a space and has a colon.
 fn cut_time(text: &str) -> (&str, Option<&str>) {
     let colon = text.find(':').unwrap_or(text.len());
     match text[..colon].rfind(['T', ' ']) {
@@ -111,7 +111,7 @@ fn iso(year: &str, month: u32, day: &str) -> Option<String> {
         .then(|| format!("{year}-{month:02}-{day:02}"))
 }
 
-/// What a text may be that is a date in either order, and how to write it: `2/1/2024`.
+/// Describes both readings of an ambiguous date like `2/1/2024`, and how to write them.
 pub fn doubt(text: &str) -> Option<String> {
     let read = |order| iso_date(text, order);
     match (read(DateOrder::Unknown), read(DateOrder::DayFirst)?, read(DateOrder::MonthFirst)?) {
@@ -120,10 +120,10 @@ pub fn doubt(text: &str) -> Option<String> {
     }
 }
 
-/// The date of a number by which spreadsheets count days, with the time if it has a fraction; `None` if it is far from today.
+/// Converts a spreadsheet serial date; a fraction is the time. `None` if it is far from today.
 pub fn counted_date(text: &str) -> Option<String> {
     const YEARS_1927_TO_2173: std::ops::Range<f64> = 10_000.0..100_000.0;
-    // They begin with the last day but one of 1899.
+    // Serial dates count from 1899-12-30.
     const TO_1970: i64 = 25_569;
     let days = text.trim().parse::<f64>().ok().filter(|days| YEARS_1927_TO_2173.contains(days))?;
     let seconds = (days * 86_400.0).round() as i64;
@@ -134,7 +134,7 @@ pub fn counted_date(text: &str) -> Option<String> {
     })
 }
 
-/// `9:05 PM` as `21:05:00`; a fraction and a zone stay.
+/// Converts `9:05 PM` to `21:05:00`, keeping any fraction and zone.
 fn iso_time(time: &str) -> Option<String> {
     let time = time.trim();
     let half = ["AM", "PM"].iter().position(|half| {

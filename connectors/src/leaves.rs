@@ -1,7 +1,7 @@
-//! Serialises values with some of their leaves written in another way: a float as a text, a text as another text.
+//! Serialises values with some leaves replaced: a float by a string, a string by another string.
 //!
-//! Who may call it: encoders of formats that cannot write each value as it is. What must never happen here: a change of a
-//! map's keys or of the structure.
+//! Who may call it: encoders of formats that cannot represent every value. What must never happen here: a
+//! change to a map's keys or to the structure.
 
 use std::borrow::Cow;
 
@@ -10,14 +10,14 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
-/// Which leaves are written how.
+/// Rules for replacing leaves.
 pub trait Leaves: Copy {
-    /// The text in place of a float.
+    /// The string that replaces a float.
     fn float(self, _value: f64) -> Option<&'static str> {
         None
     }
 
-    /// The text in place of a text.
+    /// The replacement for a string.
     fn text(self, text: &str) -> Cow<'_, str> {
         Cow::Borrowed(text)
     }
@@ -33,7 +33,7 @@ impl<T: Serialize + ?Sized, L: Leaves> Serialize for Changed<'_, T, L> {
     }
 }
 
-/// A serialiser, or a part of one, and what it changes.
+/// A serialiser or compound serialiser, with its replacement rules.
 struct Changing<S, L>(S, L);
 
 macro_rules! forward {
@@ -190,7 +190,7 @@ impl<S: Serializer, L: Leaves> Serializer for Changing<S, L> {
     }
 }
 
-/// Parts whose elements have no names.
+/// Compound serialisers with unnamed elements.
 macro_rules! elements {
     ($($part:ident: $method:ident),*) => {
         $(impl<S: $part, L: Leaves> $part for Changing<S, L> {
@@ -217,7 +217,7 @@ elements! {
     SerializeTupleVariant: serialize_field
 }
 
-/// Parts whose elements have names.
+/// Compound serialisers with named fields.
 macro_rules! fields {
     ($($part:ident),*) => {
         $(impl<S: $part, L: Leaves> $part for Changing<S, L> {

@@ -1,9 +1,9 @@
 //! Flott's sources, sinks and formats, one module each.
 //!
-//! Sources: [`collection`], [`sequence`], [`generator`], [`nexmark`], [`text`], [`csv`], [`json`] (files and folders of
-//! lines, over [`files`]), [`socket`]. Sinks: [`mod@print`], [`file_sink`], [`blackhole`], [`collect`]. Short forms for all of
-//! them are in [`api`]; what to do with bad input is in [`bad_record`]. Formats of messages are in [`text`], [`json`], [`csv`] and
-//! [`change`]; `FORMATS.md` has a table of all.
+//! Sources: [`collection`], [`sequence`], [`generator`], [`nexmark`], [`text`], [`csv`], [`json`] (line-based
+//! files and folders, built on [`files`]), [`socket`]. Sinks: [`mod@print`], [`file_sink`], [`blackhole`],
+//! [`collect`]. Shorthands for all of them are in [`api`]; policies for bad input are in [`bad_record`].
+//! Message formats are in [`text`], [`json`], [`csv`] and [`change`]; `FORMATS.md` lists them all.
 //!
 //! Who may call it: job authors, the SQL planner and the binary. What must never happen here: a use of the runtime; a
 //! connector knows the traits of `flott-dataflow` and nothing that runs them.

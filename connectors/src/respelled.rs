@@ -1,28 +1,29 @@
-//! Reads a value again with dates in the spelling that its type wants: `31.01.2024` and `2024-01-31 09:05` as ISO 8601 has them.
+//! Retries decoding a value with dates like `31.01.2024` and `2024-01-31 09:05` converted to ISO 8601, as its
+//! type expects.
 //!
-//! Who may call it: formats, when a value does not decode as it stands, so that it costs nothing where it is not needed. What must
-//! never happen here: another text for a type that takes any text.
+//! Who may call it: formats, when a value fails to decode verbatim, so that it costs nothing otherwise. What
+//! must never happen here: changing a string for a type that accepts any string.
 
 use std::cell::{Cell, RefCell};
 
 use crate::bad_record::excerpt;
 use crate::dates::{DateOrder, doubt, iso_date};
 
-/// Dates of a value that are read in another spelling: each has the value read once more.
+/// Limit on respelled dates per value: each costs another decoding pass.
 const RESPELLED_MAX: usize = 64;
 
-/// The texts of a value, by their number in it.
+/// The strings of a value, by index.
 #[derive(Debug, Default)]
 pub struct Texts {
-    /// How many have been read.
+    /// Strings read so far.
     count: Cell<usize>,
     last: RefCell<String>,
-    /// Those that are read in another spelling.
+    /// The replacements.
     respelled: RefCell<Vec<(usize, String)>>,
 }
 
 impl Texts {
-    /// To be called with each text in turn: what is to be read in its place, if anything is.
+    /// Call with each string in order. Returns its replacement, if any.
     pub fn next(&self, text: &str) -> Option<String> {
         let index = self.count.get();
         self.count.set(index + 1);
@@ -31,7 +32,7 @@ impl Texts {
         respelled.iter().find(|(other, _)| *other == index).map(|(_, text)| text.clone())
     }
 
-    /// Whether the text behind which reading has stopped has another spelling, with which it may go on.
+    /// Whether the string at which decoding failed has another spelling to retry with.
     fn respell(&self) -> bool {
         let Some(index) = self.count.take().checked_sub(1) else { return false };
         let last = self.last.borrow();
@@ -49,7 +50,7 @@ impl Texts {
     }
 }
 
-/// Has a value read until no date is left that stops it; `None` if something else does.
+/// Retries `read` until no date makes it fail; `None` if it fails for another reason.
 #[cold]
 pub fn read_respelled<T, E>(read: impl Fn(&Texts) -> Result<T, E>) -> Option<T> {
     let texts = Texts::default();
@@ -62,7 +63,7 @@ pub fn read_respelled<T, E>(read: impl Fn(&Texts) -> Result<T, E>) -> Option<T> 
     }
 }
 
-/// What is wrong with a text that a type refuses, with the text if its type does not show it.
+/// The error for a rejected string, including the string unless `why` has it.
 #[cold]
 pub fn refused_text(text: &str, why: &str) -> String {
     let shown = excerpt(text.as_bytes());

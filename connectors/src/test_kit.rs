@@ -19,10 +19,10 @@ pub fn context(subtask: u32, parallelism: u32) -> OperatorContext {
     OperatorContext::new(Rc::new(task), "operator", "uid")
 }
 
-/// A source with its enumerator and one reader of several, driven as the runtime does; splits go over the wire.
+/// Drives a source's enumerator and readers as the runtime does, serializing the splits.
 pub struct Driver<S: Source> {
     enumerator: EnumeratorBox<S::Enumerator>,
-    /// The readers; `None` where one was told that there are no more splits and has read all.
+    /// `None` for a reader that has finished and will get no more splits.
     readers: Vec<Option<S::Reader>>,
     no_more: Vec<bool>,
     /// The contexts of the readers, for their counters.
@@ -38,7 +38,7 @@ pub struct SourceSnapshot {
     pub enumerator: Vec<u8>,
 }
 
-/// How far a job runs, and with how many readers, before it goes on from its snapshot.
+/// How far a job runs, and with how many readers, before it restarts from its snapshot.
 #[derive(Clone, Debug)]
 pub struct Run {
     readers: u32,
@@ -48,20 +48,20 @@ pub struct Run {
 }
 
 impl Run {
-    /// The same with batches so many times larger.
+    /// Multiplies the batch size by `times`.
     pub fn with_larger_batches(self, times: usize) -> Self {
         Run { max: self.max * times, ..self }
     }
 }
 
-/// Some runs, one after the other.
+/// A sequence of runs.
 pub fn runs() -> impl Strategy<Value = Vec<Run>> {
     let run = (1..6u32, prop::collection::vec(any::<u8>(), 0..60), 1..40usize);
     prop::collection::vec(run.prop_map(|(readers, turns, max)| Run { readers, turns, max }), 1..4)
 }
 
-/// Whether a bounded source gives the same records, each once, however often it is stopped and goes on from a snapshot with more or
-/// fewer readers, and whether taking a snapshot leaves it as it was.
+/// Checks that a bounded source emits the same records exactly once across any restores and rescales, and
+/// that taking a snapshot does not change it.
 pub fn check_runs<S: Source>(source: &S, runs: &[Run]) -> Result<(), TestCaseError>
 where
     S::Record: Ord + std::fmt::Debug,
@@ -69,7 +69,7 @@ where
     check_runs_by(source, runs, |record| record)
 }
 
-/// The same for records that are compared by a key.
+/// Like `check_runs`, but compares records by a key.
 pub fn check_runs_by<S: Source, K: Ord + Clone + std::fmt::Debug>(
     source: &S,
     runs: &[Run],
@@ -110,13 +110,13 @@ pub fn check_runs_by<S: Source, K: Ord + Clone + std::fmt::Debug>(
 pub enum Turn<T> {
     /// A batch, with timestamps.
     Batch(Vec<(T, i64)>),
-    /// It got a split.
+    /// The reader received a split.
     GotSplit,
-    /// No split for so many milliseconds.
+    /// No split for this many milliseconds.
     Later(u64),
-    /// It waits for a wake-up.
+    /// The reader waits for a wake-up.
     Pending,
-    /// It has read all.
+    /// The reader has finished.
     Ended,
 }
 
@@ -143,7 +143,7 @@ impl<S: Source> Driver<S> {
         SourceSnapshot { splits: splits.collect(), enumerator: self.enumerator.snapshot().unwrap() }
     }
 
-    /// Readers and an enumerator that go on from a snapshot, the splits dealt out evenly.
+    /// Restores readers and an enumerator from a snapshot, distributing the splits evenly.
     pub fn restored(source: &S, readers: u32, snapshot: &SourceSnapshot) -> Self {
         let mut driver = Self::new(source, readers);
         driver.enumerator.restore(&snapshot.enumerator).unwrap();
@@ -187,7 +187,7 @@ impl<S: Source> Driver<S> {
         })
     }
 
-    /// Replaces a reader by a new one that goes on from its snapshot.
+    /// Replaces a reader with one restored from its snapshot.
     pub fn restart(&mut self, source: &S, reader: usize) {
         let Some(old) = self.readers[reader].take() else { return };
         let mut new = source.reader(&self.contexts[reader]).unwrap();
@@ -199,7 +199,7 @@ impl<S: Source> Driver<S> {
         self.readers[reader] = Some(new);
     }
 
-    /// Runs all readers until all is read, or an error.
+    /// Runs all readers until the end of input or an error.
     pub fn try_drain_all(&mut self, max: usize) -> flott_schema::Result<Vec<S::Record>> {
         let mut records = Vec::new();
         let mut cx = Context::from_waker(Waker::noop());
@@ -215,7 +215,7 @@ impl<S: Source> Driver<S> {
         Ok(records)
     }
 
-    /// Runs one reader until all is read, or an error.
+    /// Runs one reader until the end of input or an error.
     pub fn try_drain(&mut self, max: usize) -> flott_schema::Result<Vec<(S::Record, i64)>> {
         let mut records = Vec::new();
         let mut cx = Context::from_waker(Waker::noop());
@@ -230,12 +230,12 @@ impl<S: Source> Driver<S> {
     }
 }
 
-/// All that one reader reads of a bounded source.
+/// Reads a whole bounded source with one reader.
 pub fn drain<S: Source>(source: &S, max: usize) -> Vec<(S::Record, i64)> {
     Driver::new(source, 1).try_drain(max).unwrap()
 }
 
-/// What each of several readers reads of a bounded source, taking turns.
+/// Reads a bounded source with several readers round-robin. Returns each reader's records.
 pub fn read_by<S: Source>(source: &S, readers: u32, max: usize) -> Vec<Vec<S::Record>> {
     let mut driver = Driver::new(source, readers);
     let mut cx = Context::from_waker(Waker::noop());
@@ -257,7 +257,7 @@ pub fn read_by<S: Source>(source: &S, readers: u32, max: usize) -> Vec<Vec<S::Re
     read
 }
 
-/// What a reader reads in `batches` batches, and what a new reader reads that goes on from its snapshot.
+/// Returns the records of the first `batches` batches, and those of a new reader restored from there.
 pub fn read_resuming<S: Source>(source: &S, max: usize, batches: usize) -> (Vec<S::Record>, Vec<S::Record>) {
     let mut driver = Driver::new(source, 1);
     let mut cx = Context::from_waker(Waker::noop());
@@ -278,7 +278,7 @@ pub fn read_resuming<S: Source>(source: &S, max: usize, batches: usize) -> (Vec<
     (before, after.into_iter().map(|(record, _)| record).collect())
 }
 
-/// Compares what snapshots hold of sources and sinks with its sample, which later versions have to read.
+/// Compares source or sink state with its frozen sample, which later versions must read.
 pub fn check_frozen<T: Serialize + DeserializeOwned>(name: &str, value: &T) {
     let samples = include_str!("../samples/states.txt").lines();
     let sample = samples.filter_map(|line| line.split_once(": ")).find(|(named, _)| *named == name);

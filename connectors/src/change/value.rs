@@ -1,6 +1,7 @@
-//! The value of a column, as the field asks for it that takes it.
+//! Converts a column's value to the type of the target field.
 //!
-//! Canal writes all values as texts, Maxwell and Debezium some: `"12"` is a number where a field wants one, and `12` a text.
+//! Canal writes all values as strings, Maxwell and Debezium some: `"12"` is a number for a numeric field, and
+//! `12` a string for a string field.
 
 use std::borrow::Cow;
 use std::str::FromStr;
@@ -18,12 +19,12 @@ use super::members::unquote;
 use super::times::{time_text, utc_text};
 use crate::bad_record::excerpt;
 
-/// The text of a value, and what it stands for.
+/// The text of a value, and its logical type.
 #[derive(Clone, Copy)]
 pub struct Value<'a> {
-    /// As JSON.
+    /// The JSON text.
     pub raw: &'a str,
-    /// What the schema says of it.
+    /// The type according to the schema.
     pub kind: Kind,
 }
 
@@ -38,13 +39,13 @@ impl<'a> Value<'a> {
         self.raw == "null"
     }
 
-    /// The text of a string, of a number, or of whatever else.
+    /// The unquoted text of a value of any type.
     #[inline]
     fn plain(self) -> Result<Cow<'a, str>, Error> {
         unquote(self.raw).map_err(|why| Error::custom(why.0))
     }
 
-    /// As a number is written.
+    /// The value as a numeric literal.
     #[inline]
     fn number_text(self) -> Result<Cow<'a, str>, Error> {
         match self.kind {
@@ -76,7 +77,7 @@ impl<'a> Value<'a> {
         Error::custom(format!("{} is no {wanted}{hint}", excerpt(self.raw.trim_matches('"').as_bytes())))
     }
 
-    /// As a text.
+    /// The value as a string.
     fn text(self) -> Result<Cow<'a, str>, Error> {
         let time = |text: fn(i64, u32) -> String, digits| match self.raw.parse() {
             Ok(time) => Ok(Cow::Owned(text(time, digits))),
@@ -91,7 +92,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Hands on a list or an object: as it is, or in a text, as tools write columns of JSON.
+    /// Deserializes a list or an object, either inline or embedded in a string, as tools write JSON columns.
     fn nested<V, R>(self, visitor: V, read: R) -> Result<V::Value, Error>
     where
         V: Visitor<'a>,
@@ -136,7 +137,7 @@ nested! {
     deserialize_struct Struct { name: &'static str, fields: &'static [&'static str] }
 }
 
-/// A whole number that is written with a fraction of zero, or with blanks around it.
+/// Parses an integer with a zero fraction or surrounding whitespace.
 #[cold]
 fn whole<N: FromStr>(text: &str) -> Option<N> {
     let text = text.trim();
@@ -163,7 +164,7 @@ impl<'a> Deserializer<'a> for Value<'a> {
         deserialize_u128 visit_u128 u128, deserialize_f32 visit_f32 f32, deserialize_f64 visit_f64 f64,
     }
 
-    /// What a type takes that looks at the data: a number stays one.
+    /// For types that inspect the data: a number stays a number.
     fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
         let is_decimal = matches!(self.kind, Kind::Decimal(_) | Kind::VariableDecimal) && !self.is_null();
         if is_decimal || self.raw.starts_with('"') {

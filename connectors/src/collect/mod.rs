@@ -1,4 +1,4 @@
-//! A sink that gathers records in memory, for tests and small results.
+//! A sink that collects records in memory, for tests and small results.
 //!
 //! Who may call it: job authors whose job runs in their own process (the embedded cluster), tests. What must never happen
 //! here: growth without bound.
@@ -11,13 +11,14 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
 use flott_schema::{Error, ErrorKind, Result};
 
-/// Records that are gathered unless [`Collected::with_limit`] says otherwise.
+/// Record limit unless [`Collected::with_limit`] sets another.
 pub const DEFAULT_LIMIT: usize = 10_000_000;
 
-/// The records that the tasks of a sink have gathered. Clones share them.
+/// The records collected by a sink's tasks. Clones share them.
 ///
-/// Records are there as soon as they are written, in the order in which tasks wrote their batches; a job that restarts
-/// from a checkpoint writes those since then again (at least once). On a cluster of several processes each has its own.
+/// Records are visible as soon as they are written, in the order in which tasks wrote their batches. A job
+/// that restarts from a checkpoint writes the later records again (at least once). On a multi-process cluster
+/// each process has its own records.
 pub struct Collected<T> {
     shared: Arc<Shared<T>>,
     limit: usize,
@@ -41,37 +42,37 @@ impl<T> Default for Collected<T> {
 }
 
 impl<T> Collected<T> {
-    /// Nothing yet, and room for ten million records.
+    /// An empty collection with a limit of ten million records.
     pub fn new() -> Self {
         Self::with_limit(DEFAULT_LIMIT)
     }
 
-    /// Nothing yet; a job that writes more than `limit` records fails.
+    /// An empty collection; a job that writes more than `limit` records fails.
     pub fn with_limit(limit: usize) -> Self {
         Collected { shared: Arc::new(Shared { records: Mutex::default(), grown: Condvar::new() }), limit }
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<T>> {
-        // Whoever panicked with the lock held has at most left a batch out, and its job has failed.
+        // A panic with the lock held loses at most one batch, and has failed its job.
         self.shared.records.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 
-    /// How many there are.
+    /// The number of records.
     pub fn len(&self) -> usize {
         self.lock().len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no records.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Takes what there is.
+    /// Removes and returns the records.
     pub fn take(&self) -> Vec<T> {
         std::mem::take(&mut *self.lock())
     }
 
-    /// Waits until there are `count` records, at most for `timeout`; false if there are fewer then.
+    /// Waits up to `timeout` for `count` records. Returns false on timeout.
     pub fn wait_for(&self, count: usize, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         let mut records = self.lock();
@@ -93,7 +94,7 @@ impl<T> Collected<T> {
 }
 
 impl<T: Clone> Collected<T> {
-    /// A copy of what there is.
+    /// Returns a copy of the records.
     pub fn to_vec(&self) -> Vec<T> {
         self.lock().clone()
     }

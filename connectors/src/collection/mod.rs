@@ -1,7 +1,7 @@
-//! A source of values that the program holds.
+//! A source of in-memory values.
 //!
-//! Who may call it: job authors, tests. What must never happen here: a copy of the whole collection in each task; the
-//! enumerator alone holds it and deals it out in pieces.
+//! Who may call it: job authors, tests. What must never happen here: a copy of the whole collection in each
+//! task; only the enumerator holds it, and assigns it in splits.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -15,9 +15,9 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
 use flott_schema::{Error, Result};
 
-/// Records in one split at most: as many as a reader turns into one batch, or a few.
+/// Maximum records per split: one batch, or a few.
 const SPLIT_RECORDS_MAX: usize = 4096;
-/// Splits for each reader at least, so that a quick one can take work from a slow one.
+/// Minimum splits per reader, so that a fast reader can take work from a slow one.
 const SPLITS_PER_READER: usize = 4;
 
 /// Emits the values of a vector. With one task they keep their order.
@@ -56,9 +56,9 @@ impl<T> Collection<T> {
 /// A piece of a collection, with its contents.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionSplit<T> {
-    /// What is still to be emitted.
+    /// Records not yet emitted.
     pub records: VecDeque<T>,
-    /// Event times of the records, or nothing.
+    /// Event times of the records, or empty.
     pub timestamps: VecDeque<i64>,
 }
 
@@ -89,10 +89,10 @@ impl<T: Record> Source for Collection<T> {
     }
 }
 
-/// Deals out pieces of equal size.
+/// Assigns splits of equal size.
 pub struct CollectionEnumerator<T> {
     split_records: usize,
-    /// Values dealt out so far. The rest is not part of snapshots: the program has it.
+    /// Values assigned so far. Snapshots omit the remaining values: the program has them.
     handed_out: u64,
     records: VecDeque<T>,
     timestamps: VecDeque<i64>,

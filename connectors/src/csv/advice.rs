@@ -1,4 +1,4 @@
-//! What to say of a file whose header does not fit, and how to mend it.
+//! Error messages and suggested fixes for a mismatched header.
 
 use csv::StringRecord;
 
@@ -10,7 +10,7 @@ use super::layout::{Row, is_record};
 use crate::bad_record::Undecodable;
 use crate::files::{Line, MAGIC_BYTES, Misfit, no_text, not_text};
 
-/// Names of columns that are shown, and characters of each.
+/// Limits on the column names shown, and on the characters of each.
 const NAMES_MAX: usize = 20;
 const NAME_CHARS_MAX: usize = 40;
 
@@ -36,7 +36,7 @@ pub fn check_text(lines: &[Line<'_>], begin: usize) -> Result<(), Misfit> {
     }
 }
 
-/// Names in a file beside those that are wanted.
+/// Lists the file's column names and the expected ones.
 fn compare(header: &StringRecord, fields: &[&str]) -> String {
     let mut names: Vec<String> = header.iter().take(NAMES_MAX).map(shown).collect();
     if header.len() > NAMES_MAX {
@@ -45,13 +45,13 @@ fn compare(header: &StringRecord, fields: &[&str]) -> String {
     format!("the header names {}, the records want {}", names.join(", "), fields.join(", "))
 }
 
-/// A text of a file, for people.
+/// Formats text from a file for display.
 pub fn shown(text: &str) -> String {
     let cut = text.char_indices().nth(NAME_CHARS_MAX).map(|(at, _)| format!("{}…", &text[..at]));
     printable(cut.as_deref().unwrap_or(text)).replace('\n', "\\n")
 }
 
-/// A file in which no row names a field. `rows` begin behind what are titles for sure.
+/// The error for a file in which no row names a field. `rows` start after the known title rows.
 pub fn no_header<T: Record>(rows: &[Row], fields: &[&str], is_all: bool) -> Undecodable {
     let Some(first) = rows.first().map(|row| &row.record) else {
         return Undecodable("the file has no header".into());
@@ -84,7 +84,7 @@ pub fn no_header<T: Record>(rows: &[Row], fields: &[&str], is_all: bool) -> Unde
     Undecodable(format!("no field is named: {}; {advice}", compare(first, fields)))
 }
 
-/// Refuses a row of units below the header: it is no record, and the next one is.
+/// Rejects a row of units below the header: a row that does not decode, followed by one that does.
 pub fn check_units<T: Record>(records: &[Row], header: &StringRecord) -> Result<(), Misfit> {
     let [units, next, ..] = records else { return Ok(()) };
     let has_digit = |row: &Row| row.record.iter().any(|text| text.contains(|c: char| c.is_ascii_digit()));
@@ -105,13 +105,13 @@ pub fn check_units<T: Record>(records: &[Row], header: &StringRecord) -> Result<
     ))
 }
 
-/// A header without the column of a field: `why` says so, as in "missing field `region`".
+/// The message for a header that lacks a field's column. `why` is like "missing field `region`".
 pub fn missing_field(why: &str, header: &StringRecord, fields: &[&str]) -> String {
     let field = why.split('`').nth(1).unwrap_or_default();
     format!("{why}: {}; {}", compare(header, fields), renaming(header, fields, &[field]))
 }
 
-/// How to name the column of a field that has another name in the file: of the first of `missing` for which one can be meant.
+/// Suggests a rename for the first field in `missing` that has a likely column under another name.
 fn renaming<'a>(header: &'a StringRecord, fields: &[&str], missing: &[&'a str]) -> String {
     let is_free = |name: &&str| !name.trim().is_empty() && !fields.contains(name);
     let free: Vec<(&str, String)> =
@@ -121,7 +121,7 @@ fn renaming<'a>(header: &'a StringRecord, fields: &[&str], missing: &[&'a str]) 
         if let ([(name, _)], [_]) = (&free[..], missing) {
             return Some((*field, *name));
         }
-        // Short names are like many.
+        // Short names match too many columns.
         let lower = || free.iter().map(|(_, lower)| lower.as_str()).filter(|_| wanted.len() > 2);
         let found = lower().find(|name| name.contains(&wanted)).or_else(|| nearest(&wanted, lower()))?;
         free.iter().find(|(_, lower)| lower == found).map(|(name, _)| (*field, *name))

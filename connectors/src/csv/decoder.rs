@@ -1,4 +1,4 @@
-//! Lines of CSV to records.
+//! Decodes CSV lines into records.
 
 use csv::StringRecord;
 
@@ -20,15 +20,15 @@ pub struct CsvDecoder<T> {
     format: CsvFormat<T>,
     layout: Layout,
     fields: Fields,
-    /// The fields of the record at hand.
+    /// The fields of the current record.
     record: StringRecord,
-    /// Columns in which fields have to be written anew.
+    /// Columns whose fields need normalizing.
     rewritten: Vec<usize>,
     has_warned: bool,
 }
 
 impl<T> CsvDecoder<T> {
-    /// For one task.
+    /// Creates a decoder for one task.
     pub fn new(format: CsvFormat<T>) -> Self {
         let delimiter = format.delimiter.unwrap_or(b',');
         CsvDecoder {
@@ -41,7 +41,7 @@ impl<T> CsvDecoder<T> {
         }
     }
 
-    /// Adds a line; true when `self.record` is whole.
+    /// Adds a line; returns true when `self.record` is complete.
     fn add(&mut self, line: Line<'_>) -> Result<bool, Undecodable> {
         if !self.fields.add(line) {
             if self.layout.is_multiline {
@@ -58,7 +58,7 @@ impl<T> CsvDecoder<T> {
 }
 
 impl<T: Record> CsvDecoder<T> {
-    /// A record with more or fewer fields than its file should have.
+    /// Decodes a record with more or fewer fields than expected.
     #[cold]
     fn decode_uneven(&mut self) -> Result<Decoded<T>, Undecodable> {
         let is_empty = |field: &str| field.trim().is_empty();
@@ -88,14 +88,14 @@ impl<T: Record> CsvDecoder<T> {
         }
     }
 
-    /// Refuses a number that may have a decimal point or one between thousands.
+    /// Rejects a number whose point could be a decimal or a thousands separator.
     fn check_points(&self) -> Result<(), Undecodable> {
         let numbers = self.layout.unclear.iter().filter_map(|column| self.record.get(*column));
         let is_unclear = |text: &&str| text.contains('.') && evidence(text) == Some(Marks::Unknown);
         numbers.into_iter().find(is_unclear).map_or(Ok(()), |text| Err(unclear_point(text)))
     }
 
-    /// A record that does not decode as it stands.
+    /// Handles a record that does not decode verbatim.
     #[cold]
     fn decode_meant(&mut self) -> Result<Decoded<T>, Undecodable> {
         if self.record.iter().all(|field| field.trim().is_empty()) {
@@ -107,7 +107,7 @@ impl<T: Record> CsvDecoder<T> {
             .map_err(|error| self.describe(&error))
     }
 
-    /// Says what is wrong with a record, and what would make it right.
+    /// Describes a record's error and how to fix it.
     #[cold]
     fn describe(&self, error: &csv::Error) -> Undecodable {
         let mut written = StringRecord::new();
@@ -128,7 +128,7 @@ impl<T: Record> CsvDecoder<T> {
             let text = if text.is_empty() { String::new() } else { format!(" is '{}'", shown(text)) };
             format!("field {}{name}{text}: ", column + 1)
         });
-        // Types of users may quote what they refuse.
+        // User types may quote the rejected input.
         let mut why = format!("{}{}", field.unwrap_or_default(), printable(&err.kind().to_string()));
         if let (Some(header), Wanted::Names(fields)) = (header, wanted::<T>())
             && why.starts_with("missing field")
@@ -163,7 +163,8 @@ impl<T: Record> CsvDecoder<T> {
         Undecodable(why)
     }
 
-    /// The error of a column that is missing. Where it is, nothing has shown how numbers are written, and they may be refused first.
+    /// Finds a missing-column error. With a column missing the number format was not detected, so a number
+    /// error may mask it.
     fn missing_column(&self, written: &StringRecord) -> Option<csv::Error> {
         let header = self.layout.header.as_ref();
         Spelling::ALL.into_iter().find_map(|spelling| {
@@ -174,7 +175,7 @@ impl<T: Record> CsvDecoder<T> {
         })
     }
 
-    /// Whether the record would be taken, or be refused for another field, with this text in a column.
+    /// Whether the record would decode, or fail on another field, with `text` in `column`.
     fn would_take(&self, written: &StringRecord, column: usize, text: &str) -> bool {
         let header = self.layout.header.as_ref();
         let mut changed = with_field(written, column, text);
@@ -184,8 +185,8 @@ impl<T: Record> CsvDecoder<T> {
         }
     }
 
-    /// The column of the field that was refused. If its type does not say it, that is the first behind which the record can be cut off, and
-    /// the error stays.
+    /// The column of the rejected field. If the error has none, finds the first column after which the record
+    /// can be truncated with the same error.
     fn refused_column(&self, record: &StringRecord, error: &csv::Error) -> Option<usize> {
         if let Some(column) = column_of(error) {
             return Some(column);
@@ -209,7 +210,7 @@ impl<T: Record> CsvDecoder<T> {
         if is_of_record { None } else { (0..record.len()).find(brings_it) }
     }
 
-    /// The settings with which the record at hand would decode.
+    /// The settings with which the current record would decode.
     fn settings_for_record(&self, written: &StringRecord) -> Vec<&'static str> {
         let now = self.layout.spelling;
         let others = [

@@ -25,7 +25,7 @@ pub struct CsvEncoder {
     escape_formulas: bool,
 }
 
-/// Puts an apostrophe in front of texts that a spreadsheet would compute.
+/// Prefixes an apostrophe to strings that a spreadsheet would evaluate.
 #[derive(Clone, Copy)]
 struct NoFormulas;
 
@@ -45,7 +45,7 @@ impl Default for CsvEncoder {
 }
 
 impl CsvEncoder {
-    /// What separates fields. Default: a comma.
+    /// The field delimiter. Default: a comma.
     pub fn delimiter(mut self, delimiter: u8) -> Self {
         self.delimiter = delimiter;
         self
@@ -57,14 +57,15 @@ impl CsvEncoder {
         self
     }
 
-    /// Whether each file begins with a byte order mark, by which Excel knows that it is in UTF-8. Default: no.
+    /// Whether each file begins with a byte order mark, from which Excel detects UTF-8. Default: no.
     pub fn byte_order_mark(mut self, yes: bool) -> Self {
         self.byte_order_mark = yes;
         self
     }
 
-    /// Whether a text that begins like a formula (with `=`, `+`, `-` or `@`) gets an apostrophe in front, so that spreadsheets
-    /// show it and do not compute it. Numbers stay as they are. Default: no, since other programs read the apostrophe as text.
+    /// Whether a string that begins like a formula (with `=`, `+`, `-` or `@`) is prefixed with an
+    /// apostrophe, so that spreadsheets do not evaluate it. Numbers are unchanged. Default: no, since other
+    /// programs read the apostrophe as text.
     pub fn escape_formulas(mut self, yes: bool) -> Self {
         self.escape_formulas = yes;
         self

@@ -1,4 +1,4 @@
-//! Cuts lines into fields.
+//! Splits lines into fields.
 
 use csv::StringRecord;
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
@@ -6,28 +6,28 @@ use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
 use crate::bad_record::Undecodable;
 use crate::files::{Line, not_text};
 
-/// Fields of the record at hand.
+/// Fields of the current record.
 pub struct Fields {
     core: Reader,
     delimiter: u8,
     quote: u8,
-    /// Blanks behind delimiters belong to these; the line without them.
+    /// The line without spaces after delimiters, if those are skipped.
     squeezed: Option<Vec<u8>>,
-    /// Unquoted fields one behind the other.
+    /// The unquoted fields, concatenated.
     text: Vec<u8>,
     text_len: usize,
     /// Where each field ends in `text`.
     ends: Vec<usize>,
     ends_len: usize,
-    /// Bytes in `text` that the core does not know of.
+    /// Bytes in `text` that `core` did not write.
     inserted: usize,
     unfinished: bool,
 }
 
 impl Fields {
-    /// For lines of fields between `delimiter`s; blanks behind these are left out if there are `spaced` ones.
+    /// Splits lines at `delimiter`. If `spaced`, skips the spaces after it.
     pub fn new(delimiter: u8, quote: u8, spaced: bool) -> Self {
-        // Lines come without their ends, so that `\r` within one is data.
+        // Lines come without terminators, so a `\r` within a line is data.
         let core =
             ReaderBuilder::new().delimiter(delimiter).quote(quote).terminator(Terminator::Any(b'\n')).build();
         Fields {
@@ -44,13 +44,13 @@ impl Fields {
         }
     }
 
-    /// Forgets the record at hand.
+    /// Discards the current record.
     pub fn reset(&mut self) {
         self.core.reset();
         (self.text_len, self.ends_len, self.inserted, self.unfinished) = (0, 0, 0, false);
     }
 
-    /// Whether the record goes on in the next line.
+    /// Whether the record continues on the next line.
     #[inline]
     pub fn is_unfinished(&self) -> bool {
         self.unfinished
@@ -73,7 +73,7 @@ impl Fields {
         let whole = self.feed(b"\n");
         self.unfinished = !whole;
         if self.unfinished && !matches!(line.terminator, b"\n" | b"") {
-            // The line end is inside quotes: it stays what it was.
+            // The line terminator is inside quotes: preserve it.
             self.text_len -= 1;
             let end = self.text_len + line.terminator.len();
             self.grow_text(line.terminator.len());
@@ -84,7 +84,7 @@ impl Fields {
         whole
     }
 
-    /// Feeds input; true if it ends the record. To the core, empty input would mean the end of the file.
+    /// Feeds input; true if it ends the record. `core` would treat empty input as end of file.
     fn feed(&mut self, mut input: &[u8]) -> bool {
         while !input.is_empty() {
             let text = &mut self.text[self.text_len..];
@@ -127,7 +127,7 @@ impl Fields {
     }
 }
 
-/// Copies a line without the blanks in front of its fields; `quoted` if it begins inside quotes.
+/// Copies a line without its fields' leading spaces; `quoted` if it begins inside quotes.
 fn squeeze(line: &[u8], delimiter: u8, quote: u8, mut quoted: bool, out: &mut Vec<u8>) {
     out.clear();
     let (mut begins_field, mut previous) = (!quoted, None);
@@ -136,7 +136,7 @@ fn squeeze(line: &[u8], delimiter: u8, quote: u8, mut quoted: bool, out: &mut Ve
             continue;
         }
         if byte == quote {
-            // Two in a row are one that is text.
+            // A doubled quote is a literal quote.
             quoted = !quoted && (begins_field || previous == Some(quote));
         }
         begins_field = byte == delimiter && !quoted;

@@ -1,4 +1,4 @@
-//! Whether a file begins with titles, with names or with a record, where no field's name tells.
+//! Detects whether a file begins with titles, a header or a record when no field name matches.
 
 use csv::StringRecord;
 
@@ -9,7 +9,7 @@ use super::layout::{Row, WORDS, is_record, with_field};
 /// Numbers that may be the names of columns.
 const YEARS: std::ops::RangeInclusive<i64> = 1900..=2100;
 
-/// How many rows are titles above the table: one text and no record, where the table has several columns.
+/// Counts the title rows above a multi-column table: rows with a single string that are not records.
 pub fn count_titles<T: Record>(rows: &[Row]) -> usize {
     let filled = |row: &Row| row.record.iter().filter(|field| !field.trim().is_empty()).count();
     let is_title = |row: &&Row| {
@@ -24,8 +24,8 @@ pub fn count_titles<T: Record>(rows: &[Row]) -> usize {
     }
 }
 
-/// Whether the first row is a record like those behind it: then the file has no header. `None` if nothing tells, since all
-/// columns are text.
+/// Whether the first row is a record like the following ones, so the file has no header. `None` if
+/// undecidable because all columns are text.
 pub fn begins_with_record<T: Record>(rows: &[Row]) -> Option<bool> {
     let Some((first, rest)) = rows.split_first() else { return Some(false) };
     let first = &first.record;
@@ -41,7 +41,7 @@ pub fn begins_with_record<T: Record>(rows: &[Row]) -> Option<bool> {
     let is_filled = |column: &usize| first.get(*column).is_some_and(|text| !text.trim().is_empty());
     let filled: Vec<usize> = typed.iter().copied().filter(is_filled).collect();
     if filled.is_empty() {
-        // Columns have names; only that of the row numbers which some programs write has none.
+        // A header names every column, except the row-number column that some programs write.
         return (typed != [0]).then_some(true);
     }
     let fitting: Vec<usize> = filled.into_iter().filter(|column| takes(*column, &first[*column])).collect();
@@ -51,7 +51,8 @@ pub fn begins_with_record<T: Record>(rows: &[Row]) -> Option<bool> {
     Some(!are_names(first, rest, &fitting))
 }
 
-/// Whether numbers in the first row name their columns: years, or 1, 2, 3 or (1), (2) beside a text, where the rows below have others.
+/// Whether numbers in the first row are column names: years, or 1, 2, 3 or (1), (2) next to a string, with
+/// different numbers in the rows below.
 fn are_names(first: &StringRecord, rest: &[Row], columns: &[usize]) -> bool {
     let has_text = columns.len() < first.len();
     let numbers = |record: &StringRecord| -> Option<Vec<i64>> {
@@ -71,8 +72,8 @@ fn are_names(first: &StringRecord, rest: &[Row], columns: &[usize]) -> bool {
     names(first) && !rest.is_empty() && !rest.iter().any(|row| names(&row.record))
 }
 
-/// Whether the first row of a table of texts has what names of columns have not: a number above numbers, or a text that comes
-/// again below.
+/// Whether the first row of an all-text table looks like data: a number above numbers, or a string that
+/// repeats below.
 fn has_values(first: &StringRecord, rest: &[Row]) -> bool {
     let is_number = |text: &str| text.trim().parse::<f64>().is_ok();
     let below = |column: usize| rest.iter().filter_map(move |row| row.record.get(column));

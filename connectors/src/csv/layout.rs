@@ -1,7 +1,7 @@
-//! How a file is laid out: what people and spreadsheets put in front of the records and between the fields. Decided from
-//! the first lines of the file alone, so that each task that reads a part of it decides the same.
+//! Detects a file's layout: what people and spreadsheets put before the records and between the fields. Uses
+//! only the first lines, so all tasks that read parts of the file agree.
 //!
-//! What was said in the program counts; then what has always been read as it stands; then what the lines show.
+//! Precedence: explicit settings, then the established verbatim reading, then detection from the lines.
 
 use csv::StringRecord;
 
@@ -18,58 +18,57 @@ use crate::bad_record::Undecodable;
 use crate::dates::{DateOrder, order_shown_by};
 use crate::files::{Head, Line, Misfit};
 
-/// Lines that are looked at.
+/// Lines sampled for detection.
 pub const HEAD_LINES: usize = 100;
-/// Rows among which the header is looked for where one name alone tells, and by which delimiters are compared.
+/// Rows searched for a header with only one matching name, and used to compare delimiters.
 const HEADER_ROWS: usize = 20;
-/// What may separate fields where no comma does.
+/// Candidate delimiters other than the comma.
 const OTHER_DELIMITERS: [u8; 3] = [b';', b'\t', b'|'];
-/// A text that is no number, no date, and no word of a list.
+/// A string that is not a number, a date or an enum variant.
 pub const WORDS: &str = "column name";
 
 /// The layout of a file.
 #[derive(Clone, Debug, Default)]
 pub struct Layout {
-    /// What separates fields.
+    /// The field delimiter.
     pub delimiter: u8,
-    /// Whether a blank behind a delimiter belongs to it.
+    /// Whether spaces after a delimiter are skipped.
     pub is_spaced: bool,
-    /// Whether quoted fields may hold line ends.
+    /// Whether quoted fields may contain line breaks.
     pub is_multiline: bool,
-    /// Lines in front of the first record.
+    /// Lines before the first record.
     pub lines_before: usize,
     /// The names of the columns.
     pub header: Option<StringRecord>,
-    /// Fields of the header or of the first record; 0 if that is not known.
+    /// Field count of the header or the first record; 0 if unknown.
     pub width: usize,
     /// How numbers and dates are written.
     pub spelling: Spelling,
-    /// Columns whose numbers have to be written anew.
+    /// Columns whose numbers need normalizing.
     pub numbers: Vec<usize>,
-    /// Columns of numbers in which nothing has shown yet what a point means.
+    /// Numeric columns in which a point is still ambiguous.
     pub unclear: Vec<usize>,
-    /// Whether only its place tells that the first row is a header.
+    /// Whether the first row is assumed to be a header from its position alone.
     pub is_header_assumed: bool,
 }
 
 /// A row of the head.
 pub struct Row {
-    /// Its fields.
     pub record: StringRecord,
-    /// Its first line.
+    /// The row's first line.
     pub line: usize,
-    /// The line behind it.
+    /// The line after the row.
     next_line: usize,
 }
 
-/// The head, cut into fields in one way.
+/// One candidate split of the head into fields.
 struct Table {
     delimiter: u8,
     is_spaced: bool,
     rows: Vec<Row>,
 }
 
-/// Decides on the layout of a file.
+/// Detects the layout of a file.
 pub fn decide<T: Record>(format: &CsvFormat<T>, head: Head<'_>) -> Result<Layout, Misfit> {
     let wanted = wanted::<T>();
     let mut begin = format.skipped_lines.min(head.lines.len());
@@ -104,7 +103,7 @@ pub fn decide<T: Record>(format: &CsvFormat<T>, head: Head<'_>) -> Result<Layout
         found = Heading::choose::<T>(&|delimiter| table(delimiter, true), only, wanted, format.has_header);
     }
     if format.multiline.is_none() && is_multiline && !found.table.has_equal_rows() {
-        // A quote is missing somewhere: the line that has it is bad, and no other.
+        // A quote is unbalanced: only the line that has it is bad.
         let strict = CsvFormat { multiline: Some(false), ..format.clone() };
         return decide(&strict, head);
     }
@@ -119,7 +118,7 @@ pub fn decide<T: Record>(format: &CsvFormat<T>, head: Head<'_>) -> Result<Layout
         }
         None if format.has_header == Some(false) => 0,
         None => {
-            // Fields are taken in their order if there are no more columns than that.
+            // Fields map by position if there are no extra columns.
             let fits = match wanted {
                 Wanted::Names(fields) => {
                     let behind = rows.get(titles).map(|row| row.record.iter().skip(fields.len()));
@@ -134,7 +133,7 @@ pub fn decide<T: Record>(format: &CsvFormat<T>, head: Head<'_>) -> Result<Layout
                 sure => {
                     let table = rows.get(titles..).unwrap_or_default();
                     if let (Wanted::Names(fields), [header, ..]) = (wanted, table) {
-                        // Records of fields that may be missing would come out empty.
+                        // Records with only optional fields would come out empty.
                         return Err((header.line, no_header::<T>(table, fields, head.is_all)));
                     }
                     layout.header = rows.get(titles).map(|row| row.record.clone());
@@ -144,7 +143,7 @@ pub fn decide<T: Record>(format: &CsvFormat<T>, head: Head<'_>) -> Result<Layout
             }
         }
     };
-    // What stands in front of the first record, blank lines too, is none of it; the first row may begin at once.
+    // Skip everything before the first record, including blank lines; there may be nothing to skip.
     layout.lines_before = match first.checked_sub(1).and_then(|last| rows.get(last)) {
         Some(last) => last.next_line,
         None => begin,
@@ -169,7 +168,7 @@ fn has_text(lines: &[Line<'_>]) -> bool {
     lines.iter().any(|line| !line.bytes.is_empty())
 }
 
-/// The line by which Excel is told what separates fields: `sep=;`.
+/// Parses Excel's delimiter hint: `sep=;`.
 fn separator_hint(line: &[u8]) -> Option<u8> {
     let line = line.strip_prefix(b"\"").and_then(|line| line.strip_suffix(b"\"")).unwrap_or(line);
     match line {
@@ -185,7 +184,7 @@ fn has_open_quotes(lines: &[Line<'_>], quote: u8) -> bool {
     lines.iter().any(|line| memchr::memchr_iter(quote, line.bytes).count() % 2 == 1)
 }
 
-/// The rows of the head; those that are no text, or not whole, are left out.
+/// Splits the head into rows, skipping those that are incomplete or not text.
 fn cut(
     lines: &[Line<'_>],
     first_line: usize,
@@ -216,7 +215,7 @@ fn cut(
 }
 
 impl Table {
-    /// Whether rows of several lines have as many fields as most others have.
+    /// Whether multi-line rows have as many fields as the widest row.
     fn has_equal_rows(&self) -> bool {
         let long = self.rows.iter().filter(|row| row.next_line - row.line > 1);
         let width = self.rows.iter().map(|row| row.record.len()).max().unwrap_or(0);
@@ -224,18 +223,19 @@ impl Table {
         widths.peek().is_some() && widths.all(|of_row| of_row == width)
     }
 
-    /// How many rows are records as they stand.
+    /// Counts the rows that decode verbatim.
     fn count_records<T: Record>(&self) -> usize {
         let rows = self.rows.iter().take(HEADER_ROWS);
         rows.filter(|row| row.record.deserialize::<T>(None).is_ok()).count()
     }
 
-    /// How many are records as they are meant.
+    /// Counts the rows that decode with normalization.
     fn count_meant<T: Record>(&self) -> usize {
         self.rows.iter().take(HEADER_ROWS).filter(|row| is_record::<T>(&row.record, None)).count()
     }
 
-    /// The row that names most fields, the first of them, unless records stand above it: they may hold such names as well.
+    /// The first row that names the most fields, unless records precede it: records may contain such names
+    /// too.
     fn header<T: Record>(&self, fields: &[&'static str]) -> Option<(usize, Header)> {
         let mut best: Option<(usize, Header)> = None;
         let mut filled_above = 0;
@@ -262,14 +262,14 @@ impl Table {
         best
     }
 
-    /// Whether it has several columns, and all of them in each row.
+    /// Whether all rows have the same number of columns, more than one.
     fn is_even(&self) -> bool {
         let width = self.rows.first().map_or(0, |row| row.record.len());
         width > 1 && self.rows.iter().all(|row| row.record.len() == width)
     }
 
-    /// Whether fields have blanks in front, behind the first of each row: all, or those of the row of names and of most others,
-    /// since what stands in quotes may have none.
+    /// Whether fields after the first have leading spaces: in all rows, or in the header and most other rows,
+    /// since quoted fields may have none.
     fn is_spaced(&self, names: Option<usize>) -> bool {
         let is_spaced = |field: &str| field.starts_with(' ') || field.is_empty();
         let all = |row: &Row| row.record.iter().skip(1).all(is_spaced);
@@ -284,14 +284,14 @@ impl Table {
     }
 }
 
-/// A way to cut the head, and the row that names the fields, if one does.
+/// A candidate split of the head, and its header row, if any.
 struct Heading {
     table: Table,
     header: Option<(usize, Header)>,
 }
 
 impl Heading {
-    /// Chooses among delimiters: the one by which fields are named; if none are, the one by which rows are records.
+    /// Chooses the delimiter with which field names match, or else the one with which rows decode.
     fn choose<T: Record>(
         cut: &dyn Fn(u8) -> Table,
         (first, others): (u8, &[u8]),
@@ -329,7 +329,7 @@ impl Heading {
         Heading { table: best, header: None }
     }
 
-    /// Whether a blank follows each delimiter, also in front of names, or the file could not be read with these blanks.
+    /// Whether a space follows each delimiter, and either the header has them too or they prevent decoding.
     fn is_spaced<T: Record>(&self) -> bool {
         self.table.is_spaced(self.header.as_ref().map(|(row, _)| *row))
             && match &self.header {
@@ -342,37 +342,37 @@ impl Heading {
     }
 }
 
-/// Whether `record` decodes, as it stands or as it is meant.
+/// Whether `record` decodes, verbatim or normalized.
 pub fn is_record<T: Record>(record: &StringRecord, header: Option<&StringRecord>) -> bool {
     Spelling::ALL
         .iter()
         .any(|spelling| read_meant::<T>(&mut record.clone(), header, *spelling, &mut Vec::new()).is_ok())
 }
 
-/// Whether `record` decodes, and would not if it held names: so it is none of titles or names.
+/// Whether `record` decodes and would not if it held names, so it cannot be a title or header.
 fn is_surely_record<T: Record>(record: &StringRecord) -> bool {
     is_record::<T>(record, None) && !is_record::<T>(&record.iter().map(|_| WORDS).collect(), None)
 }
 
-/// `record` with another text in one column.
+/// Returns `record` with one column replaced by `text`.
 pub fn with_field(record: &StringRecord, column: usize, text: &str) -> StringRecord {
     record.iter().enumerate().map(|(index, field)| if index == column { text } else { field }).collect()
 }
 
-/// The columns that take numbers and no text, by a record that decodes.
+/// Finds the columns that accept numbers but not text, by probing a valid record.
 pub fn number_columns<T: Record>(model: &StringRecord, header: Option<&StringRecord>) -> Vec<usize> {
     let takes = |column, text| with_field(model, column, text).deserialize::<T>(header).is_ok();
     (0..model.len()).filter(|column| !takes(*column, WORDS) && takes(*column, "1")).collect()
 }
 
-/// What has to be said of a number like `1.234`.
+/// The error for an ambiguous number like `1.234`.
 pub fn unclear_point(text: &str) -> Undecodable {
     Undecodable(format!(
         "'{text}' may have a decimal point, or a point between thousands; say decimal_comma(false) or decimal_comma(true)"
     ))
 }
 
-/// Finds out how dates are written.
+/// Detects the date order.
 fn decide_dates<T>(format: &CsvFormat<T>, records: &[Row]) -> DateOrder {
     let shows =
         |order| records.iter().any(|row| row.record.iter().any(|text| order_shown_by(text) == Some(order)));
@@ -387,7 +387,7 @@ fn decide_dates<T>(format: &CsvFormat<T>, records: &[Row]) -> DateOrder {
     }
 }
 
-/// Finds out what the marks in numbers mean.
+/// Detects the decimal and thousands separators.
 fn decide_marks<T: Record>(
     format: &CsvFormat<T>,
     (is_hinted, is_strict): (bool, bool),
@@ -400,7 +400,7 @@ fn decide_marks<T: Record>(
     };
     let is_marked =
         records.iter().any(|row| row.record.iter().any(|text| marked(text) && evidence(text).is_some()));
-    // Semicolons that nobody has asked for come from where people write decimal commas.
+    // A detected semicolon delimiter suggests a locale with decimal commas.
     let is_doubtful = layout.delimiter == b';'
         && format.delimiter.is_none()
         && format.decimal_comma.is_none()
@@ -413,7 +413,7 @@ fn decide_marks<T: Record>(
     if !is_marked && !is_doubtful && layout.spelling.marks != Marks::Comma {
         return Ok(());
     }
-    // A record of which all fields decode, whatever the marks.
+    // A record that fully decodes with some choice of separators.
     let header = layout.header.as_ref();
     let model = records.iter().find_map(|row| {
         Spelling::ALL.iter().find_map(|spelling| {
@@ -423,7 +423,7 @@ fn decide_marks<T: Record>(
     });
     let Some(model) = model else {
         return match records.first() {
-            // Whoever skips bad records goes on to some that have numbers.
+            // A reader that skips bad records would go on to records with numbers.
             Some(row) if !is_strict && (is_doubtful || layout.spelling.marks == Marks::Comma) => Err((
                 row.line,
                 Undecodable(
@@ -447,9 +447,9 @@ fn decide_marks<T: Record>(
         layout.spelling.marks = match (shows(Marks::Point), shows(Marks::Comma)) {
             (true, false) => Marks::Point,
             (false, true) => Marks::Comma,
-            // Whole numbers that a program has written as floats say nothing of those that people have written.
+            // Integers that a program wrote as floats say nothing about hand-written numbers.
             (true, true) if !texts().any(|(_, text)| is_fraction(text)) => Marks::Comma,
-            // Semicolons separate fields where commas stand in numbers.
+            // Semicolon delimiters go with decimal commas.
             (false, false) if layout.delimiter == b';' && unclear(',').is_some() => Marks::Comma,
             _ => Marks::Unknown,
         };
@@ -460,7 +460,7 @@ fn decide_marks<T: Record>(
             layout.unclear.clone_from(&numbers);
         }
         if layout.spelling.marks == Marks::Comma {
-            // Floats that a program has written beside what people have.
+            // Program-written floats next to hand-written numbers.
             let has_point = |column: usize| {
                 let mut texts = records.iter().filter_map(|row| row.record.get(column));
                 texts.any(|text| evidence(text) == Some(Marks::Point))

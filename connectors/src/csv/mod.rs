@@ -25,13 +25,12 @@ pub use decoder::CsvDecoder;
 pub use encoder::CsvEncoder;
 pub use message::{CsvMessageDecoder, CsvMessages};
 
-/// Reads files of comma-separated values (RFC 4180), and what people and spreadsheets make of them.
+/// Reads files of comma-separated values (RFC 4180), including hand-written and spreadsheet dialects.
 ///
-/// Fields of structs are found by the names in the header, whatever the order of the columns, letter case, blanks,
-/// punctuation, accents and units in brackets; titles above the header are left out, and so are columns that the record does not want. Tuples take the columns
-/// in order. Without a header the fields of structs are taken in order too. Semicolons, tabs and bars separate fields as well,
-/// and numbers may have a decimal comma: the first lines of a file decide. Where they leave it open, an error names the method
-/// here that settles it. Empty rows are left out.
+/// Struct fields are matched to header names, ignoring column order, case, spaces, punctuation, accents and
+/// units in brackets. Titles above the header and extra columns are skipped. Tuples map by position, as do
+/// structs if there is no header. Semicolon, tab and pipe delimiters and decimal commas are detected from the
+/// first lines of a file. If those are ambiguous, the error names the method to call. Empty rows are skipped.
 ///
 /// ```
 /// use flott_connectors::csv::CsvFiles;
@@ -45,39 +44,39 @@ impl<T: Record> CsvFiles<T> {
         Files::with_format(path, CsvFormat::default())
     }
 
-    /// Whether each file begins with the names of its columns. Default: by the file. A first row that could be a record or
-    /// a header, since all columns are text, is a header.
+    /// Whether each file begins with a header. Default: detected. A first row that is ambiguous, because all
+    /// columns are text, is a header.
     pub fn has_header(mut self, yes: bool) -> Self {
         self.format.has_header = Some(yes);
         self
     }
 
-    /// How many lines stand in front of the header, or of the first record. Default: by the file.
+    /// The number of lines before the header or the first record. Default: detected.
     pub fn skip_lines(mut self, count: usize) -> Self {
         self.format.skipped_lines = count;
         self
     }
 
-    /// What separates fields, an ASCII character. Default: by the file; a comma, a semicolon, a tab or a bar.
+    /// The field delimiter, an ASCII character. Default: detected among comma, semicolon, tab and pipe.
     pub fn delimiter(mut self, delimiter: u8) -> Self {
         self.format.delimiter = Some(delimiter);
         self
     }
 
-    /// Whether numbers are written as `1.234,5`, and not as `1,234.5`. Default: by the file.
+    /// Whether numbers are written as `1.234,5` rather than `1,234.5`. Default: detected.
     pub fn decimal_comma(mut self, yes: bool) -> Self {
         self.format.decimal_comma = Some(yes);
         self
     }
 
-    /// Whether dates are written as `31/1/2024`, and not as `1/31/2024`, where a field is neither text nor number. Default: by the
-    /// file. Dates like `31.1.2024` and `2024-01-31` need no word.
+    /// Whether dates are written as `31/1/2024` rather than `1/31/2024`, for fields that are neither text nor
+    /// number. Default: detected. Dates like `31.1.2024` and `2024-01-31` need no setting.
     pub fn day_first(mut self, yes: bool) -> Self {
         self.format.day_first = Some(yes);
         self
     }
 
-    /// What encloses a field that has delimiters in it, an ASCII character; within it it is doubled. Default: `"`.
+    /// The ASCII character that quotes fields containing delimiters; doubled within a field. Default: `"`.
     pub fn quote(mut self, quote: u8) -> Self {
         self.format.quote = quote;
         self
@@ -89,17 +88,17 @@ impl<T: Record> CsvFiles<T> {
         self
     }
 
-    /// Whether quoted fields may hold line ends. Then a file is read by one task as a whole. Default: if one of the first
-    /// hundred lines ends within quotes, and bad records fail the job.
+    /// Whether quoted fields may contain line breaks. If so, one task reads the whole file. Default: yes if
+    /// one of the first hundred lines ends within quotes and bad records fail the job.
     pub fn multiline(mut self, yes: bool) -> Self {
         self.format.multiline = Some(yes);
         self
     }
 }
 
-/// Settings of a kind of CSV.
+/// Settings of a CSV dialect.
 pub struct CsvFormat<T> {
-    /// `None` here and below: by the first lines of each file.
+    /// `None` here and below: detected from the first lines of each file.
     has_header: Option<bool>,
     delimiter: Option<u8>,
     multiline: Option<bool>,

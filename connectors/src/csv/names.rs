@@ -1,19 +1,19 @@
-//! The columns in which a file has the fields that a record wants.
+//! Matches a file's columns to a record's fields.
 
 use csv::StringRecord;
 
 /// A row of a file as a header.
 pub struct Header {
-    /// The columns by the names of the fields that they hold; others as they are.
+    /// Column names: the field name for matched columns, the original for others.
     pub names: StringRecord,
     /// How many fields have a column.
     pub found: usize,
-    /// Whether each of these was written as the field is named.
+    /// Whether all matches were exact.
     pub is_exact: bool,
 }
 
-/// Finds the columns of `fields` in `row`. Letter case, blanks and punctuation do not matter where a name is in doubt, and after them a
-/// unit in brackets does not: `Price [EUR]`.
+/// Finds the columns of `fields` in `row`. Without an exact match it ignores case, spaces and punctuation,
+/// and then a unit in brackets: `Price [EUR]`.
 pub fn match_names(row: &StringRecord, fields: &[&'static str]) -> Header {
     let mut columns: Vec<Option<&str>> =
         row.iter().map(|name| fields.iter().find(|field| **field == name).copied()).collect();
@@ -50,7 +50,7 @@ fn without_unit(name: &str) -> &str {
     }
 }
 
-/// A name without what people change when they type it. One with a separator in it is a row that was cut in a wrong way.
+/// Normalizes a name for loose matching. A name that contains a delimiter is a wrongly split row.
 fn letters(name: &str) -> String {
     if name.contains([',', ';', '\t', '|']) {
         return name.to_string();
@@ -60,9 +60,9 @@ fn letters(name: &str) -> String {
     if letters.is_empty() { name.trim().to_string() } else { letters }
 }
 
-/// Letters without accents: some programs leave them out, and some write them behind the letter, where [`letters`] leaves them out.
+/// Strips accents: some programs omit them, and some write combining characters, which [`letters`] drops.
 fn without_accents(letters: &str) -> String {
-    /// The letters from `À` to `ž` without theirs.
+    /// The letters from `À` to `ž` without accents.
     const PLAIN: &[u8; 192] = b"AAAAAA.CEEEEIIII.NOOOOO..UUUUY.SAAAAAA.CEEEEIIII.NOOOOO..UUUUY.Y\
         AAAAAACCCCCCCCDD..EEEEEEEEEEGGGGGGGGHH..IIIIIIIII...JJKK.LLLLLL....NNNNNN...OOOOOO..RRRRRRSSSSSSSSTTTT..UUUUUUUUUUUUWWYYYZZZZZZ.";
     let plain = |letter: char| {

@@ -7,10 +7,10 @@ use serde::de::DeserializeOwned;
 
 use crate::dates::{DateOrder, iso_date};
 
-/// What the marks in a file's numbers mean.
+/// The decimal and thousands separators of a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Marks {
-    /// Nothing has shown it: `1.5` is what it is anywhere, and `1,234` is refused.
+    /// Not detected: `1.5` has its usual meaning, and `1,234` is rejected.
     #[default]
     Unknown,
     /// `1,234.5`
@@ -19,7 +19,7 @@ pub enum Marks {
     Comma,
 }
 
-/// How a file spells what is no text.
+/// How a file formats non-text values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Spelling {
     /// Numbers.
@@ -29,7 +29,7 @@ pub struct Spelling {
 }
 
 impl Spelling {
-    /// All that are known.
+    /// All known spellings.
     pub const ALL: [Spelling; 4] = [
         Spelling { marks: Marks::Point, dates: DateOrder::DayFirst },
         Spelling { marks: Marks::Point, dates: DateOrder::MonthFirst },
@@ -40,13 +40,14 @@ impl Spelling {
 
 const MINUS: [char; 2] = ['-', '\u{2212}'];
 
-/// The number with a decimal point and without marks between thousands, as Rust parses it; `None` if the text is no number that
-/// is written with these marks. A whole number may have a fraction of zero as programs write it, whatever people write beside it.
+/// Normalizes a number for Rust's parser: a decimal point and no thousands separators. `None` if the text is
+/// not a number with these separators. An integer may have a program-written zero fraction, whatever the
+/// separators.
 pub fn plain_number(text: &str, marks: Marks) -> Option<String> {
     marked_number(text, marks).or_else(|| marked_number(without_zeros(text)?, marks))
 }
 
-/// `12` of `12.0`.
+/// Turns `12.0` into `12`.
 pub fn without_zeros(text: &str) -> Option<&str> {
     let text = text.trim();
     text.strip_suffix(".0").or_else(|| text.strip_suffix(".00")).filter(|whole| !whole.contains(['.', ',']))
@@ -55,7 +56,7 @@ pub fn without_zeros(text: &str) -> Option<&str> {
 fn marked_number(text: &str, marks: Marks) -> Option<String> {
     let (decimal, group) = if marks == Marks::Comma { (',', '.') } else { ('.', ',') };
     let text = text.trim();
-    // In front, behind as SAP writes it, or brackets as accountants do.
+    // A leading minus, a trailing minus (SAP), or parentheses (accounting).
     let negative = text
         .strip_prefix(MINUS)
         .or_else(|| text.strip_suffix(MINUS))
@@ -73,7 +74,7 @@ fn marked_number(text: &str, marks: Marks) -> Option<String> {
     if !all_digits(fraction) || whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    // Blanks too, also those that do not break, and the apostrophe of Switzerland.
+    // Also spaces, non-breaking spaces and the Swiss apostrophe.
     let groups: Vec<&str> = whole.split([group, ' ', '\u{a0}', '\u{202f}', '\'', '\u{2019}']).collect();
     if let [first, rest @ ..] = &groups[..]
         && !rest.is_empty()
@@ -90,7 +91,8 @@ fn marked_number(text: &str, marks: Marks) -> Option<String> {
         return None;
     }
     let mut whole = groups.concat();
-    // With an exponent a number is whole if all of its digits are there: in `1.7E+12` some may have been rounded away.
+    // A number with an exponent is an integer only if all its digits are given: `1.7E+12` may have been
+    // rounded.
     let shifted = exponent.and_then(|exponent| fraction.split_at_checked(usize::try_from(exponent).ok()?));
     let (fraction, exponent) = match shifted {
         Some((more, fraction)) => {
@@ -100,7 +102,7 @@ fn marked_number(text: &str, marks: Marks) -> Option<String> {
         None => (fraction, exponent),
     };
     let mut plain = format!("{sign}{whole}");
-    // An integer that went through a column with gaps has a fraction of zero.
+    // An integer from a column with missing values has a zero fraction.
     let fraction = fraction.trim_end_matches('0');
     if !fraction.is_empty() {
         plain.push('.');
@@ -112,7 +114,7 @@ fn marked_number(text: &str, marks: Marks) -> Option<String> {
     Some(plain)
 }
 
-/// What a number says of the marks in its file: `None` if nothing, `Some(Unknown)` if it may have either kind.
+/// The separators that a number implies: `None` if no evidence, `Some(Unknown)` if ambiguous.
 pub fn evidence(text: &str) -> Option<Marks> {
     if !text.contains(['.', ',']) {
         return None;
@@ -125,22 +127,22 @@ pub fn evidence(text: &str) -> Option<Marks> {
     }
 }
 
-/// What people and programs write where there is nothing.
+/// Common placeholders for a missing value.
 const MISSING: [&str; 9] = ["n/a", "#n/a", "na", "null", "none", "-", "--", "\u{2013}", "\u{2014}"];
 
-/// The text with the usual digits and marks where it has those of East Asian keyboards.
+/// Converts East Asian full-width digits and punctuation to ASCII.
 fn narrow(text: &str) -> Cow<'_, str> {
     let wide = '\u{ff01}'..='\u{ff5e}';
     if !text.contains(|c: char| wide.contains(&c)) {
         return Cow::Borrowed(text);
     }
-    // They stand in the order of ASCII.
+    // Full-width forms are in ASCII order.
     let narrow =
         |c: char| if wide.contains(&c) { char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c) } else { c };
     Cow::Owned(text.chars().map(narrow).collect())
 }
 
-/// What a field means that its type refuses; `None` if nothing else.
+/// Normalizes a field that its type rejects; `None` if there is no other reading.
 fn meant(text: &str, spelling: Spelling) -> Option<String> {
     let narrow = narrow(text);
     let number = plain_number(&narrow, spelling.marks);
@@ -155,7 +157,7 @@ fn meant(text: &str, spelling: Spelling) -> Option<String> {
     (meant != text).then_some(meant)
 }
 
-/// Writes fields anew as what they mean.
+/// Normalizes the fields in `columns`.
 pub fn rewrite(record: &mut StringRecord, columns: &[usize], spelling: Spelling) {
     if columns.iter().any(|column| record.get(*column).is_some_and(|text| meant(text, spelling).is_some())) {
         let fields = record.iter().enumerate();
@@ -168,8 +170,8 @@ pub fn rewrite(record: &mut StringRecord, columns: &[usize], spelling: Spelling)
     }
 }
 
-/// Decodes a record. A field that its type refuses is tried again as what it means: so text is never taken for a number. `columns`
-/// are those that are written anew already, and get those that have to be.
+/// Decodes a record. A field is normalized and retried only if its type rejects it, so text is never mistaken
+/// for a number. `columns` lists the columns already normalized; new ones are added.
 pub fn read_meant<T: DeserializeOwned>(
     record: &mut StringRecord,
     header: Option<&StringRecord>,
@@ -182,7 +184,7 @@ pub fn read_meant<T: DeserializeOwned>(
             Ok(value) => return Ok(value),
             Err(error) => error,
         };
-        // What is written anew may have another meaning if it is read again.
+        // Normalizing a field twice could change its meaning.
         let is_open = |column: &usize| {
             !columns.contains(column)
                 && record.get(*column).is_some_and(|text| meant(text, spelling).is_some())
@@ -202,8 +204,8 @@ pub fn read_meant<T: DeserializeOwned>(
     }
 }
 
-/// The columns that have to be written anew where the error names none, as those of dates and other types do: all that are `open`,
-/// without those that decode as they stand.
+/// The columns to normalize if the error names none, as with dates and other types: the `open` ones that do
+/// not decode verbatim.
 fn refused_columns<T: DeserializeOwned>(
     record: &StringRecord,
     header: Option<&StringRecord>,
@@ -228,7 +230,7 @@ fn refused_columns<T: DeserializeOwned>(
     refused
 }
 
-/// The column of the field that was refused.
+/// The column of the rejected field.
 pub fn column_of(error: &csv::Error) -> Option<usize> {
     match error.kind() {
         csv::ErrorKind::Deserialize { err, .. } => err.field().map(|field| field as usize),

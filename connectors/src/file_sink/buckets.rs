@@ -10,21 +10,21 @@ use flott_schema::{Error, Result};
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// Shares records out over folders below the sink's.
+/// Partitions records into subfolders of the sink's folder.
 pub enum Buckets<T> {
     /// All in the sink's folder.
     None,
     /// A folder for each day, `2026-11-22`, or hour, `2026-11-22--13`, of the event time (UTC).
     EventTime {
-        /// Whether by the hour.
+        /// Whether buckets are hourly.
         hourly: bool,
     },
     /// The same for the time of writing.
     ProcessingTime {
-        /// Whether by the hour.
+        /// Whether buckets are hourly.
         hourly: bool,
     },
-    /// A folder named by a function of the record; `a/b` is a folder in a folder.
+    /// A folder named by a function of the record; `a/b` is a nested folder.
     Custom(Arc<dyn Fn(&T) -> String + Send + Sync>),
 }
 
@@ -46,22 +46,22 @@ impl<T> Buckets<T> {
     }
 }
 
-/// Cuts batches into runs of records of one bucket.
+/// Splits batches into runs of records with the same bucket.
 pub struct BucketRuns<T> {
     buckets: Buckets<T>,
-    /// The bucket of the run found last.
+    /// The bucket of the latest run.
     name: String,
-    /// The day or hour that `name` stands for.
+    /// The day or hour of `name`.
     period: Option<i64>,
 }
 
 impl<T> BucketRuns<T> {
-    /// Runs by `buckets`.
+    /// Creates a splitter for `buckets`.
     pub fn new(buckets: Buckets<T>) -> Self {
         BucketRuns { buckets, name: String::new(), period: None }
     }
 
-    /// The bucket of the run found last: a relative path, empty for the sink's own folder.
+    /// The bucket of the latest run: a relative path, empty for the sink's own folder.
     pub fn name(&self) -> &str {
         &self.name
     }

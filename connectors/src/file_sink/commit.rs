@@ -14,28 +14,27 @@ use flott_schema::{Error, ErrorKind, Result};
 use super::lineage::remove_if_there;
 use crate::fs::{self, Child};
 
-/// A finished file under the name that hides it, and the name it is to have. In snapshots, frozen.
+/// The hidden and final paths of a finished file. Stored in snapshots; the format is frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileCommittable {
-    /// Where it is.
+    /// The hidden path.
     pub in_progress: PathBuf,
-    /// Where it is to be, in the same folder.
+    /// The final path, in the same folder.
     pub finished: PathBuf,
     /// Whether it may replace a file.
     pub replace: bool,
-    /// Hidden files that are of no use when it has its name.
+    /// Hidden files that the commit makes obsolete.
     pub superseded: Vec<PathBuf>,
 }
 
 impl FileCommittable {
-    /// Renames the file, for good: it is on disk under its new name when this returns. A file that was renamed before is
-    /// left alone. One that is nowhere is an error, except where it `may_be_gone`: committed long ago, and taken away since by
-    /// whoever reads the files.
+    /// Renames the file durably. An already renamed file is left alone. A missing file is an error unless it
+    /// `may_be_gone`: committed earlier, and since removed by a consumer.
     pub fn commit(&self, may_be_gone: bool) -> Result<()> {
         self.try_commit(may_be_gone).map(drop).map_err(NotCommitted::into_error)
     }
 
-    /// The same, and says whether another attempt may help.
+    /// Like `commit`, but reports whether a retry may help.
     pub(super) fn try_commit(&self, may_be_gone: bool) -> CommitResult {
         let FileCommittable { in_progress, finished, replace, superseded } = self;
         if !replace && exists(finished)? && exists(in_progress)? {
@@ -68,16 +67,16 @@ impl FileCommittable {
             }
             Err(error) => return Err(failed(finished, error).into()),
         };
-        // Also behind an earlier attempt, which may have failed here.
+        // Sync on a retry too: the earlier attempt may have failed here.
         finished.parent().map_or(Ok(()), sync_folder)?;
         superseded.iter().try_for_each(|path| remove_if_there(path))?;
         Ok(committed)
     }
 
-    /// The file has neither name: an error, unless it was committed and taken away.
+    /// Neither path exists: an error, unless the file was committed and then removed.
     fn check_gone(&self, may_be_gone: bool) -> std::result::Result<(), NotCommitted> {
         let FileCommittable { in_progress, finished, superseded, .. } = self;
-        // Nobody takes away the folder as well: it is on another machine, or not mounted.
+        // Consumers do not remove the folder: a missing one is on another machine, or not mounted.
         let folder =
             finished.parent().filter(|folder| !folder.as_os_str().is_empty() && !fs::is_object(folder));
         let is_elsewhere = folder.map_or(Ok(false), |folder| exists(folder).map(|there| !there))?;
@@ -112,19 +111,19 @@ pub fn children(folder: &Path) -> Result<Vec<Child>> {
     }
 }
 
-/// An error of writing at `path`.
+/// A write error for `path`.
 pub fn failed(path: &Path, error: std::io::Error) -> Error {
     Error::io(format!("cannot write '{}'", path.display()), error)
 }
 
-/// Writes a folder's entries to disk.
+/// Syncs a folder's entries to disk.
 pub fn sync_folder(folder: &Path) -> Result<()> {
     let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
     flott_host::sync_folder(folder).map_err(|error| failed(folder, error))
 }
 
-/// Makes a folder and those above it, for good.
+/// Durably creates a folder and its parents.
 pub fn create_folder(folder: &Path) -> Result<()> {
     let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     if folder.as_os_str().is_empty() || folder.is_dir() {
@@ -133,14 +132,14 @@ pub fn create_folder(folder: &Path) -> Result<()> {
     let parent = folder.parent().unwrap_or(Path::new(""));
     create_folder(parent)?;
     match std::fs::create_dir(folder) {
-        // Another task was quicker.
+        // Another task created it first.
         Err(error) if error.kind() == IoErrorKind::AlreadyExists && folder.is_dir() => Ok(()),
         Err(error) => Err(failed(folder, error)),
         Ok(()) => sync_folder(parent),
     }
 }
 
-/// Refuses a folder in which no file can be made. It need not exist, if it can be made.
+/// Rejects a folder that is not writable. It need not exist if it can be created.
 pub fn check_writable(folder: &Path) -> Result<()> {
     let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     let mut ancestors = folder.ancestors().map(|path| match path.as_os_str().is_empty() {
@@ -161,7 +160,7 @@ pub fn check_writable(folder: &Path) -> Result<()> {
     fs::remove_file(&probe).map_err(|error| failed(folder, error))
 }
 
-/// Threads that rename files at once, for one task: a rename waits for the disk.
+/// Rename threads per task: a rename blocks on the disk.
 const THREADS: usize = 4;
 
 /// Commits files by renaming them.
@@ -184,18 +183,18 @@ impl Committer for FileCommitter {
     }
 }
 
-/// The same on a thread of its own.
+/// Commits files on a separate thread.
 struct Renaming;
 
 impl BlockingCommitter for Renaming {
     type Committable = FileCommittable;
 
     fn commit(&self, commit: Commit<FileCommittable>) -> CommitResult {
-        // Behind a first attempt it may have been there for a moment.
+        // An earlier attempt may have made the file visible briefly.
         commit.committable.try_commit(commit.restored || commit.attempt > 1)
     }
 
-    /// Writers remove hidden files that nobody will commit.
+    /// Writers remove orphaned hidden files.
     fn restored_first(&self) -> bool {
         true
     }

@@ -8,38 +8,39 @@ use flott_schema::{Error, Result};
 
 /// Turns records into the bytes of a file.
 pub trait Encoder<T>: Clone + Send + 'static {
-    /// Appends `records` to `bytes`. `first_of_file`: nothing has been written to the file before, so that a header may go
-    /// first; there is at least one record then.
+    /// Appends `records` to `bytes`. If `first_of_file`, the file is still empty, so a header may go first,
+    /// and there is at least one record.
     fn encode(&mut self, records: &[T], first_of_file: bool, bytes: &mut Vec<u8>) -> Result<()>;
 
-    /// Refuses settings that make no sense, before the job runs.
+    /// Validates the settings before the job runs.
     fn check(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Whether a file ends in a footer, as files of blocks do. Then each file has a clone of the encoder, which may gather records until they make
-    /// a block; [`end_file`](Self::end_file) completes the file, and nothing is ever written behind that.
+    /// Whether a file ends in a footer, as in block formats. If so, each file has a clone of the encoder,
+    /// which may buffer records until they fill a block; [`end_file`](Self::end_file) completes the file, and
+    /// nothing is appended after that.
     fn has_footer(&self) -> bool {
         false
     }
 
-    /// Bytes of memory that hold records which are not in `bytes` yet.
+    /// Bytes of memory used by buffered records that are not in `bytes` yet.
     fn held_bytes(&self) -> usize {
         0
     }
 
-    /// Appends what is held, as a block that may be small: memory is short.
+    /// Flushes buffered records as a possibly small block, under memory pressure.
     fn end_block(&mut self, _bytes: &mut Vec<u8>) -> Result<()> {
         Ok(())
     }
 
-    /// Appends what is held, and the footer. There may have been no record at all.
+    /// Appends buffered records and the footer. The file may have no records.
     fn end_file(&mut self, _bytes: &mut Vec<u8>) -> Result<()> {
         Ok(())
     }
 }
 
-/// A line for each record, as it displays itself.
+/// One line per record, formatted with `Display`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LineEncoder;
 
@@ -53,7 +54,7 @@ impl<T: Display> Encoder<T> for LineEncoder {
     }
 }
 
-/// A function of the job that appends one record, with its line end if it is to have one.
+/// A user function that appends one record, including any line terminator.
 #[derive(Clone, Copy, Debug)]
 pub struct EncodeWith<F>(pub F);
 

@@ -1,4 +1,4 @@
-//! Formats that end in a footer: each file is whole, and none is written on behind it.
+//! Formats with a footer: each file is complete, and nothing is appended after the footer.
 
 use std::fs;
 use std::path::Path;
@@ -77,7 +77,7 @@ fn each_file_has_its_footer_at_every_commit_and_when_it_rolls() {
     assert_eq!(visible(folder.path()), ["[1, 2, 3][4]=2", "[5]=1"]);
 
     let folder = tempfile::tempdir().unwrap();
-    // What the encoder holds counts, so the second record completes the file.
+    // The encoder's buffer counts, so the second record rolls the file.
     let sink = FileSink::<u64, _>::new(folder.path(), Blocks::default(), "").roll_at_bytes(2 << 20);
     let mut writer = sink.writer(&context(0, 1)).unwrap();
     (1..=3).for_each(|number| writer.write(Batch::of(vec![number])).unwrap());
@@ -94,7 +94,7 @@ fn files_that_are_open_together_do_not_mix_and_hold_bounded_memory() {
     commit(&sink, &mut writer);
     let files = visible(folder.path());
     assert_eq!(files.len(), 200);
-    // After two records each 400 MiB would be held; 256 may be, so some have written a block by then.
+    // Two records each would buffer 400 MiB; the limit is 256, so some files have flushed a block by then.
     let early = files.iter().filter(|text| text.ends_with("=2")).count();
     assert!((50..200).contains(&early), "{early}");
     for (number, file) in files.into_iter().enumerate() {

@@ -1,8 +1,8 @@
-//! Hidden files of a job that takes snapshots: whose they are, and which of them nobody will commit.
+//! Tracks the owners of hidden files in a job that takes snapshots, and finds orphans.
 //!
-//! Every hidden file carries the name of a *lineage*: the writers that follow each other over the restarts of a job. Files of a lineage are
-//! numbered, and a snapshot holds the lineage with its next number: whatever has a higher one was written by a writer that is gone, for a
-//! snapshot that was never complete, and its records are written again.
+//! Every hidden file carries the name of a *lineage*: the successive writers across a job's restarts. A
+//! lineage numbers its files, and a snapshot stores the lineage with its next number. Later files come from a
+//! dead writer, for a snapshot that never completed, and their records are written again.
 
 use std::io::ErrorKind as IoErrorKind;
 use std::path::{Path, PathBuf};
@@ -22,41 +22,41 @@ use crate::fs;
 /// State of a writer; frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage {
-    /// The job that writes. Another one that starts from the same snapshot leaves its files alone.
+    /// The owning job. Another job that starts from the same snapshot leaves its files alone.
     pub job: JobId,
-    /// In the names of hidden files.
+    /// Part of the names of hidden files.
     pub name: String,
     /// Number of the next file.
     pub next_number: u64,
 }
 
 impl Lineage {
-    /// That of a writer whose job starts from nothing, or from a snapshot of another job: the same in every attempt. None of its files
-    /// is part of a snapshot yet.
+    /// The lineage for a job that starts without state or from another job's snapshot; the same in every
+    /// attempt. None of its files is in a snapshot yet.
     pub fn first(ctx: &OperatorContext) -> Self {
         let job = ctx.task.job;
         let name = format!("{:016x}", stable_hash(&(job, &*ctx.uid, ctx.task.subtask)));
         Lineage { job, name, next_number: 0 }
     }
 
-    /// That of a writer which the snapshot its job starts from knows nothing of.
+    /// The lineage for a writer that has no state in the restored snapshot.
     pub fn fresh(ctx: &OperatorContext) -> Self {
         Lineage { job: ctx.task.job, name: unique_token(), next_number: 0 }
     }
 
-    /// Its form in snapshots.
+    /// Encodes the lineage for a snapshot.
     pub fn encoded(&self) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         encode_value(self, &mut bytes)?;
         Ok(bytes)
     }
 
-    /// From that form.
+    /// Decodes a lineage from a snapshot.
     pub fn decoded(bytes: &[u8]) -> Result<Self> {
         decode_value(bytes)
     }
 
-    /// Removes the files in `folder` that nobody will commit; `deep`: those in folders below it too.
+    /// Removes orphaned files in `folder`, recursively if `deep`.
     pub fn remove_leftovers(&self, folder: &Path, deep: bool) -> Result<()> {
         let mut folders = vec![folder.to_path_buf()];
         while let Some(folder) = folders.pop() {
@@ -71,7 +71,7 @@ impl Lineage {
         Ok(())
     }
 
-    /// Whether it is the name of a hidden file of this lineage that is not in the snapshot.
+    /// Whether `name` is a hidden file of this lineage that is not in the snapshot.
     fn is_leftover(&self, name: &str) -> bool {
         let number = name
             .strip_prefix('.')
@@ -83,7 +83,7 @@ impl Lineage {
     }
 }
 
-/// Removes a file; one that is gone is none the worse.
+/// Removes a file; a missing file is not an error.
 pub fn remove_if_there(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != IoErrorKind::NotFound => Err(failed(path, error)),

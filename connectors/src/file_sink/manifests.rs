@@ -1,8 +1,9 @@
-//! Manifests: for each checkpoint that makes files visible a file which lists them, written when all of them are there.
+//! Manifests: one file per checkpoint that lists the files it made visible, written once all are visible.
 //!
-//! A manifest is what a batch reader or a table format wants to know: which files belong together, and that none of them is missing. It is
-//! JSON, `_manifests/<checkpoint, 20 digits>-<job>.json` below the sink's folder, so names sort as checkpoints follow each other; names that begin
-//! with `_` are no data to readers of folders. The form is frozen: fields may be added, readers ignore those they do not know.
+//! A manifest tells a batch reader or a table format which files belong together, and that none is missing.
+//! It is JSON, at `_manifests/<checkpoint, 20 digits>-<job>.json` under the sink's folder, so names sort in
+//! checkpoint order; folder readers skip names that begin with `_`. The format is frozen: fields may be
+//! added, and readers ignore unknown ones.
 
 use std::io::{ErrorKind as IoErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
@@ -21,19 +22,19 @@ use super::lineage::{remove_if_there, siblings};
 use super::part_file::unique_token;
 use crate::fs::{self, InputFile, OutputFile};
 
-/// Folder of the manifests, below that of the sink.
+/// The manifest folder, under the sink's folder.
 pub const MANIFESTS: &str = "_manifests";
-/// Version of the form.
+/// The format version.
 const VERSION: u32 = 1;
 
 /// The files that became visible with one checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// Of the form; 1.
+    /// The format version: 1.
     pub version: u32,
     /// Id of the job that wrote the files, 32 hexadecimal digits.
     pub job: String,
-    /// The checkpoint; 0 for all that a job without checkpoints has written.
+    /// The checkpoint; 0 for the whole output of a job without checkpoints.
     pub checkpoint: u64,
     /// The files, sorted.
     pub files: Vec<ManifestFile>,
@@ -42,14 +43,15 @@ pub struct Manifest {
 /// A file in a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ManifestFile {
-    /// Its path below the sink's folder; an absolute one if the file is elsewhere, as after a change of the sink's folder.
+    /// The path relative to the sink's folder; absolute if the file is elsewhere, as after that folder
+    /// changed.
     pub path: String,
-    /// Its length.
+    /// The file size.
     pub bytes: u64,
 }
 
 impl Manifest {
-    /// Reads one.
+    /// Reads a manifest.
     pub fn read(path: &Path) -> Result<Self> {
         let mut bytes = Vec::new();
         InputFile::open(path)
@@ -67,7 +69,7 @@ impl Manifest {
     }
 }
 
-/// Gives files their names, and then writes the manifest that lists them.
+/// Renames files, then writes the manifest that lists them.
 #[derive(Clone, Debug)]
 pub struct ManifestCommitter {
     folder: PathBuf,
@@ -83,7 +85,7 @@ impl ManifestCommitter {
         self.folder.join(MANIFESTS).join(format!("{:020}-{}.json", id.checkpoint, id.job))
     }
 
-    /// `again`: an earlier attempt may have come to its end.
+    /// `again`: an earlier attempt may have completed.
     fn commit_all(&self, id: CommitId, committables: &[FileCommittable], again: bool) -> CommitResult {
         let path = self.path_of(id);
         committables.iter().try_for_each(|committable| committable.try_commit(again).map(drop))?;
@@ -96,7 +98,7 @@ impl ManifestCommitter {
                 Ok(metadata) => {
                     files.push(ManifestFile { path: self.relative(finished), bytes: metadata.length })
                 }
-                // Taken away since by whoever does not wait for manifests.
+                // Removed by a consumer that does not wait for manifests.
                 Err(error) if error.kind() == IoErrorKind::NotFound => {
                     tracing::warn!(file = %finished.display(), "a file is gone before its manifest was written");
                 }
@@ -118,16 +120,16 @@ impl ManifestCommitter {
     }
 }
 
-/// The start of the names of manifests of a commit that are being written.
+/// The name prefix of a commit's in-progress manifests.
 fn hidden_start(path: &Path) -> String {
     format!(".{}.inprogress.", path.file_name().unwrap_or_default().to_string_lossy())
 }
 
-/// Writes a file that is there whole and on disk, or not at all.
+/// Writes a file atomically and durably.
 fn write_whole(path: &Path, bytes: &[u8]) -> Result<()> {
     let folder = path.parent().unwrap_or(Path::new(""));
     create_folder(folder)?;
-    // What an attempt that was killed has left.
+    // Remove the leftovers of a killed attempt.
     siblings(path, &hidden_start(path))?.iter().try_for_each(|left| remove_if_there(left))?;
     let hidden = path.with_file_name(format!("{}{}", hidden_start(path), unique_token()));
     let written = OutputFile::create(&hidden).and_then(|mut file| {
@@ -142,7 +144,7 @@ impl GlobalCommitter for ManifestCommitter {
     type Committable = FileCommittable;
 
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
-        // Of a commit that will be done again, or was given up with its checkpoint.
+        // Leftovers of a commit that will be retried, or was aborted with its checkpoint.
         let folder = self.folder.join(MANIFESTS);
         let of_job = format!("-{}.json.inprogress.", ctx.task.job);
         let left = siblings(&folder.join("any"), ".")?;
@@ -163,7 +165,7 @@ impl GlobalCommitter for ManifestCommitter {
     }
 }
 
-/// The same on a thread of its own.
+/// Commits on a separate thread.
 struct Listing(ManifestCommitter);
 
 impl BlockingCommitter for Listing {
@@ -218,7 +220,7 @@ mod tests {
         for file in &files {
             assert!(file.finished.exists() && !file.in_progress.exists());
         }
-        // A later form may say more.
+        // A later version may add fields.
         let more = sample.replace("\"version\": 1,", "\"version\": 2,\n  \"rows\": 5,");
         fs::write(&path, more).unwrap();
         assert_eq!(Manifest::read(&path).unwrap().files, manifest.files);
@@ -230,7 +232,7 @@ mod tests {
         let files = vec![hidden(folder.path(), "part-0", "0"), hidden(folder.path(), "part-1", "1")];
         let mut committer = committer(folder.path());
         let path = committer.path_of(ID);
-        // It broke off between the two, with half a manifest.
+        // The commit was interrupted between the two files, leaving a partial manifest.
         files[0].commit(false).unwrap();
         create_folder(path.parent().unwrap()).unwrap();
         fs::write(path.with_file_name(format!("{}x", hidden_start(&path))), "{").unwrap();
@@ -238,11 +240,11 @@ mod tests {
         let manifest = Manifest::read(&path).unwrap();
         assert_eq!(manifest.files.len(), 2);
         assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1, "nothing is left over");
-        // Whoever reads the files may take them away; the manifest tells what was there.
+        // A consumer may remove the files; the manifest still lists them.
         fs::remove_file(&files[0].finished).unwrap();
         committer.commit_restored(ID, files.clone()).unwrap();
         assert_eq!(Manifest::read(&path).unwrap(), manifest);
-        // Files and manifest are gone: they do not come back.
+        // Removed files and manifests are not recreated.
         fs::remove_file(&files[1].finished).unwrap();
         fs::remove_file(&path).unwrap();
         committer.commit_restored(ID, files).unwrap();

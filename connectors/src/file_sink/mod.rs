@@ -1,9 +1,10 @@
-//! Sinks that write files: part files that roll, and one file for a whole result.
+//! File sinks: rolling part files, or a single file for a whole result.
 //!
-//! What lives here: encoders, buckets, in-progress files, their commit by rename, manifests of what was committed, what snapshots know of it. Who may call it: job authors.
+//! What lives here: encoders, buckets, in-progress files, their commit by rename, manifests of committed
+//! files, snapshot state. Who may call it: job authors.
 //!
-//! What must never happen here: a file that is visible under its final name before it is complete, on disk and committed;
-//! a finished file that is written over by another run.
+//! What must never happen here: a file visible under its final name before it is complete, durable and
+//! committed; a finished file overwritten by another run.
 
 mod buckets;
 mod commit;

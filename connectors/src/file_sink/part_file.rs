@@ -1,4 +1,4 @@
-//! A file that is being written, under a name that hides it.
+//! An in-progress file with a hidden name.
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
@@ -18,16 +18,16 @@ use super::unsynced::Unsynced;
 use crate::files::Compression;
 use crate::fs::{self, InputFile, OutputFile};
 
-/// Bytes gathered before they are written.
+/// Size of the write buffer.
 const WRITE_BYTES: usize = 256 << 10;
 
-/// A word that no other writer uses, so that two runs never share a hidden file.
+/// A token unique to the writer, so that two runs never share a hidden file.
 pub fn unique_token() -> String {
     // The standard library seeds every `RandomState` from the system's random numbers.
     format!("{:016x}", RandomState::new().build_hasher().finish())
 }
 
-/// Deletes a file that nobody will commit.
+/// Deletes an uncommitted file on drop.
 pub struct Hidden {
     path: PathBuf,
     kept: bool,
@@ -35,7 +35,7 @@ pub struct Hidden {
 }
 
 impl Hidden {
-    /// From here on whoever commits the file is responsible for it.
+    /// Passes responsibility for the file to the committer.
     pub fn keep(mut self) {
         self.kept = true;
     }
@@ -54,18 +54,17 @@ impl Drop for Hidden {
 
 /// A file that is complete and still hidden.
 pub struct FinishedFile {
-    /// Deletes it unless it is kept.
+    /// Deletes the file unless it is kept.
     pub hidden: Hidden,
-    /// For its commit.
     pub committable: FileCommittable,
 }
 
 /// A file that is being written. Dropping it deletes it, unless it was persisted.
 pub struct PartFile<E> {
     output: Output,
-    /// Of a format with a footer.
+    /// Set for formats with a footer.
     own_encoder: Option<E>,
-    /// What the encoder holds, bytes of memory.
+    /// Bytes of memory buffered in the encoder.
     pub held_bytes: usize,
     compression: Compression,
     /// Encoded and not yet written.
@@ -80,7 +79,7 @@ pub struct PartFile<E> {
 }
 
 enum Output {
-    /// None any more: a write has failed.
+    /// No output: a write has failed.
     Lost,
     Plain(OutputFile),
     Gzip(Box<GzEncoder<OutputFile>>),
@@ -117,7 +116,7 @@ impl Output {
         }
     }
 
-    /// Completes what is compressed.
+    /// Finishes the compressed stream.
     fn finish(self) -> io::Result<OutputFile> {
         match self {
             Output::Lost => Err(lost()),
@@ -132,7 +131,7 @@ fn lost() -> io::Error {
     io::Error::other("an earlier write has failed")
 }
 
-/// How far a file was written when it was persisted; in snapshots, frozen.
+/// The write position of a persisted file. Stored in snapshots; the format is frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Persisted {
     /// The hidden file.
@@ -144,7 +143,7 @@ pub struct Persisted {
 }
 
 impl<E> PartFile<E> {
-    /// Creates the file that `committable` hides, and its folder.
+    /// Creates the hidden file of `committable`, and its folder.
     pub fn create(committable: FileCommittable, compression: Compression, now_ms: i64) -> Result<Self> {
         let path = &committable.in_progress;
         create_folder(path.parent().unwrap_or(Path::new("")))?;
@@ -174,7 +173,8 @@ impl<E> PartFile<E> {
         self
     }
 
-    /// Creates the file and begins it with what was persisted of another, which stays as it is: whoever wrote it may still be at it.
+    /// Creates the file with a copy of another's persisted prefix. The original is untouched: its writer may
+    /// still be running.
     pub fn resume(
         committable: FileCommittable,
         compression: Compression,
@@ -206,13 +206,14 @@ impl<E> PartFile<E> {
         Ok(part)
     }
 
-    /// Writes all there is, so that a later writer can go on behind it once it is on the disk. From now on the file is not deleted.
+    /// Flushes the file, so that a later writer can resume from here once it is synced. The file is no longer
+    /// deleted on drop.
     pub fn persist(&mut self, unsynced: &Unsynced) -> Result<Persisted> {
         self.write_buffer()?;
         let output = std::mem::replace(&mut self.output, Output::Lost);
         let again = output.finish().and_then(|written| {
             let (length, file) = (written.bytes(), written.try_clone()?);
-            // What is compressed goes on as another member.
+            // Compressed output continues as a new member.
             Ok((Output::new(written, self.compression)?, length, file))
         });
         let (output, length, file) = again.map_err(|error| failed(&self.committable.in_progress, error))?;
@@ -222,12 +223,12 @@ impl<E> PartFile<E> {
         Ok(Persisted { path: self.hidden.path.clone(), length, is_empty: self.is_empty })
     }
 
-    /// Bytes in the file; what is still in a compressor, a buffer or the encoder counts as it is.
+    /// The file size; data still in a compressor, a buffer or the encoder counts at its current size.
     pub fn byte_count(&self) -> u64 {
         self.output.byte_count() + (self.buffer.len() + self.held_bytes) as u64
     }
 
-    /// Appends records; there must be one at least.
+    /// Appends at least one record.
     pub fn write<T>(&mut self, records: &[T], encoder: &mut E, now_ms: i64) -> Result<()>
     where
         E: Encoder<T>,
@@ -240,7 +241,7 @@ impl<E> PartFile<E> {
         if self.buffer.len() >= WRITE_BYTES { self.write_buffer() } else { Ok(()) }
     }
 
-    /// Writes what the encoder holds.
+    /// Flushes the encoder's buffered records.
     pub fn end_block<T>(&mut self) -> Result<()>
     where
         E: Encoder<T>,
@@ -257,7 +258,7 @@ impl<E> PartFile<E> {
         written.map_err(|error| failed(&self.committable.in_progress, error))
     }
 
-    /// Completes the file, which must be on the disk before it is committed.
+    /// Completes the file, which must be synced before it is committed.
     pub fn finish<T>(mut self, unsynced: &Unsynced) -> Result<FinishedFile>
     where
         E: Encoder<T>,

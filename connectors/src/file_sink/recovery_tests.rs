@@ -1,4 +1,4 @@
-//! Files of jobs that take checkpoints, and crash: each record is in visible files exactly once, at every moment and at the end.
+//! Crashes of checkpointed jobs: each record is in visible files exactly once, throughout and at the end.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -51,7 +51,7 @@ fn sinking<S: Sink<u64>>(sink: &S, job: u128, state: Rc<MemoryState>) -> flott_s
 }
 
 impl<S: Sink<u64>> Sinking<S> {
-    /// Does what a task does when it is woken, until no commit is under way.
+    /// Polls like a woken task until no commit is in flight.
     fn settle(&mut self) -> flott_schema::Result<()> {
         let mut cx = Context::from_waker(Waker::noop());
         loop {
@@ -141,9 +141,9 @@ fn visible(folder: &Path) -> Vec<u64> {
 enum Step {
     Records(usize),
     Barrier,
-    /// The last snapshot completes; tasks whose bit is not set do not hear of it.
+    /// The last snapshot completes; tasks whose bit is not set are not notified.
     Complete(u8),
-    /// All tasks are gone, with or without a chance to tidy up, and so many start from the last complete snapshot.
+    /// All tasks die, with or without cleanup, and the given number restart from the last complete snapshot.
     Crash(u32, bool),
 }
 
@@ -157,7 +157,7 @@ fn steps(parallelism_max: u32) -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..40)
 }
 
-/// Runs a job over `steps`, looking at the folder after each; gives the number of records.
+/// Runs a job over `steps`, checking the folder after each. Returns the number of records.
 fn run<S: Sink<u64>>(
     sink: &S,
     folder: &Path,
@@ -202,7 +202,7 @@ fn run<S: Sink<u64>>(
                 let before = files(folder);
                 sinks.clear();
                 if !tidy {
-                    // Nobody has removed anything, as after a kill.
+                    // Undo the cleanup, to simulate a kill.
                     let after = files(folder);
                     for (path, bytes) in before.iter().filter(|(path, _)| !after.contains_key(*path)) {
                         fs::write(path, bytes).unwrap();
@@ -271,7 +271,7 @@ fn another_job_that_starts_from_the_same_snapshot_leaves_files_alone() {
     let mut second = sinking(&sink, 2, restored).unwrap();
     second.push(vec![20]);
     assert_eq!(visible(folder.path()), [1], "what the snapshot holds is committed by whoever starts from it");
-    // The first goes on, and its commit finds its file committed.
+    // The first continues, and finds its file already committed.
     first.completed(1);
     first.finish(2);
     second.finish(2);

@@ -1,4 +1,4 @@
-//! The sink of one file for a whole result.
+//! The sink that writes a whole result to one file.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -27,13 +27,14 @@ use crate::json::JsonEncoder;
 
 /// Writes all records to one file, in the order in which they arrive; the sink must have parallelism 1.
 ///
-/// The file appears as a whole when the input has ended, and then replaces one of that name. Without any record it is empty.
-/// A name that ends in `.gz` or `.zst` is compressed. It is for jobs that end, or are stopped with `--drain`.
+/// The file appears atomically at the end of input, replacing any file of that name. Without records it is
+/// empty. A name that ends in `.gz` or `.zst` enables compression. Use it for jobs that finish or are stopped
+/// with `--drain`.
 ///
-/// In a job that takes checkpoints each record is in the file exactly once: until the end all is in a hidden file beside it, and a
-/// checkpoint holds how far that is written. A job that starts from a checkpoint goes on with a copy of that part. The hidden file
-/// is not part of the checkpoint: a savepoint can be started from as long as nobody has removed it, which the job itself does when
-/// its input has ended.
+/// With checkpoints, each record is in the file exactly once: output goes to a hidden sibling file until the
+/// end, and a checkpoint stores its length. A restored job continues with a copy of that prefix. The hidden
+/// file is not part of the checkpoint: a savepoint is restorable only while that file exists, and the job
+/// removes it at the end of input.
 ///
 /// ```
 /// use flott_connectors::file_sink::SingleFile;
@@ -48,7 +49,7 @@ pub struct SingleFile<E> {
 }
 
 impl SingleFile<LineEncoder> {
-    /// A line for each record, as it displays itself.
+    /// One line per record, formatted with `Display`.
     pub fn lines(path: impl Into<PathBuf>) -> Self {
         Self::new(path, LineEncoder)
     }
@@ -62,21 +63,21 @@ impl SingleFile<CsvEncoder> {
 }
 
 impl SingleFile<JsonEncoder> {
-    /// A JSON value on a line for each record.
+    /// One line of JSON per record.
     pub fn json(path: impl Into<PathBuf>) -> Self {
         Self::new(path, JsonEncoder)
     }
 }
 
 impl<F: Function> SingleFile<EncodeWith<F>> {
-    /// What `encode` appends for each record.
+    /// Encodes each record with `encode`.
     pub fn encode_with(path: impl Into<PathBuf>, encode: F) -> Self {
         Self::new(path, EncodeWith(encode))
     }
 }
 
 impl<E> SingleFile<E> {
-    /// A file with an encoder of the caller's.
+    /// A file with a custom encoder.
     pub fn new(path: impl Into<PathBuf>, encoder: E) -> Self {
         let path = path.into();
         // A `file://` URI gets the checks of a local path.
@@ -90,7 +91,7 @@ impl<E> SingleFile<E> {
         self
     }
 
-    /// A folder cannot be written over, however often it is tried.
+    /// A folder cannot be overwritten, so retries would not help.
     fn check_no_folder(&self) -> Result<()> {
         match self.path.file_name().is_none() || self.path.is_dir() {
             true => Err(Error::configuration(format!(
@@ -101,7 +102,7 @@ impl<E> SingleFile<E> {
         }
     }
 
-    /// How the names of the hidden files begin that the job of this task makes.
+    /// The name prefix of this job's hidden files.
     fn hidden_start(&self, ctx: &OperatorContext) -> String {
         let name = self.path.file_name().unwrap_or_default().to_string_lossy();
         match &ctx.state {
@@ -158,7 +159,7 @@ impl<E> SingleFile<E> {
 /// State of the writer; frozen.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct SingleFileState {
-    /// The job that wrote. Another one leaves its file alone.
+    /// The owning job. Other jobs leave its file alone.
     job: JobId,
     written: Persisted,
 }
@@ -179,7 +180,7 @@ impl<T: Record, E: Encoder<T>> Sink<T> for SingleFile<E> {
                 "the name of '{path}' asks for a compressed file, and this format compresses inside; set the compression of its encoder"
             )));
         }
-        // It would be replaced by a rename: right for a file, wrong for a device, a pipe or a link.
+        // The rename would replace it: right for a file, wrong for a device, a pipe or a link.
         if let Ok(there) = std::fs::symlink_metadata(&self.path)
             && !there.is_file()
         {
@@ -198,7 +199,7 @@ impl<T: Record, E: Encoder<T>> Sink<T> for SingleFile<E> {
     fn writer(&self, ctx: &OperatorContext) -> Result<SingleFileWriter<E>> {
         let writer = self.new_writer::<T>(ctx)?;
         if ctx.state.is_some() {
-            // What earlier attempts have left, which no snapshot knows.
+            // Remove leftovers of earlier attempts, which no snapshot references.
             let left = siblings(&self.path, &writer.hidden_start)?;
             left.iter().try_for_each(|path| remove_if_there(path))?;
         }

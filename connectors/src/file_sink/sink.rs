@@ -1,4 +1,4 @@
-//! The sink of part files.
+//! The sink that writes part files.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,16 +21,15 @@ use crate::json::JsonEncoder;
 
 /// Writes records to files `part-<task>-<number><suffix>` in a folder, or in folders below it.
 ///
-/// A file is written under a hidden name, `.part-<task>-<number>.inprogress.<token>`, and is renamed when it is complete,
-/// on disk, and committed; so whoever reads the folder sees whole files only. What an earlier run has written stays: new
-/// files get higher numbers.
+/// A file is written under a hidden name, `.part-<task>-<number>.inprogress.<token>`, and is renamed when it
+/// is complete, durable and committed, so readers see only complete files. Files of earlier runs are kept:
+/// new files get higher numbers.
 ///
-/// A file is complete when it is large or old enough, when nothing has come for a while, at the end of the input, and at every
-/// checkpoint.
+/// A file rolls on size, age or inactivity, at the end of input, and at every checkpoint.
 ///
-/// In a job that takes checkpoints, each record is in visible files exactly once: a file gets its name when the checkpoint that it
-/// belongs to is complete, and after a failure what was not committed is removed and written again. Names are then
-/// `part-<task>-<token>-<number><suffix>`, with a token for each start of a task.
+/// With checkpoints, each record is in visible files exactly once: a file is renamed when its checkpoint
+/// completes, and after a failure uncommitted output is removed and written again. Names are then
+/// `part-<task>-<token>-<number><suffix>`, with a new token for each start of a task.
 ///
 /// ```
 /// use std::time::Duration;
@@ -66,7 +65,7 @@ impl<T, E: Clone> Clone for FileSink<T, E> {
 }
 
 impl<T> FileSink<T, LineEncoder> {
-    /// A line for each record, as it displays itself.
+    /// One line per record, formatted with `Display`.
     pub fn lines(folder: impl Into<PathBuf>) -> Self {
         Self::new(folder, LineEncoder, "")
     }
@@ -80,21 +79,21 @@ impl<T> FileSink<T, CsvEncoder> {
 }
 
 impl<T> FileSink<T, JsonEncoder> {
-    /// A JSON value on a line for each record. Names end in `.jsonl`.
+    /// One line of JSON per record. Names end in `.jsonl`.
     pub fn json(folder: impl Into<PathBuf>) -> Self {
         Self::new(folder, JsonEncoder, ".jsonl")
     }
 }
 
 impl<T, F: FnMut(&T, &mut Vec<u8>) -> Result<()> + Function> FileSink<T, EncodeWith<F>> {
-    /// What `encode` appends for each record.
+    /// Encodes each record with `encode`.
     pub fn encode_with(folder: impl Into<PathBuf>, encode: F) -> Self {
         Self::new(folder, EncodeWith(encode), "")
     }
 }
 
 impl<T, E> FileSink<T, E> {
-    /// Files in `folder` with an encoder of the caller's, and names that end in `suffix`.
+    /// Files in `folder` with a custom encoder, and names that end in `suffix`.
     pub fn new(folder: impl Into<PathBuf>, encoder: E, suffix: &str) -> Self {
         FileSink {
             folder: folder.into(),
@@ -108,7 +107,7 @@ impl<T, E> FileSink<T, E> {
         }
     }
 
-    /// The end of the files' names, with its dot; that of the compression comes behind it.
+    /// The file name suffix, including its dot. The compression suffix follows it.
     pub fn suffix(mut self, suffix: &str) -> Self {
         self.suffix = suffix.to_string();
         self
@@ -120,41 +119,42 @@ impl<T, E> FileSink<T, E> {
         self
     }
 
-    /// Shares records out over folders. Default: all in one.
+    /// Partitions records into folders. Default: one folder.
     pub fn buckets(mut self, buckets: Buckets<T>) -> Self {
         self.buckets = buckets;
         self
     }
 
-    /// A file is complete when it has about so many bytes. Default 128 MiB.
+    /// Rolls a file at about this size. Default 128 MiB.
     pub fn roll_at_bytes(mut self, bytes: u64) -> Self {
         self.rolling.max_bytes = bytes;
         self
     }
 
-    /// A file is complete this long after its first record. Default 60 seconds.
+    /// Rolls a file this long after its first record. Default 60 seconds.
     pub fn roll_after(mut self, interval: Duration) -> Self {
         self.rolling.interval_ms = millis(interval);
         self
     }
 
-    /// A file is complete when nothing was written to it for this long. Default 60 seconds.
+    /// Rolls a file after this long without a write. Default 60 seconds.
     pub fn roll_after_inactivity(mut self, interval: Duration) -> Self {
         self.rolling.inactivity_ms = millis(interval);
         self
     }
 
-    /// Whether a file is made visible as soon as it is complete, in a job without checkpoints; with `false`, all become visible at the
-    /// end of the input. What a failed job has made visible is written again by its next attempt. A job with checkpoints does not
-    /// look at this: there, files become visible with the checkpoint. Default: yes.
+    /// Whether a job without checkpoints makes a file visible as soon as it rolls; with `false`, all become
+    /// visible at the end of input. After a failure, the next attempt writes already visible output again.
+    /// Ignored in a job with checkpoints, where files become visible with the checkpoint. Default: yes.
     pub fn commit_when_rolled(mut self, yes: bool) -> Self {
         self.commit_when_rolled = yes;
         self
     }
 
-    /// Whether the files of all tasks that become visible with a checkpoint are listed in a file `_manifests/<checkpoint>-<job>.json`, which
-    /// is written when all of them are there: see [`Manifest`](super::Manifest). They are then committed by one task, the global committer.
-    /// A job without checkpoints makes its files visible at the end of the input, with one manifest. Default: no.
+    /// Whether the files that all tasks commit with a checkpoint are listed in
+    /// `_manifests/<checkpoint>-<job>.json`, written once all are visible: see [`Manifest`](super::Manifest).
+    /// One task, the global committer, then commits them. A job without checkpoints makes its files visible
+    /// at the end of input, with one manifest. Default: no.
     pub fn manifests(mut self, yes: bool) -> Self {
         self.manifests = yes;
         self
@@ -165,7 +165,7 @@ fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX).max(1)
 }
 
-/// Refuses paths that no committable can hold.
+/// Rejects paths that a committable cannot store.
 pub fn check_utf8(path: &Path) -> Result<()> {
     match path.to_str() {
         Some(_) => Ok(()),

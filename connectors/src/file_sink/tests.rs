@@ -50,7 +50,7 @@ fn writer<T: Record, E: Encoder<T>>(sink: &FileSink<T, E>, subtask: u32) -> File
     sink.writer(&ctx).unwrap()
 }
 
-/// Prepares and commits, the committables going over the wire.
+/// Prepares and commits, serializing the committables in between.
 fn commit<T: Record, S: Sink<T>>(sink: &S, writer: &mut S::Writer, end_of_input: bool) {
     let committables = writer.prepare_commit(end_of_input).unwrap();
     let mut bytes = Vec::new();
@@ -111,7 +111,7 @@ fn a_prepared_file_outlives_its_writer_and_can_be_committed_later() {
     sink.committer(&context(0, 1)).unwrap().commit(pending.clone()).unwrap();
     commit(&sink, &mut new, true);
     expect(folder.path(), &[("part-0-0", "1\n"), ("part-0-1", "2\n")]);
-    // Whoever reads the files takes them away; a commit that is repeated is none the worse.
+    // A consumer removes the files; a repeated commit still succeeds.
     fs::remove_file(folder.path().join("part-0-0")).unwrap();
     let mut committer = sink.committer(&context(0, 1)).unwrap();
     committer.commit_restored(pending.clone()).unwrap();
@@ -121,7 +121,7 @@ fn a_prepared_file_outlives_its_writer_and_can_be_committed_later() {
     elsewhere[0].in_progress = folder.path().join("gone").join(".part-0-0.inprogress");
     let error = committer.commit_restored(elsewhere).unwrap_err().to_string();
     assert!(error.contains("do all workers see that folder"), "{error}");
-    // Of what has just been written, it means that it is lost.
+    // A newly written file that is missing is lost.
     let error = committer.commit(pending).unwrap_err().to_string();
     assert!(error.contains("part-0-0' is lost"), "{error}");
 }
@@ -200,7 +200,7 @@ fn two_jobs_that_meet_in_one_folder_get_an_error_and_lose_nothing() {
     fs::create_dir(folder.path()).unwrap();
     two.write(Batch::of(vec![2])).unwrap();
     commit(&sink, &mut two, true);
-    // Now the first one's files come back, beside a file of the same number.
+    // Put the first run's files back, next to a file with the same number.
     let away = folder.path().with_extension("away");
     for entry in fs::read_dir(&away).unwrap() {
         let entry = entry.unwrap();

@@ -1,4 +1,4 @@
-//! Files that are written and have yet to be brought to the disk.
+//! Files that are written but not yet synced to disk.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,22 +10,23 @@ use flott_schema::{Error, ErrorKind, Result};
 use super::commit::{failed, sync_folder};
 use crate::fs::OutputFile;
 
-/// Files that may wait: more than a writer has open, so that those of a barrier never reach it. One more, and all of them are brought to the disk at
-/// once: each is open.
+/// Limit on pending files, since each stays open; above it all are synced immediately. Exceeds a writer's
+/// open-file limit, so the files of a barrier never reach it.
 const WAITING_MAX: usize = 320;
 /// Bytes of remote files that may wait for their upload; beyond that the writer uploads them itself.
 const STAGED_BYTES_MAX: u64 = 1 << 30;
 
-/// The files of one writer that have yet to be brought to the disk, with their folders. A snapshot waits for it on another thread.
+/// A writer's unsynced files and their folders. A snapshot waits for the sync on another thread.
 ///
-/// After a failure nobody can tell what is on the disk: then no snapshot will be complete, and the task fails at the next barrier.
+/// After a failed sync the disk contents are unknown: no snapshot completes, and the task fails at the next
+/// barrier.
 #[derive(Clone, Default)]
 pub struct Unsynced(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
     waiting: Mutex<Waiting>,
-    /// Held by who is at work: a later snapshot holds the files of an earlier one too, so it waits for that work.
+    /// Held during a sync: a later snapshot includes an earlier one's files, so it waits for their sync.
     at_work: Mutex<()>,
 }
 
@@ -36,7 +37,7 @@ struct Waiting {
 }
 
 impl Unsynced {
-    /// A file that is complete, or will be written on behind what counts.
+    /// Adds a file that is complete, or will only be appended to.
     pub fn add(&self, file: OutputFile, path: PathBuf) -> Result<()> {
         let mut waiting = lock(&self.0.waiting);
         waiting.files.push((file, path));
@@ -46,12 +47,12 @@ impl Unsynced {
         if is_full { self.sync() } else { Ok(()) }
     }
 
-    /// An error if a file could not be brought to the disk.
+    /// Returns an error if a sync has failed.
     pub fn check(&self) -> Result<()> {
         lock(&self.0.waiting).check()
     }
 
-    /// Brings all that waits to the disk.
+    /// Syncs all pending files.
     pub fn sync(&self) -> Result<()> {
         let _at_work = lock(&self.0.at_work);
         let files = std::mem::take(&mut lock(&self.0.waiting).files);
@@ -63,7 +64,7 @@ impl Unsynced {
         synced.and_then(|()| waiting.check())
     }
 
-    /// The same as work for another thread.
+    /// Returns the sync as work for another thread.
     pub fn work(&self) -> Background {
         let unsynced = self.clone();
         Box::new(move || unsynced.sync())
@@ -87,12 +88,12 @@ fn sync_all(files: Vec<(OutputFile, PathBuf)>) -> Result<()> {
         flott_faults::write("sink.sync").and_then(|()| file.sync()).map_err(|error| failed(&path, error))?;
         folders.extend(path.parent().map(Path::to_path_buf));
     }
-    // Its name is as much part of a file as its bytes.
+    // The directory entries must be durable too.
     folders.iter().try_for_each(|folder| sync_folder(folder))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // What it guards is whole at every moment, also where a holder of the lock panicked.
+    // The guarded data is always consistent, even after a panic.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -19,19 +19,18 @@ use super::unsynced::Unsynced;
 use crate::files::Compression;
 use crate::fs;
 
-/// Records written between two looks at a file's size.
+/// Records written between checks of a file's size.
 const RECORDS_PER_LOOK: usize = 256;
-/// Files open at a time. One more, and the one that was not written to for longest is complete.
+/// Limit on open files. Above it, the least recently written file rolls.
 const OPEN_FILES_MAX: usize = 256;
-/// Buckets without an open file that are remembered.
+/// Limit on remembered buckets without an open file.
 const IDLE_BUCKETS_MAX: usize = 1024;
-/// Bytes of memory that the encoders of all open files may hold. One more, and the one that holds most writes a block.
+/// Memory budget for the encoders of all open files. Above it, the largest flushes a block.
 const HELD_BYTES_MAX: usize = 256 << 20;
 
-/// When a file is complete.
+/// The rolling policy.
 #[derive(Clone, Copy, Debug)]
 pub struct Rolling {
-    /// Bytes.
     pub max_bytes: u64,
     /// Since the first record.
     pub interval_ms: i64,
@@ -63,24 +62,25 @@ pub struct FileWriter<T, E> {
     commit_when_rolled: bool,
     task: Rc<TaskContext>,
     token: String,
-    /// Of a job that takes snapshots.
+    /// Set if the job takes snapshots.
     lineage: Option<Lineage>,
     /// Files by bucket; `None` for a bucket that has none at the moment.
     parts: HashMap<String, Option<PartFile<E>>>,
     open_count: usize,
-    /// By the encoders of all open files.
+    /// Bytes buffered by the encoders of all open files.
     held_bytes: usize,
     /// Number of the next file, in all buckets.
     next_number: u64,
     /// Complete and not committed.
     finished: Vec<FinishedFile>,
     unsynced: Unsynced,
-    /// No file is due before.
+    /// No file is due to roll before this time.
     deadline_ms: i64,
 }
 
 impl<T, E: Encoder<T>> FileWriter<T, E> {
-    /// A writer for one task. In a job that takes snapshots it gets its lineage, and files become visible by snapshots alone.
+    /// A writer for one task. If the job takes snapshots, the writer has a lineage and only snapshots make
+    /// files visible.
     pub fn new(
         folder: PathBuf,
         suffix: String,
@@ -156,7 +156,7 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
             }
         }
         let (name, mark) = match &mut self.lineage {
-            // No other writer has this token, so that no name is given twice, whatever is started from which snapshot.
+            // The token is unique to this writer, so names never repeat, whichever snapshot is restored.
             Some(lineage) => {
                 let name = format!("part-{subtask}-{}-{}", &self.token[..8], lineage.next_number);
                 lineage.next_number += 1;
@@ -181,7 +181,7 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
         Ok(())
     }
 
-    /// Has the encoder that holds most write it.
+    /// Flushes the encoder with the largest buffer.
     fn end_largest_block(&mut self) -> Result<()> {
         let largest = self.parts.values_mut().flatten().max_by_key(|part| part.held_bytes);
         let Some(part) = largest.filter(|part| part.held_bytes > 0) else {
@@ -232,7 +232,7 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
     }
 }
 
-/// Refuses a folder in whose place a file is, or above it: only people can help, so the job is not to try again.
+/// Rejects a folder if it or an ancestor is a file. This needs a manual fix, so the job must not retry.
 pub fn check_folder(folder: &Path) -> Result<()> {
     let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     match folder.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir()) {
@@ -245,7 +245,7 @@ pub fn check_folder(folder: &Path) -> Result<()> {
     }
 }
 
-/// The number behind those of all files, finished or not, that subtasks of this index have written to `folder`.
+/// The next number after all files, finished or not, that this subtask index has written to `folder`.
 fn next_free_number(folder: &Path, subtask: u32) -> Result<u64> {
     let start = format!("part-{subtask}-");
     let mut next = 0;
@@ -310,7 +310,7 @@ impl<T: 'static, E: Encoder<T>> SinkWriter<T> for FileWriter<T, E> {
     }
 
     fn close(&mut self) -> Result<()> {
-        // Dropping them deletes them.
+        // Dropping the files deletes them.
         self.parts.clear();
         self.finished.clear();
         (self.open_count, self.held_bytes) = (0, 0);

@@ -8,23 +8,23 @@ use serde::{Deserialize, Serialize};
 use super::gzip::GzipReader;
 use crate::fs::InputFile;
 
-/// Compressed bytes that are read at once.
+/// Size of the read buffer for compressed input.
 const BUFFER_BYTES: usize = 32 << 10;
 
 /// How a file is compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Compression {
-    /// Not at all.
+    /// Uncompressed.
     #[default]
     None,
-    /// gzip, of one member or more, which may be padded with zeros.
+    /// gzip, with one or more members, optionally zero-padded.
     Gzip,
-    /// Zstandard, of one frame or more.
+    /// Zstandard, with one or more frames.
     Zstd,
 }
 
 impl Compression {
-    /// By the end of the file's name: `.gz`, `.gzip`, `.zst`, `.zstd`.
+    /// Detects compression from the file extension: `.gz`, `.gzip`, `.zst`, `.zstd`.
     pub fn of_path(path: &Path) -> Self {
         let extension = path.extension().map(|extension| extension.to_ascii_lowercase());
         match extension.as_ref().and_then(|extension| extension.to_str()) {
@@ -34,7 +34,7 @@ impl Compression {
         }
     }
 
-    /// The usual end of a file's name, with the dot.
+    /// The usual file extension, with the dot.
     pub fn suffix(self) -> &'static str {
         match self {
             Compression::None => "",
@@ -46,7 +46,7 @@ impl Compression {
 
 /// A file's content, decompressed.
 pub enum Input {
-    /// As it is.
+    /// Uncompressed.
     Plain(InputFile),
     /// gzip.
     Gzip(Box<GzipReader<io::BufReader<InputFile>>>),

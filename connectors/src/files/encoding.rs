@@ -1,4 +1,4 @@
-//! In which encoding a file is, and its lines in UTF-8.
+//! Detects a file's encoding and transcodes its lines to UTF-8.
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
@@ -7,10 +7,10 @@ use flott_schema::{Error, Result};
 use super::line_buffer::{Line, Units};
 use crate::bad_record::Undecodable;
 
-/// Bytes that are looked at for UTF-16 without a byte order mark.
+/// Bytes sampled to detect UTF-16 without a byte order mark.
 const SAMPLE_BYTES: usize = 256;
 
-/// The encoding of this name, as web pages name them.
+/// Looks up an encoding by its web label.
 pub fn encoding_named(name: &str) -> Result<&'static Encoding> {
     Encoding::for_label(name.as_bytes()).ok_or_else(|| {
         Error::configuration(format!(
@@ -19,7 +19,7 @@ pub fn encoding_named(name: &str) -> Result<&'static Encoding> {
     })
 }
 
-/// A line that is not in the encoding in which its file is read.
+/// The error for a line that is invalid in its file's encoding.
 #[cold]
 pub fn not_text(error: std::str::Utf8Error) -> Undecodable {
     let Undecodable(what) = Undecodable::not_utf8(error);
@@ -28,10 +28,10 @@ pub fn not_text(error: std::str::Utf8Error) -> Undecodable {
     ))
 }
 
-/// Bytes at the beginning of a file by which it is known to be no text.
+/// Leading bytes examined to detect a binary file.
 pub const MAGIC_BYTES: usize = 512;
 
-/// What a file is that is no text, by its first bytes, and what makes one of it that can be read; `None` if it may be text.
+/// Identifies a binary file by its magic bytes, and says how to convert it; `None` if it may be text.
 pub fn no_text(head: &[u8]) -> Option<&'static str> {
     const KINDS: [(&[u8], &str); 15] = [
         (
@@ -65,7 +65,7 @@ pub fn no_text(head: &[u8]) -> Option<&'static str> {
             false => "a zip archive; unpack it",
         });
     }
-    // Words that a text may begin with: what follows them tells.
+    // Text may begin with a printable magic: the following bytes decide.
     let is_binary = |magic: &[u8]| {
         magic.iter().any(|byte| !byte.is_ascii_graphic() && *byte != b' ')
             || magic.starts_with(b"%PDF")
@@ -74,8 +74,8 @@ pub fn no_text(head: &[u8]) -> Option<&'static str> {
     KINDS.into_iter().find(|(magic, _)| head.starts_with(magic) && is_binary(magic)).map(|(_, what)| what)
 }
 
-/// What the beginning of a file says of its encoding: that, and the length of the byte order mark. A mark is right, whatever was
-/// `named`.
+/// Detects the encoding from the start of a file. Returns it with the length of the byte order mark, which
+/// overrides `named`.
 pub fn encoding_of(head: &[u8], named: Option<&'static Encoding>) -> (&'static Encoding, usize) {
     if let Some(marked) = Encoding::for_bom(head) {
         return marked;
@@ -94,7 +94,7 @@ fn without_mark(head: &[u8]) -> &'static Encoding {
     }
 }
 
-/// The units of an encoding.
+/// The code units of an encoding.
 pub fn units_of(encoding: &'static Encoding) -> Units {
     if encoding == UTF_16LE {
         Units::LowFirst
@@ -112,7 +112,7 @@ pub struct Transcoder {
 }
 
 impl Transcoder {
-    /// `None` for UTF-8, whose lines are as they should be.
+    /// `None` for UTF-8, which needs no transcoding.
     pub fn new(encoding: &'static Encoding) -> Option<Self> {
         (encoding != UTF_8).then(|| Transcoder { encoding, text: String::new() })
     }

@@ -1,4 +1,4 @@
-//! Hands out splits of files, once or for ever.
+//! Assigns file splits, once or continuously.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -19,27 +19,27 @@ use super::split::{FileSplit, SplitCutter};
 /// The enumerator of files under one path.
 pub struct FileEnumerator {
     root: PathBuf,
-    /// `None` goes by the name of each file.
+    /// `None` detects it from each file name.
     compression: Option<Compression>,
-    /// `None` does not cut files.
+    /// `None` disables splitting.
     split_bytes: Option<u64>,
     files: std::vec::IntoIter<FileEntry>,
     cutter: Option<SplitCutter>,
     watch: Option<Watch>,
-    /// Whether it was said that files are left out.
+    /// Whether skipped files have been reported.
     has_told: bool,
 }
 
-/// A folder that is listed again and again.
+/// A folder that is listed periodically.
 struct Watch {
     interval: Duration,
     due: Instant,
-    /// Length and time of change of the files handed out; those that are gone are forgotten.
+    /// Length and modification time of assigned files; deleted files are dropped.
     seen: HashMap<PathBuf, (u64, u128)>,
 }
 
 impl FileEnumerator {
-    /// Lists `root`; with an interval, lists it again whenever that has passed, and hands out what is new or changed.
+    /// Lists `root`. With an interval, lists it periodically and assigns new or changed files.
     pub fn new(
         root: PathBuf,
         compression: Option<Compression>,
@@ -60,7 +60,7 @@ impl FileEnumerator {
         Ok(enumerator)
     }
 
-    /// The files there are now. What is left out of them is said once.
+    /// Lists the current files. Reports skipped files once.
     fn list(&mut self) -> Result<Vec<FileEntry>> {
         let is_missing = |error: &flott_schema::Error| {
             let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
@@ -80,7 +80,7 @@ impl FileEnumerator {
         Ok(listing.files)
     }
 
-    /// What [`SplitEnumerator::snapshot`] holds; a frozen form.
+    /// The state in [`SplitEnumerator::snapshot`]; the format is frozen.
     fn state(&self) -> FileEnumeratorState {
         let seen = self.watch.iter().flat_map(|watch| &watch.seen);
         let seen = seen.map(|(path, (length, modified_ns))| FileEntry {
@@ -107,14 +107,14 @@ impl FileEnumerator {
     }
 }
 
-/// What is left to hand out, and what is known of a watched folder.
+/// The unassigned input, and the known files of a watched folder.
 #[derive(Serialize, Deserialize)]
 struct FileEnumeratorState {
-    /// Of the file that is being handed out, what is left.
+    /// The unassigned rest of the current file.
     cutter: Option<SplitCutter>,
-    /// Files that are listed and not begun.
+    /// Files that are listed but not started.
     files: Vec<FileEntry>,
-    /// Files of a watched folder that were handed out, or are in `files`, as they were then.
+    /// Files of a watched folder that are assigned or in `files`, as they were listed.
     seen: Vec<FileEntry>,
 }
 

@@ -1,4 +1,4 @@
-//! What a format of lines has to say.
+//! The traits that a line format implements.
 
 use flott_dataflow::batch::Record;
 use flott_schema::Result;
@@ -8,12 +8,12 @@ use crate::bad_record::Undecodable;
 
 /// How lines become records.
 pub trait LineFormat: Clone + Send + 'static {
-    /// What is read.
+    /// The record type.
     type Record: Record;
-    /// Decodes in one task.
+    /// The per-task decoder.
     type Decoder: LineDecoder<Record = Self::Record>;
 
-    /// Refuses settings that make no sense.
+    /// Validates the settings.
     fn check(&self) -> Result<()> {
         Ok(())
     }
@@ -23,29 +23,29 @@ pub trait LineFormat: Clone + Send + 'static {
         true
     }
 
-    /// A decoder.
+    /// Creates a decoder.
     fn decoder(&self) -> Self::Decoder;
 }
 
-/// What a line gave.
+/// The result of decoding a line.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Decoded<T> {
     /// A record.
     Record(T),
-    /// Nothing, as it should: a blank line.
+    /// No record and no error: a blank line.
     Nothing,
-    /// The record goes on in the next line.
+    /// The record continues on the next line.
     Incomplete,
 }
 
-/// What a decoder makes of the first lines of a file.
+/// How a decoder classifies the first lines of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preamble {
-    /// It needs the next line as well.
+    /// The decoder needs another line.
     More,
-    /// They are a header, and no record.
+    /// The lines are a header.
     Header,
-    /// It has only looked; they are records.
+    /// The lines are records; the decoder only inspected them.
     Records,
 }
 
@@ -64,38 +64,38 @@ pub struct Head<'a> {
 /// What a decoder found in the first lines of a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Examined {
-    /// How many lines stand in front of the first record.
+    /// The number of lines before the first record.
     pub lines_before: usize,
-    /// Whether reading may begin at the first record only, so that one task reads the file as a whole.
+    /// Whether reading must start at the first record, so that one task reads the whole file.
     pub is_whole: bool,
 }
 
-/// A line in the head of a file that makes no sense: its number, from 0, and why.
+/// An invalid line in the head of a file: its 0-based number and the error.
 pub type Misfit = (usize, Undecodable);
 
 /// Decodes lines.
 pub trait LineDecoder: 'static {
-    /// What comes out.
+    /// The record type.
     type Record;
 
-    /// Forgets what it knows of the file before. Answers whether it wants to see the first lines of this one, wherever
-    /// in the file reading begins.
+    /// Resets the decoder for a new file. Returns whether it needs the file's first lines, wherever reading
+    /// begins.
     fn begin_file(&mut self) -> bool {
         false
     }
 
-    /// How many of the first lines of a file it wants to see at once, wherever in the file reading begins. With any,
-    /// [`LineDecoder::examine`] is called in place of [`LineDecoder::preamble`].
+    /// How many of a file's first lines the decoder needs together, wherever reading begins. If nonzero,
+    /// [`LineDecoder::examine`] is called instead of [`LineDecoder::preamble`].
     fn head_lines(&self) -> usize {
         0
     }
 
-    /// Looks at the first lines of a file. What it decides may depend on them alone, so that all tasks decide the same.
+    /// Inspects the first lines of a file. The result must depend only on them, so that all tasks agree.
     fn examine(&mut self, _head: Head<'_>) -> Result<Examined, Misfit> {
         Ok(Examined::default())
     }
 
-    /// Looks at the first line of a file, or the next one after it answered [`Preamble::More`].
+    /// Inspects the first line of a file, or the next one after returning [`Preamble::More`].
     fn preamble(&mut self, _line: Line<'_>) -> Result<Preamble, Undecodable> {
         Ok(Preamble::Records)
     }
@@ -103,7 +103,7 @@ pub trait LineDecoder: 'static {
     /// Decodes a line. After an error the next line begins a new record.
     fn decode(&mut self, line: Line<'_>) -> Result<Decoded<Self::Record>, Undecodable>;
 
-    /// The file has ended inside a record: says what is missing.
+    /// Returns the error for a file that ends inside a record.
     fn unfinished(&mut self) -> Undecodable {
         Undecodable("the file ends inside a record".into())
     }

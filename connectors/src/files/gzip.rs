@@ -1,17 +1,18 @@
-//! Files of gzip: members one behind the other, and zeros behind each, as tapes and some archives pad them. `gunzip` and Python's `gzip` read the same.
+//! Reads gzip files of concatenated members, each optionally zero-padded as on tapes and in some archives.
+//! Matches `gunzip` and Python's `gzip`.
 
 use std::io::{self, BufRead, Read};
 
 use flate2::bufread::GzDecoder;
 
-/// Reads the members of a file as one text.
+/// Reads the members of a file as one stream.
 pub struct GzipReader<R> {
-    /// Nothing behind the last member, and while one is exchanged for the next.
+    /// `None` after the last member, and while switching members.
     member: Option<GzDecoder<R>>,
 }
 
 impl<R: BufRead> GzipReader<R> {
-    /// Of `file`, from its beginning.
+    /// Reads `file` from its beginning.
     pub fn new(file: R) -> Self {
         GzipReader { member: Some(GzDecoder::new(file)) }
     }
@@ -37,7 +38,7 @@ impl<R: BufRead> Read for GzipReader<R> {
     }
 }
 
-/// Goes on to what is no zero; false if there is nothing more.
+/// Skips zero bytes; returns false at end of file.
 fn skip_zeros(file: &mut impl BufRead) -> io::Result<bool> {
     loop {
         let bytes = match file.fill_buf() {

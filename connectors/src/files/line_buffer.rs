@@ -1,4 +1,4 @@
-//! Finds lines in bytes that arrive in pieces.
+//! Splits chunked input into lines.
 
 use std::fmt;
 
@@ -9,24 +9,24 @@ use memchr::memchr;
 pub struct Line<'a> {
     /// Without its terminator.
     pub bytes: &'a [u8],
-    /// What ended it: `\n`, `\r\n`, `\r` in a file of no other ends, or nothing at the end of the input.
+    /// `\n`, `\r\n`, `\r` in a file with no other terminators, or empty at the end of input.
     pub terminator: &'a [u8],
 }
 
-/// How many bytes a character of the input has at least, and in which order.
+/// The code unit size and byte order of the input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Units {
-    /// One: UTF-8, and encodings in which ASCII is ASCII.
+    /// One byte: UTF-8 and other ASCII-compatible encodings.
     #[default]
     Bytes,
-    /// Two, the lower first: UTF-16LE.
+    /// Two bytes, little-endian: UTF-16LE.
     LowFirst,
-    /// Two, the higher first: UTF-16BE.
+    /// Two bytes, big-endian: UTF-16BE.
     HighFirst,
 }
 
 impl Units {
-    /// Bytes of a unit.
+    /// Bytes per code unit.
     pub fn byte_count(self) -> usize {
         if self == Units::Bytes { 1 } else { 2 }
     }
@@ -42,7 +42,7 @@ impl Units {
     }
 }
 
-/// Where a line lies in its buffer, until the buffer is filled again.
+/// A line's position in the buffer, valid until the next fill.
 #[derive(Clone, Copy, Debug)]
 pub struct LineSpan {
     start: usize,
@@ -57,7 +57,7 @@ pub struct LineSpan {
 /// A line is longer than allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LineTooLong {
-    /// Where it begins in the input.
+    /// Offset of the line in the input.
     pub offset: u64,
     /// Bytes allowed.
     pub max_bytes: usize,
@@ -73,14 +73,14 @@ impl fmt::Display for LineTooLong {
     }
 }
 
-/// A buffer that is filled from outside and gives lines; it grows up to the longest line.
+/// A buffer that the caller fills and that yields lines. It grows to fit the longest line.
 pub struct LineBuffer {
     bytes: Vec<u8>,
-    /// The first byte not yet given.
+    /// The first unconsumed byte.
     start: usize,
     /// No delimiter lies in `start..scanned`.
     scanned: usize,
-    /// End of what was filled.
+    /// End of the filled bytes.
     end: usize,
     /// Offset of `start` in the input.
     offset: u64,
@@ -90,18 +90,18 @@ pub struct LineBuffer {
     max_line_bytes: usize,
 }
 
-/// Whether a byte like the delimiter ends a line.
+/// Whether a byte equal to the delimiter ends a line.
 enum End {
-    /// The delimiter lies here.
+    /// The delimiter's byte range.
     At(usize, usize),
-    /// It is part of another character.
+    /// The byte is part of another character.
     No,
     /// The next byte decides.
     NotYet,
 }
 
 impl LineBuffer {
-    /// An empty buffer at the beginning of the input, with room for `initial_bytes` to begin with.
+    /// An empty buffer at the start of the input, with a capacity of `initial_bytes`.
     pub fn new(delimiter: u8, initial_bytes: usize, max_line_bytes: usize) -> Self {
         let initial_bytes = initial_bytes.max(1);
         LineBuffer {
@@ -117,17 +117,17 @@ impl LineBuffer {
         }
     }
 
-    /// From now on, `delimiter` in characters of `units` ends a line.
+    /// Sets the line delimiter and its code units.
     pub fn set_line_end(&mut self, delimiter: u8, units: Units) {
         (self.delimiter, self.units) = (delimiter, units);
     }
 
-    /// What is held and not yet given.
+    /// The buffered, unconsumed bytes.
     pub fn held(&self) -> &[u8] {
         &self.bytes[self.start..self.end]
     }
 
-    /// Goes back to `offset`, or on to it, if that is still held.
+    /// Seeks to `offset`, in either direction, if it is still buffered.
     pub fn go_to(&mut self, offset: u64) -> bool {
         let first = self.offset - self.start as u64;
         if offset < first || offset > first + self.end as u64 {
@@ -143,7 +143,7 @@ impl LineBuffer {
         self.offset
     }
 
-    /// Drops what is held and goes to `offset` of the input.
+    /// Clears the buffer and moves to `offset` in the input.
     pub fn reset(&mut self, offset: u64) {
         (self.start, self.scanned, self.end, self.offset) = (0, 0, 0, offset);
     }
@@ -183,7 +183,7 @@ impl LineBuffer {
         }
     }
 
-    /// What is left when the input has ended: a last line without terminator.
+    /// The unterminated last line at the end of input.
     pub fn last_span(&mut self) -> Result<Option<LineSpan>, LineTooLong> {
         if self.start == self.end { Ok(None) } else { self.give(self.end, self.end).map(Some) }
     }
@@ -208,7 +208,7 @@ impl LineBuffer {
         Line { bytes: &self.bytes[span.start..span.end], terminator: &self.bytes[span.end..span.next] }
     }
 
-    /// Room for more input; never empty.
+    /// Free space for more input; never empty.
     pub fn room(&mut self) -> Result<&mut [u8], LineTooLong> {
         let held = self.end - self.start;
         if held > self.max_line_bytes {
@@ -224,12 +224,12 @@ impl LineBuffer {
         Ok(&mut self.bytes[self.end..])
     }
 
-    /// `count` bytes of the room were filled.
+    /// Marks `count` bytes of the free space as filled.
     pub fn filled(&mut self, count: usize) {
         self.end += count;
     }
 
-    /// The error of a next line that is too long.
+    /// The error for when the next line is too long.
     pub fn too_long(&self) -> LineTooLong {
         LineTooLong { offset: self.offset, max_bytes: self.max_line_bytes }
     }
@@ -296,7 +296,7 @@ mod tests {
             let whole = lines(input.as_bytes(), input.len().max(1), 100).unwrap();
             prop_assert_eq!(&lines(input.as_bytes(), piece, 100).unwrap(), &whole);
             let expected: Vec<_> = input.lines().map(|line| line.as_bytes().to_vec()).collect();
-            // `str::lines` agrees, except that it never gives a last line without terminator that ends in `\r`.
+            // `str::lines` agrees, except that it never yields an unterminated last line that ends in `\r`.
             prop_assert_eq!(whole.into_iter().map(|(_, line)| line).collect::<Vec<_>>(), expected);
         }
     }

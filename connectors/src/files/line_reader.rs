@@ -14,23 +14,23 @@ use super::line_buffer::{Line, LineBuffer, LineSpan, LineTooLong, Units};
 use super::listing::{open_listed, unreadable};
 use super::split::FileSplit;
 
-/// Bytes asked for at once: enough that the price of a system call does not count.
+/// Read size, large enough to amortize the system call.
 const READ_BYTES: usize = 512 << 10;
-/// Bytes asked for at the beginning of a file of which a later part is to be read.
+/// Read size for the head of a file whose split starts later.
 const HEAD_BYTES: usize = 64 << 10;
-/// Bytes that must be there to tell the encoding, unless the file has fewer.
+/// Bytes needed to detect the encoding, unless the file is shorter.
 const MARK_BYTES: usize = 256;
 
-/// Bytes by which it is told whether line feeds end lines, or stand in quotes.
+/// Bytes sampled to detect whether line feeds end lines or are quoted.
 const ENDS_BYTES: usize = 64 << 10;
 
-/// Gives the lines of a file one after the other.
+/// Reads the lines of a file in order.
 pub struct LineReader {
     name: String,
     input: Input,
     buffer: LineBuffer,
     ended: bool,
-    /// Bytes asked for at once.
+    /// The current read size.
     read_bytes: usize,
     encoding: &'static Encoding,
     units: Units,
@@ -40,14 +40,14 @@ pub struct LineReader {
     has_old_ends: bool,
 }
 
-/// A text without the line ends behind it.
+/// Strips trailing line terminators.
 fn without_ends(text: &[u8]) -> &[u8] {
     let ends = |byte: &u8| !matches!(byte, 0 | b'\n' | b'\r');
     &text[..text.iter().rposition(ends).map_or(0, |last| last + 1)]
 }
 
-/// Whether `\r` ends lines, as old Macs wrote, and line feeds stand within quotes or at the end of the file. `head` goes on behind what is
-/// `looked_at` if the file does.
+/// Whether `\r` ends lines, as on old Macs, with line feeds only within quotes or at the end of the file.
+/// `head` extends past `looked_at` if the file does.
 fn has_old_ends(head: &[u8], looked_at: usize, units: Units) -> bool {
     let text = head.get(..looked_at).unwrap_or_else(|| without_ends(head));
     let (mut is_quoted, mut has_returns) = (false, false);
@@ -59,19 +59,19 @@ fn has_old_ends(head: &[u8], looked_at: usize, units: Units) -> bool {
             _ => {}
         }
     }
-    // A quote that stays open is a character like others.
+    // An unclosed quote is an ordinary character.
     has_returns && !is_quoted
 }
 
 impl LineReader {
-    /// The lines of the file of `split`, from its first on. Its beginning says in which encoding they are, if not in the one that is
-    /// `named`, and what ends them: so all splits agree.
+    /// Opens the file of `split` at its first line. The line terminator, and any encoding other than `named`,
+    /// are detected from the start of the file, so all splits agree.
     pub fn open(split: &FileSplit, max_line_bytes: usize, named: Option<&'static Encoding>) -> Result<Self> {
         let path = &split.path;
         let (file, now) = open_listed(path, split.length)?;
         let input = Input::new(file, split.compression).map_err(|error| unreadable(path, error))?;
         let is_plain = split.compression == Compression::None;
-        // A small file of known length is read by two calls: its content, and its end.
+        // A small file of known length takes two reads: one for its content, one for EOF.
         let expected = if is_plain { now as usize + 1 } else { READ_BYTES };
         let mut reader = LineReader {
             name: path.display().to_string(),
@@ -96,7 +96,7 @@ impl LineReader {
         let first_end = loop {
             match self.buffer.next_span() {
                 Ok(Some(_)) => break Some(self.buffer.offset() as usize),
-                // A line that is too long has an end as well.
+                // Treat an overlong line as terminated.
                 Err(_) => break Some(0),
                 Ok(None) if !self.ended && self.fill()? => {}
                 Ok(None) => break None,
@@ -119,12 +119,12 @@ impl LineReader {
         Ok(())
     }
 
-    /// The path, for people.
+    /// The path, for display.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Makes UTF-8 of the lines, if they are not.
+    /// A transcoder to UTF-8, if one is needed.
     pub fn transcoder(&self) -> Option<Transcoder> {
         Transcoder::new(self.encoding)
     }
@@ -135,7 +135,7 @@ impl LineReader {
         self.buffer.offset()
     }
 
-    /// Goes to an offset; false if the file is compressed and can only be read on.
+    /// Seeks to an offset; returns false if the file is compressed and cannot seek.
     pub fn seek(&mut self, offset: u64) -> Result<bool> {
         self.read_bytes = READ_BYTES;
         if self.buffer.go_to(offset) {
@@ -148,10 +148,10 @@ impl LineReader {
         Ok(true)
     }
 
-    /// Goes to the first line that begins at `offset` or behind it; there must be something in front of it.
+    /// Seeks to the first line that begins at or after `offset`, which must not be 0.
     pub fn seek_line(&mut self, offset: u64) -> Result<()> {
         let unit = self.units.byte_count() as u64;
-        // If what stands before it ends a line, that is all that is passed over.
+        // If the preceding unit ends a line, only that unit is skipped.
         self.seek(offset.next_multiple_of(unit) - unit)?;
         self.next_span().map(drop)
     }
@@ -194,7 +194,7 @@ impl LineReader {
         line
     }
 
-    /// Reads on; false if a line has the greatest length and does not end.
+    /// Reads more input; returns false if a line reaches the length limit without ending.
     #[cold]
     fn fill(&mut self) -> Result<bool> {
         let Ok(room) = self.buffer.room() else { return Ok(false) };

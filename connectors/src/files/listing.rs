@@ -1,4 +1,4 @@
-//! What files there are under a path.
+//! Lists the files under a path.
 
 use std::path::{Path, PathBuf};
 
@@ -8,34 +8,33 @@ use flott_schema::{Error, Result};
 
 use crate::fs::{self, InputFile, Kind, Metadata};
 
-/// Folders within folders; more than any sane tree has, so a loop of symbolic links ends here.
+/// Folder depth limit; deeper than any sane tree, so a symlink loop ends here.
 const DEPTH_MAX: usize = 64;
 
 /// A file to read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FileEntry {
-    /// Where it is.
     pub path: PathBuf,
     /// Its length in bytes.
     pub length: u64,
-    /// When it was changed last, nanoseconds since the epoch; 0 where the file system does not say.
+    /// Modification time in nanoseconds since the epoch; 0 if unavailable.
     pub modified_ns: u128,
 }
 
-/// What was found under a path.
+/// The files found under a path.
 #[derive(Clone, Debug, Default)]
 pub struct Listing {
     /// The files to read, sorted by path.
     pub files: Vec<FileEntry>,
-    /// The first of those that editors and systems leave in folders, and how many there are: they are not read.
+    /// The first few skipped editor and system files, and their total count.
     pub left_out: (Vec<PathBuf>, usize),
 }
 
-/// Files left out that are named.
+/// Limit on skipped files reported by name.
 const LEFT_OUT_MAX: usize = 3;
 
 impl Listing {
-    /// What people are to know of files that are not read.
+    /// A notice to the user about skipped files.
     pub fn notice(&self, root: &Path) -> Option<String> {
         let (first, count) = &self.left_out;
         let names: Vec<String> = first.iter().map(|path| format!("'{}'", path.display())).collect();
@@ -53,13 +52,13 @@ impl Listing {
     }
 }
 
-/// The file at `root`, or all files under the folder `root`, sorted by path. Within a folder, names that begin with `.` or
-/// `_` are left out: they are hidden, or not yet complete. So are backups and lock files of editors, and what systems put into folders.
+/// The file at `root`, or all files under the folder `root`, sorted by path. Within a folder, skips names
+/// that begin with `.` or `_` (hidden or incomplete), editor backups and lock files, and system files.
 pub fn list_files(root: &Path) -> Result<Vec<FileEntry>> {
     list(root).map(|listing| listing.files)
 }
 
-/// The same, with what was left out.
+/// Like `list_files`, but also returns the skipped files.
 pub fn list(root: &Path) -> Result<Listing> {
     let metadata = fs::metadata(root).map_err(|error| unreadable(root, error))?;
     let mut listing = Listing::default();
@@ -75,7 +74,7 @@ pub fn list(root: &Path) -> Result<Listing> {
     Ok(listing)
 }
 
-/// Whether editors, office programs and systems give files of theirs this name.
+/// Whether this is the name of an editor's, office program's or system's own file.
 fn is_leftover(name: &str) -> bool {
     const NAMES: [&str; 7] = [
         "thumbs.db",
@@ -86,7 +85,7 @@ fn is_leftover(name: &str) -> bool {
         "$recycle.bin",
         "system volume information",
     ];
-    // Not `.bak` and `.tmp`: people give these names to data, too.
+    // Not `.bak` and `.tmp`: data files have these names too.
     const ENDS: [&str; 6] = ["._copying_", "~", ".swp", ".swo", ".crdownload", ":zone.identifier"];
     let name = name.to_lowercase();
     NAMES.contains(&name.as_str())
@@ -95,7 +94,7 @@ fn is_leftover(name: &str) -> bool {
         || name.len() > 1 && name.starts_with('#') && name.ends_with('#')
 }
 
-/// Refuses a local path that cannot be read, and a malformed URI.
+/// Rejects an unreadable local path or a malformed URI.
 pub fn check_readable(root: &Path) -> Result<()> {
     let Some(root) = &fs::local(root)? else { return Ok(()) };
     let metadata = fs::metadata(root).map_err(|error| unreadable(root, error))?;
@@ -108,12 +107,12 @@ pub fn check_readable(root: &Path) -> Result<()> {
     }
 }
 
-/// The error of a path that cannot be read.
+/// The error for an unreadable path.
 pub fn unreadable(path: &Path, error: std::io::Error) -> Error {
     Error::io(format!("cannot read '{}'", path.display()), error)
 }
 
-/// Opens a file that had `length` bytes when it was listed; answers how many it has now.
+/// Opens a file that was listed with `length` bytes, and returns its current length too.
 pub fn open_listed(path: &Path, length: u64) -> Result<(InputFile, u64)> {
     let file = InputFile::open(path).map_err(|error| unreadable(path, error))?;
     let now = file.length().map_err(|error| unreadable(path, error))?;
@@ -149,7 +148,7 @@ fn list_folder(folder: &Path, depth: usize, listing: &mut Listing) -> Result<()>
         }
         let metadata = match child.metadata() {
             Ok(metadata) => metadata,
-            // Removed since the folder was read; a link that leads nowhere is still there and is an error.
+            // Removed since the listing; a dangling link still exists and is an error.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound && !path.is_symlink() => continue,
             Err(error) => return Err(unreadable(&path, error)),
         };

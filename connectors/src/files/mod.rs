@@ -1,13 +1,13 @@
-//! What all sources share that read files: of lines, and in `blocks` of blocks.
+//! Shared code for file sources: line-based here, block-based in `blocks`.
 //!
-//! What lives here: listing a path, cutting files into splits, reading lines at speed, resuming inside a split, handing
-//! out new files of a watched folder. A format (text, CSV, JSON) adds how a line becomes a record: [`LineFormat`].
+//! What lives here: listing a path, splitting files, fast line reading, resuming inside a split, assigning
+//! new files of a watched folder. A format (text, CSV, JSON) decodes lines into records: [`LineFormat`].
 //!
-//! Who may call it: the folders of the formats; job authors see [`Files`] under the formats' names. Reads are plain
-//! blocking reads, a few hundred kilobytes at a time; slow remote storage holds up its task.
+//! Who may call it: the format modules; job authors see [`Files`] under the formats' names. Reads block, a
+//! few hundred kilobytes at a time; slow remote storage stalls the task.
 //!
-//! What must never happen here: knowledge of a format, a system call per line, a line lost or read twice at the border of
-//! two splits.
+//! What must never happen here: knowledge of a format, a system call per line, a line lost or read twice at a
+//! split boundary.
 
 mod blocks;
 mod compression;

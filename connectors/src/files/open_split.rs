@@ -12,12 +12,12 @@ use super::line_reader::LineReader;
 use super::split::{FileSplit, Position};
 use crate::bad_record::{BadRecords, Place, Undecodable};
 
-/// Bytes of a file's head that a decoder gets to see, unless a few lines have more.
+/// Limit on the head passed to a decoder, unless the first few lines exceed it.
 const HEAD_BYTES: u64 = 64 << 10;
-/// Lines that it gets to see however long they are.
+/// Lines passed to the decoder regardless of their length.
 const HEAD_LINES: usize = 3;
 
-/// The end of a split whose lines the first one of the file reads.
+/// The `end` of a split whose lines the file's first split reads.
 const PASSED_OVER: u64 = 0;
 
 /// How files are read.
@@ -25,13 +25,13 @@ const PASSED_OVER: u64 = 0;
 pub struct Reading {
     /// A longer line or record is an error.
     pub max_line_bytes: usize,
-    /// The encoding of files that do not say theirs.
+    /// The encoding of files that do not declare one.
     pub encoding: Option<&'static Encoding>,
     /// Whether a bad record fails the job.
     pub is_strict: bool,
 }
 
-/// The lines of one split, and how far they are read.
+/// The lines of one split, and the read position.
 pub struct OpenSplit {
     split: FileSplit,
     /// Where reading ends: at the end of the split, unless the file is read as a whole.
@@ -42,9 +42,9 @@ pub struct OpenSplit {
     record: Position,
     /// Lines read since the beginning of the split.
     line_count: u64,
-    /// Of a compressed file that is resumed, what was read before and is only passed over.
+    /// When resuming a compressed file, the offset to skip to.
     skip_to: u64,
-    /// The beginning of a record of several lines.
+    /// The start of a multi-line record.
     unfinished: Vec<u8>,
     max_record_bytes: usize,
 }
@@ -54,7 +54,7 @@ pub struct OpenSplit {
 pub enum Progress {
     /// There is more to read.
     More,
-    /// The split is read.
+    /// The split is finished.
     Ended,
 }
 
@@ -85,7 +85,7 @@ impl OpenSplit {
         Ok(open)
     }
 
-    /// Shows the decoder the first lines at once; answers where the first record begins.
+    /// Passes the first lines to the decoder together; returns the position of the first record.
     fn read_head<D: LineDecoder>(
         &mut self,
         decoder: &mut D,
@@ -95,7 +95,7 @@ impl OpenSplit {
         let mut held: Vec<(u64, Vec<u8>, &[u8])> = Vec::new();
         let mut is_all = false;
         while held.len() < wanted && (held.len() < HEAD_LINES || self.lines.offset() < HEAD_BYTES) {
-            // What was appended since the listing must not count: another task may not have seen it.
+            // Ignore data appended since the listing: another task may not have seen it.
             let is_new =
                 self.split.compression == Compression::None && self.lines.offset() >= self.split.length;
             let Some(span) = (if is_new { None } else { self.lines.next_span()? }) else {
@@ -126,7 +126,8 @@ impl OpenSplit {
                 Place { origin: self.lines.name(), line: Some(line as u64 + 1), offset }.error(&why.0)
             })?;
         if examined.is_whole && self.split.compression == Compression::None {
-            // The first split takes all. One that an earlier version had begun is read to its own end.
+            // The first split reads the whole file. A split started by an earlier version is read to its own
+            // end.
             self.end = match (self.split.start, self.split.position) {
                 (0, _) => self.split.length,
                 (_, None) => PASSED_OVER,
@@ -137,7 +138,7 @@ impl OpenSplit {
         Ok(Position { offset, lines: examined.lines_before as u64 })
     }
 
-    /// Shows the decoder the first lines; true if they are a header and left out.
+    /// Passes the first lines to the decoder; true if they are a header and skipped.
     fn read_preamble<D: LineDecoder>(&mut self, decoder: &mut D) -> Result<bool> {
         while let Some(span) = self.lines.next_span()? {
             self.line_count += 1;
@@ -171,14 +172,14 @@ impl OpenSplit {
         } else if self.lines.offset() < start.offset {
             self.skip_to = start.offset;
         } else {
-            // A compressed file cannot be read backwards: it is opened again, past the lines that were looked at.
+            // A compressed file cannot seek backwards: reopen it and skip the inspected lines.
             self.lines = LineReader::open(&self.split, reading.max_line_bytes, reading.encoding)?;
             (self.line_count, self.skip_to) = (0, start.offset);
         }
         Ok(())
     }
 
-    /// Leaves out the rest of a line that began before the split, and lines in front of the first record of the file.
+    /// Skips the rest of a line that began before the split, and lines before the file's first record.
     fn align(&mut self, first_record: Position) -> Result<()> {
         self.lines.seek_line(self.split.start)?;
         if self.lines.offset() < first_record.offset {
@@ -223,7 +224,7 @@ impl OpenSplit {
                 Some(transcoder) => match transcoder.decode(raw) {
                     Ok(line) => (line, decoder.decode(line)),
                     Err(why) => {
-                        // So that the next line begins a record.
+                        // Reset the decoder, so that the next line begins a record.
                         decoder.unfinished();
                         (raw, Err(why))
                     }
@@ -255,7 +256,7 @@ impl OpenSplit {
         Ok(Progress::More)
     }
 
-    /// Passes over what was read before; `Ended` when that is done.
+    /// Skips input that was already read; returns `Ended` when done.
     fn skip(&mut self, line_budget: &mut usize) -> Result<Progress> {
         while self.lines.offset() < self.skip_to {
             if *line_budget == 0 {

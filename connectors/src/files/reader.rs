@@ -14,7 +14,7 @@ use super::open_split::{OpenSplit, Progress, Reading};
 use super::split::FileSplit;
 use crate::bad_record::BadRecords;
 
-/// Lines that one call may go over for each record asked for, so that long stretches without records do not hold up the
+/// Lines that one call may scan per requested record, so that long stretches without records do not stall the
 /// task.
 const LINES_PER_RECORD: usize = 8;
 /// Files that one call may open.
@@ -36,7 +36,7 @@ impl<D: LineDecoder> FileReader<D> {
         FileReader { decoder, bad, reading, current: None, waiting: VecDeque::new() }
     }
 
-    /// The encoding of files that do not say theirs.
+    /// The encoding of files that do not declare one.
     pub(super) fn encoding(mut self, encoding: Option<&'static Encoding>) -> Self {
         self.reading.encoding = encoding;
         self
@@ -87,7 +87,7 @@ impl<D: LineDecoder> SourceReader for FileReader<D> {
         if self.current.is_none() && self.waiting.is_empty() {
             return Ok(Poll::Ready(None));
         }
-        // Much was read that gave nothing: let others have a turn.
+        // Many lines produced no records: yield to other tasks.
         cx.waker().wake_by_ref();
         Ok(Poll::Pending)
     }

@@ -1,4 +1,4 @@
-//! The source of files of lines, for any format.
+//! The source of line-based files, for any format.
 
 use std::fs::File;
 use std::io::Read;
@@ -25,12 +25,13 @@ const MAX_LINE_BYTES: usize = 64 << 20;
 
 /// Reads a file, or all files under a folder, line by line, in the format `F`.
 ///
-/// A folder is read with its subfolders, in the order of the paths; names that begin with `.` or `_` are left out, and so are
-/// backups and lock files of editors (`a.csv~`, `~$a.csv`), unless the path names the file itself. Lines
-/// end in `\n` or `\r\n`, in files without any `\n` in `\r`; the last needs no end. Names that end in `.gz` or `.zst` are
-/// decompressed. Files are in UTF-8, or in UTF-16, which their beginning shows; for others see [`Files::encoding`].
+/// Folders are read recursively, in path order. Names that begin with `.` or `_` are skipped, as are editor
+/// backups and lock files (`a.csv~`, `~$a.csv`), unless the path names the file itself. Lines end in `\n` or
+/// `\r\n`, or in `\r` in files without any `\n`; the last needs no terminator. Files ending in `.gz` or
+/// `.zst` are decompressed. UTF-8 and UTF-16 are detected from the start of a file; for other encodings see
+/// [`Files::encoding`].
 ///
-/// With one task the order of lines is that of the files; several tasks share files in ranges of bytes.
+/// A single task emits lines in file order; several tasks split files into byte ranges.
 #[derive(Clone, Debug)]
 pub struct Files<F> {
     path: PathBuf,
@@ -44,7 +45,7 @@ pub struct Files<F> {
 }
 
 impl<F: LineFormat> Files<F> {
-    /// Files in a format of the caller's.
+    /// Files in a custom format.
     pub fn with_format(path: impl Into<PathBuf>, format: F) -> Self {
         Files {
             path: path.into(),
@@ -58,7 +59,7 @@ impl<F: LineFormat> Files<F> {
         }
     }
 
-    /// Files that are not compressed are shared out in ranges of about so many bytes. Default 32 MiB.
+    /// The approximate split size for uncompressed files. Default 32 MiB.
     pub fn split_bytes(mut self, bytes: u64) -> Self {
         self.split_bytes = bytes;
         self
@@ -70,20 +71,20 @@ impl<F: LineFormat> Files<F> {
         self
     }
 
-    /// How the files are compressed, whatever their names.
+    /// Sets the compression, regardless of file names.
     pub fn compression(mut self, compression: Compression) -> Self {
         self.compression = Some(compression);
         self
     }
 
-    /// The encoding of files without a byte order mark, by its name on the web, such as `windows-1252`, `utf-16le` or `shift_jis`.
-    /// Default: UTF-8.
+    /// The encoding of files without a byte order mark, as a web label such as `windows-1252`, `utf-16le` or
+    /// `shift_jis`. Default: UTF-8.
     pub fn encoding(mut self, name: &str) -> Self {
         self.encoding = Some(name.to_string());
         self
     }
 
-    /// Refuses a file that is no text. Those of a folder are looked at when they are read.
+    /// Rejects a binary file. Files in a folder are checked when they are read.
     fn check_text(&self) -> Result<()> {
         let path = &self.path;
         let compression = self.compression.unwrap_or_else(|| Compression::of_path(path));
@@ -108,9 +109,9 @@ impl<F: LineFormat> Files<F> {
         self
     }
 
-    /// Never ends: lists the path again whenever `interval` has passed and reads the files that are new. A file that has
-    /// changed is read again as a whole, so files should be moved into the folder when they are complete, or be written
-    /// under a hidden name first.
+    /// Makes the source unbounded: lists the path every `interval` and reads new files. A changed file is
+    /// read again in full, so move files into the folder when they are complete, or write them under a hidden
+    /// name first.
     pub fn monitor_continuously(mut self, interval: Duration) -> Self {
         self.interval = Some(interval);
         self

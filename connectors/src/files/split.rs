@@ -1,4 +1,4 @@
-//! A piece of a file for one reader.
+//! A range of a file for one reader.
 
 use std::path::PathBuf;
 
@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 use super::compression::Compression;
 use super::listing::FileEntry;
 
-/// The lines of a file that begin in a range of bytes. The reader of a range that does not begin the file leaves out what
-/// belongs to a line that began before it, and reads the line that crosses its end to its end. In snapshots, frozen.
+/// The lines of a file that begin in a byte range. The reader skips the rest of a line that began before the
+/// range, and finishes the line that crosses its end. Stored in snapshots; the format is frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSplit {
     /// The file.
     pub path: PathBuf,
-    /// Its length when it was listed.
+    /// The file's length when it was listed.
     pub length: u64,
-    /// How it is compressed; if it is, the range is the whole.
+    /// If the file is compressed, the range covers all of it.
     pub compression: Compression,
     /// First byte of the range.
     pub start: u64,
@@ -25,16 +25,17 @@ pub struct FileSplit {
     pub position: Option<Position>,
 }
 
-/// A place between two records.
+/// A position between two records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    /// Offset in the (decompressed) content; in a file of blocks that of the block, which each format has to find again for ever.
+    /// Offset in the (decompressed) content. In a block-based file, the block's offset, which every future
+    /// version of a format must resolve.
     pub offset: u64,
-    /// Lines between the beginning of the split and there; in a file of blocks the rows of the block that are behind.
+    /// Lines since the start of the split; in a block-based file, the rows consumed in the block.
     pub lines: u64,
 }
 
-/// Cuts a file into ranges of about `split_bytes`; `None` takes it as a whole.
+/// Splits a file into ranges of about `split_bytes`; `None` yields a single split.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SplitCutter {
     entry: FileEntry,
@@ -44,11 +45,11 @@ pub struct SplitCutter {
 }
 
 impl SplitCutter {
-    /// Cuts `entry`.
+    /// Splits `entry`.
     pub fn new(entry: FileEntry, compression: Compression, split_bytes: Option<u64>) -> Self {
         let step = match (compression, split_bytes) {
             (Compression::None, Some(bytes)) => {
-                // Ranges of equal length, so that the last is no crumb.
+                // Equal ranges, so that the last is not tiny.
                 let pieces = entry.length.div_ceil(bytes.max(1)).max(1);
                 entry.length.div_ceil(pieces).max(1)
             }
@@ -68,7 +69,7 @@ impl Iterator for SplitCutter {
         let start = self.next;
         self.next = start.saturating_add(self.step);
         let end = if self.next >= self.entry.length { u64::MAX } else { self.next };
-        // Without a limit at the end, what was appended since the listing would be read in part or in whole by chance.
+        // Without an end limit, an arbitrary part of the data appended since the listing would be read.
         let end = if self.compression == Compression::None { end.min(self.entry.length) } else { end };
         Some(FileSplit {
             path: self.entry.path.clone(),

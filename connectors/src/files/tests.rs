@@ -1,4 +1,4 @@
-//! The file machinery, through the text format.
+//! Tests of file reading, using the text format.
 
 use std::fs;
 use std::io::Write;
@@ -31,7 +31,7 @@ fn lines(source: &TextFiles) -> Vec<String> {
     drain(source, 100).into_iter().map(|(line, _)| line).collect()
 }
 
-/// `content` as gzip or Zstandard, in `members` pieces one behind the other.
+/// `content` as gzip or Zstandard, in `members` concatenated pieces.
 fn compressed(content: &[u8], compression: Compression, members: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for piece in content.chunks(content.len().div_ceil(members).max(1)) {
@@ -54,7 +54,7 @@ fn expected(content: &str) -> Vec<String> {
 }
 
 fn content() -> impl Strategy<Value = String> {
-    // Without `\r` before the last end, of which `str::lines` has another opinion.
+    // No trailing `\r`, which `str::lines` treats differently.
     "([a-zä ]{0,12}(\n|\r\n)){0,40}[a-z]{0,5}"
 }
 
@@ -268,13 +268,13 @@ fn a_long_stretch_of_bad_lines_does_not_hold_up_the_task() {
     for turn in 0..12 {
         assert_eq!(driver.turn(0, 10, &mut cx).unwrap(), Turn::Pending, "turn {turn}");
     }
-    // What was skipped is not read again by whoever goes on from here.
+    // Skipped records are not read again after a restart.
     driver.restart(&source, 0);
     assert_eq!(driver.try_drain(10).unwrap().len(), 1);
     assert_eq!(driver.contexts[0].metrics.undecodable_records.load(Ordering::Relaxed), 1000);
 }
 
-/// The lines that a reader of a watched folder finds before it is told to wait, and for how long.
+/// The lines read from a watched folder until the reader must wait, and the wait time.
 fn until_later(driver: &mut Driver<TextFiles>) -> (Vec<String>, u64) {
     let mut found = Vec::new();
     let mut cx = Context::from_waker(Waker::noop());
@@ -332,7 +332,7 @@ async fn a_watched_folder_goes_on_from_a_snapshot_without_reading_a_file_again()
     write(folder.path(), "d", "d1\n");
     let mut restored = Driver::restored(&source, 1, &snapshot);
     found.extend(until_later(&mut restored).0);
-    // What was listed with its old length is read up to there, and as a whole once more because it has changed.
+    // The file is read up to its listed length, then again in full because it has changed.
     let expected = ["a1", "a2", "b1", "b2", "c1", "c2", "c1", "c2", "c3", "d1"];
     assert_eq!(found, expected);
     tokio::time::advance(Duration::from_secs(10)).await;

@@ -47,7 +47,7 @@ impl InputFile {
         Ok(InputFile { content, position: 0 })
     }
 
-    /// Its length in bytes: now if it is local, else when it was opened.
+    /// The length in bytes: current for a local file, as of opening for a remote one.
     pub fn length(&self) -> io::Result<u64> {
         match &self.content {
             Content::Local(file) => Ok(file.metadata()?.len()),

@@ -1,6 +1,7 @@
 //! File operations on local paths and on `file://`, `hdfs://` and `s3://` URIs alike.
 //!
-//! Who may call it: the file sources and sinks. All calls block. What must never happen here: a URI that is taken for a relative path.
+//! Who may call it: the file sources and sinks. All calls block. What must never happen here: a URI mistaken
+//! for a relative path.
 
 mod input;
 mod output;
@@ -17,7 +18,7 @@ use flott_storage::remote::{Status, Target};
 pub use input::InputFile;
 pub use output::OutputFile;
 
-/// What a path leads to.
+/// The file type of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     File,
@@ -26,7 +27,7 @@ pub enum Kind {
     Other,
 }
 
-/// What is known of a path, with links followed.
+/// The metadata of a path, following links.
 #[derive(Clone, Copy, Debug)]
 pub struct Metadata {
     pub kind: Kind,
@@ -78,7 +79,7 @@ fn target(path: &Path) -> io::Result<Target> {
     parse(path).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string()))
 }
 
-/// The path on this host; `None` for a remote one. Refuses a malformed URI.
+/// The path on this host; `None` for a remote one. Rejects a malformed URI.
 ///
 /// Checks before a job starts go no further for remote paths: only the cluster needs access to them, not the client.
 pub fn local(path: &Path) -> Result<Option<PathBuf>> {
@@ -88,7 +89,7 @@ pub fn local(path: &Path) -> Result<Option<PathBuf>> {
     })
 }
 
-/// Whether it is in an object store: there a rename is not atomic, and an empty folder does not exist.
+/// Whether the path is in an object store, where renames are not atomic and empty folders do not exist.
 pub fn is_object(path: &Path) -> bool {
     matches!(parse(path), Ok(Target::Remote(remote)) if remote.is_object())
 }
@@ -100,7 +101,7 @@ pub fn metadata(path: &Path) -> io::Result<Metadata> {
     }
 }
 
-/// The same; `None` if the path does not exist.
+/// Like `metadata`, but `None` if the path does not exist.
 pub fn find(path: &Path) -> io::Result<Option<Metadata>> {
     match metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -108,7 +109,7 @@ pub fn find(path: &Path) -> io::Result<Option<Metadata>> {
     }
 }
 
-/// The entries of a folder, in no order.
+/// The entries of a folder, unordered.
 pub fn children(folder: &Path) -> io::Result<Vec<Child>> {
     let child =
         |name: OsString, is_folder, listed| Child { path: folder.join(&name), name, is_folder, listed };

@@ -8,7 +8,7 @@ use std::io;
 
 const WINDOW_BYTES_MIN: usize = 128 << 10;
 const WINDOW_BYTES_MAX: usize = 8 << 20;
-/// Of all windows of a file.
+/// Total over all windows of a file.
 const HELD_BYTES_MAX: usize = 64 << 20;
 
 /// The cached ranges of one file, oldest first.

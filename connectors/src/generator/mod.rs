@@ -1,7 +1,7 @@
-//! A source of made-up records: a function of the record's number, at a given rate.
+//! A source of synthetic records, each a function of its number, at a given rate.
 //!
-//! Who may call it: job authors, tests, demonstrations. What must never happen here: state between two calls of the
-//! function; a checkpoint holds numbers alone.
+//! Who may call it: job authors, tests, demonstrations. What must never happen here: state between two calls
+//! of the function; a checkpoint holds only numbers.
 
 #[cfg(test)]
 mod tests;
@@ -17,18 +17,18 @@ use flott_schema::{Error, Result};
 
 use crate::lanes::{Lane, LaneEnumerator, LaneFill, LaneReader, LaneSource, Pace};
 
-/// What a delay of the rest of the job may be made up for by a higher rate behind it.
+/// The longest downstream delay that the source catches up on.
 const BACKLOG: Duration = Duration::from_secs(1);
 
-/// Makes record number `n` (from 0) by a function of `n`. It never ends unless [`Generator::count`] says so, and is as
-/// fast as it can be unless [`Generator::rate_per_second`] says how fast.
+/// Generates record number `n` (from 0) as a function of `n`. Unbounded unless [`Generator::count`] is set,
+/// and unthrottled unless [`Generator::rate_per_second`] is set.
 ///
 /// ```
 /// use flott_connectors::generator::Generator;
 /// let sensors = Generator::new(|n| (n % 10, n as f64 * 0.5)).rate_per_second(1_000.0).count(60_000);
 /// ```
 ///
-/// Several tasks share the numbers: task `i` of `p` makes `i`, `i + p`, `i + 2 p` and so on.
+/// Tasks share the numbers: task `i` of `p` generates `i`, `i + p`, `i + 2 p` and so on.
 pub struct Generator<T, F> {
     make: F,
     count: Option<u64>,
@@ -48,20 +48,19 @@ impl<T: Record, F: Fn(u64) -> T + Function> Generator<T, F> {
         Generator { make, count: None, per_second: None, timestamp: None }
     }
 
-    /// Ends after so many records, of all tasks together.
+    /// Ends after `count` records across all tasks.
     pub fn count(mut self, count: u64) -> Self {
         self.count = Some(count);
         self
     }
 
-    /// At most so many records a second, of all tasks together, evenly. After a delay of the job, up to a second is made up
-    /// for.
+    /// Limits the rate across all tasks, evenly paced. After a stall, catches up on at most one second.
     pub fn rate_per_second(mut self, rate: f64) -> Self {
         self.per_second = Some(rate);
         self
     }
 
-    /// Gives records event times, epoch milliseconds, by their number and content.
+    /// Assigns event times, in epoch milliseconds, from a record's number and content.
     pub fn timestamps(mut self, timestamp: impl Fn(u64, &T) -> i64 + Send + Sync + 'static) -> Self {
         self.timestamp = Some(Arc::new(timestamp));
         self

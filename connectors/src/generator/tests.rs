@@ -66,7 +66,7 @@ fn a_reader_of_several_lanes_lets_none_wait_for_the_end_of_another() {
     assert_eq!(numbers, [0, 3, 1, 4, 2, 5, 6, 9, 7, 10, 8, 11]);
 }
 
-/// Reads with all readers for `duration` of paused time; how many records came in each of its steps.
+/// Reads with all readers for `duration` of paused time. Returns the record count per step.
 async fn counts<T: Record, F: Fn(u64) -> T + Clone + Send + 'static>(
     driver: &mut Driver<Generator<T, F>>,
     readers: usize,
@@ -130,7 +130,7 @@ async fn a_waiting_reader_wakes_its_task() {
     reader.add_split(lane).unwrap();
     let start = tokio::time::Instant::now();
     let mut read = Vec::new();
-    // The paused clock goes on by itself when all tasks wait: without a wake-up this would never end.
+    // The paused clock auto-advances when all tasks wait: without a wake-up this would hang.
     while let Some(batch) = std::future::poll_fn(|cx| match reader.read(100, cx) {
         Ok(poll) => poll.map(Ok),
         Err(error) => std::task::Poll::Ready(Err(error)),

@@ -1,4 +1,4 @@
-//! Every n-th number, and how far they are done.
+//! A lane: every n-th number, and the progress through them.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,38 +6,38 @@ use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::source::{Assignment, SplitEnumerator};
 use flott_schema::Result;
 
-/// The numbers `first`, `first + step`, and so on, `count` of them, of which the first `done` are made.
+/// The `count` numbers `first`, `first + step`, and so on, of which the first `done` are generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lane {
     /// The first number.
     pub first: u64,
-    /// The distance: the number of lanes.
+    /// The stride: the number of lanes.
     pub step: u64,
-    /// How many numbers; `u64::MAX` for no end.
+    /// The lane's length; `u64::MAX` if unbounded.
     pub count: u64,
-    /// How many are made.
+    /// Numbers generated so far.
     pub done: u64,
 }
 
 impl Lane {
-    /// The next number to make.
+    /// The next number to generate.
     pub fn next(&self) -> u64 {
         self.first.saturating_add(self.done.saturating_mul(self.step))
     }
 
-    /// How many are to be made.
+    /// Numbers left to generate.
     pub fn remaining(&self) -> u64 {
         self.count - self.done
     }
 }
 
-/// Hands out one lane for each reader: whoever asks first gets the first. A job that starts again with more or fewer readers
-/// keeps its lanes: what is in a lane depends on their number.
+/// Assigns one lane per reader, in request order. A rescaled job keeps its lanes, because their contents
+/// depend on the lane count.
 #[derive(Serialize, Deserialize)]
 pub struct LaneEnumerator {
     lanes: u64,
     handed_out: u64,
-    /// Numbers of all lanes; `None` for no end.
+    /// Total across all lanes; `None` if unbounded.
     total: Option<u64>,
 }
 

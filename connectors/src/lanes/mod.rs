@@ -1,5 +1,5 @@
-//! What sources share that make records from their numbers: the numbers are dealt out in lanes (every n-th), and made at a
-//! given rate.
+//! Shared code for sources that generate records from their numbers: the numbers are partitioned into lanes
+//! (every n-th) and generated at a given rate.
 //!
 //! Who may call it: the generator and the Nexmark source. What must never happen here: a record that depends on anything
 //! but its number.

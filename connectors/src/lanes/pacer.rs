@@ -1,4 +1,4 @@
-//! Lets through so many a second.
+//! A rate limiter.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// Says how many records are due by the clock. The first is due at once.
+/// Computes how many records are due. The first is due immediately.
 pub struct Pacer {
     per_second: f64,
-    /// What is due is counted from here.
+    /// The start of the schedule.
     start: Option<Instant>,
     given: u64,
-    /// A longer delay than this is not made up for.
+    /// The longest delay to catch up on.
     backlog: Option<Duration>,
     sleep: Option<Pin<Box<Sleep>>>,
 }
@@ -24,7 +24,8 @@ impl Pacer {
         Pacer { per_second, start: None, given: 0, backlog, sleep: None }
     }
 
-    /// How many of `max` may be made now, at least one; or the waker is registered. Must be called within a tokio runtime.
+    /// Returns how many records are due, from one to `max`, or registers the waker. Must be called within a
+    /// tokio runtime.
     pub fn poll(&mut self, max: u64, cx: &mut Context<'_>) -> Poll<u64> {
         loop {
             let now = Instant::now();
@@ -51,7 +52,7 @@ impl Pacer {
                 return Poll::Pending;
             }
             if next <= now {
-                // Rounding: the time has come though the count says not yet.
+                // Rounding: the deadline has passed although the count says otherwise.
                 self.given += 1;
                 return Poll::Ready(1);
             }
@@ -66,7 +67,7 @@ impl Pacer {
         if let Some(backlog) = self.backlog {
             let bound = (backlog.as_secs_f64() * self.per_second) as u64 + 1;
             if behind > bound {
-                // Starts counting anew.
+                // Restart the schedule.
                 self.given = 0;
                 self.start = Some(now - backlog.min(passed));
                 return bound;

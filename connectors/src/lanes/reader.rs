@@ -1,4 +1,4 @@
-//! Makes the records of its lanes in turns, each at its own pace.
+//! Generates records from a reader's lanes round-robin, each at its own pace.
 
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -10,39 +10,39 @@ use flott_schema::Result;
 use super::lane::Lane;
 use super::pacer::Pacer;
 
-/// Empty stretches that one call may go over.
+/// Limit on fills without records per call.
 const EMPTY_FILLS_PER_CALL: usize = 16;
 
-/// Makes the records of one lane.
+/// Generates the records of one lane.
 pub trait LaneFill: 'static {
-    /// What is made.
+    /// The record type.
     type Record;
-    /// Goes over the next `max` numbers of `lane` and appends their records, one for each or fewer. Answers how many numbers
-    /// it went over; 0 means that there are no more, whatever the lane says.
+    /// Consumes the next `max` numbers of `lane` and appends at most one record for each. Returns the numbers
+    /// consumed; 0 means the end, regardless of the lane's count.
     fn fill(&mut self, lane: &Lane, max: usize, batch: &mut Batch<Self::Record>) -> Result<usize>;
 }
 
 /// Opens lanes.
 pub trait LaneSource: 'static {
-    /// What is made.
+    /// The record type.
     type Record: 'static;
-    /// Makes it.
+    /// The per-lane generator.
     type Fill: LaneFill<Record = Self::Record>;
-    /// For one lane, from where it is.
+    /// Opens a lane at its current position.
     fn open(&self, lane: &Lane) -> Result<Self::Fill>;
 }
 
-/// How fast records are made.
+/// The generation rate.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Pace {
-    /// Numbers a second, of all lanes together.
+    /// Numbers per second, across all lanes.
     pub per_second: f64,
-    /// How much of a delay is made up for; `None` for all.
+    /// The longest delay to catch up on; `None` for no limit.
     pub backlog: Option<Duration>,
 }
 
-/// A reader of lanes. It has one usually; after a rescale to fewer readers it may have several, none of which must wait
-/// for the end of another.
+/// A reader of lanes. It usually has one; after scaling down it may have several, and none may wait for
+/// another to end.
 pub struct LaneReader<S: LaneSource> {
     source: S,
     pace: Option<Pace>,
@@ -62,7 +62,7 @@ impl<S: LaneSource> LaneReader<S> {
         LaneReader { source, pace, lanes: Vec::new(), turn: 0 }
     }
 
-    /// Lets the next lane that is due have its turn; false if none is due.
+    /// Reads from the next lane that is due; returns false if none is.
     fn take_turn(&mut self, batch: &mut Batch<S::Record>, max: usize, cx: &mut Context<'_>) -> Result<bool> {
         for _ in 0..self.lanes.len() {
             self.turn %= self.lanes.len();

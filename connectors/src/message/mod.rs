@@ -1,7 +1,8 @@
-//! Formats of messages: what a topic, a queue or a stream of changes carries as bytes.
+//! Message formats: the encodings of payloads in topics, queues and change streams.
 //!
-//! A format of messages is found in the folder of the format; connectors take any. Who may call it: connectors that read or write messages.
-//! What must never happen here: a wait. A decoder that lacks a schema says so, and is asked again when it has it.
+//! Each format lives in its own module, and connectors accept any. Who may call it: connectors that read or
+//! write messages. What must never happen here: blocking. A decoder that lacks a schema reports that, and is
+//! called again when it has it.
 
 use std::task::{Context, Poll};
 
@@ -16,44 +17,46 @@ pub use stream::{Decode, DecodeMessages};
 
 /// How messages become records.
 pub trait MessageFormat: Clone + Send + 'static {
-    /// What is read.
+    /// The record type.
     type Record: Record;
-    /// Decodes in one task.
+    /// The per-task decoder.
     type Decoder: MessageDecoder<Record = Self::Record>;
 
-    /// Refuses settings that make no sense, before the job starts.
+    /// Validates the settings before the job starts.
     fn check(&self) -> Result<()> {
         Ok(())
     }
 
-    /// A decoder.
+    /// Creates a decoder.
     fn decoder(&self) -> Result<Self::Decoder>;
 }
 
-/// Whether a message was taken.
+/// Whether a message was consumed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// It is done with.
+    /// The message was processed.
     Yes,
-    /// Something is missing, a schema as a rule. To be given again, once `poll_ready` is ready; nothing has changed.
+    /// Something is missing, usually a schema. Nothing has changed; retry once `poll_ready` is ready.
     NotYet,
 }
 
 /// Decodes messages.
 pub trait MessageDecoder: 'static {
-    /// What comes out.
+    /// The record type.
     type Record;
 
-    /// Appends what a message holds: one record as a rule, none or several in some formats. After an error nothing is appended, and the next
-    /// message is a new one.
+    /// Appends a message's records: usually one, none or several in some formats. On error nothing is
+    /// appended, and the next message starts afresh.
     fn decode(&mut self, message: &[u8], records: &mut Vec<Self::Record>) -> Result<Taken, Undecodable>;
 
-    /// Waits for what a decoder lacks that answered [`Taken::NotYet`]. An error fails the job: it says what is missing, and what to do.
+    /// Polls until a decoder that returned [`Taken::NotYet`] is ready. An error fails the job: it says what
+    /// is missing and what to do.
     fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<Result<()>> {
         Poll::Ready(Ok(()))
     }
 
-    /// The end of a batch, in front of every barrier: a decoder that gathers messages, to make columns of them, appends what it has.
+    /// Called at the end of a batch, and before every barrier: a decoder that buffers messages to build
+    /// columns flushes them.
     fn end_batch(&mut self, _records: &mut Vec<Self::Record>) -> Result<(), Undecodable> {
         Ok(())
     }
@@ -61,15 +64,15 @@ pub trait MessageDecoder: 'static {
 
 /// Turns records into messages. Each task has a clone.
 pub trait MessageEncoder<T>: Clone + Send + 'static {
-    /// Refuses settings that make no sense, before the job starts.
+    /// Validates the settings before the job starts.
     fn check(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Appends the message of a record. An error names the field; the connector adds the place.
+    /// Appends the message of a record. An error names the field; the connector adds the location.
     fn encode(&mut self, record: &T, message: &mut Vec<u8>) -> Result<Taken>;
 
-    /// Waits for what an encoder lacks that answered [`Taken::NotYet`].
+    /// Polls until an encoder that returned [`Taken::NotYet`] is ready.
     fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<Result<()>> {
         Poll::Ready(Ok(()))
     }

@@ -1,4 +1,4 @@
-//! Formats on streams: for messages that come without a connector that knows formats, from a socket or a file for instance.
+//! Applies formats to streams, for messages from connectors without format support, such as sockets or files.
 
 use flott_dataflow::api::DataStream;
 use flott_dataflow::batch::{Batch, Record};
@@ -9,7 +9,7 @@ use flott_schema::{Error, Result};
 use super::{MessageDecoder, MessageFormat, Taken};
 use crate::bad_record::{BadRecords, OnBadRecord, Place, Undecodable};
 
-/// Streams of messages, as texts or bytes.
+/// Streams of messages, as strings or bytes.
 pub trait DecodeMessages {
     /// Decodes each message. Records have the timestamp of their message.
     ///
@@ -43,7 +43,7 @@ impl<M: Record + AsRef<[u8]>> DecodeMessages for DataStream<M> {
 /// Decodes a stream of messages.
 pub struct Decode<M, D: MessageDecoder> {
     decoder: D,
-    /// Those of the message at hand.
+    /// The records of the current message.
     records: Vec<D::Record>,
     bad: BadRecords,
     name: String,
@@ -51,7 +51,7 @@ pub struct Decode<M, D: MessageDecoder> {
 }
 
 impl<M, D: MessageDecoder> Decode<M, D> {
-    /// Bad messages are dealt with by `policy`.
+    /// `policy` handles bad messages.
     pub fn new(decoder: D, policy: OnBadRecord, ctx: &OperatorContext) -> Self {
         Decode {
             decoder,

@@ -1,11 +1,11 @@
-//! What the auction house is like: proportions, skew, rate, sizes. Defaults are those of the Java generator.
+//! Workload settings: proportions, skew, rate, sizes. Defaults match the Java generator.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::word_pools::FILLER_BYTES;
 
-/// The highest event number there is: 2^53, so that times and ids stay far from the end of `i64` at every setting.
+/// The highest event number: 2^53, so that times and ids stay far from `i64` overflow with any settings.
 pub const LAST_EVENT_NUMBER: u64 = 1 << 53;
 
 /// Highest value of proportions, ratios and counts of people and auctions: their products then fit in 64 bits.
@@ -17,7 +17,7 @@ const OUT_OF_ORDER_GROUP_SIZE_MAX: u64 = 1 << 32;
 /// 8.64e15 ms: the years -271,821 to 275,760, the range of dates in JavaScript and well within SQL's.
 const BASE_TIME_MS_MAX: i64 = 8_640_000_000_000_000;
 
-/// Settings of the generator. Two generators with equal settings make equal streams, on any machine.
+/// Settings of the generator. Equal settings produce equal streams on any machine.
 ///
 /// ```
 /// use flott_connectors::nexmark::NexmarkConfig;
@@ -27,44 +27,46 @@ const BASE_TIME_MS_MAX: i64 = 8_640_000_000_000_000;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct NexmarkConfig {
-    /// Events of the whole stream, over all readers; 0 means no end. Default 0.
+    /// Total events across all readers; 0 means unbounded. Default 0.
     pub event_count: u64,
-    /// Events per second of event time, all kinds and readers together: event number `n` happens `n * 1000 / rate`
-    /// milliseconds after the first. It says nothing of how fast events are made. Default 10,000.
+    /// Events per second of event time, across all kinds and readers: event number `n` happens
+    /// `n * 1000 / rate` milliseconds after the first. Does not limit the generation speed. Default 10,000.
     pub events_per_second: u64,
-    /// Time of event number 0, milliseconds since the epoch. Java takes the wall clock; here it is the fixed time of
-    /// Beam's Nexmark, so that runs repeat. Default 2015-07-15T00:00:00Z.
+    /// Time of event number 0, milliseconds since the epoch. Java uses the wall clock; this uses the fixed
+    /// time of Beam's Nexmark, so that runs are reproducible. Default 2015-07-15T00:00:00Z.
     pub base_time_ms: i64,
-    /// Another seed, another stream with the same ids and times. Java's is not seeded. Default 0.
+    /// A different seed produces a different stream with the same ids and times. Java's is not seeded.
+    /// Default 0.
     pub seed: u64,
 
-    /// Of `person_proportion + auction_proportion + bid_proportion` events in a row, so many, the first, are people.
+    /// People at the start of each cycle of `person_proportion + auction_proportion + bid_proportion` events.
     /// Default 1.
     pub person_proportion: u32,
-    /// So many, the next, are auctions. Default 3.
+    /// Auctions per cycle, after the people. Default 3.
     pub auction_proportion: u32,
-    /// So many, the last, are bids. Default 46.
+    /// Bids per cycle, after the auctions. Default 46.
     pub bid_proportion: u32,
 
-    /// One bid in so many goes to any auction in flight, all others to the hot one (the first of each hundred).
-    /// 1 means no hot auction. Default 2.
+    /// One bid in this many goes to a random auction in flight, the rest to the hot one (the first of each
+    /// hundred). 1 means no hot auction. Default 2.
     pub hot_auction_ratio: u32,
-    /// One auction in so many is of any active person, all others of the hot seller (the first of each hundred people).
-    /// 1 means no hot seller. Default 4.
+    /// One auction in this many is by a random active person, the rest by the hot seller (the first of each
+    /// hundred people). 1 means no hot seller. Default 4.
     pub hot_seller_ratio: u32,
-    /// One bid in so many is of any active person, all others of the hot bidder (the second of each hundred people).
-    /// 1 means no hot bidder. Default 4.
+    /// One bid in this many is by a random active person, the rest by the hot bidder (the second of each
+    /// hundred people). 1 means no hot bidder. Default 4.
     pub hot_bidder_ratio: u32,
-    /// Auctions that are open at any time: bids go to the last so many, and an auction's mean length is the time in which
-    /// so many open. Default 100.
+    /// Auctions open at any time: bids go to this many recent auctions, and an auction's mean duration is the
+    /// time in which this many open. Default 100.
     pub auctions_in_flight: u32,
-    /// The last so many people sell and bid. Default 1,000.
+    /// How many of the most recent people sell and bid. Default 1,000.
     pub active_people: u32,
 
-    /// Of every so many events in a row, the order is shuffled, the same way in each group. 1 means in order. Default 1.
+    /// Events are shuffled within consecutive groups of this size, the same way in each. 1 means in order.
+    /// Default 1.
     pub out_of_order_group_size: u64,
 
-    /// Average size of a person, numbers counted as 8 bytes: `extra` makes up what the other fields leave. Default 200.
+    /// Average size of a person, counting numbers as 8 bytes; `extra` is the padding. Default 200.
     pub person_average_bytes: u32,
     /// Average size of an auction. Default 500.
     pub auction_average_bytes: u32,
@@ -101,7 +103,7 @@ impl NexmarkConfig {
         self.person_proportion + self.auction_proportion + self.bid_proportion
     }
 
-    /// Says what is wrong with the settings, if anything. [`super::Generator::new`] calls it.
+    /// Validates the settings. [`super::Generator::new`] calls it.
     pub fn validate(&self) -> Result<(), NexmarkError> {
         let within = |field: &'static str, value: u64, low: u64, high: u64| {
             if (low..=high).contains(&value) {
@@ -149,7 +151,7 @@ impl NexmarkConfig {
     }
 }
 
-/// Why a generator could not be made or moved.
+/// An error from creating or seeking a generator.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NexmarkError {
     #[error("nexmark: {field} is {value}; give a value from {low} to {high}")]

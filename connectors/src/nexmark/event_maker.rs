@@ -1,4 +1,4 @@
-//! Makes the event that belongs at a place, by the rules of the Java generator.
+//! Generates the event at a position, following the Java generator.
 
 use std::hint::select_unpredictable;
 
@@ -16,19 +16,18 @@ pub(super) const FIRST_AUCTION_ID: i64 = 1000;
 pub(super) const FIRST_CATEGORY_ID: i64 = 10;
 const CATEGORIES: u32 = 5;
 
-/// Sellers, bidders and bids may refer to so many people and auctions that are still to come: as if events had overtaken
-/// each other.
+/// Sellers, bidders and bids may refer to this many future people and auctions, as if events were reordered.
 pub(super) const ID_LEAD: i64 = 10;
-/// One person or auction in so many is a hot one.
+/// One person or auction in this many is hot.
 pub(super) const HOT_EVERY: i64 = 100;
 
 /// Item names and descriptions are shorter than this.
 const ITEM_NAME_BYTES_END: u32 = 20;
 const DESCRIPTION_BYTES_END: u32 = 100;
-/// What a number counts for in the size of an event.
+/// Bytes that a number contributes to an event's size.
 const NUMBER_BYTES: u32 = 8;
 
-/// A function from places to events, with all that it needs at hand.
+/// Maps positions to events, and holds the parameters for it.
 #[derive(Clone)]
 pub(super) struct EventMaker {
     seed: u64,
@@ -43,7 +42,7 @@ pub(super) struct EventMaker {
     hot_bidder_ratio: u32,
     auctions_in_flight: i64,
     active_people: i64,
-    /// The events in which [`Self::auctions_in_flight`] auctions open.
+    /// The span of events in which [`Self::auctions_in_flight`] auctions open.
     auction_horizon: Stride,
     person_average_bytes: u32,
     auction_average_bytes: u32,
@@ -55,12 +54,12 @@ pub(super) struct EventMaker {
 #[derive(Clone, Copy)]
 struct ExtraLength {
     shortest: u32,
-    /// How many lengths there are, from the shortest on; at least 1.
+    /// The number of possible lengths, from the shortest up; at least 1.
     choices: u32,
 }
 
 impl ExtraLength {
-    /// A fifth more or less than what is missing from the average; none if nothing is.
+    /// The shortfall from the average, plus or minus a fifth; zero without a shortfall.
     #[inline]
     fn new(bytes: u32, average_bytes: u32) -> Self {
         let missing = average_bytes.saturating_sub(bytes);
@@ -76,7 +75,7 @@ impl ExtraLength {
 }
 
 impl EventMaker {
-    /// For valid settings.
+    /// The settings must be valid.
     pub fn new(config: &NexmarkConfig, timeline: &Timeline) -> Self {
         let horizon_events = u64::from(config.auctions_in_flight) * u64::from(config.total_proportion())
             / u64::from(config.auction_proportion.max(1));
@@ -104,7 +103,8 @@ impl EventMaker {
         place.offset >= self.bid_offset
     }
 
-    /// The event at a place. Always inlined, as is [`Self::bid`]: it is then written where it will stay, not copied there.
+    /// The event at a position. Always inlined, as is [`Self::bid`], so that the event is built in place
+    /// rather than copied.
     #[inline(always)]
     pub fn event(&self, place: EventPosition, timeline: &Timeline) -> Event {
         if self.is_bid(place) {
@@ -116,7 +116,7 @@ impl EventMaker {
         }
     }
 
-    /// The bid at a place that is one's.
+    /// The bid at a position, which must be a bid's.
     #[inline(always)]
     pub fn bid(&self, place: EventPosition) -> Bid {
         let mut random = Random::new(self.seed, place.number);
@@ -204,14 +204,14 @@ impl EventMaker {
         }
     }
 
-    /// Any of the last auctions, or of the next few. Counts auctions from 0, as all here.
+    /// A random recent auction, or one of the next few. Zero-based, as everywhere here.
     #[inline]
     fn open_auction(&self, draw: u32, last: i64) -> i64 {
         let first = (last - self.auctions_in_flight).max(0);
         first + i64::from(below(draw, (last - first + 1 + ID_LEAD) as u32))
     }
 
-    /// Any of the last people, or of the next few.
+    /// A random recent person, or one of the next few.
     #[inline]
     fn active_person(&self, draw: u32, last: i64) -> i64 {
         let people = last + 1;

@@ -8,12 +8,13 @@ use super::event_maker::EventMaker;
 use super::model::{Bid, Event};
 use super::timeline::{EventPosition, Stride, Timeline};
 
-/// Makes the events `first`, `first + step`, `first + 2 step` and so on of a Nexmark stream.
+/// Generates the events `first`, `first + step`, `first + 2 step` and so on of a Nexmark stream.
 ///
-/// An event depends on its number and the settings alone. So `n` generators with step `n` and firsts `0..n` make together
-/// what one with step 1 makes, and a generator that is moved to a position goes on as if it had never stopped.
+/// An event depends only on its number and the settings. So `n` generators with step `n` and firsts `0..n`
+/// together produce the same events as one with step 1, and a generator resumes after a seek as if it had
+/// never stopped.
 ///
-/// As an iterator it gives `(timestamp in milliseconds, event)`.
+/// As an iterator it yields `(timestamp in milliseconds, event)`.
 #[derive(Clone)]
 pub struct Generator {
     timeline: Timeline,
@@ -21,17 +22,17 @@ pub struct Generator {
     first: u64,
     stride: Stride,
     step: u64,
-    /// The next event; of no meaning when none remain.
+    /// The next event; meaningless when none remain.
     next: EventPosition,
-    /// Events not yet made.
+    /// Events not yet generated.
     remaining: u64,
     /// Events from `first` on.
     count: u64,
 }
 
 impl Generator {
-    /// The events `first`, `first + step` and so on, `count` of them; fewer if [`LAST_EVENT_NUMBER`] comes before.
-    /// [`NexmarkConfig::event_count`] does not count here: see [`Generator::reader`].
+    /// Generates `count` events: `first`, `first + step` and so on, stopping early at [`LAST_EVENT_NUMBER`].
+    /// Ignores [`NexmarkConfig::event_count`]: see [`Generator::reader`].
     ///
     /// # Errors
     /// Settings out of range, or a step of 0.
@@ -50,7 +51,7 @@ impl Generator {
         }
         let timeline = Timeline::new(config);
         let count = count.min((LAST_EVENT_NUMBER - first) / step);
-        // A step so long that it is never taken may as well be shorter; its times would not fit in 64 bits.
+        // Clamp a step too long ever to be taken; its times would overflow 64 bits.
         let step = step.min(LAST_EVENT_NUMBER);
         Ok(Self {
             maker: EventMaker::new(config, &timeline),
@@ -84,10 +85,10 @@ impl Generator {
         self.first + (self.count - self.remaining) * self.step
     }
 
-    /// Goes to a position that [`Generator::position`] once gave.
+    /// Seeks to a position returned by [`Generator::position`].
     ///
     /// # Errors
-    /// The event is not one of this generator; it then stays where it was.
+    /// The position does not belong to this generator, which is left unchanged.
     pub fn seek(&mut self, position: u64) -> Result<(), NexmarkError> {
         let foreign = NexmarkError::ForeignPosition { position, first: self.first, step: self.step };
         let distance = position.checked_sub(self.first).ok_or(foreign.clone())?;
@@ -104,13 +105,13 @@ impl Generator {
         self.remaining
     }
 
-    /// No event still to come has a timestamp below this. It never goes back.
+    /// A lower bound on the timestamps of all remaining events. It never decreases.
     pub fn lowest_timestamp_ms(&self) -> i64 {
         self.timeline.lowest_timestamp_ms(self.position())
     }
 
-    /// When the next event is due if events are to come at the configured rate, as the time of event number
-    /// [`Generator::position`]. Differs from the event's timestamp only where events are out of order.
+    /// When the next event is due at the configured rate: the time of event number [`Generator::position`].
+    /// Differs from the event's timestamp only if events are out of order.
     pub fn due_timestamp_ms(&self) -> i64 {
         self.next.timestamp_ms
     }
@@ -129,8 +130,8 @@ impl Generator {
         count
     }
 
-    /// Goes over the next events, `max` at most, and appends those that are bids; people and auctions are not even made.
-    /// Returns how many it went over, bids or not; 0 means the end (or a `max` of 0).
+    /// Consumes up to `max` events and appends the bids; people and auctions are not generated. Returns the
+    /// events consumed, of any kind; 0 means the end (or a `max` of 0).
     pub fn fill_bids(&mut self, max: usize, bids: &mut Vec<Bid>, timestamps: &mut Vec<i64>) -> usize {
         let count = self.batch_size(max);
         bids.reserve(count);
@@ -149,7 +150,7 @@ impl Generator {
         usize::try_from(self.remaining).map_or(max, |remaining| remaining.min(max))
     }
 
-    /// The place of the next event, and on to the one after it. Only while some remain.
+    /// Returns the next event's position and advances. Events must remain.
     #[inline]
     fn take_place(&mut self) -> EventPosition {
         let due = self.next;

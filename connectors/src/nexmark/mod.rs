@@ -1,9 +1,9 @@
-//! Nexmark: the event model and the generator of the streaming benchmark by Tucker et al., as its Java generator for
-//! Flink makes it (people, auctions and bids of an auction house, 1 : 3 : 46).
+//! Nexmark: the event model and generator of the streaming benchmark by Tucker et al., following its Java
+//! generator for Flink (people, auctions and bids of an auction house, 1 : 3 : 46).
 //!
-//! What lives here: the three event types, the cheap string they carry ([`Text`]), the configuration and a generator
-//! that makes event number `n` from `n` alone. So it can be split over readers, stopped, and resumed from one `u64`.
-//! `source` makes a source of it; nothing else here knows a trait of the engine or a clock.
+//! What lives here: the three event types, their cheap string ([`Text`]), the configuration, and a generator
+//! that derives event number `n` from `n` alone, so it can be split over readers, stopped, and resumed from
+//! one `u64`. `source` wraps it as a source; nothing else here uses an engine trait or a clock.
 //!
 //! Who may call it: job authors, benchmarks, tests.
 //!

@@ -55,9 +55,9 @@ pub struct Bid {
     /// Id of a [`Person`] plus 1000: the Java generator adds its first id twice, and published results depend on it.
     pub bidder: i64,
     pub price: i64,
-    /// Where the bidder came from: one of four large ones, or `channel-0` to `channel-9999`.
+    /// The bidder's channel: one of four large ones, or `channel-0` to `channel-9999`.
     pub channel: Text,
-    /// One address for each channel; nine of ten small channels have a `channel_id` in it.
+    /// One URL per channel; for nine in ten small channels it contains a `channel_id`.
     pub url: Text,
     /// When the bid was made.
     pub date_time: i64,
@@ -74,7 +74,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// When it happened, in milliseconds since the epoch: the event time.
+    /// The event time, in milliseconds since the epoch.
     #[inline]
     pub fn date_time(&self) -> i64 {
         match self {

@@ -1,4 +1,5 @@
-//! Prices: `round(10^(6 u) * 100)` cents for an even `u` in `0..1`, so as many between 1 and 10 as between 10 and 100.
+//! Prices: `round(10^(6 u) * 100)` cents for a uniform `u` in `0..1`, so as many fall between 1 and 10 as
+//! between 10 and 100.
 
 use std::f64::consts::LN_10;
 
@@ -9,8 +10,8 @@ const STEP_LN: f64 = 6.0 * LN_10 / STEPS as f64;
 /// Bits of the draw below those that pick the table entry.
 const FRACTION_BITS: u32 = 44;
 
-/// `100 * 10^(6 i / STEPS)`. Made of multiplications and additions alone, as is [`price`], so that every machine makes
-/// the same prices; the pow of a system library need not.
+/// `100 * 10^(6 i / STEPS)`. Uses only multiplication and addition, as does [`price`], so that prices are the
+/// same on every machine; a system library's pow may vary.
 static POWERS: [f64; STEPS] = powers();
 
 const fn powers() -> [f64; STEPS] {
@@ -26,7 +27,7 @@ const fn powers() -> [f64; STEPS] {
     table
 }
 
-/// `e^STEP_LN` to the last bits, by its Taylor series.
+/// `e^STEP_LN` to full precision, by its Taylor series.
 const fn step_ratio() -> f64 {
     let mut sum = 1.0;
     let mut term = 1.0;
@@ -39,8 +40,9 @@ const fn step_ratio() -> f64 {
     sum
 }
 
-/// `e^x` for `0 <= x <= STEP_LN`: the Taylor polynomial of degree 5, off by less than 4e-11, which is a 200th of a cent of
-/// the highest price. Its terms are summed in pairs (Estrin's scheme), as the processor can do at the same time.
+/// `e^x` for `0 <= x <= STEP_LN`: the Taylor polynomial of degree 5, with an error below 4e-11, or a 200th of
+/// a cent at the highest price. Terms are summed in pairs (Estrin's scheme) for instruction-level
+/// parallelism.
 #[inline]
 fn exp_within_step(x: f64) -> f64 {
     let square = x * x;

@@ -13,7 +13,7 @@ impl Random {
     /// The sequence number `stream` of `seed`.
     #[inline]
     pub fn new(seed: u64, stream: u64) -> Self {
-        // The state is a scrambled number: neighbouring streams would otherwise be one sequence, shifted by a draw.
+        // Scramble the state: neighbouring streams would otherwise be one sequence, shifted by a draw.
         Self(mix(seed.wrapping_add(INCREMENT) ^ mix(stream.wrapping_add(INCREMENT))))
     }
 
@@ -31,7 +31,7 @@ impl Random {
         ((word >> 32) as u32, word as u32)
     }
 
-    /// A number in `0..bound`, for bounds that may pass 32 bits; 0 for a bound of 0.
+    /// A number in `0..bound`, for bounds that may exceed 32 bits; 0 for a bound of 0.
     #[inline]
     pub fn below_wide(&mut self, bound: u64) -> u64 {
         ((u128::from(self.word()) * u128::from(bound)) >> 64) as u64
@@ -45,8 +45,8 @@ fn mix(word: u64) -> u64 {
     word ^ (word >> 31)
 }
 
-/// Scales 32 random bits to `0..bound`, by multiplication (Lemire, "Fast random integer generation in an interval",
-/// 2019, without the rejection step: with bounds below 2^22 no value is off its share by more than a thousandth).
+/// Scales 32 random bits to `0..bound`, by multiplication (Lemire, "Fast random integer generation in an
+/// interval", 2019, without the rejection step: with bounds below 2^22 the bias is at most a thousandth).
 #[inline]
 pub(super) fn below(draw: u32, bound: u32) -> u32 {
     ((u64::from(draw) * u64::from(bound)) >> 32) as u32

@@ -14,9 +14,9 @@ use crate::lanes::{Lane, LaneEnumerator, LaneFill, LaneReader, LaneSource, Pace}
 
 /// Emits the events of the auction house with their event times.
 ///
-/// It is as fast as it can be unless [`NexmarkSource::in_real_time`] says otherwise. It gives no watermarks: a strategy
-/// does, `WatermarkStrategy::bounded_out_of_orderness` with a bound of 0 if
-/// [`NexmarkConfig::out_of_order_group_size`] is 1, else with the time that a group takes
+/// Unthrottled unless [`NexmarkSource::in_real_time`] is set. Emits no watermarks: use
+/// `WatermarkStrategy::bounded_out_of_orderness` with a bound of 0 if
+/// [`NexmarkConfig::out_of_order_group_size`] is 1, else with the duration of a group
 /// (`group size * 1000 / events_per_second` milliseconds).
 ///
 /// ```
@@ -45,15 +45,15 @@ impl NexmarkSource<Event> {
 }
 
 impl NexmarkSource<Bid> {
-    /// The bids of the same stream. People and auctions count as events, but are not made.
+    /// The bids of the same stream. People and auctions count as events, but are not generated.
     pub fn bids_only(config: NexmarkConfig) -> Self {
         NexmarkSource { config, real_time: false, kind: PhantomData }
     }
 }
 
 impl<T> NexmarkSource<T> {
-    /// Emits [`NexmarkConfig::events_per_second`] by the clock too; a delay is made up for. Event times still begin at
-    /// [`NexmarkConfig::base_time_ms`].
+    /// Throttles to [`NexmarkConfig::events_per_second`] in wall-clock time, catching up after a delay. Event
+    /// times still begin at [`NexmarkConfig::base_time_ms`].
     pub fn in_real_time(mut self) -> Self {
         self.real_time = true;
         self
@@ -62,7 +62,7 @@ impl<T> NexmarkSource<T> {
 
 /// [`Event`] or [`Bid`].
 pub trait NexmarkRecord: Record {
-    /// Appends the next events of this kind, going over `max` of all kinds; answers how many it went over.
+    /// Consumes `max` events of any kind and appends those of this kind. Returns the number consumed.
     fn fill(
         generator: &mut Generator,
         max: usize,

@@ -1,4 +1,4 @@
-//! The stream as a whole, against the rules of the benchmark.
+//! Checks the whole stream against the rules of the benchmark.
 
 use std::collections::{HashMap, HashSet};
 
@@ -56,8 +56,8 @@ fn equal_settings_make_equal_streams_and_another_seed_another() {
     assert_eq!(same, 0);
 }
 
-/// A stream that changes between versions would break the promise of exactly-once for jobs that resume from a savepoint:
-/// when this fails, the generator has changed, not the test.
+/// A stream that changes between versions would break exactly-once for jobs that resume from a savepoint: if
+/// this fails, fix the generator, not the test.
 #[test]
 fn the_stream_is_the_one_of_the_first_version() {
     let config = NexmarkConfig { out_of_order_group_size: 10, ..NexmarkConfig::default() };
@@ -179,7 +179,7 @@ fn batches_hold_what_the_iterator_gives() {
 fn timestamps_follow_the_rate() {
     for rate in [1, 3, 10_000, 1_000_003, 100_000_000] {
         let config = NexmarkConfig { events_per_second: rate, base_time_ms: 500, ..NexmarkConfig::default() };
-        // Far out, where a 32-bit float counts in steps of minutes.
+        // Far enough out that a 32-bit float has a resolution of minutes.
         let first = 40_000_000_000_000;
         for (number, (timestamp_ms, event)) in (first..).zip(Generator::new(&config, first, 1, 500).unwrap())
         {
@@ -231,7 +231,7 @@ fn references_are_to_what_may_exist() {
     let mut early = 0;
     let mut references = 0;
     let mut check = |id: i64, first: i64, last: i64, reach: i64| {
-        // The hot one is the first of its hundred, or the second, and may be older than the reach.
+        // The hot id is the first or second of its hundred, and may be older than `reach`.
         let oldest = (last - reach).min((last - first) / HOT_EVERY * HOT_EVERY + first).max(first);
         assert!((oldest..=last + ID_LEAD).contains(&id), "{id} when the last was {last}");
         early += u32::from(id > last);
@@ -256,7 +256,7 @@ fn references_are_to_what_may_exist() {
     assert!(early < references / 20, "{early} of {references} refer to what is still to come");
 }
 
-/// The share of items that one value has, at most.
+/// The share of the most frequent value.
 fn share_of_most_frequent<T: std::hash::Hash + Eq>(items: impl Iterator<Item = T>) -> f64 {
     let mut counts: HashMap<T, usize> = HashMap::new();
     items.for_each(|item| *counts.entry(item).or_default() += 1);
@@ -270,7 +270,8 @@ fn assert_near(value: f64, expected: f64) {
 
 #[test]
 fn hot_auctions_bidders_and_sellers_are_as_hot_as_told() {
-    // People 10,000 to 10,099 are the last ones, and so the first of them is hot all the time; so with auctions 0 to 99.
+    // People 10,000 to 10,099 are the latest, so the first of them is hot throughout; likewise auctions 0
+    // to 99.
     let config = NexmarkConfig { auction_proportion: 1, bid_proportion: 48, ..NexmarkConfig::default() };
     let hundred = || Generator::new(&config, 10_000 * 50, 1, 100 * 50).unwrap().map(|(_, event)| event);
     let bids: Vec<Bid> = hundred().filter_map(|event| event.as_bid().cloned()).collect();
@@ -279,7 +280,7 @@ fn hot_auctions_bidders_and_sellers_are_as_hot_as_told() {
     let hot_bidder = bids.iter().filter(|bid| bid.bidder == 12_001).count() as f64 / bids.len() as f64;
     assert_near(hot_bidder, 0.75);
 
-    // Sellers are few in a hundred people: count how many auctions went to any hot seller over many hundreds.
+    // A hundred people yield few sellers: count the auctions of any hot seller over many hundreds.
     let auctions: Vec<_> =
         events(&config, 500_000).into_iter().filter_map(|(_, event)| event.as_auction().cloned()).collect();
     let hot = auctions.iter().filter(|auction| auction.seller % HOT_EVERY == 0).count();
@@ -344,7 +345,7 @@ fn auctions_have_sound_prices_times_and_categories() {
     }
     let expected: HashSet<i64> = (FIRST_CATEGORY_ID..FIRST_CATEGORY_ID + 5).collect();
     assert_eq!(categories, expected);
-    // A hundred auctions at 10,000 a second are 10 ms: lengths are even over 1 to 20 ms.
+    // A hundred auctions at 10,000 per second take 10 ms: durations are uniform over 1 to 20 ms.
     assert_eq!((lengths_ms.iter().min(), lengths_ms.iter().max()), (Some(&1), Some(&20)));
     let mean_ms = lengths_ms.iter().sum::<i64>() as f64 / lengths_ms.len() as f64;
     assert!((mean_ms - 10.5).abs() < 0.3, "{mean_ms}");

@@ -18,8 +18,9 @@ const SHARED: usize = 1 << (usize::BITS - 1);
 
 /// An immutable string that either points into static text or shares ownership of an `Arc<str>`.
 ///
-/// A clone copies two words (and counts up, if shared); it never allocates. It derefs to `str`, and compares, hashes,
-/// prints and serialises as that `str`. Generated events hold static text; deserialised ones hold shared text.
+/// A clone copies two words (and increments the reference count, if shared); it never allocates. It derefs to
+/// `str`, and compares, hashes, prints and serialises as that `str`. Generated events hold static text;
+/// deserialised ones hold shared text.
 pub struct Text {
     /// First byte: of a `'static` str, or of the str inside an `Arc<str>` made by `Arc::into_raw`.
     start: NonNull<u8>,
@@ -36,7 +37,7 @@ impl Text {
     /// The empty text.
     pub const EMPTY: Text = Text::from_static("");
 
-    /// A text over static memory: no count, nothing to free.
+    /// Wraps static memory: no reference count, nothing to free.
     #[inline]
     pub const fn from_static(text: &'static str) -> Self {
         // SAFETY: a reference is never null.
@@ -63,7 +64,7 @@ impl Text {
         }
     }
 
-    /// The pointer `Arc::into_raw` gave when this text was made. Only for shared texts.
+    /// The pointer that `Arc::into_raw` returned for this text. Only for shared texts.
     fn shared_pointer(&self) -> *const str {
         debug_assert!(self.is_shared());
         ptr::slice_from_raw_parts(self.start.as_ptr().cast_const(), self.length()) as *const str
@@ -77,7 +78,8 @@ impl Text {
 
     #[cold]
     fn count_down(&mut self) {
-        // SAFETY: the pointer came from `Arc::into_raw`; this gives back the count that `self` held, once, in `drop`.
+        // SAFETY: the pointer came from `Arc::into_raw`; this releases the count that `self` held, once, in
+        // `drop`.
         unsafe { Arc::decrement_strong_count(self.shared_pointer()) }
     }
 }
@@ -132,7 +134,8 @@ impl From<Arc<str>> for Text {
     fn from(text: Arc<str>) -> Self {
         let length = text.len();
         let start = ManuallyDrop::new(text);
-        // SAFETY: `Arc::as_ptr` is never null, and equals what `Arc::into_raw` would give; the count is kept.
+        // SAFETY: `Arc::as_ptr` is never null, and equals what `Arc::into_raw` would return; the count is
+        // kept.
         let start = unsafe { NonNull::new_unchecked(Arc::as_ptr(&start).cast_mut().cast::<u8>()) };
         Self { start, tagged_length: length | SHARED }
     }
@@ -154,7 +157,7 @@ impl From<String> for Text {
 impl PartialEq for Text {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
-        // The generator's tables make equal texts that are the same memory.
+        // Equal texts from the generator's tables share their memory.
         (self.start == other.start && self.length() == other.length()) || self.as_str() == other.as_str()
     }
 }

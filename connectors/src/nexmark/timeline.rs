@@ -1,8 +1,8 @@
-//! From an event number to its place in time and in the pattern of kinds, in integers alone.
+//! Maps an event number to its time and its position in the pattern of kinds, using only integers.
 
 use super::config::{NexmarkConfig, SHUFFLE_FACTOR};
 
-/// How event numbers map to places.
+/// Maps event numbers to positions.
 #[derive(Clone, Debug)]
 pub(super) struct Timeline {
     /// Length of the pattern of kinds.
@@ -12,7 +12,7 @@ pub(super) struct Timeline {
     base_time_ms: i64,
 }
 
-/// Where one event number lies.
+/// The position of one event number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EventPosition {
     /// The event number.
@@ -23,7 +23,7 @@ pub(super) struct EventPosition {
     pub offset: u64,
     /// Its event time.
     pub timestamp_ms: i64,
-    /// What the division by the rate left over, in units of `1 ms / rate`.
+    /// The remainder of the division by the rate, in units of `1 ms / rate`.
     remainder: u64,
 }
 
@@ -47,7 +47,7 @@ impl Timeline {
         }
     }
 
-    /// The place of an event number, up to [`super::LAST_EVENT_NUMBER`].
+    /// The position of an event number, up to [`super::LAST_EVENT_NUMBER`].
     pub fn place(&self, number: u64) -> EventPosition {
         let stride = self.stride(number);
         EventPosition {
@@ -69,7 +69,7 @@ impl Timeline {
         }
     }
 
-    /// The place of `place.number + stride.numbers`.
+    /// The position of `place.number + stride.numbers`.
     #[inline]
     pub fn advance(&self, place: EventPosition, stride: &Stride) -> EventPosition {
         let offset = place.offset + stride.offset;
@@ -100,7 +100,7 @@ impl Timeline {
         self.group_size == 1
     }
 
-    /// The event number that comes out at `number`: another one of the same group.
+    /// The event number emitted at `number`: another one from the same group.
     pub fn shuffled(&self, number: u64) -> u64 {
         self.group_start(number) + number * SHUFFLE_FACTOR % self.group_size
     }

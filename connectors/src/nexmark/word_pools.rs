@@ -1,7 +1,7 @@
-//! The strings of all events: made once per process, then only pointed at.
+//! The strings of all events: built once per process, then only referenced.
 //!
-//! Where the Java generator draws letter by letter, an event here takes a random piece of a random text, which has the
-//! same distribution and costs two draws.
+//! The Java generator draws letter by letter; an event here takes a random slice of a random text, which has
+//! the same distribution and costs two draws.
 
 use std::hint::select_unpredictable;
 use std::sync::OnceLock;
@@ -13,12 +13,12 @@ use super::text::Text;
 pub(super) const FILLER_BYTES: usize = 1 << 20;
 /// Length of the text that item names and descriptions are cut from.
 const PROSE_BYTES: usize = 1 << 20;
-/// Different e-mail addresses, and credit card numbers.
+/// The number of distinct e-mail addresses, and of credit card numbers.
 const CONTACTS: u32 = 1 << 16;
 
 /// Shortest random string.
 const STRING_BYTES_MIN: u32 = 3;
-/// One character in so many of a random string is a separator.
+/// One character in this many of a random string is a separator.
 const SEPARATOR_EVERY: u32 = 13;
 
 const STATES: [&str; 6] = ["AZ", "CA", "ID", "OR", "WA", "WY"];
@@ -47,27 +47,27 @@ pub(super) const SMALL_CHANNELS: u32 = 10_000;
 const CARD_BYTES: usize = "0000 0000 0000 0000".len();
 const CARD_GROUP_BYTES: usize = "0000 ".len();
 
-/// All text, one after the other; pieces are cut out by position.
+/// All text, concatenated; strings are slices of it.
 pub(super) struct WordPools {
-    /// ASCII and nothing else: any range of it is a `str`.
+    /// ASCII only, so any range is a valid `str`.
     bytes: &'static [u8],
     filler_start: usize,
     prose_start: usize,
     card_start: usize,
     names: Vec<Piece>,
     emails: Vec<Piece>,
-    /// First the hot ones.
+    /// Hot channels first.
     channels: Vec<Channel>,
 }
 
-/// Position of a piece of text: 8 bytes where a [`Text`] has 16, as the tables are read at random.
+/// The range of a string: 8 bytes rather than the 16 of a [`Text`], as the tables are accessed randomly.
 #[derive(Clone, Copy)]
 struct Piece {
     start: u32,
     length: u32,
 }
 
-/// A channel's name and url, which follow each other.
+/// A channel's name and url, stored adjacently.
 #[derive(Clone, Copy)]
 struct Channel {
     start: u32,
@@ -76,7 +76,7 @@ struct Channel {
 }
 
 impl WordPools {
-    /// The pools of this process. The first call makes them, 4 MiB of text.
+    /// The process-wide pools. The first call builds them: 4 MiB of text.
     pub fn shared() -> &'static Self {
         static POOLS: OnceLock<WordPools> = OnceLock::new();
         POOLS.get_or_init(Builder::build)
@@ -89,7 +89,7 @@ impl WordPools {
         self.cut(self.filler_start + start, length as usize)
     }
 
-    /// A random string as Java's: 3 to `length_end - 1` letters and spaces, the spaces at the ends taken off.
+    /// A random string as in Java: 3 to `length_end - 1` letters and spaces, trimmed.
     #[inline]
     pub fn prose(&self, (length_draw, draw): (u32, u32), length_end: u32) -> Text {
         let length = STRING_BYTES_MIN + below(length_draw, length_end - STRING_BYTES_MIN);
@@ -177,7 +177,7 @@ impl Builder {
             HOT_CHANNELS.iter().map(|name| builder.push_channel(name, None)).collect();
         channels.extend((0..SMALL_CHANNELS).map(|number| {
             let name = format!("channel-{number}");
-            // The absolute value of the reversed bits; that of channel 1 has none and stays negative.
+            // The absolute value of the reversed bits; for channel 1 it overflows and stays negative.
             let id = (number as i32).reverse_bits().wrapping_abs();
             let has_id = builder.draw(10) > 0;
             builder.push_channel(&name, has_id.then_some(id))

@@ -1,7 +1,7 @@
 //! A sink that prints records.
 //!
-//! Who may call it: job authors. What must never happen here: a system call per record; a panic because nobody reads the
-//! output any more. If the reader of the output is slow, printing waits, and the task with it.
+//! Who may call it: job authors. What must never happen here: a system call per record; a panic on a closed
+//! output. A slow reader of the output blocks printing, and so the task.
 
 use std::fmt::{Debug, Display, Write as _};
 use std::io::{self, Write};
@@ -14,8 +14,9 @@ use flott_schema::{Error, Result};
 
 type Format<T> = fn(&T, &mut String) -> std::fmt::Result;
 
-/// Prints a line for each record: `record`, or `3> record` in task 3 of several, or `name:3> record` with a prefix, as Flink
-/// does. Records are printed as they come: a job that starts from a checkpoint prints those since then again (at least once).
+/// Prints one line per record: `record`, or `3> record` in task 3 of several, or `name:3> record` with a
+/// prefix, as Flink does. Records are printed on arrival: a job restored from a checkpoint prints the later
+/// records again (at least once).
 pub struct Print<T> {
     format: Format<T>,
     prefix: Arc<str>,
@@ -29,14 +30,14 @@ impl<T> Clone for Print<T> {
 }
 
 impl<T: Display> Print<T> {
-    /// Prints records as they display themselves, to standard output.
+    /// Prints records to standard output with `Display`.
     pub fn display() -> Self {
         Print { format: |record, text| write!(text, "{record}"), prefix: "".into(), to_stderr: false }
     }
 }
 
 impl<T: Debug> Print<T> {
-    /// Prints records as their `Debug` shows them, to standard output.
+    /// Prints records to standard output with `Debug`.
     pub fn debug() -> Self {
         Print { format: |record, text| write!(text, "{record:?}"), prefix: "".into(), to_stderr: false }
     }
@@ -49,7 +50,7 @@ impl<T> Print<T> {
         self
     }
 
-    /// A name in front of each line.
+    /// Prefixes each line with a name.
     pub fn prefix(mut self, prefix: &str) -> Self {
         self.prefix = prefix.into();
         self
@@ -132,7 +133,7 @@ mod tests {
     use super::*;
     use crate::test_kit::context;
 
-    /// Notes what each call writes.
+    /// Records what each call writes.
     #[derive(Clone, Default)]
     struct Calls(Arc<Mutex<Vec<String>>>);
 

@@ -1,6 +1,6 @@
-//! A source of the whole numbers of a range.
+//! A source of the integers in a range.
 //!
-//! Who may call it: job authors, benchmarks. What must never happen here: work per number beyond writing it down.
+//! Who may call it: job authors, benchmarks. What must never happen here: work per number beyond storing it.
 
 use std::collections::VecDeque;
 use std::fmt::{Debug, Display};
@@ -14,20 +14,20 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
 use flott_schema::{Error, Result};
 
-/// Numbers in one split at most.
+/// Maximum numbers per split.
 const SPLIT_NUMBERS_MAX: u64 = 16 << 20;
-/// Splits for each reader at least, so that a quick one can take work from a slow one.
+/// Minimum splits per reader, so that a fast reader can take work from a slow one.
 const SPLITS_PER_READER: u64 = 16;
-/// Numbers in one split at least, as long as there are so many: handing out a split costs more than making them.
+/// Minimum numbers per split, if there are enough: assigning a split costs more than generating them.
 const SPLIT_NUMBERS_MIN: u64 = 64 << 10;
 
 /// `u64` or `i64`.
 pub trait Number: Record + Copy + Ord + Debug + Display {
-    /// The number `distance` behind this one, which must exist.
+    /// This number plus `distance`, which must not overflow.
     fn ahead(self, distance: u64) -> Self;
-    /// How far `last` is behind this one; only if it is not before.
+    /// The distance to `last`, which must not be smaller.
     fn distance(self, last: Self) -> u64;
-    /// Appends this and the `count - 1` numbers behind it.
+    /// Appends this number and the next `count - 1`.
     fn append(self, count: usize, numbers: &mut Vec<Self>);
 }
 
@@ -123,7 +123,7 @@ impl<N: Number> Source for Sequence<N> {
     }
 }
 
-/// Deals out ranges.
+/// Assigns ranges.
 pub struct SequenceEnumerator<N> {
     rest: Option<SequenceSplit<N>>,
     split_numbers: u64,

@@ -1,4 +1,4 @@
-//! A connection that is made again when it ends.
+//! A connection that reconnects when it closes.
 
 use std::future::Future;
 use std::io;
@@ -19,7 +19,7 @@ pub struct Connection {
     settings: SocketText,
     address: String,
     state: State,
-    /// Failures in a row.
+    /// Consecutive failures.
     failures: u32,
 }
 
@@ -30,12 +30,12 @@ enum State {
     Ended,
 }
 
-/// What reading gave.
+/// The result of a read.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Received {
-    /// So many bytes.
+    /// The number of bytes read.
     Bytes(usize),
-    /// This connection has ended; what follows, if anything, comes from another.
+    /// The connection closed; any further data comes from a new one.
     Closed,
 }
 
@@ -47,12 +47,12 @@ impl Connection {
         Connection { settings, address, state, failures: 0 }
     }
 
-    /// The address, for people.
+    /// The address, for display.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// Whether nothing more will come.
+    /// Whether no more data will arrive.
     pub fn has_ended(&self) -> bool {
         matches!(self.state, State::Ended)
     }

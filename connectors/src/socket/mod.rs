@@ -1,10 +1,11 @@
 //! A source of lines from a TCP connection, for trying things out (`nc -lk 9999`) and simple feeds.
 //!
-//! Who may call it: job authors. What must never happen here: blocking; a read that waits gives its waker to the connection.
+//! Who may call it: job authors. What must never happen here: blocking; a pending read registers its waker
+//! with the connection.
 //!
-//! A socket cannot be read twice, so there is no position to keep: a job that starts from a checkpoint connects again, and lines
-//! that came between the checkpoint and the failure are lost, each line is processed at most once. Lines that came before the
-//! checkpoint are in it, except those that lay unread in the reader's buffer.
+//! A socket cannot be replayed, so there is no position to store. A job restored from a checkpoint
+//! reconnects, and loses the lines that arrived between the checkpoint and the failure (at most once). The
+//! checkpoint covers earlier lines, except those still unread in the reader's buffer.
 
 mod connection;
 mod reader;
@@ -24,9 +25,9 @@ use crate::bad_record::{BadRecords, OnBadRecord};
 
 pub use reader::SocketReader;
 
-/// Reads lines from one connection, in one task; other tasks of the source have nothing to do, so give it parallelism 1.
-/// After a failure of the job lines may be missing (at most once): what was sent cannot be asked for again.
-/// It ends when the peer closes the connection and there are no retries left, which is at once by default, as in Flink.
+/// Reads lines from one connection, in one task; other tasks of the source stay idle, so use parallelism 1. A
+/// job failure may lose lines (at most once), since they cannot be replayed. The source ends when the peer
+/// closes the connection and no retries are left: immediately by default, as in Flink.
 ///
 /// ```
 /// use std::time::Duration;
@@ -62,20 +63,21 @@ impl SocketText {
         }
     }
 
-    /// What ends a line. Default: `\n`, which also takes `\r\n`.
+    /// The line delimiter. Default: `\n`, which also accepts `\r\n`.
     pub fn delimiter(mut self, delimiter: u8) -> Self {
         self.delimiter = delimiter;
         self
     }
 
-    /// How often in a row to connect again when connecting fails or the connection ends; `u32::MAX` for ever. Counted anew
-    /// when data arrives. A line that was cut off by the end of a connection is emitted as it is. Default 0.
+    /// Consecutive reconnect attempts after connecting fails or the connection closes; `u32::MAX` for
+    /// unlimited. The count resets when data arrives. A line truncated by a disconnect is emitted as is.
+    /// Default 0.
     pub fn retries(mut self, retries: u32) -> Self {
         self.retries = retries;
         self
     }
 
-    /// How long to wait before the first retry; each further one waits twice as long, up to 30 seconds. Default 500 ms.
+    /// The delay before the first retry; it doubles with each retry, up to 30 seconds. Default 500 ms.
     pub fn retry_delay(mut self, delay: Duration) -> Self {
         self.retry_delay = delay;
         self
@@ -134,7 +136,7 @@ impl Source for SocketText {
     }
 }
 
-/// Hands out the connection to the first reader that asks.
+/// Assigns the connection to the first reader that requests a split.
 pub struct SocketEnumerator {
     handed_out: bool,
 }

@@ -1,4 +1,4 @@
-//! Lines of a connection to batches.
+//! Reads the lines of a connection into batches.
 
 use std::task::{Context, Poll};
 
@@ -12,7 +12,7 @@ use crate::bad_record::{BadRecords, Place, Undecodable};
 use crate::files::{LineBuffer, LineSpan, LineTooLong};
 
 const READ_BYTES: usize = 64 << 10;
-/// Reads of one call, so that bytes without line ends do not hold up the task.
+/// Reads per call, so that input without line terminators does not stall the task.
 const READS_PER_CALL: usize = 64;
 
 /// Reads lines as they arrive.
@@ -20,7 +20,7 @@ pub struct SocketReader {
     settings: SocketText,
     bad: BadRecords,
     buffer: LineBuffer,
-    /// Once it has its split.
+    /// Set once the reader has its split.
     connection: Option<Connection>,
     /// Lines so far.
     line_count: u64,
@@ -72,7 +72,7 @@ impl SocketReader {
         Ok(())
     }
 
-    /// Reads and cuts lines until there are `max`, or nothing more has arrived (`Pending`), or all is read.
+    /// Reads lines until there are `max`, no more data is available (`Pending`), or the input ends.
     fn fill(&mut self, lines: &mut Vec<String>, max: usize, cx: &mut Context<'_>) -> Result<Poll<()>> {
         for _ in 0..READS_PER_CALL {
             self.take_lines(lines, max)?;

@@ -115,7 +115,7 @@ async fn a_connection_that_ends_is_made_again_as_often_as_configured() {
 
 #[tokio::test]
 async fn a_refused_connection_is_an_error_that_names_the_address() {
-    // Bound and not listening: the port is nobody else's, and refuses.
+    // Bound but not listening: the port is reserved and refuses connections.
     let bound = tokio::net::TcpSocket::new_v4().unwrap();
     bound.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let port = bound.local_addr().unwrap().port();

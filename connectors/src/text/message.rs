@@ -1,4 +1,4 @@
-//! Messages of text.
+//! Text messages.
 
 use std::fmt::{Display, Write as _};
 
@@ -9,8 +9,8 @@ use flott_schema::{Error, Result};
 use crate::bad_record::Undecodable;
 use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 
-/// A message is a text: a `String` when it is read, and whatever displays itself when it is written. An empty message is an empty
-/// text. A byte order mark is left out, and says the encoding, whatever was named.
+/// Text messages: read as a `String`, and written from any `Display` type. An empty message is an empty
+/// string. A byte order mark is stripped, and overrides the configured encoding.
 ///
 /// ```
 /// use flott_connectors::message::MessageFormat;
@@ -21,9 +21,9 @@ use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 #[derive(Clone, Debug)]
 pub struct TextMessages {
     encoding: &'static Encoding,
-    /// A name that no encoding has.
+    /// An unrecognized encoding name.
     unknown: Option<String>,
-    /// The text on its way to another encoding.
+    /// A buffer for transcoding.
     text: String,
 }
 
@@ -34,12 +34,12 @@ impl Default for TextMessages {
 }
 
 impl TextMessages {
-    /// Texts in UTF-8.
+    /// UTF-8 messages.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The encoding, as web pages name it, like `windows-1252` or `utf-16be`. Default: UTF-8.
+    /// The encoding, as a web label like `windows-1252` or `utf-16be`. Default: UTF-8.
     pub fn encoding(mut self, name: &str) -> Self {
         let encoding = Encoding::for_label(name.as_bytes());
         self.unknown = encoding.is_none().then(|| name.to_string());
@@ -132,7 +132,7 @@ fn from_utf8(text: &str, encoding: &'static Encoding, message: &mut Vec<u8>) -> 
     let mut encoder = encoding.new_encoder();
     loop {
         let rest = &text[read..];
-        // A few more bytes than the text has left: some encodings end with a sequence of their own.
+        // Reserve a few extra bytes: some encodings emit a closing sequence.
         let most = encoder.max_buffer_length_from_utf8_without_replacement(rest.len());
         message.reserve(most.unwrap_or(rest.len()).max(16));
         let (result, more) = encoder.encode_from_utf8_to_vec_without_replacement(rest, message, true);

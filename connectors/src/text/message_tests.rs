@@ -76,7 +76,7 @@ proptest! {
         let text = text.trim_start_matches('\u{feff}');
         for name in ["utf-8", "utf-16le", "utf-16be", "gb18030"] {
             let format = TextMessages::new().encoding(name);
-            // Not every text exists there, and one may begin like the mark of another encoding.
+            // Not every string is encodable, and one may begin like another encoding's byte order mark.
             let Ok(message) = written(&format, text) else { continue };
             if encoding_rs::Encoding::for_bom(&message).is_none() {
                 prop_assert_eq!(read(&format, &message).unwrap(), text, "{}", name);

@@ -8,9 +8,8 @@ use flott_schema::Result;
 use crate::bad_record::Undecodable;
 use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 
-/// A message is the bytes of one value: of a `Vec<u8>` as they are, of a number in its full width, big endian unless said
-/// otherwise, of a `bool` 0 or 1. It is what Flink's `raw` format reads and writes; for texts see
-/// [`TextMessages`](super::TextMessages).
+/// A message is the bytes of one value: a `Vec<u8>` verbatim, a number at full width (big-endian by default),
+/// a `bool` as 0 or 1. Matches Flink's `raw` format; for strings see [`TextMessages`](super::TextMessages).
 ///
 /// ```
 /// use flott_connectors::text::RawMessages;
@@ -23,12 +22,12 @@ pub struct RawMessages<T> {
 }
 
 impl<T> RawMessages<T> {
-    /// The lowest byte of numbers comes last.
+    /// Uses big-endian numbers.
     pub fn new() -> Self {
         RawMessages { little_endian: false, value: PhantomData }
     }
 
-    /// Whether the lowest byte of numbers comes first. Default: no.
+    /// Whether numbers are little-endian. Default: no.
     pub fn little_endian(mut self, yes: bool) -> Self {
         self.little_endian = yes;
         self
@@ -47,9 +46,9 @@ impl<T> Clone for RawMessages<T> {
     }
 }
 
-/// A value that is a message by its bytes alone.
+/// A value whose raw bytes are a message.
 pub trait RawValue: Sized {
-    /// The value; an error says why these bytes are none.
+    /// Decodes a value; an error says why the bytes are invalid.
     fn from_bytes(bytes: &[u8], little_endian: bool) -> Result<Self, Undecodable>;
     /// Appends the bytes of the value.
     fn append_to(&self, little_endian: bool, message: &mut Vec<u8>);

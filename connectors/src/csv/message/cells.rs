@@ -1,4 +1,4 @@
-//! The fields of a row on their way to a message.
+//! Buffers the fields of a row for a message.
 
 use std::ops::Range;
 
@@ -12,14 +12,14 @@ use super::write_row::RowWriter;
 /// The fields of the row that is being written.
 #[derive(Debug, Default)]
 pub struct Cells {
-    /// Their texts, quoted where needed, in the order in which the record has them.
+    /// The field texts in record order, quoted where needed.
     text: Vec<u8>,
-    /// The column of each, and its place in `text`.
+    /// Each field's column and range in `text`.
     cells: Vec<(usize, Range<usize>)>,
 }
 
 impl Cells {
-    /// Takes the fields of a record.
+    /// Serializes the fields of a record.
     pub fn fill<T: Serialize>(&mut self, record: &T, rules: &Rules) -> Result<(), Refused> {
         self.text.clear();
         self.cells.clear();
@@ -34,7 +34,7 @@ impl Cells {
             if column > 0 {
                 message.push(rules.delimiter);
             }
-            // As a rule the record has its fields in the order of the columns.
+            // Fields are usually in column order.
             let is_here = |cell: &&(usize, Range<usize>)| cell.0 == column;
             let cell = self.cells.get(column).filter(is_here).or_else(|| self.cells.iter().find(is_here));
             match cell {
@@ -43,12 +43,12 @@ impl Cells {
             }
         }
         if let (true, Some(quote)) = (message.len() == start, rules.quote) {
-            // An empty line would be no record.
+            // An empty line would not be read as a record.
             message.extend([quote, quote]);
         }
     }
 
-    /// Adds a field, in the column of its name if columns have names.
+    /// Adds a field, by name if the columns are named.
     #[inline]
     pub fn add<T: Serialize + ?Sized>(
         &mut self,
@@ -81,7 +81,7 @@ impl Cells {
     }
 }
 
-/// Encloses the text behind `start` in quotes if it needs them.
+/// Quotes the text from `start` on, if needed.
 #[inline]
 fn quote(text: &mut Vec<u8>, start: usize, rules: &Rules) -> Result<(), Refused> {
     let written = &text[start..];
@@ -91,7 +91,7 @@ fn quote(text: &mut Vec<u8>, start: usize, rules: &Rules) -> Result<(), Refused>
             || Some(*byte) == rules.quote
             || Some(*byte) == rules.escape
     };
-    // Blanks at the ends, comments and byte order marks are taken for something else by some.
+    // Some parsers misread leading or trailing spaces, comment markers and byte order marks.
     let is_plain = !written.iter().any(is_special)
         && !written.starts_with(b" ")
         && !written.ends_with(b" ")

@@ -1,5 +1,5 @@
-//! Messages of CSV: rows without a header, as programs write them. What people and spreadsheets make of files is not looked for
-//! here: a message is too short to tell.
+//! CSV messages: machine-written rows without a header. The dialects of hand-written and spreadsheet files
+//! are not detected here: a message is too short.
 
 mod cells;
 mod read_field;
@@ -25,8 +25,8 @@ use crate::bad_record::Undecodable;
 use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 use crate::respelled::{Texts, read_respelled};
 
-/// A message is a row of CSV; it may hold several, one a line, and a blank line is none. Fields are found by the names of the
-/// columns if these are given, and by their order otherwise. The settings are those of Flink's `csv` format.
+/// A message holds one or more CSV rows, one per line; blank lines are skipped. Fields map by column name if
+/// names are given, and by position otherwise. The settings are those of Flink's `csv` format.
 ///
 /// ```
 /// use flott_connectors::csv::CsvMessages;
@@ -42,7 +42,7 @@ pub struct CsvMessages<T> {
 /// How rows are written.
 #[derive(Clone, Debug)]
 struct Rules {
-    /// Names of the columns; with none, fields are taken in their order.
+    /// Column names; if empty, fields map by position.
     columns: Vec<String>,
     delimiter: u8,
     quote: Option<u8>,
@@ -68,48 +68,50 @@ impl<T> Default for CsvMessages<T> {
 }
 
 impl<T> CsvMessages<T> {
-    /// Rows with commas, whose fields are in the order of the record's.
+    /// Comma-separated rows, in the record's field order.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The names of the columns, from left to right. Columns that the record does not want are passed over, and written as null.
+    /// The column names, from left to right. Columns that the record lacks are skipped on read and written as
+    /// null.
     pub fn columns(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.rules.columns = names.into_iter().map(Into::into).collect();
         self
     }
 
-    /// What separates fields, an ASCII character. Default: a comma.
+    /// The field delimiter, an ASCII character. Default: a comma.
     pub fn delimiter(mut self, delimiter: u8) -> Self {
         self.rules.delimiter = delimiter;
         self
     }
 
-    /// What encloses a field that has delimiters or line ends in it, an ASCII character; `None` if nothing does. Default: `"`.
+    /// The ASCII character that quotes fields containing delimiters or line breaks; `None` disables quoting.
+    /// Default: `"`.
     pub fn quote(mut self, quote: impl Into<Option<u8>>) -> Self {
         self.rules.quote = quote.into();
         self
     }
 
-    /// What takes its meaning from the next character within quotes. Default: nothing; a quote is doubled.
+    /// The escape character within quotes. Default: none; quotes are doubled.
     pub fn escape(mut self, escape: impl Into<Option<u8>>) -> Self {
         self.rules.escape = escape.into();
         self
     }
 
-    /// Whether lines that begin with `#` are left out. Default: no.
+    /// Whether lines that begin with `#` are skipped. Default: no.
     pub fn allow_comments(mut self, yes: bool) -> Self {
         self.rules.comments = yes;
         self
     }
 
-    /// The text that is `None`. Choose one that no field has as its text. Default: an empty field.
+    /// The literal for `None`. Choose one that never occurs as a value. Default: an empty field.
     pub fn null_literal(mut self, literal: &str) -> Self {
         self.rules.null = literal.to_string();
         self
     }
 
-    /// What separates the elements of a list within a field. Default: a semicolon.
+    /// The delimiter of list elements within a field. Default: a semicolon.
     pub fn element_delimiter(mut self, delimiter: char) -> Self {
         self.rules.element_delimiter = delimiter;
         self
@@ -159,11 +161,11 @@ impl<T: Record> MessageFormat for CsvMessages<T> {
     }
 }
 
-/// Decodes messages of CSV.
+/// Decodes CSV messages.
 pub struct CsvMessageDecoder<T> {
     rules: Rules,
     core: Reader,
-    /// The fields of the row at hand without their quotes, one behind the other.
+    /// The unquoted fields of the current row, concatenated.
     text: Vec<u8>,
     /// Where each field ends in `text`.
     ends: Vec<usize>,
@@ -181,7 +183,7 @@ impl<T> CsvMessageDecoder<T> {
         CsvMessageDecoder { rules, core, text: vec![0; 1024], ends: vec![0; 64], record: PhantomData }
     }
 
-    /// Cuts the next row into fields. Gives what stands behind it, and how many bytes and fields it has.
+    /// Splits the next row into fields. Returns the remaining input and the row's byte and field counts.
     fn cut<'a>(&mut self, mut input: &'a [u8]) -> Result<(&'a [u8], usize, usize), Undecodable> {
         self.core.reset();
         let (mut text_len, mut ends_len, mut is_all) = (0, 0, false);
@@ -196,7 +198,7 @@ impl<T> CsvMessageDecoder<T> {
                 ReadRecordResult::OutputEndsFull => self.ends.resize(self.ends.len() * 2, 0),
                 ReadRecordResult::Record if is_all => return Ok((&[], text_len, ends_len)),
                 ReadRecordResult::Record => return Ok((input, text_len, ends_len)),
-                // A last line has its end too, unless that is inside quotes.
+                // The end of input terminates the last line, unless it is inside quotes.
                 ReadRecordResult::InputEmpty if !is_all => (input, is_all) = (b"\n", true),
                 ReadRecordResult::InputEmpty | ReadRecordResult::End => {
                     return Err(Undecodable("a quoted field is not closed; is a quote missing?".into()));
@@ -227,7 +229,7 @@ impl<T: DeserializeOwned> CsvMessageDecoder<T> {
     }
 }
 
-/// Leaves out lines without a field, and comments.
+/// Skips blank lines and comments.
 fn skip_blank(mut text: &[u8], comments: bool) -> &[u8] {
     loop {
         let blanks = text.iter().take_while(|byte| **byte == b' ').count();
@@ -243,7 +245,7 @@ fn skip_blank(mut text: &[u8], comments: bool) -> &[u8] {
     }
 }
 
-/// Adds the number of the line if it is not the first.
+/// Adds the line number, except for the first line.
 #[cold]
 fn at_line(why: Undecodable, message: &[u8], start: usize) -> Undecodable {
     match message[..start].iter().filter(|byte| **byte == b'\n').count() {

@@ -1,4 +1,4 @@
-//! From the text of a field to a value.
+//! Parses the text of a field into a value.
 
 use std::str::FromStr;
 
@@ -20,11 +20,11 @@ const SHOWN_CHARS: usize = 50;
 pub struct Field<'a> {
     /// Without quotes.
     pub text: &'a str,
-    /// How it is written.
+    /// The format settings.
     pub rules: &'a Rules,
     /// Whether it is an element of a list.
     pub is_element: bool,
-    /// Texts in another spelling, if the row is read again.
+    /// Respelled strings, if the row is being retried.
     pub texts: Option<&'a Texts>,
 }
 
@@ -37,7 +37,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Whether it stands for nothing.
+    /// Whether the field is the null literal.
     #[inline]
     pub fn is_null(self) -> bool {
         self.text == self.rules.null
@@ -48,7 +48,8 @@ impl<'a> Field<'a> {
         self.text.parse().or_else(|_| self.meant_number(name))
     }
 
-    /// A number with blanks around it, a plus in front, marks between thousands, or, for an integer, a fraction of zero.
+    /// Parses a number with surrounding spaces, a leading plus, thousands separators or, for an integer, a
+    /// zero fraction.
     #[cold]
     fn meant_number<N: FromStr>(self, name: &str) -> Result<N, Refused> {
         let trimmed = self.text.trim().parse().ok();
@@ -90,7 +91,7 @@ impl<'a> Deserializer<'a> for Field<'a> {
         deserialize_u128 visit_u128 u128, deserialize_f32 visit_f32 f32, deserialize_f64 visit_f64 f64,
     }
 
-    /// What a flattened struct takes: a number if it is one.
+    /// Used by flattened structs: numeric text becomes a number.
     fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
         if !self.text.is_empty() && self.is_null() {
             return visitor.visit_none();

@@ -1,4 +1,4 @@
-//! From the fields of a row to a record.
+//! Deserializes the fields of a row into a record.
 
 use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -9,16 +9,16 @@ use super::refused::Refused;
 use crate::alike::read_lists;
 use crate::respelled::{Texts, refused_text};
 
-/// A row, cut into fields.
+/// A row, split into fields.
 #[derive(Clone, Copy)]
 pub struct Row<'a> {
-    /// The fields, one behind the other.
+    /// The fields, concatenated.
     pub text: &'a str,
-    /// Where each ends.
+    /// The end offset of each field.
     pub ends: &'a [usize],
-    /// How they are written.
+    /// The format settings.
     pub rules: &'a Rules,
-    /// Texts in another spelling, if it is read again.
+    /// Respelled strings, if the row is being retried.
     pub texts: Option<&'a Texts>,
 }
 

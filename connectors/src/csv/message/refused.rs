@@ -1,13 +1,13 @@
-//! Why a row is refused.
+//! The error for a rejected row.
 
 use std::fmt;
 
-/// What is wrong, with the field where it is known.
+/// The error message, with the field if known.
 #[derive(Debug)]
 pub struct Refused(pub String);
 
 impl Refused {
-    /// The same, in this field.
+    /// Adds the field to the message.
     #[cold]
     pub fn in_field(self, index: usize, name: Option<&str>) -> Self {
         match name {

@@ -1,4 +1,4 @@
-//! From a value to the text of a field.
+//! Formats a value as the text of a field.
 
 use std::io::Write;
 
@@ -13,17 +13,17 @@ use crate::alike::write_names_of_variants;
 /// What a field holds.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Kind {
-    /// Nothing.
+    /// No value.
     Null,
-    /// A text, which may need quotes.
+    /// Text, which may need quotes.
     Text,
 }
 
 /// Appends a field, or an element of a list in one, without quotes.
 pub struct FieldWriter<'a> {
-    /// Gets it.
+    /// The output buffer.
     pub text: &'a mut Vec<u8>,
-    /// How it is written.
+    /// The format settings.
     pub rules: &'a Rules,
     /// Whether it is an element of a list.
     pub is_element: bool,
@@ -79,7 +79,7 @@ impl<'a> Serializer for FieldWriter<'a> {
 
     fn serialize_f64(self, value: f64) -> Result<Kind, Refused> {
         match value {
-            // Java knows the long word only.
+            // Java parses only the long form.
             f64::INFINITY => self.serialize_str("Infinity"),
             f64::NEG_INFINITY => self.serialize_str("-Infinity"),
             _ => self.display(format_args!("{value:?}")),

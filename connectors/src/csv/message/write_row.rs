@@ -1,4 +1,4 @@
-//! Takes a record apart into the fields of a row.
+//! Serializes a record into the fields of a row.
 
 use serde::ser::{
     Impossible, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeTuple, SerializeTupleStruct,
@@ -11,11 +11,11 @@ use super::refused::Refused;
 use super::write_field::FieldWriter;
 use crate::alike::write_names_of_variants;
 
-/// Takes a record apart.
+/// Serializes one record.
 pub struct RowWriter<'a> {
-    /// Takes them.
+    /// Receives the fields.
     pub cells: &'a mut Cells,
-    /// How they are written.
+    /// The format settings.
     pub rules: &'a Rules,
     /// The name of the field that comes next in a map.
     pub name: String,
@@ -112,7 +112,7 @@ impl SerializeStruct for RowWriter<'_> {
     }
 }
 
-/// What a struct with a flattened field is.
+/// A struct with a flattened field serializes as a map.
 impl SerializeMap for RowWriter<'_> {
     type Ok = ();
     type Error = Refused;

@@ -1,4 +1,4 @@
-//! What a format of blocks has to say.
+//! The traits that a block format implements.
 
 use std::fs::File;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,19 +10,19 @@ use flott_schema::{Error, Result};
 use crate::bad_record::{BadRecords, Place, Undecodable, excerpt};
 use crate::fs::InputFile;
 
-/// How files of blocks become records.
+/// Turns block-based files into records.
 pub trait BlockFormat: Clone + Send + 'static {
-    /// What is read.
+    /// The record type.
     type Record: Record;
-    /// Decodes in one task.
+    /// The per-task decoder.
     type Decoder: BlockDecoder<Record = Self::Record>;
 
-    /// Refuses settings that make no sense, before the job starts.
+    /// Validates the settings before the job starts.
     fn check(&self) -> Result<()> {
         Ok(())
     }
 
-    /// A decoder.
+    /// Creates a decoder.
     fn decoder(&self) -> Result<Self::Decoder>;
 }
 
@@ -30,11 +30,9 @@ pub trait BlockFormat: Clone + Send + 'static {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct BlockFile<F = File> {
-    /// The file.
     pub file: F,
-    /// Its length when it was listed, at least one byte. It may have grown since; what is behind does not count.
+    /// The length at listing time, at least one byte. Bytes appended since are ignored.
     pub length: u64,
-    /// Where it is.
     pub path: PathBuf,
 }
 
@@ -51,37 +49,39 @@ impl From<BlockFile> for BlockFile<InputFile> {
     }
 }
 
-/// How far a block is read.
+/// Read progress within a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockProgress {
-    /// So many rows of the block are behind, whether they gave records or not; there are more.
+    /// This many rows are consumed, whether or not they produced records; more remain.
     At(u64),
-    /// The block is read. The next one begins at this offset or behind it, if there is one.
+    /// The block is finished. The next one, if any, begins at or after this offset.
     Ended(u64),
 }
 
-/// Decodes the blocks of one file after the other.
+/// Decodes blocks, one file at a time.
 ///
-/// An error fails the job; it says what is wrong, and the file's name is added to it. A record that alone cannot be decoded goes to
-/// [`Rejects`]. Calls of a library that may panic on damaged files stand in [`without_panic`].
+/// An error fails the job; it describes the problem, and the caller adds the file name. A single undecodable
+/// record goes to [`Rejects`]. Wrap library calls that may panic on corrupt files in [`without_panic`].
 pub trait BlockDecoder: 'static {
-    /// What comes out.
+    /// The record type.
     type Record;
 
-    /// Opens a file, and forgets the one before.
+    /// Opens a file, replacing the previous one.
     fn open(&mut self, file: BlockFile) -> Result<()>;
 
-    /// The same for a file that may be remote. The default downloads a remote file whole; override it to fetch only the blocks that are read.
+    /// Opens a file that may be remote. The default downloads the whole file; override it to fetch only the
+    /// blocks that are read.
     fn open_input(&mut self, file: BlockFile<InputFile>) -> Result<()> {
         self.open(BlockFile::new(file.file.into_local()?, file.length, file.path))
     }
 
-    /// Goes to the first block that begins at `offset` or behind it, and past its first `skip` rows. Answers where the block begins; `None` if
-    /// there is none up to the end of the file. That must follow from the file and the offset alone, so that all tasks agree.
+    /// Seeks to the first block at or after `offset`, and skips its first `skip` rows. Returns the block's
+    /// offset, or `None` if no block remains. The result must depend only on the file and the offset, so that
+    /// all tasks agree.
     fn go_to(&mut self, offset: u64, skip: u64) -> Result<Option<u64>>;
 
-    /// Appends up to `max` records of the block, and goes over a few thousand rows at most. Called only after `go_to` has found a block, and until
-    /// that has ended.
+    /// Appends up to `max` records of the block, scanning at most a few thousand rows. Called only after
+    /// `go_to` has found a block, and until that block ends.
     fn read(
         &mut self,
         max: usize,
@@ -89,13 +89,13 @@ pub trait BlockDecoder: 'static {
         rejects: &mut Rejects<'_>,
     ) -> Result<BlockProgress>;
 
-    /// How many records make a batch, where each is large. Default: as many as the task asks for.
+    /// Limits the batch size for large records. Default: as many as the task requests.
     fn batch_records_max(&self) -> usize {
         usize::MAX
     }
 }
 
-/// Where records go that cannot be decoded.
+/// Receives undecodable records.
 pub struct Rejects<'a> {
     bad: &'a mut BadRecords,
     origin: &'a str,
@@ -107,8 +107,8 @@ impl<'a> Rejects<'a> {
         Rejects { bad, origin, block }
     }
 
-    /// Deals with one bad record as the job wants it, or fails. `number`: which one of the file it is, from 1, where that is known. `raw`: what
-    /// people may know it by.
+    /// Applies the job's bad-record policy, which may fail. `number`: the record's 1-based position in the
+    /// file, if known. `raw`: bytes that identify the record to users.
     #[cold]
     pub fn reject(&mut self, number: Option<u64>, why: &Undecodable, raw: &[u8]) -> Result<()> {
         if self.bad.fails() {
@@ -125,9 +125,9 @@ impl<'a> Rejects<'a> {
     }
 }
 
-/// Calls a library that may panic on damaged files; then the file is bad input.
+/// Calls a library that may panic on corrupt files, and reports a panic as bad input.
 pub fn without_panic<T>(call: impl FnOnce() -> Result<T>) -> Result<T> {
-    // What was half done is given up with the file.
+    // Any partial state is discarded with the file.
     catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no reason was given");

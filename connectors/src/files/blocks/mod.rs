@@ -1,10 +1,10 @@
-//! What all sources share that read files of blocks: row groups of Parquet, stripes of ORC, containers of Avro.
+//! Shared code for sources of block-based files: Parquet row groups, ORC stripes, Avro containers.
 //!
-//! What lives here: sharing blocks out over tasks, resuming inside a block, bad records, over the listing and the splits of files of lines.
-//! A format adds where blocks are and how one becomes records: [`BlockFormat`].
+//! What lives here: distributing blocks over tasks, resuming inside a block, and bad records, on top of the
+//! listing and splits of line-based files. A format locates and decodes blocks: [`BlockFormat`].
 //!
-//! Who may call it: the rooms of the formats; job authors see [`BlockFiles`] under the formats' names. What must never happen here: knowledge
-//! of a format, a block read by two tasks or by none.
+//! Who may call it: the format crates; job authors see [`BlockFiles`] under the formats' names. What must
+//! never happen here: knowledge of a format, a block read by two tasks or by none.
 
 mod format;
 mod reader;

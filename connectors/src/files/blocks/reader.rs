@@ -13,16 +13,16 @@ use crate::bad_record::BadRecords;
 use crate::files::listing::open_listed;
 use crate::files::split::{FileSplit, Position};
 
-/// Pieces of blocks that one call may decode, so that long stretches without records do not hold up the task.
+/// Decoder reads per call, so that long stretches without records do not stall the task.
 const READS_PER_CALL: usize = 8;
 /// Files that one call may open.
 const OPENS_PER_CALL: usize = 16;
 
-/// A reader of files of blocks.
+/// A reader of block-based files.
 pub struct BlockReader<D: BlockDecoder> {
     decoder: D,
     bad: BadRecords,
-    /// The file that the decoder has open: several splits of a file may come one after the other.
+    /// The decoder's open file: consecutive splits may share it.
     open: Option<OpenFile>,
     current: Option<Current>,
     waiting: VecDeque<FileSplit>,
@@ -37,7 +37,7 @@ struct OpenFile {
 /// The split that is being read.
 struct Current {
     split: FileSplit,
-    /// The block and how many of its rows are behind.
+    /// The block and the rows consumed in it.
     position: Position,
     is_in_block: bool,
 }
@@ -48,7 +48,7 @@ impl Current {
         Current { split, position, is_in_block: false }
     }
 
-    /// A split has the blocks that begin in it; the last one of a file has all that are left.
+    /// A split owns the blocks that begin in it; a file's last split owns all remaining ones.
     fn has(&self, block: u64) -> bool {
         block < self.split.end || self.split.end >= self.split.length
     }
@@ -73,7 +73,7 @@ impl<D: BlockDecoder> BlockReader<D> {
                 }
                 let Some(split) = self.waiting.pop_front() else { return Ok(()) };
                 opens -= 1;
-                // From here on a snapshot holds it, whatever fails.
+                // From here on snapshots include the split, even after an error.
                 self.current = Some(Current::new(split));
             }
             let Some(current) = &mut self.current else { return Ok(()) };
@@ -97,7 +97,7 @@ impl<D: BlockDecoder> BlockReader<D> {
     }
 }
 
-/// Has the decoder open the file of `split`, unless it has.
+/// Opens the file of `split` in the decoder, unless it is already open.
 fn open_file<'a, D: BlockDecoder>(
     open: &'a mut Option<OpenFile>,
     decoder: &mut D,
@@ -154,7 +154,7 @@ impl<D: BlockDecoder> SourceReader for BlockReader<D> {
         if self.is_idle() {
             return Ok(Poll::Ready(None));
         }
-        // Much was read that gave nothing: let others have a turn.
+        // Many reads produced no records: yield to other tasks.
         cx.waker().wake_by_ref();
         Ok(Poll::Pending)
     }

@@ -1,4 +1,4 @@
-//! The source of files of blocks, for any format.
+//! The source of block-based files, for any format.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,10 +19,10 @@ const SPLIT_BYTES: u64 = 32 << 20;
 
 /// Reads a file, or all files under a folder, block by block, in the format `F`.
 ///
-/// A folder is read with its subfolders, in the order of the paths; names that begin with `.` or `_` are left out.
+/// Folders are read recursively, in path order; names that begin with `.` or `_` are skipped.
 ///
-/// With one task the order of records is that of the files; several tasks share files in ranges of bytes, each reading the blocks that begin in its
-/// own. A job that goes on from a checkpoint does so inside a block.
+/// A single task emits records in file order. Several tasks split files into byte ranges, and each reads the
+/// blocks that begin in its range. A job restored from a checkpoint resumes inside a block.
 #[derive(Clone, Debug)]
 pub struct BlockFiles<F> {
     path: PathBuf,
@@ -50,20 +50,21 @@ impl<F: BlockFormat> BlockFiles<F> {
         self
     }
 
-    /// Files are shared out in ranges of about so many bytes; a block is never cut. Default 32 MiB.
+    /// The approximate split size; a block is never divided. Default 32 MiB.
     pub fn split_bytes(mut self, bytes: u64) -> Self {
         self.split_bytes = bytes;
         self
     }
 
-    /// What to do with records that cannot be decoded. A file that is damaged is an error whatever is said here. Default: fail.
+    /// The policy for undecodable records. A corrupt file is always an error. Default: fail.
     pub fn on_bad_record(mut self, policy: OnBadRecord) -> Self {
         self.on_bad_record = policy;
         self
     }
 
-    /// Never ends: lists the path again whenever `interval` has passed and reads the files that are new. A file that has changed is read again as a
-    /// whole, so files should be moved into the folder when they are complete, or be written under a hidden name first.
+    /// Makes the source unbounded: lists the path every `interval` and reads new files. A changed file is
+    /// read again in full, so move files into the folder when they are complete, or write them under a hidden
+    /// name first.
     pub fn monitor_continuously(mut self, interval: Duration) -> Self {
         self.interval = Some(interval);
         self
@@ -87,7 +88,7 @@ impl<F: BlockFormat> Source for BlockFiles<F> {
             return Err(Error::configuration("split_bytes must be at least 1"));
         }
         self.format.check()?;
-        // No format of blocks has files without a byte. In a watched folder somebody may be about to write one.
+        // No block format allows empty files. In a watched folder, an empty file may be about to be written.
         let is_checked = self.interval.is_none() && crate::fs::local(&self.path)?.is_some();
         let files = if is_checked { list_files(&self.path)? } else { Vec::new() };
         match files.iter().find(|file| file.length == 0) {
@@ -100,7 +101,7 @@ impl<F: BlockFormat> Source for BlockFiles<F> {
     }
 
     fn enumerator(&self, _parallelism: u32) -> Result<FileEnumerator> {
-        // What is compressed are blocks, whatever the name ends in.
+        // Compression is per block, regardless of the file extension.
         FileEnumerator::new(self.path.clone(), Some(Compression::None), Some(self.split_bytes), self.interval)
     }
 

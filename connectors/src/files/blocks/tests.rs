@@ -13,7 +13,7 @@ use super::{BlockDecoder, BlockFile, BlockFiles, BlockFormat, BlockProgress, Rej
 use crate::bad_record::{OnBadRecord, Undecodable};
 use crate::test_kit::{Driver, Turn, check_runs, drain, read_by, runs};
 
-/// A format as small as one can be: `TOY1`, then blocks of numbers, each behind its count and in front of a mark.
+/// A minimal format: `TOY1`, then blocks, each with a count, its numbers and a marker.
 #[derive(Clone, Debug, Default)]
 struct Toy {
     bytes: Vec<u8>,
@@ -23,7 +23,7 @@ struct Toy {
 
 const HEAD: &[u8] = b"TOY1";
 const MARK: [u8; 4] = [0xff; 4];
-/// A number that is no record.
+/// A number that decodes as a bad record.
 const BAD: u32 = 0xeeeeee;
 
 impl BlockFormat for Toy {
