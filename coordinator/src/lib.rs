@@ -1,13 +1,14 @@
-//! The control plane: which jobs there are, what state they are in, and in which slots their tasks run.
+//! The control plane: jobs, their states, and the slots in which their tasks run.
 //!
-//! What lives here: [`machine`], the job state machine (pure); [`scheduler`], the placement of subtasks in slots (pure);
-//! [`journal`], where events are committed before they are applied; [`service`], the loop that owns the machine's state
-//! and performs its effects; [`link`], the way to the workers; [`launch`], workers on demand; [`live`], numbers and answers
-//! of workers that are not replicated; [`rpc`], the control port; [`programs`], the stored programs of jobs; [`copies`], a copy of the state in the
-//! storage; [`rest`], the REST API, [`archive`], what it keeps of jobs that have ended, [`metrics`], what Prometheus reads, and [`trends`], how numbers
-//! went; [`process`], which puts them together.
-//! Who may call it: the `flott` binary and the embedded cluster, through a [`Handle`].
-//! What must never happen here: user code, knowledge of operators, a record of a job.
+//! What lives here: [`machine`], the job state machine (pure); [`scheduler`], the placement of subtasks in
+//! slots (pure); [`journal`], where events are committed before they are applied; [`service`], the loop that
+//! owns the machine's state and performs its effects; [`link`], the transport to workers; [`launch`], workers
+//! on demand; [`live`], unreplicated worker statistics and queries; [`rpc`], the control port; [`programs`],
+//! the stored programs of jobs; [`copies`], a copy of the state in the storage; [`rest`], the REST API,
+//! [`archive`], its archives of ended jobs, [`metrics`], the Prometheus metrics, and [`trends`], metric
+//! history; [`process`], which assembles them. Who may call it: the `flott` binary and the embedded cluster,
+//! through a [`Handle`]. What must never happen here: user code, knowledge of operators, a job's data
+//! records.
 
 pub mod archive;
 pub mod checkpoints;

@@ -1,6 +1,7 @@
-//! The way from the coordinator to its workers.
+//! The transport from the coordinator to its workers.
 //!
-//! The service knows the trait alone. Here is the link of the embedded cluster, whose workers live in this process.
+//! The service uses only the trait. The implementation here is for the embedded cluster, whose workers run in
+//! this process.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,65 +12,66 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-/// Why a message cannot reach a worker. The coordinator gives the worker up in each case.
+/// Why a message cannot reach a worker. In each case the coordinator treats the worker as lost.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum LinkError {
-    /// Nobody of that id is connected.
+    /// No worker with that id is connected.
     #[error("worker {} is not connected", .0.0)]
     Unknown(WorkerId),
-    /// It does not read its messages.
+    /// The worker is not reading its messages.
     #[error("worker {} has left {capacity} messages unread", .worker.0)]
     Full {
-        /// The worker.
         worker: WorkerId,
-        /// Messages its queue holds.
+        /// The queue's capacity in messages.
         capacity: usize,
     },
-    /// It is gone.
+    /// The worker is gone.
     #[error("worker {} has hung up", .0.0)]
     Closed(WorkerId),
 }
 
-/// The part of a worker's queue that may be full before snapshots wait: one of so many.
+/// Snapshots wait once a worker's queue is more than `1 / BEHIND_SHARE` full.
 const BEHIND_SHARE: usize = 16;
 
-/// Whether a queue with so much room left is fuller than snapshots may make it.
+/// Whether a queue with `room` free entries is too full for snapshots.
 pub(crate) fn is_behind(room: usize, capacity: usize) -> bool {
     capacity - room > capacity / BEHIND_SHARE
 }
 
 /// Carries messages to workers, in order for each worker.
 pub trait WorkerLink {
-    /// Hands over a message. It must not block: the link holds a bounded queue for each worker, and an error means that
-    /// the worker is to be given up.
+    /// Queues a message. Must not block: the link has a bounded queue per worker, and an error means that the
+    /// worker is lost.
     fn send(&mut self, worker: WorkerId, message: ToWorker) -> Result<(), LinkError>;
 
-    /// The coordinator has given the worker up: close the way to it. A worker that notices must stop its tasks; it may
-    /// come back under a new id.
+    /// Disconnects a worker that the coordinator considers lost. A worker that notices must stop its tasks;
+    /// it may rejoin under a new id.
     fn forget(&mut self, worker: WorkerId);
 
-    /// The return of the worker is applied next: it has said what it runs, so orders given to it before are void, and those that
-    /// follow count. False: it is not connected any more, and has to be expected again.
+    /// Called just before a worker's reconnection is applied: it has reported what it runs, so earlier orders
+    /// are void and later ones count. Returns false if it has disconnected and must be awaited again.
     fn returned(&mut self, worker: WorkerId) -> bool {
         let _ = worker;
         true
     }
 
-    /// Whether somebody watches over the worker's connection, and tells when it is lost.
+    /// Whether the worker's connection is monitored, so that its loss is reported.
     fn is_connected(&self, worker: WorkerId) -> bool {
         let _ = worker;
         false
     }
 
-    /// Whether so many orders wait for the worker that no snapshot should begin on it: each is two orders more, and neither may be lost. The
-    /// rest of its queue is for the orders that end things; those are no more than it has tasks and snapshots.
+    /// Whether the worker's backlog is too long to start a snapshot: each adds two orders, and neither may be
+    /// lost. The rest of the queue is reserved for terminating orders, no more than the worker has tasks and
+    /// snapshots.
     fn is_behind(&self, worker: WorkerId) -> bool {
         let _ = worker;
         false
     }
 
-    /// The coordinator leads from now on, in the given term, or (nothing) does no longer: orders carry the term, and who
-    /// does not lead gives none, so its workers are to be sent to the leader. Called before the first order of a term.
+    /// Sets the term in which the coordinator leads, or `None` when it stops leading. Orders carry the term;
+    /// a non-leader issues none, so its workers must be redirected to the leader. Called before the first
+    /// order of a term.
     fn lead(&mut self, term: Option<u64>) {
         let _ = term;
     }
@@ -87,9 +89,9 @@ impl InMemoryLink {
         Self::default()
     }
 
-    /// Connects a worker, to be called before it registers, and gives the queue it has to read. Of `capacity` messages
-    /// left unread, or when the receiver is dropped, the worker counts as lost. The queue ends when the coordinator has
-    /// given the worker up.
+    /// Connects a worker before it registers, and returns the queue that it must read. The worker counts as
+    /// lost if `capacity` messages are unread or the receiver is dropped. The queue closes when the
+    /// coordinator drops the worker.
     pub fn attach(&self, worker: WorkerId, capacity: usize) -> mpsc::Receiver<ToWorker> {
         let (sender, receiver) = mpsc::channel(capacity.max(1));
         self.lock().insert(worker, sender);
@@ -97,7 +99,7 @@ impl InMemoryLink {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<WorkerId, mpsc::Sender<ToWorker>>> {
-        // The map is whole at every moment, also where a holder of the lock panicked.
+        // The map is always consistent, even after a panic.
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

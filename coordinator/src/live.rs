@@ -1,8 +1,7 @@
-//! What is known of workers and tasks beside the replicated state: numbers that come with heartbeats, and what workers
-//! answer when asked.
+//! Unreplicated data on workers and tasks: heartbeat statistics, and on-demand worker queries.
 //!
-//! The REST API reads through these traits, so that it knows neither the control port nor the way to the workers. Nothing
-//! here is a fact to decide by.
+//! The REST API reads through these traits, so that it depends on neither the control port nor the worker
+//! link. No decision may rely on this data.
 
 use std::collections::BTreeMap;
 
@@ -15,26 +14,26 @@ use futures_util::future::BoxFuture;
 pub use flott_schema::answer::{FilePart, ProgramRun};
 pub use flott_schema::samples::{Sample, TaskSamples};
 
-/// Reads the latest statistics. Answers at once, from memory.
+/// Reads the latest statistics from memory, without blocking.
 pub trait ReadStats: Send + Sync {
-    /// What a worker used when it sent its last heartbeat; nothing before the first.
+    /// A worker's resource usage at its last heartbeat; `None` before the first.
     fn worker(&self, worker: WorkerId) -> Option<Sample<WorkerUsage>>;
 
     /// The statistics of a job's tasks. Those of jobs that have ended may be gone.
     fn tasks(&self, job: JobId) -> BTreeMap<TaskId, TaskSamples>;
 
-    /// Shows them to `reader`, where that is cheaper than to give them away. It must not wait.
+    /// Lends the statistics to `reader`, where that is cheaper than copying them. `reader` must not block.
     fn look(&self, job: JobId, reader: &mut dyn FnMut(&BTreeMap<TaskId, TaskSamples>)) {
         reader(&self.tasks(job));
     }
 }
 
-/// Asks workers for what only they have. Every call has a deadline of its own and fails after it.
+/// Queries workers for data that only they have. Every call has its own timeout.
 pub trait AskWorkers: Send + Sync {
     /// The log files a worker keeps.
     fn list_logs(&self, worker: WorkerId) -> BoxFuture<'static, Result<Vec<LogFile>>>;
 
-    /// A piece of one of them, at most `length_max` bytes from `offset`.
+    /// Reads at most `length_max` bytes of a log file from `offset`.
     fn read_log(
         &self,
         worker: WorkerId,
@@ -43,7 +42,7 @@ pub trait AskWorkers: Send + Sync {
         length_max: u32,
     ) -> BoxFuture<'static, Result<FilePart>>;
 
-    /// The threads of the worker and of its executors; none, where it does not tell.
+    /// The threads of the worker and its executors; empty if it does not report them.
     fn list_threads(&self, worker: WorkerId) -> BoxFuture<'static, Result<Vec<ThreadInfo>>> {
         let _ = worker;
         Box::pin(async { Ok(Vec::new()) })
@@ -70,7 +69,7 @@ pub trait AskWorkers: Send + Sync {
     ) -> BoxFuture<'static, Result<ProgramRun>>;
 }
 
-/// A cluster whose workers send no statistics and answer no questions: the embedded one.
+/// For the embedded cluster, whose workers send no statistics and answer no queries.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Silent;
 

@@ -1,14 +1,15 @@
-//! The form of an archive: `{"archive": [{"path": "/jobs/ID", "json": "{..}"}, ..]}`, a part for each path of the REST API.
+//! The archive format: `{"archive": [{"path": "/jobs/ID", "json": "{..}"}, ..]}`, with one part per REST
+//! path.
 
 use std::collections::BTreeMap;
 
 use flott_schema::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-/// The path whose answer says how the job stands in a list; here it comes first.
+/// The path whose response holds the job's summary; Flott writes it first.
 pub const OVERVIEW: &str = "/jobs/overview";
 
-/// The answer to a path.
+/// The response for one path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
     pub path: String,
@@ -20,19 +21,19 @@ struct Archive<P> {
     archive: P,
 }
 
-/// The bytes of an archive.
+/// Serializes an archive.
 pub fn write(parts: &[Part]) -> Vec<u8> {
     serde_json::to_vec(&Archive { archive: parts }).expect("texts can be written")
 }
 
-/// All answers by path.
+/// Parses an archive into responses by path.
 pub fn read(bytes: &[u8]) -> Result<BTreeMap<String, String>> {
     let Archive::<Vec<Part>> { archive } = serde_json::from_slice(bytes)
         .map_err(|error| Error::bad_input(format!("it is no archive of a job: {error}")))?;
     Ok(archive.into_iter().map(|Part { path, json }| (path, json)).collect())
 }
 
-/// The answer that says how the job stands in a list, from the beginning of an archive; nothing, where it comes later or is cut.
+/// Extracts the overview response from the head of an archive; `None` if it comes later or is truncated.
 pub fn first(head: &[u8]) -> Option<String> {
     let text = head.trim_ascii_start().strip_prefix(b"{")?.trim_ascii_start().strip_prefix(b"\"archive\"")?;
     let parts = text.trim_ascii_start().strip_prefix(b":")?.trim_ascii_start().strip_prefix(b"[")?;

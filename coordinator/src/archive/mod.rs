@@ -1,11 +1,11 @@
-//! What there was to tell of jobs that have ended, in files: one a job, in the form of Flink's archives, so that either project's history
-//! server reads what the other has written.
+//! Archives of ended jobs: one file per job, in Flink's archive format, so that each project's history server
+//! can read the other's files.
 //!
-//! * `format`: the form of a file (pure)
-//! * [`Shelf`]: the folders, what is known of their files, and their limits
+//! * `format`: the file format (pure)
+//! * [`Shelf`]: the folders, an index of their files, and retention limits
 //!
-//! Who may call it: the REST API, which makes the answers that are kept and gives them again. All calls block. What must never happen here:
-//! knowledge of what stands in an answer, beyond its place in a list of jobs.
+//! Who may call it: the REST API, which produces the archived responses and serves them. All calls block.
+//! What must never happen here: interpreting a response, beyond the job's summary.
 
 mod format;
 mod shelf;

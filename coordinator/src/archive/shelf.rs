@@ -1,4 +1,4 @@
-//! The folders of archives, and what is known of the files in them.
+//! The archive folders and an index of their files.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -15,30 +15,30 @@ use serde_json::Value;
 use super::format::{self, Part};
 use crate::copies::entries_of;
 
-/// Files of a folder that are looked at.
+/// Limit on files scanned per folder.
 const FILES_MAX: usize = 100_000;
-/// Bytes of an archive that is read.
+/// Size limit for reading an archive.
 const ARCHIVE_BYTES_MAX: u64 = 256 << 20;
-/// Bytes at its beginning that say how the job stands in a list.
+/// Bytes read from the head of an archive to find the job's summary.
 const HEAD_BYTES: u64 = 8 << 10;
-/// Archives that are kept in memory, and their bytes together.
+/// Limits on the number and total size of cached archives.
 const OPEN_MAX: usize = 8;
 const OPEN_BYTES_MAX: usize = 64 << 20;
-/// The folder below those of checkpoints or of the coordinator.
+/// The subfolder of the checkpoint folder or the coordinator's folder.
 const FOLDER: &str = "ended-jobs";
 
-/// Which folders, and how much of them counts.
+/// Archive folders and retention limits.
 #[derive(Clone, Debug)]
 pub struct ShelfOptions {
     /// Paths or URIs; new archives go into the first.
     pub folders: Vec<String>,
-    /// Jobs that are kept.
+    /// The number of jobs retained.
     pub jobs_max: usize,
-    /// How long after their end.
+    /// How long a job is retained after it ends.
     pub age_max: Duration,
-    /// Time between two looks at the folders.
+    /// The interval between folder scans.
     pub refresh_interval: Duration,
-    /// Whether what is beyond the limits is deleted: not in a folder that others may use too, unless limits are set.
+    /// Whether archives over the limits are deleted: not in a possibly shared folder, unless limits are set.
     pub deletes: bool,
 }
 
@@ -55,7 +55,7 @@ impl ShelfOptions {
         })
     }
 
-    /// Of a coordinator; nothing, where nothing is kept beyond its process.
+    /// A coordinator's options; `None` if it persists nothing.
     pub fn of_coordinator(configuration: &Configuration) -> Result<Option<Self>> {
         let below = |folder: String| format!("{}/{FOLDER}", folder.trim_end_matches('/'));
         let folder = match configuration.get(&options::JOBMANAGER_ARCHIVE_FS_DIR)? {
@@ -68,7 +68,7 @@ impl ShelfOptions {
         folder.map(|folder| Self::of(configuration, vec![folder])).transpose()
     }
 
-    /// Of a history server.
+    /// A history server's options.
     pub fn of_history(configuration: &Configuration) -> Result<Self> {
         let folders = configuration.get(&options::HISTORYSERVER_ARCHIVE_FS_DIR)?;
         if folders.is_empty() {
@@ -82,17 +82,17 @@ impl ShelfOptions {
     }
 }
 
-/// How a job stands in a list.
+/// A job's entry in the job list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Listed {
-    /// When it ended (milliseconds since 1970).
+    /// When the job ended (milliseconds since 1970).
     pub ended_ms: u64,
-    /// As `/jobs/overview` has it.
+    /// The summary, as in `/jobs/overview`.
     pub summary: Value,
 }
 
 impl Listed {
-    /// Of an answer to `/jobs/overview` with one job.
+    /// Parses a `/jobs/overview` response with one job.
     fn of(json: &str) -> Option<Self> {
         let mut overview: Value = serde_json::from_str(json).ok()?;
         let summary = overview.get_mut("jobs")?.get_mut(0)?.take();
@@ -105,17 +105,17 @@ type Answers = Arc<BTreeMap<String, String>>;
 
 #[derive(Default)]
 struct Known {
-    /// With the folder that has the file.
+    /// Each job with the index of its folder.
     jobs: BTreeMap<JobId, (usize, Listed)>,
-    /// Files that are no archives, with their sizes: not looked at again unless they change.
+    /// Files that are not archives, with their sizes; skipped unless they change.
     others: BTreeMap<(usize, JobId), u64>,
     /// Archives beyond the limits.
     surplus: BTreeSet<(usize, JobId)>,
-    /// Those asked for last, the latest at the end, with their bytes.
+    /// Cached archives with their sizes, most recently used last.
     open: VecDeque<(JobId, usize, Answers)>,
 }
 
-/// Archives of jobs. Clones share it. All calls but those that say so block.
+/// Job archives, shared between clones. Calls block unless documented otherwise.
 #[derive(Clone)]
 pub struct Shelf(Arc<Inner>);
 
@@ -132,29 +132,30 @@ impl fmt::Debug for Shelf {
 }
 
 impl Shelf {
-    /// A shelf of which nothing is known yet. Fails where a folder is none that this build reaches. Does not block.
+    /// Creates a shelf with an empty index. Fails if this build does not support a folder's storage. Does not
+    /// block.
     pub fn open(options: ShelfOptions) -> Result<Self> {
         let folders =
             options.folders.iter().map(|folder| Storage::open(folder)).collect::<Result<Vec<_>>>()?;
         Ok(Shelf(Arc::new(Inner { options, folders, known: Mutex::default() })))
     }
 
-    /// Time between two looks at the folders. Does not block.
+    /// The interval between folder scans. Does not block.
     pub fn refresh_interval(&self) -> Duration {
         self.0.options.refresh_interval
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
-        // It is whole at every moment, also where a holder of the lock panicked.
+        // The index is always consistent, even after a panic.
         self.0.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a job is there. Does not block.
+    /// Whether a job is archived. Does not block.
     pub fn has(&self, job: JobId) -> bool {
         self.lock().jobs.contains_key(&job)
     }
 
-    /// The jobs that are wanted, the one that ended last first. Does not block.
+    /// The matching jobs, most recently ended first. Does not block.
     pub fn listed(&self, is_wanted: impl Fn(JobId) -> bool) -> Vec<(JobId, Listed)> {
         let known = self.lock();
         let wanted = known.jobs.iter().filter(|(job, _)| is_wanted(**job));
@@ -163,7 +164,7 @@ impl Shelf {
         listed
     }
 
-    /// Those of some jobs, given with their ends, that are to be kept and are not yet; the one that ended first first. Does not block.
+    /// The jobs in `ended` (with end times) that still need archiving, oldest first. Does not block.
     pub fn missing(&self, mut ended: Vec<(u64, JobId)>, now_ms: u64) -> Vec<JobId> {
         ended.sort_unstable();
         ended.drain(..ended.len().saturating_sub(self.0.options.jobs_max));
@@ -177,7 +178,7 @@ impl Shelf {
         u128::from(now_ms.saturating_sub(ended_ms)) > self.0.options.age_max.as_millis()
     }
 
-    /// Keeps the answers about a job that has ended; the first is that to `/jobs/overview`, with the job alone.
+    /// Archives an ended job's responses. The first is `/jobs/overview` with only this job.
     pub(crate) fn put(&self, job: JobId, parts: &[Part]) -> Result<()> {
         let listed = parts.first().and_then(|part| Listed::of(&part.json));
         let listed = listed.ok_or_else(|| Error::internal("an archive without the job's place in a list"))?;
@@ -188,7 +189,7 @@ impl Shelf {
         Ok(())
     }
 
-    /// Looks for files that have come, and forgets those that are gone. A folder that is not there is empty.
+    /// Indexes new files and drops deleted ones. A missing folder counts as empty.
     pub fn refresh(&self, now_ms: u64) -> Result<()> {
         for (number, folder) in self.0.folders.iter().enumerate() {
             let entries = entries_of(folder)?;
@@ -234,7 +235,7 @@ impl Shelf {
             || known.surplus.contains(&file)
     }
 
-    /// What is too old, or too much, counts no more; those that ended first go first.
+    /// Expires archives over the age or count limit, oldest first.
     fn sort_out(&self, now_ms: u64) {
         let known = &mut *self.lock();
         let mut ended: Vec<(u64, JobId)> =
@@ -251,14 +252,14 @@ impl Shelf {
         }
     }
 
-    /// How the job of a file stands in a list.
+    /// Reads the job summary from a file.
     fn look(&self, folder: &Storage, file: &Entry) -> Result<Listed> {
         let whole =
             SnapshotFile { name: file.name.clone(), path: file.name.clone(), size: file.size, crc32c: 0 };
         let head = folder.read_at(&whole, 0, file.size.min(HEAD_BYTES) as usize)?;
         let json = match format::first(&head) {
             Some(json) => json,
-            // Others put it elsewhere.
+            // Other writers put the overview elsewhere.
             None => {
                 let mut answers = format::read(&self.read(folder, file.size, &file.name)?)?;
                 answers.remove(format::OVERVIEW).unwrap_or_default()
@@ -276,7 +277,7 @@ impl Shelf {
         folder.get(name)
     }
 
-    /// The answers that were kept about a job; nothing, if it is not there.
+    /// A job's archived responses, if any.
     pub fn answers(&self, job: JobId) -> Result<Option<Answers>> {
         let place = {
             let mut known = self.lock();
@@ -302,7 +303,8 @@ impl Shelf {
         Ok(Some(answers))
     }
 
-    /// Deletes what is too old or too much in the folder that new archives go into. Gives how many files are gone.
+    /// Deletes archives over the age or count limit in the folder for new archives. Returns the number
+    /// deleted.
     pub fn tidy(&self, now_ms: u64) -> Result<usize> {
         let Some(folder) = self.0.folders.first().filter(|_| self.0.options.deletes) else { return Ok(0) };
         self.sort_out(now_ms);
@@ -393,7 +395,7 @@ mod tests {
         assert_eq!(one.tidy(5 * DAY_MS).unwrap(), 2);
         assert_eq!(jobs(&one), [3, 4, 5]);
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3);
-        // Who only looks deletes nothing.
+        // A refresh deletes nothing.
         let late = shelf(folder.path(), 3);
         late.refresh(14 * DAY_MS + 1).unwrap();
         assert_eq!(jobs(&late), [5]);

@@ -1,62 +1,58 @@
-//! What the ledger wants done outside, what it is told of that, and the time: data alone.
+//! Plain data: the ledger's actions, their results, and the time.
 //!
-//! Who may call it: everything in this room. What must never happen here: a decision.
+//! Who may call it: everything in this crate. What must never happen here: a decision.
 
 use flott_schema::ids::JobId;
 use flott_schema::snapshot::Manifest;
 
 use crate::machine::Event;
 
-/// The time: of a clock that never goes back, and of people.
+/// Monotonic and wall-clock time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Milliseconds since some moment.
+    /// Milliseconds since an arbitrary start.
     pub clock_ms: u64,
     /// Milliseconds since 1970.
     pub wall_ms: u64,
 }
 
-/// Something to do outside.
+/// A side effect to perform.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// Have the event committed.
+    /// Propose the event to the journal.
     Propose(Event),
     /// Write the manifest of a snapshot into its folder; [`Ledger::stored`](super::Ledger::stored) follows.
     Store {
-        /// The job.
         job: JobId,
-        /// The snapshot.
         checkpoint: u64,
-        /// Its folder.
+        /// The snapshot's folder.
         folder: String,
-        /// What to write.
         manifest: Box<Manifest>,
     },
-    /// Delete files that nobody needs; what cannot be deleted comes back by [`Ledger::not_deleted`](super::Ledger::not_deleted).
+    /// Delete unneeded files; failures are reported to [`Ledger::not_deleted`](super::Ledger::not_deleted).
     Delete(Deletion),
-    /// Look at what the leader before has left; [`Ledger::surveyed`](super::Ledger::surveyed) follows.
+    /// Scan the previous leader's files; [`Ledger::surveyed`](super::Ledger::surveyed) follows.
     Survey(Survey),
 }
 
-/// Files that nobody needs.
+/// Files to delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Deletion {
-    /// Whose they were.
+    /// The owning job.
     pub job: Option<JobId>,
     /// Single files.
     pub files: Vec<String>,
-    /// Folders with all that is in them.
+    /// Folders to delete recursively.
     pub trees: Vec<String>,
-    /// The snapshot that the job has claimed: it goes with what it alone needed.
+    /// The job's claimed snapshot, deleted with the files that only it references.
     pub claimed: Option<Box<ClaimedSnapshot>>,
-    /// A folder that goes if nothing is left in it.
+    /// A folder to delete if it is empty.
     pub empty_folder: Option<String>,
 }
 
-/// A snapshot of another job that is this one's now.
+/// Another job's snapshot that this job now owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClaimedSnapshot {
-    /// Its folder.
     pub folder: String,
 }
 
@@ -68,21 +64,20 @@ impl Deletion {
     }
 }
 
-/// What is to be looked at.
+/// A request to scan a job's checkpoint storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survey {
-    /// The job.
     pub job: JobId,
-    /// The folder of its checkpoints.
+    /// The job's checkpoint folder.
     pub folder: String,
-    /// Those that it can go back to: id and folder.
+    /// Id and folder of each retained checkpoint.
     pub retained: Vec<(u64, String)>,
 }
 
-/// What was found.
+/// The result of a survey.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Surveyed {
-    /// By checkpoint the names of the shared files that it needs; nothing if a manifest could not be read.
+    /// The shared files that each checkpoint references; `None` if a manifest was unreadable.
     pub manifests: Option<Vec<(u64, Vec<String>)>>,
     /// Names of the files in the shared folder.
     pub files: Vec<String>,

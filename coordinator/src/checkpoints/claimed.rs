@@ -1,6 +1,7 @@
 //! Deleting a snapshot that another job has taken and this one has claimed.
 //!
-//! Who may call it: the thread of snapshots. What must never happen here: the deletion of a file that another snapshot of the job that took it names.
+//! Who may call it: the snapshot thread. What must never happen here: deleting a file that another snapshot
+//! of the original job references.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +11,11 @@ use flott_storage::{Storage, manifest};
 
 use super::registry::shared_names;
 
-/// The folder, beside those of checkpoints, with the files that they share.
+/// The folder of shared files, next to the checkpoint folders.
 const SHARED: &str = "shared";
 
-/// Deletes the snapshot in the folder and what it alone needed. One that is gone is no error: the leader before may have been here.
+/// Deletes the snapshot in `folder` and the files that only it references. A missing snapshot is not an
+/// error: the previous leader may have deleted it.
 pub(super) fn discard(folder: &str) -> Result<()> {
     let folder = Storage::open(folder)?;
     if !folder.exists(MANIFEST_FILE)? {
@@ -35,7 +37,7 @@ pub(super) fn discard(folder: &str) -> Result<()> {
         let place = above.folder(SHARED)?;
         shared.iter().try_for_each(|name| place.delete(name).map(drop))?;
         folder.delete_tree()?;
-        // Of the job that took it nothing else may be left.
+        // The original job's folders may now be empty.
         if place.list().is_ok() {
             place.delete_if_empty()?;
         }
@@ -45,7 +47,7 @@ pub(super) fn discard(folder: &str) -> Result<()> {
     folder.delete_tree().map(drop)
 }
 
-/// Names of the shared files that no other checkpoint beside this one names; nothing if that cannot be told, since one of them cannot be read.
+/// The shared files that no sibling checkpoint references; `None` if a sibling is unreadable.
 fn unneeded(folder: &Storage, content: &Manifest, above: &Storage) -> Result<Option<BTreeSet<String>>> {
     let mut names: BTreeSet<String> = names_of(content).collect();
     for entry in above.list()?.into_iter().filter(|entry| entry.is_folder) {
@@ -133,7 +135,7 @@ mod tests {
         assert!(job.join("shared/b").exists() && other.exists(MANIFEST_FILE).unwrap());
         // Once more, as another leader would.
         discard(claimed.uri()).unwrap();
-        // With the last one the folders go.
+        // The folders are deleted with the last snapshot.
         discard(other.uri()).unwrap();
         assert!(!job.exists() && root.path().exists());
     }

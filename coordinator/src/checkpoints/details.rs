@@ -1,4 +1,4 @@
-//! What people ask for of snapshots, task by task. A leader forgets it when it leads no longer.
+//! Per-task snapshot details for users. They are lost on a leader change.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +8,20 @@ use flott_schema::snapshot::SnapshotTimes;
 /// A task's part of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartDetails {
-    /// When it came (milliseconds since 1970).
+    /// When the part arrived (milliseconds since 1970).
     pub at_ms: u64,
-    /// How it went.
+    /// The task's snapshot statistics.
     pub times: SnapshotTimes,
     /// Whether the task had finished.
     pub finished: bool,
 }
 
-/// A snapshot, task by task.
+/// Per-task details of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckpointDetails {
-    /// Its id.
     pub id: u64,
-    /// Those that have handed in.
+    /// The tasks that have acknowledged.
     pub parts: BTreeMap<TaskId, PartDetails>,
-    /// Bytes of state of each operator, over these tasks.
+    /// State size per operator, summed over these tasks.
     pub operator_bytes: BTreeMap<OperatorId, u64>,
 }

@@ -20,14 +20,14 @@ use super::request::checkpoint_request;
 use super::trigger::Trigger;
 use crate::machine::{CheckpointRecord, CheckpointStats, Event, JobRecord, JobState, Purpose};
 
-/// Snapshots that have ended whose details are kept.
+/// The number of ended snapshots whose details are kept.
 const DETAILS_MAX: usize = 10;
 
-/// How long after it failed what the leader before has left is looked at again: at first, and at most.
+/// Initial and maximum backoff after a failed survey of the previous leader's files.
 const SURVEY_PAUSE_MIN_MS: u64 = 1_000;
 const SURVEY_PAUSE_MAX_MS: u64 = 60_000;
 
-/// Files that could not be deleted and are tried again, at most.
+/// Limit on failed file deletions kept for a retry.
 const RETRIED_MAX: usize = 10_000;
 
 /// The ledger of one job.
@@ -35,20 +35,20 @@ const RETRIED_MAX: usize = 10_000;
 pub(super) struct JobLedger {
     job: JobId,
     settings: CheckpointSettings,
-    /// The folder of all its checkpoints.
+    /// The job's checkpoint folder.
     folder: String,
     pending: BTreeMap<u64, Pending>,
-    /// Checkpoints that the job can go back to.
+    /// Checkpoints that the job can restore from.
     retained: BTreeSet<u64>,
-    /// The folder of the snapshot that the job was started from and has claimed, until its own have taken its place.
+    /// The folder of the claimed snapshot that the job started from, until its own checkpoints subsume it.
     claimed: Option<String>,
     registry: Registry,
-    /// Whether the registry is whole; else nothing that is shared is deleted.
+    /// Whether the registry is complete; until then no shared file is deleted.
     surveyed: bool,
-    /// When to look again at what the leader before has left, after it could not be seen.
+    /// When to retry a failed survey.
     survey_again_ms: Option<u64>,
     survey_pause_ms: u64,
-    /// Shared files that were there and nobody was known to need, while what is being taken may.
+    /// Surveyed shared files with no known reference, which a pending snapshot may still need.
     unsettled: Vec<String>,
     pub(super) trigger: Trigger,
     ended: VecDeque<CheckpointDetails>,
@@ -56,7 +56,7 @@ pub(super) struct JobLedger {
 }
 
 impl JobLedger {
-    /// Of a job that is new, or new to this leader.
+    /// Creates the ledger for a job that is new, or new to this leader.
     pub(super) fn new(record: &JobRecord, folder: String, actions: &mut Vec<Action>) -> Self {
         let checkpoints = record.checkpoints();
         let retained: BTreeSet<u64> = checkpoints.retained().map(|one| one.id).collect();
@@ -66,7 +66,7 @@ impl JobLedger {
             folder,
             pending: BTreeMap::new(),
             retained,
-            // What a leader before has deleted and could not say so is found to be gone.
+            // If a previous leader deleted it without recording that, the deletion finds it gone.
             claimed: claimed(record),
             registry: Registry::default(),
             surveyed: true,
@@ -77,7 +77,7 @@ impl JobLedger {
             ended: VecDeque::new(),
             failed_deletions: Deletion::default(),
         };
-        // One of an earlier leader may have left files.
+        // An earlier leader's snapshot may have left files.
         if checkpoints.pending().len() > 0 || checkpoints.latest().iter().any(Option::is_some) {
             ledger.surveyed = false;
             ledger.survey(record, actions);
@@ -90,7 +90,7 @@ impl JobLedger {
         actions.push(Action::Survey(Survey { job: self.job, folder: self.folder.clone(), retained }));
     }
 
-    /// The job has changed: what is under way and what is kept is compared with what was.
+    /// Reconciles pending and retained snapshots after the job has changed.
     pub(super) fn look(&mut self, record: &JobRecord, now: Now, actions: &mut Vec<Action>) {
         let checkpoints = record.checkpoints();
         let gone: Vec<u64> =
@@ -106,7 +106,7 @@ impl JobLedger {
         for id in subsumed {
             self.discard(id, actions);
         }
-        // The claimed one is the oldest of those that are retained.
+        // The claimed snapshot counts as the oldest retained one.
         if self.retained.len() >= (self.settings.num_retained as usize).max(1)
             && let Some(folder) = self.claimed.take()
         {
@@ -131,12 +131,12 @@ impl JobLedger {
         self.trigger.look(record, &self.settings, now.clock_ms);
     }
 
-    /// The job is over: what becomes of its checkpoints is settled.
+    /// Applies the retention policy when the job ends.
     pub(super) fn close(&mut self, record: &JobRecord, now: Now, actions: &mut Vec<Action>) {
         self.look(record, now, actions);
         let is_damaged = record.failure().is_some_and(|failure| failure.kind() == ErrorKind::Snapshot);
         let goes = match (record.state(), self.settings.retention) {
-            // What is whole of them may be all that there is to go on from.
+            // The intact checkpoints may be the only way to recover.
             (JobState::Failed, _) if is_damaged => false,
             (JobState::Finished, _) | (_, CheckpointRetention::NoExternalizedCheckpoints) => true,
             (JobState::Canceled, CheckpointRetention::DeleteOnCancellation) => true,
@@ -147,7 +147,7 @@ impl JobLedger {
         if !goes {
             return;
         }
-        // A job that ends before it has got anywhere leaves it to whoever has started it.
+        // A job that ends without progress leaves the claimed snapshot to the submitter.
         let has_taken_over = record.state() == JobState::Finished || !self.retained.is_empty();
         if let Some(folder) = self.claimed.take_if(|_| has_taken_over) {
             self.discard_claimed(folder, actions);
@@ -164,7 +164,7 @@ impl JobLedger {
         actions.push(Action::Delete(deletion));
     }
 
-    /// A task has handed in its part, or says why it cannot.
+    /// Handles a task's acknowledgement or decline.
     pub(super) fn part(&mut self, report: SnapshotReport, now: Now, actions: &mut Vec<Action>) {
         let SnapshotReport { attempt, checkpoint, result, .. } = report;
         let expected = self.pending.get_mut(&checkpoint).filter(|pending| pending.waits_for(attempt));
@@ -193,12 +193,13 @@ impl JobLedger {
         }
     }
 
-    /// A last part is on its way into the log; it does not stand for those up to `handed_in`, of which the task's own parts may come later.
+    /// A task's final part is being committed. It does not apply to snapshots up to `handed_in`, whose own
+    /// parts may arrive later.
     pub(super) fn last_comes(&mut self, attempt: AttemptId, handed_in: u64) {
         self.pending.range_mut(..=handed_in).for_each(|(_, one)| one.expect_own_part(attempt));
     }
 
-    /// A task has handed in its last part, which counts where it has not handed in another.
+    /// Applies a task's final part to the snapshots for which it sent no other.
     pub(super) fn last(
         &mut self,
         attempt: AttemptId,
@@ -217,7 +218,7 @@ impl JobLedger {
         }
     }
 
-    /// A manifest is stored, or is not.
+    /// Handles the result of storing a manifest.
     pub(super) fn stored(
         &mut self,
         checkpoint: u64,
@@ -226,7 +227,7 @@ impl JobLedger {
         actions: &mut Vec<Action>,
     ) {
         let Some(pending) = self.pending.get_mut(&checkpoint) else {
-            // It was given up meanwhile, and its folder deleted before the manifest came.
+            // The snapshot was aborted meanwhile, and its folder deleted before the manifest was written.
             if !self.retained.contains(&checkpoint) {
                 let trees = vec![self.own_folder(checkpoint)];
                 actions.push(Action::Delete(Deletion { job: Some(self.job), trees, ..Deletion::default() }));
@@ -245,7 +246,7 @@ impl JobLedger {
         }
     }
 
-    /// What the leader before has left is known, or could not be seen.
+    /// Handles the result of surveying the previous leader's files.
     pub(super) fn surveyed(&mut self, surveyed: Surveyed, last_id: u64, now: Now, actions: &mut Vec<Action>) {
         let Surveyed { manifests, files, folders, .. } = surveyed;
         let Some(manifests) = manifests else {
@@ -254,7 +255,7 @@ impl JobLedger {
             return;
         };
         for (id, names) in manifests {
-            // It may have been subsumed meanwhile; then nothing needs them on its account.
+            // The checkpoint may have been subsumed meanwhile; then it holds no references.
             if self.retained.contains(&id) {
                 names.iter().for_each(|name| self.registry.need(name, id));
             }
@@ -271,8 +272,8 @@ impl JobLedger {
         self.settle(actions);
     }
 
-    /// Deletes what was there and nobody needs, once nothing is under way: what is being written is not known before it is
-    /// handed in.
+    /// Deletes unreferenced surveyed files once no snapshot is pending: files being written are unknown until
+    /// acknowledged.
     fn settle(&mut self, actions: &mut Vec<Action>) {
         if !self.pending.is_empty() || self.unsettled.is_empty() {
             return;
@@ -285,7 +286,7 @@ impl JobLedger {
         }
     }
 
-    /// What could not be deleted.
+    /// Records failed deletions.
     pub(super) fn not_deleted(&mut self, failed: Deletion) {
         let kept = &mut self.failed_deletions;
         kept.files.extend(failed.files);
@@ -295,7 +296,7 @@ impl JobLedger {
         kept.trees.truncate(RETRIED_MAX);
     }
 
-    /// What has come due.
+    /// Runs the work that is due.
     pub(super) fn tick(
         &mut self,
         record: &JobRecord,
@@ -328,7 +329,7 @@ impl JobLedger {
             return;
         }
         if record.placements().any(|place| is_away(place.slot.worker)) {
-            // Its tasks would not hear of it.
+            // The tasks would not receive the trigger.
             self.trigger.postpone(now.clock_ms);
         } else {
             self.trigger.asked = true;
@@ -348,22 +349,22 @@ impl JobLedger {
     }
 
     fn begins_ms(&self) -> Option<u64> {
-        // The user's are barriers under way like any others.
+        // User-triggered snapshots count as pending too.
         self.trigger.next_ms(&self.settings, self.pending.len())
     }
 
-    /// A snapshot, task by task, if it is remembered.
+    /// Per-task details of a snapshot, if still kept.
     pub(super) fn details(&self, id: u64) -> Option<&CheckpointDetails> {
         let pending = self.pending.get(&id).map(|pending| &pending.details);
         pending.or_else(|| self.ended.iter().find(|one| one.id == id))
     }
 
-    /// How far the one under way is.
+    /// The progress of a pending snapshot.
     pub(super) fn stats(&self, id: u64) -> Option<CheckpointStats> {
         self.pending.get(&id).map(|pending| pending.stats)
     }
 
-    /// All have handed in: the manifest is written.
+    /// Writes the manifest once all tasks have acknowledged.
     fn advance(&mut self, id: u64, _: Now, actions: &mut Vec<Action>) {
         let Some(pending) = self.pending.get_mut(&id) else { return };
         if pending.stage == Stage::Collecting && pending.is_whole() {
@@ -397,14 +398,14 @@ impl JobLedger {
         }));
     }
 
-    /// One is complete or given up, for all coordinators.
+    /// Handles the committed completion or abort of a snapshot.
     fn end(&mut self, id: u64, completed: bool, now: Now, actions: &mut Vec<Action>) {
         let Some(pending) = self.pending.remove(&id) else { return };
         let finished: BTreeSet<_> = pending.finished().collect();
         self.trigger.ended(completed, |attempt| finished.contains(&attempt.task), now.clock_ms);
         if !completed {
             if pending.kind.is_savepoint() {
-                // Its folder was made for it, and holds nothing else.
+                // The folder was created for this snapshot and holds nothing else.
                 let trees = vec![pending.folder.clone()];
                 actions.push(Action::Delete(Deletion { job: Some(self.job), trees, ..Deletion::default() }));
             } else {
@@ -417,7 +418,7 @@ impl JobLedger {
         }
     }
 
-    /// A checkpoint is no more: its folder goes, and what it alone needed.
+    /// Deletes a checkpoint's folder and the files that only it references.
     fn discard(&mut self, id: u64, actions: &mut Vec<Action>) {
         let unneeded = self.registry.release(id);
         let mut deletion = std::mem::take(&mut self.failed_deletions);
@@ -429,13 +430,13 @@ impl JobLedger {
         actions.push(Action::Delete(deletion));
     }
 
-    /// The snapshot that the job has claimed is no more, and so is what it alone needed.
+    /// Deletes the claimed snapshot and the files that only it references.
     fn discard_claimed(&mut self, folder: String, actions: &mut Vec<Action>) {
         let claimed = Some(Box::new(ClaimedSnapshot { folder }));
         actions.push(Action::Delete(Deletion { job: Some(self.job), claimed, ..Deletion::default() }));
     }
 
-    /// A part of a snapshot that has ended: what it alone needed is of no use.
+    /// Deletes the files that only a late part of an ended snapshot references.
     fn drop_stale(&self, checkpoint: u64, part: &TaskSnapshot, actions: &mut Vec<Action>) {
         if self.retained.contains(&checkpoint) || self.pending.contains_key(&checkpoint) {
             return;
@@ -447,7 +448,7 @@ impl JobLedger {
                     deletion.files.push(self.shared_file(name));
                 }
                 Some(_) => {}
-                // Of a savepoint it may be; that has a folder of another name, which stays as it is.
+                // The part may be a savepoint's, whose folder has another name and is untouched.
                 None if !file.path.contains("..") => {
                     deletion.files.push(format!("{}/{}", self.own_folder(checkpoint), file.path));
                 }

@@ -16,7 +16,7 @@ use crate::machine::{
     CheckpointRequest, CheckpointStats, ClusterState, Event, JobRecord, OperationId, Purpose,
 };
 
-/// Snapshots under way of all jobs that are not over, as long as this coordinator leads.
+/// The pending snapshots of all active jobs, while this coordinator leads.
 #[derive(Debug)]
 pub struct Ledger {
     places: Places,
@@ -26,7 +26,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Of a coordinator that does not lead yet.
+    /// The ledger of a coordinator that does not lead yet.
     pub fn new(places: Places) -> Self {
         Ledger { places, jobs: BTreeMap::new(), actions: Vec::new(), deletions_failed: 0 }
     }
@@ -36,22 +36,22 @@ impl Ledger {
         &self.places
     }
 
-    /// What is to be done, in order.
+    /// Takes the actions to perform, in order.
     pub fn take_actions(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.actions)
     }
 
-    /// The coordinator leads no longer.
+    /// Called on losing leadership.
     pub fn clear(&mut self) {
         self.jobs.clear();
         self.actions.clear();
     }
 
-    /// The coordinator begins to lead: what was under way is given up, since nobody knows what was handed in.
+    /// Called on gaining leadership. Aborts pending snapshots, since their acknowledgements are lost.
     pub fn take_over(&mut self, state: &ClusterState, now: Now) {
         self.clear();
         for record in state.jobs().filter(|job| !job.state().is_terminal()) {
-            // The last first: none is to begin because those before it have ended.
+            // Newest first, so that aborting one does not start a queued one.
             for pending in record.checkpoints().pending().rev() {
                 self.actions.push(Action::Propose(Event::CheckpointFailed {
                     job: record.id(),
@@ -92,28 +92,28 @@ impl Ledger {
         ledger.look(record, now, actions);
     }
 
-    /// A request has been applied, whatever came of it.
+    /// A request has been applied, whatever its outcome.
     pub fn answered(&mut self, job: JobId) {
         if let Some(ledger) = self.jobs.get_mut(&job) {
             ledger.trigger.asked = false;
         }
     }
 
-    /// A task has handed in its part of a snapshot.
+    /// A task has reported its part of a snapshot.
     pub fn part(&mut self, report: SnapshotReport, now: Now) {
         if let Some(ledger) = self.jobs.get_mut(&report.job) {
             ledger.part(report, now, &mut self.actions);
         }
     }
 
-    /// A task has handed in its part of all snapshots to come, behind those up to `handed_in`; it is yet to be committed.
+    /// A task has sent its final part, for all snapshots after `handed_in`; it is not committed yet.
     pub fn last_comes(&mut self, job: JobId, attempt: AttemptId, handed_in: u64) {
         if let Some(ledger) = self.jobs.get_mut(&job) {
             ledger.last_comes(attempt, handed_in);
         }
     }
 
-    /// A task has handed in its part of all snapshots to come, and that is committed.
+    /// A task's final part, for all future snapshots, is committed.
     pub fn last(&mut self, job: JobId, attempt: AttemptId, part: &Arc<TaskSnapshot>, now: Now) {
         if let Some(ledger) = self.jobs.get_mut(&job) {
             ledger.last(attempt, part, now, &mut self.actions);
@@ -128,21 +128,21 @@ impl Ledger {
         }
     }
 
-    /// The manifest of a snapshot is stored, in so many bytes, or cannot be.
+    /// Handles the result of storing a manifest: its size in bytes, or an error.
     pub fn stored(&mut self, job: JobId, checkpoint: u64, result: Result<u64, String>, now: Now) {
         if let Some(ledger) = self.jobs.get_mut(&job) {
             ledger.stored(checkpoint, result, now, &mut self.actions);
         }
     }
 
-    /// What the leader before has left. Where it could not be seen, it is looked at again after a while.
+    /// Handles a survey of the previous leader's files. A failed survey is retried after a delay.
     pub fn surveyed(&mut self, record: &JobRecord, surveyed: Surveyed, now: Now) {
         if let Some(ledger) = self.jobs.get_mut(&record.id()) {
             ledger.surveyed(surveyed, record.checkpoints().last_id(), now, &mut self.actions);
         }
     }
 
-    /// What could not be deleted: it is tried again with the next deletion of the job.
+    /// Records a failed deletion, to retry with the job's next one.
     pub fn not_deleted(&mut self, failed: Deletion) {
         self.deletions_failed +=
             (failed.files.len() + failed.trees.len() + usize::from(failed.claimed.is_some())) as u64;
@@ -151,20 +151,20 @@ impl Ledger {
         }
     }
 
-    /// The snapshot that a job has claimed is deleted. Of a job that is over nobody will ask.
+    /// Records that a job's claimed snapshot is deleted; unnecessary if the job has ended.
     pub fn claim_ended(&mut self, job: JobId, now: Now) {
         if self.jobs.contains_key(&job) {
             self.actions.push(Action::Propose(Event::ClaimEnded { job, at_ms: now.wall_ms }));
         }
     }
 
-    /// Files and folders that could not be deleted, each time it was tried.
+    /// Files and folders that could not be deleted, counting each attempt.
     pub fn deletions_failed(&self) -> u64 {
         self.deletions_failed
     }
 
-    /// What has come due. `is_away`: whether a worker has yet to return to this leader, or is behind with its orders; nothing begins
-    /// without it.
+    /// Runs the work that is due. `is_away`: whether a worker has yet to reconnect to this leader, or has a
+    /// backlog of orders; no snapshot starts without it.
     pub fn tick(&mut self, state: &ClusterState, now: Now, is_away: impl Fn(WorkerId) -> bool) {
         for (job, ledger) in &mut self.jobs {
             if ledger.next_due_ms().is_some_and(|due_ms| due_ms <= now.clock_ms)
@@ -175,22 +175,22 @@ impl Ledger {
         }
     }
 
-    /// When [`Ledger::tick`] has something to do, by the clock that never goes back.
+    /// When [`Ledger::tick`] is next due, in monotonic time.
     pub fn next_due_ms(&self) -> Option<u64> {
         self.jobs.values().filter_map(JobLedger::next_due_ms).min()
     }
 
-    /// A snapshot, task by task, if this leader has taken it and it is one of the latest.
+    /// Per-task details of a recent snapshot taken by this leader.
     pub fn details(&self, job: JobId, checkpoint: u64) -> Option<&CheckpointDetails> {
         self.jobs.get(&job)?.details(checkpoint)
     }
 
-    /// How far a snapshot under way is.
+    /// The progress of a pending snapshot.
     pub fn stats(&self, job: JobId, checkpoint: u64) -> Option<CheckpointStats> {
         self.jobs.get(&job)?.stats(checkpoint)
     }
 
-    /// A user's request as the job's settings want it. An error says what is missing.
+    /// Builds a user's request from the job's settings. An error says what is missing.
     pub fn user_request(
         &self,
         record: &JobRecord,

@@ -1,16 +1,17 @@
-//! The ledger of snapshots that are under way: when they begin, who has handed in, what is deleted.
+//! The ledger of pending snapshots: triggering, acknowledgements and cleanup.
 //!
-//! What outlives a leader is in the [machine](crate::machine): that a snapshot was begun, is complete, was given up. What is
-//! here belongs to the leader alone: parts, deadlines, files. A leader that takes over gives up what was pending, and learns from
-//! the manifests which files the retained checkpoints share.
-//! Who may call it: [`crate::service`]. What must never happen here: a file of a savepoint that is complete, or of a snapshot that
-//! is not the job's, is deleted; a wait inside the loop of the service for a disk.
+//! State that outlives a leader is in the [machine](crate::machine): that a snapshot was triggered, completed
+//! or aborted. The state here is leader-local: parts, deadlines, files. A new leader aborts pending
+//! snapshots, and learns from the manifests which files the retained checkpoints share. Who may call it:
+//! [`crate::service`]. What must never happen here: deleting a file of a completed savepoint, or of a
+//! snapshot that the job does not own; blocking the service loop on a disk.
 //!
-//! * [`ledger`]: [`Ledger`], decisions without I/O: what is told goes in, [`Action`]s ([`action`]) come out; `job`: of one job; `trigger`:
-//!   when the next is due; `request`: what the job wants of it
-//! * `pending`: a snapshot that is being taken; [`registry`]: files that checkpoints share; [`details`]: what people ask for
-//! * [`keeper`]: the threads that write manifests and delete files; `claimed`: snapshots of other jobs that go; [`places`]: where
-//!   snapshots go
+//! * [`ledger`]: [`Ledger`], decisions without I/O: reports go in, [`Action`]s ([`action`]) come out; `job`:
+//!   one job's ledger; `trigger`: when the next checkpoint is due; `request`: its parameters
+//! * `pending`: a snapshot in progress; [`registry`]: files that checkpoints share; [`details`]: per-task
+//!   details for users
+//! * [`keeper`]: the threads that write manifests and delete files; `claimed`: deleting claimed snapshots;
+//!   [`places`]: snapshot locations
 
 pub mod action;
 mod claimed;

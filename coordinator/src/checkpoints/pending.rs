@@ -11,14 +11,14 @@ use super::action::Now;
 use super::details::{CheckpointDetails, PartDetails};
 use crate::machine::{CheckpointRecord, CheckpointStats, JobRecord};
 
-/// How far it is.
+/// The progress of a pending snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Tasks have yet to hand in.
+    /// Waiting for acknowledgements.
     Collecting,
     /// The manifest is being written.
     Storing,
-    /// Its end is on its way into the log.
+    /// The outcome is being committed to the log.
     Ending,
 }
 
@@ -29,13 +29,13 @@ pub(super) struct Pending {
     pub(super) kind: SnapshotKind,
     pub(super) folder: String,
     pub(super) deadline_ms: u64,
-    /// Whether it has yet to begin, since others are being taken.
+    /// Whether the snapshot is queued behind others.
     pub(super) awaits_its_turn: bool,
     pub(super) stage: Stage,
     pub(super) stats: CheckpointStats,
     pub(super) details: CheckpointDetails,
     waiting: BTreeSet<AttemptId>,
-    /// Those of them whose last part does not stand for one in this.
+    /// Awaited tasks whose final part does not apply to this snapshot.
     with_own_part: BTreeSet<AttemptId>,
     parts: BTreeMap<TaskId, Arc<TaskSnapshot>>,
     graph: Arc<JobGraph>,
@@ -43,8 +43,8 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    /// One that the machine has just begun: tasks that run have to hand in, those that have handed in their last part did so
-    /// before.
+    /// Tracks a snapshot that the machine has just triggered. Running tasks must acknowledge, unless they
+    /// have sent their final part.
     pub(super) fn new(job: &JobRecord, record: &CheckpointRecord, deadline_ms: u64) -> Self {
         let mut pending = Pending {
             id: record.id,
@@ -62,7 +62,7 @@ impl Pending {
             triggered_ms: record.triggered_ms,
         };
         for task in job.vertices().iter().flat_map(|vertex| vertex.tasks()) {
-            // Its end may not be known yet; it answers no order any more.
+            // The task may not be reported finished yet, but answers no more orders.
             if let Some(last) = task.last_snapshot() {
                 pending.stats.acknowledged += 1;
                 pending.stats.state_bytes += last.times.state_bytes;
@@ -74,7 +74,7 @@ impl Pending {
         pending
     }
 
-    /// Takes a task's part. False: it is not waited for.
+    /// Accepts a task's part. Returns false if it is not expected.
     pub(super) fn take(&mut self, attempt: AttemptId, part: Arc<TaskSnapshot>, now: Now) -> bool {
         if part.task != attempt.task || !self.waiting.remove(&attempt) {
             return false;
@@ -101,14 +101,14 @@ impl Pending {
         self.waiting.contains(&attempt)
     }
 
-    /// The task hands in a part of its own, whatever else is heard of it.
+    /// Expects the task's own part for this snapshot, whatever else it reports.
     pub(super) fn expect_own_part(&mut self, attempt: AttemptId) {
         if self.waits_for(attempt) {
             self.with_own_part.insert(attempt);
         }
     }
 
-    /// Whether the last part of a task stands for the one that is waited for.
+    /// Whether the task's final part can replace the awaited one.
     pub(super) fn waits_for_last(&self, attempt: AttemptId) -> bool {
         self.waits_for(attempt) && !self.with_own_part.contains(&attempt)
     }
@@ -117,7 +117,7 @@ impl Pending {
         self.waiting.is_empty()
     }
 
-    /// Tasks that have yet to hand in, in words; no more than a few.
+    /// Names a few of the tasks that have yet to acknowledge.
     pub(super) fn missing(&self) -> String {
         let name = |attempt: &AttemptId| {
             let vertex = self.graph.vertex(attempt.task.vertex);
@@ -131,12 +131,12 @@ impl Pending {
         names.join(", ")
     }
 
-    /// The tasks that had finished when they handed in.
+    /// The tasks that had finished when they acknowledged.
     pub(super) fn finished(&self) -> impl Iterator<Item = TaskId> {
         self.parts.values().filter(|part| part.finished).map(|part| part.task)
     }
 
-    /// All of it as the file that makes it a snapshot.
+    /// Builds the snapshot's manifest.
     pub(super) fn manifest(&self, job: JobId) -> Manifest {
         let vertices = self.graph.vertices.iter().map(|vertex| ManifestVertex {
             vertex: vertex.id,

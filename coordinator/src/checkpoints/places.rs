@@ -5,7 +5,7 @@ use flott_schema::ids::JobId;
 use flott_schema::job::CheckpointSettings;
 use flott_storage::Storage;
 
-/// Where the snapshots of jobs go that do not say so themselves.
+/// Default snapshot locations, for jobs that configure none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Places {
     /// Path or URI of the folder for checkpoints.
@@ -18,7 +18,8 @@ impl Places {
         format!("{}/{job}", whole(settings.directory.as_deref().unwrap_or(&self.checkpoints)))
     }
 
-    /// The folder of a savepoint: a new one below `target`, or below what the job says. `random` is a number of 48 bits.
+    /// A new savepoint folder under `target`, or under the job's configured folder. `random` is a 48-bit
+    /// number.
     pub fn of_savepoint(
         &self,
         job: JobId,
@@ -39,7 +40,8 @@ impl Places {
     }
 }
 
-/// The folder in words that mean the same in every process: a relative path counts from the folder of the coordinator.
+/// Resolves a relative path against the coordinator's working directory, so that it means the same in every
+/// process.
 fn whole(folder: &str) -> String {
     let is_path = !folder.contains("://") && !folder.starts_with("file:");
     let whole = std::path::absolute(folder).ok().filter(|_| is_path).map(|path| path.display().to_string());

@@ -1,31 +1,31 @@
-//! Files that the checkpoints of a job share, and which of them still need each.
+//! Tracks which of a job's checkpoints reference each shared file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flott_schema::snapshot::TaskSnapshot;
 
-/// How a manifest names the folder that checkpoints share.
+/// The path prefix of shared files in a manifest.
 const SHARED: &str = "../shared/";
 
-/// The shared files of a job by name, each with the checkpoints, complete or under way, that need it. A file that nobody needs is
-/// forgotten and can be deleted; its name is never given to another file.
+/// A job's shared files by name, each with the completed or pending checkpoints that reference it. An
+/// unreferenced file is dropped and can be deleted; its name is never reused.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Registry {
     needed: BTreeMap<String, BTreeSet<u64>>,
 }
 
-/// The name of a file in the shared folder; nothing for a path that leads elsewhere.
+/// The name of a file in the shared folder; `None` for any other path.
 pub fn shared_name(path: &str) -> Option<&str> {
     path.strip_prefix(SHARED).filter(|name| !name.is_empty() && !name.contains('/'))
 }
 
-/// The shared files that a task's part names.
+/// The shared files that a task's part references.
 pub fn shared_names(part: &TaskSnapshot) -> impl Iterator<Item = &str> {
     part.files().filter_map(|file| shared_name(&file.path))
 }
 
 impl Registry {
-    /// A checkpoint needs a file.
+    /// Records that a checkpoint references a file.
     pub fn need(&mut self, name: &str, checkpoint: u64) {
         match self.needed.get_mut(name) {
             Some(checkpoints) => {
@@ -37,7 +37,7 @@ impl Registry {
         }
     }
 
-    /// A checkpoint is no more. Gives the files that nobody needs any longer.
+    /// Drops a checkpoint's references. Returns the files left unreferenced.
     pub fn release(&mut self, checkpoint: u64) -> Vec<String> {
         let mut unneeded = Vec::new();
         self.needed.retain(|name, checkpoints| {
@@ -55,7 +55,7 @@ impl Registry {
         self.needed.contains_key(name)
     }
 
-    /// Files that are needed.
+    /// The number of referenced files.
     pub fn len(&self) -> usize {
         self.needed.len()
     }

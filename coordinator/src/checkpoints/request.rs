@@ -1,4 +1,4 @@
-//! What a job wants of a snapshot.
+//! Builds snapshot requests from a job's settings.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ use flott_schema::snapshot::{Alignment, SnapshotKind};
 
 use crate::machine::{CheckpointRequest, Purpose};
 
-/// A request for a checkpoint as the settings of the job want it. `folder`: that of all its checkpoints, or of the savepoint.
+/// Builds a checkpoint request from the job's settings. `folder`: the job's checkpoint folder, or the
+/// savepoint's folder.
 pub fn checkpoint_request(
     settings: &CheckpointSettings,
     kind: SnapshotKind,

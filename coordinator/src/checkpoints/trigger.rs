@@ -8,31 +8,31 @@ use flott_schema::job::CheckpointSettings;
 
 use crate::machine::{JobRecord, JobState};
 
-/// How long after a failure tasks that wait for a snapshot get the next one.
+/// The retry delay after a failure, if tasks are waiting for a snapshot.
 const WANTED_AGAIN_MS: u64 = 1_000;
 
-/// How long to wait for workers that have yet to return before looking again.
+/// The poll interval while workers have yet to reconnect.
 const POSTPONED_MS: u64 = 50;
 
-/// The times of a job's checkpoints. All of them are milliseconds of a clock that never goes back.
+/// A job's checkpoint schedule. All times are monotonic milliseconds.
 #[derive(Debug, Default)]
 pub(super) struct Trigger {
-    /// Whether a snapshot can be begun now.
+    /// Whether a snapshot can start now.
     possible: bool,
-    /// Whether those of the interval can.
+    /// Whether periodic checkpoints can start.
     periodic: bool,
-    /// When the next one of the interval is due; nothing while the job is not up.
+    /// When the next periodic checkpoint is due; `None` while the job is not running.
     due_ms: Option<u64>,
-    /// The end of the last one, and of the last that failed.
+    /// End times of the last snapshot, and of the last failed one.
     ended_ms: Option<u64>,
     failed_ms: Option<u64>,
-    /// Tasks that have ended but for what they have to commit.
+    /// Tasks that have finished except for their commits.
     wanting: BTreeSet<AttemptId>,
-    /// Whether no task is left that gives barriers or is about to.
+    /// Whether no task is left that emits barriers or is about to.
     sources_ended: bool,
-    /// Nothing begins before.
+    /// No checkpoint starts before this time.
     not_before_ms: u64,
-    /// Whether one is on its way into the log.
+    /// Whether a trigger is being committed to the log.
     pub(super) asked: bool,
 }
 
@@ -76,17 +76,17 @@ impl Trigger {
         self.look_at_sources(job);
     }
 
-    /// It cannot begin yet: looks again after a moment.
+    /// The checkpoint cannot start yet: retries shortly.
     pub(super) fn postpone(&mut self, now_ms: u64) {
         self.not_before_ms = now_ms.saturating_add(POSTPONED_MS);
     }
 
-    /// One has begun.
+    /// Records the start of a snapshot.
     pub(super) fn began(&mut self, settings: &CheckpointSettings, now_ms: u64) {
         self.due_ms = settings.interval_ms.map(|interval_ms| now_ms.saturating_add(interval_ms));
     }
 
-    /// One has ended; of these tasks it holds the last word, if it is complete.
+    /// Records the end of a snapshot. If completed, it holds the final state of the `served` tasks.
     pub(super) fn ended(&mut self, completed: bool, served: impl Fn(AttemptId) -> bool, now_ms: u64) {
         self.ended_ms = Some(now_ms);
         self.failed_ms = if completed { None } else { Some(now_ms) };
@@ -95,7 +95,7 @@ impl Trigger {
         }
     }
 
-    /// When the next one is to begin, `pending` being under way; nothing while that cannot be told.
+    /// When the next checkpoint should start, with `pending` in progress; `None` while unknown.
     pub(super) fn next_ms(&self, settings: &CheckpointSettings, pending: usize) -> Option<u64> {
         if self.asked || !self.possible {
             return None;

@@ -1,9 +1,10 @@
-//! Whether a coordinator may still decide: not after another cluster has gone on from its copies.
+//! Fences off a coordinator once another cluster has recovered from its copies.
 //!
-//! A leader that is cut off does not hear of its successor, and workers that are cut off with it obey it. So both leave a sign in the storage
-//! before they look for the other's: the old leader stores the manifest of a checkpoint, and looks for a copy of a successor before it
-//! tells anybody that the checkpoint is complete; the successor stores a copy of its own, and looks for manifests. Whatever comes first,
-//! either the old one ends or the new one goes on from that checkpoint, and nothing that a sink has committed is processed again.
+//! A partitioned leader does not learn of its successor, and workers on its side still obey it. So each
+//! writes to the storage before checking for the other's write: the old leader stores a checkpoint's
+//! manifest, then checks for a successor's copy before announcing completion; the successor stores its own
+//! copy, then lists manifests. In any order, either the old leader stops or the new one resumes from that
+//! checkpoint, so nothing that a sink has committed is reprocessed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,23 +16,24 @@ use tokio::time::timeout;
 
 use super::Copies;
 
-/// What the parts of a coordinator tell each other of its copies. Clones share it. By default there are none, and no successor.
+/// The status of a coordinator's copies, shared by its components through clones. The default has no copies
+/// and no successor.
 #[derive(Clone, Debug, Default)]
 pub struct Fence(Option<Arc<Shared>>);
 
 #[derive(Debug)]
 struct Shared {
     copies: Copies,
-    /// The term in which it leads, or has led last.
+    /// The coordinator's current or last term as leader.
     term: AtomicU64,
-    /// Somebody has seen a successor.
+    /// Notified when a successor is detected.
     seen: Notify,
-    /// Entries of the log that are in a copy.
+    /// Log entries covered by a copy.
     copied: watch::Sender<u64>,
 }
 
 impl Fence {
-    /// Of the coordinator that keeps `copies`.
+    /// The fence of the coordinator that keeps `copies`.
     pub fn of(copies: Option<Copies>) -> Self {
         let shared = |copies| Shared {
             copies,
@@ -42,14 +44,14 @@ impl Fence {
         Fence(copies.map(|copies| Arc::new(shared(copies))))
     }
 
-    /// It begins to lead.
+    /// Called on gaining leadership.
     pub(crate) fn lead(&self, term: u64) {
         if let Some(shared) = &self.0 {
             shared.term.store(term, Ordering::SeqCst);
         }
     }
 
-    /// Whether another cluster has gone on from the copies. May block.
+    /// Whether another cluster has recovered from the copies. May block.
     pub(crate) fn is_passed(&self) -> Result<bool> {
         let Some(shared) = &self.0 else { return Ok(false) };
         let is_passed = shared.copies.have_successor(shared.term.load(Ordering::SeqCst))?;
@@ -59,7 +61,7 @@ impl Fence {
         Ok(is_passed)
     }
 
-    /// Waits until somebody has seen a successor.
+    /// Waits until a successor is detected.
     pub(super) async fn seen(&self) {
         match &self.0 {
             Some(shared) => shared.seen.notified().await,
@@ -73,11 +75,11 @@ impl Fence {
         }
     }
 
-    /// Waits until so many entries of the log are in a copy, and not for longer than `patience`.
+    /// Waits up to `patience` until a copy covers `entries` log entries.
     pub(crate) async fn copied(&self, entries: u64, patience: Duration) {
         let Some(shared) = &self.0 else { return };
         let mut copied = shared.copied.subscribe();
-        // Who copies may be asleep.
+        // Wake the copying task.
         shared.seen.notify_one();
         if timeout(patience, copied.wait_for(|copied| *copied >= entries)).await.is_err() {
             tracing::warn!(

@@ -1,4 +1,4 @@
-//! The leader's part: the state goes to the storage soon after it has changed.
+//! The leader's side: copies the state to storage soon after each change.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -17,40 +17,41 @@ use crate::machine::persist::encode_state;
 use crate::programs::Programs;
 use crate::service::{CoordinatorError, Handle};
 
-/// Time between two copies at least.
+/// The minimum interval between copies.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A copy may take this part of the time at most: a slow storage gets fewer.
+/// Copying takes at most `1 / SHARE` of the time, so slow storage gets fewer copies.
 const SHARE: u32 = 10;
-/// How often it is looked for a successor while nothing changes, and how soon what has failed is tried again.
+/// The interval for successor checks while nothing changes, and for retries.
 const WATCH: Duration = Duration::from_secs(5);
-/// Older copies that stay beside the newest, in case that is damaged.
+/// Older copies kept in case the newest is corrupt.
 const OLDER_KEPT: usize = 1;
 
 /// What this coordinator has copied since it began to lead.
 #[derive(Debug, Default)]
 struct Kept {
     place: Option<CopyId>,
-    /// When it was last looked for a successor.
+    /// The time of the last successor check.
     looked: Option<Instant>,
-    /// Programs that are there; nothing: it is yet to be seen.
+    /// The programs in storage; `None` until listed.
     programs: Option<BTreeSet<ProgramDigest>>,
     is_failing: bool,
 }
 
-/// What came of a copy.
+/// The outcome of writing a copy.
 #[derive(Debug, PartialEq, Eq)]
 enum Written {
     Done,
-    /// A program is still on its way to this coordinator: the copy is to be repeated.
+    /// This coordinator has not received a program yet: the copy must be repeated.
     WithoutProgram,
-    /// Another coordinator of the group leads by now.
+    /// Another coordinator of the group now leads.
     Overtaken,
-    /// Another cluster has gone on from the copies.
+    /// Another cluster has recovered from the copies.
     Passed,
 }
 
 impl Copies {
-    /// Keeps copies while this coordinator leads, until it has stopped. Where another cluster has gone on from them, it is stopped.
+    /// Writes copies whenever this coordinator leads, until it stops. Stops the coordinator if another
+    /// cluster has recovered from them.
     pub async fn keep(self, fence: Fence, handle: Handle, group: Group, programs: Programs) {
         let mut roles = handle.watch_role();
         let mut kept = Kept::default();
@@ -79,7 +80,8 @@ impl Copies {
         }
     }
 
-    /// Copies what is new, or looks for a successor; gives the time until the next turn, or ends with a successor.
+    /// Copies new state or checks for a successor. Returns the delay until the next round, or breaks on a
+    /// successor.
     async fn turn(
         &self,
         term: u64,
@@ -104,7 +106,7 @@ impl Copies {
                 ControlFlow::Continue(PAUSE)
             };
         }
-        // Read after its place, so that nothing up to there is missing.
+        // Read the state after its log position, so that it covers everything up to there.
         let state = match handle.read("a copy of the metadata", ClusterState::clone).await {
             Ok(state) => state,
             Err(CoordinatorError::Stopped) => return ControlFlow::Continue(Duration::ZERO),
@@ -138,7 +140,8 @@ impl Copies {
         ControlFlow::Continue(pause)
     }
 
-    /// Writes a copy, after the programs that it names. `known`: programs that are there. `leader`: id and address of this coordinator.
+    /// Writes a copy, after the programs that it references. `known`: programs already stored. `leader`: id
+    /// and address of this coordinator.
     fn write(
         &self,
         place: CopyId,
@@ -162,7 +165,7 @@ impl Copies {
         }
         let known = match known {
             Some(known) => known,
-            // Leaders before may have left some that nobody needs.
+            // Earlier leaders may have left unused programs.
             None => {
                 known.insert(entries_of(&shelf)?.iter().filter_map(|entry| entry.name.parse().ok()).collect())
             }
@@ -180,7 +183,7 @@ impl Copies {
             known.insert(*digest);
         }
         folder.put_atomic(&place.to_string(), &seal(KEY, &encode_state(state)?))?;
-        // Programs may have taken minutes: what a successor needs is not this one's to delete.
+        // The uploads may have taken minutes: do not delete what a successor needs.
         if self.list()?.last() != Some(&place) {
             return Ok(Written::Overtaken);
         }

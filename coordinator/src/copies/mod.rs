@@ -1,14 +1,15 @@
-//! The copy of the metadata in the checkpoint storage (`high-availability.storageDir`): a cluster whose coordinators have lost all their
-//! disks goes on from it.
+//! The copy of the metadata in the checkpoint storage (`high-availability.storageDir`): a cluster whose
+//! coordinators have lost all their disks recovers from it.
 //!
-//! [`Copies`] is the folder; [`Copies::keep`] has the leader write the state there soon after each change, and the programs before it;
-//! [`Copies::recover`] makes a state of the newest copy and of the checkpoints that stand beside the jobs; [`Fence`] keeps a leader of
-//! before from deciding. Who may call it: what starts a coordinator, and the threads that write manifests and delete files. What must
-//! never happen here: a copy of an older leader that takes the place of a newer one's.
+//! [`Copies`] is the folder; in [`Copies::keep`] the leader writes the programs and then the state there soon
+//! after each change; [`Copies::recover`] rebuilds the state from the newest copy and the jobs' stored
+//! checkpoints; [`Fence`] fences off a former leader. Who may call it: coordinator startup, and the threads
+//! that write manifests and delete files. What must never happen here: an older leader's copy superseding a
+//! newer leader's.
 //!
-//! Names: `metadata-TERM-ENTRIES`, both with 20 digits, so that the newest is the last one; `leader`, with the id and the address of who
-//! wrote it; `programs/SHA-256`; `checkpoints`, of jobs that name no folder. A copy is a checksum and the state in its stored form, as a
-//! record of the log.
+//! Names: `metadata-TERM-ENTRIES`, both with 20 digits, so that the newest sorts last; `leader`, with the
+//! writer's id and address; `programs/SHA-256`; `checkpoints`, for jobs that configure no folder. A copy is a
+//! checksum and the serialized state, like a log record.
 
 mod fence;
 mod keep;
@@ -25,16 +26,16 @@ use flott_storage::Storage;
 pub use fence::Fence;
 pub use recover::Recovered;
 
-/// How the name of a copy begins.
+/// The name prefix of a copy.
 const PREFIX: &str = "metadata-";
-/// The file that says who leads.
+/// The file that identifies the leader.
 const LEADER: &str = "leader";
-/// Bytes of a program that are read at once.
+/// The chunk size for reading a program.
 const PART_BYTES: u64 = 8 << 20;
-/// What takes part in the checksum of a copy.
+/// The key included in a copy's checksum.
 const KEY: &[u8] = b"metadata";
-/// Who goes on from a copy begins with a term of the next generation: the coordinators of before may have led in terms of which there is no
-/// copy. Elections are seconds apart, so they never get to the next one.
+/// Recovery from a copy starts with a term of the next generation: the old coordinators may have led in terms
+/// that no copy records. Elections are seconds apart, so they never reach the next generation.
 const TERMS_OF_GENERATION: u64 = 1 << 24;
 
 /// The folder of a cluster's copies.
@@ -43,7 +44,7 @@ pub struct Copies {
     folder: String,
 }
 
-/// The place of a copy among the others.
+/// Identifies and orders copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct CopyId {
     term: u64,
@@ -62,27 +63,28 @@ impl CopyId {
         Some(CopyId { term: term.parse().ok()?, entries: entries.parse().ok()? })
     }
 
-    /// Whether another cluster than that of `term` has written it, and has gone on from its copies.
+    /// Whether this copy was written by a successor of the cluster of `term`.
     fn succeeds(&self, term: u64) -> bool {
         self.term / TERMS_OF_GENERATION > term / TERMS_OF_GENERATION
     }
 }
 
 impl Copies {
-    /// In the folder that `configuration` names; nothing: none are wanted.
+    /// Uses the folder in `configuration`; `None` if copies are disabled.
     pub fn of(configuration: &Configuration) -> Result<Option<Self>> {
         let Some(folder) = configuration.get(&options::HIGH_AVAILABILITY_STORAGE_DIR)? else {
             return Ok(None);
         };
         let cluster = configuration.get(&options::HIGH_AVAILABILITY_CLUSTER_ID)?;
         let folder = format!("{}/{}", folder.trim_end_matches('/'), cluster.trim_matches('/'));
-        // What is no folder is said at the start.
+        // Report an invalid folder at startup.
         let storage = Storage::open(&folder);
         let storage = storage.map_err(|error| error.at(options::HIGH_AVAILABILITY_STORAGE_DIR.key()))?;
         Ok(Some(Copies { folder: storage.uri().to_string() }))
     }
 
-    /// Where jobs that name no folder have their checkpoints: they must not be lost with the coordinators.
+    /// The checkpoint folder for jobs that configure none: checkpoints must survive the loss of the
+    /// coordinators.
     pub fn checkpoints(&self) -> String {
         format!("{}/checkpoints", self.folder)
     }
@@ -91,7 +93,7 @@ impl Copies {
         Storage::open(&format!("{}/programs", self.folder))
     }
 
-    /// A program, part by part; nothing: it is not there. May block.
+    /// Reads a program in chunks; `None` if it is missing. May block.
     pub(crate) fn program(
         &self,
         digest: ProgramDigest,
@@ -100,7 +102,7 @@ impl Copies {
         let Some(entry) = entries_of(&shelf)?.into_iter().find(|entry| entry.name == name) else {
             return Ok(None);
         };
-        // Its name says what it is: who takes it compares that.
+        // The name is the digest, which the receiver verifies.
         let file = SnapshotFile { path: name.clone(), name, size: entry.size, crc32c: 0 };
         let part = move |offset| {
             let length = PART_BYTES.min(file.size - offset);
@@ -114,12 +116,12 @@ impl Copies {
         self.list().map(|places| !places.is_empty())
     }
 
-    /// Whether another cluster has gone on from the copies since `term`. May block.
+    /// Whether another cluster has recovered from the copies since `term`. May block.
     pub(crate) fn have_successor(&self, term: u64) -> Result<bool> {
         self.list().map(|places| places.last().is_some_and(|newest| newest.succeeds(term)))
     }
 
-    /// Id and address of the coordinator that has led last, as far as it could say so. May block.
+    /// Id and address of the last recorded leader. May block.
     pub(crate) fn leader(&self) -> Result<Option<(u64, String)>> {
         let folder = Storage::open(&self.folder)?;
         if !folder.exists(LEADER)? {
@@ -135,7 +137,8 @@ impl Copies {
         Storage::open(&self.folder)?.put_atomic(LEADER, text.as_bytes()).map(drop)
     }
 
-    /// The cluster has ended for good: nobody is to go on from it. Checkpoints stay, as the jobs have wanted it. May block.
+    /// Removes the copies at final shutdown, so that no cluster recovers from them. Checkpoints stay, as the
+    /// jobs configured. May block.
     pub(crate) fn remove(&self) -> Result<()> {
         let folder = Storage::open(&self.folder)?;
         let copies: Vec<String> = self.list()?.iter().map(CopyId::to_string).collect();
@@ -150,7 +153,7 @@ impl Copies {
         }
     }
 
-    /// The copies that are there, the newest last.
+    /// Lists the copies, newest last.
     fn list(&self) -> Result<Vec<CopyId>> {
         let entries = entries_of(&Storage::open(&self.folder)?)?;
         let mut places: Vec<CopyId> = entries.iter().filter_map(|entry| CopyId::parse(&entry.name)).collect();
@@ -159,7 +162,7 @@ impl Copies {
     }
 }
 
-/// What stands in a folder, which need not be there.
+/// Lists a folder, which need not exist.
 pub(crate) fn entries_of(folder: &Storage) -> Result<Vec<flott_storage::Entry>> {
     match folder.list() {
         Err(error) if is_missing(&error) => Ok(Vec::new()),
@@ -167,7 +170,7 @@ pub(crate) fn entries_of(folder: &Storage) -> Result<Vec<flott_storage::Entry>> 
     }
 }
 
-/// Whether an error says that there is nothing.
+/// Whether an error means "not found".
 fn is_missing(error: &Error) -> bool {
     let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
     error.kind() == ErrorKind::Io && cause.is_some_and(|cause| cause.kind() == std::io::ErrorKind::NotFound)

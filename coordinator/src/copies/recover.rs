@@ -1,4 +1,4 @@
-//! A cluster that has nothing but its storage: the newest copy, and what the jobs have stored since.
+//! Recovers a cluster from storage alone: the newest copy, and the checkpoints stored since.
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,21 +13,21 @@ use crate::journal::raft::open_record;
 use crate::machine::persist::decode_state;
 use crate::machine::{ClusterState, FoundSnapshots, JobRecord};
 
-/// Two coordinators that go on from a copy at the same moment begin with different generations, mostly: the later one leads.
+/// Two coordinators that recover concurrently usually pick different generations: the later one leads.
 const GENERATIONS_APART_MAX: u64 = 16;
 
-/// A state to go on from.
+/// A recovered state.
 #[derive(Debug)]
 pub struct Recovered {
-    /// A term in which nobody has led.
+    /// An unused term.
     pub term: u64,
-    /// The state: all jobs are to start again, from the newest checkpoints that there are.
+    /// The state, in which all jobs restart from their newest checkpoints.
     pub state: ClusterState,
 }
 
 impl Copies {
-    /// Takes over from all coordinators that have written here, and gives what the newest copy that can be read says; nothing: there is none.
-    /// `id` is that of the coordinator. May block.
+    /// Takes over from all coordinators that have written here, and returns the state of the newest readable
+    /// copy; `None` if there is no copy. `id` is this coordinator's. May block.
     pub fn recover(&self, id: u64) -> Result<Option<Recovered>> {
         let places = self.list()?;
         let Some(newest) = places.last() else { return Ok(None) };
@@ -35,7 +35,7 @@ impl Copies {
         let (place, copy, mut state) = self.read_newest(&folder, &places)?;
         let generation = newest.term / TERMS_OF_GENERATION + 1 + id % GENERATIONS_APART_MAX;
         let term = generation.saturating_mul(TERMS_OF_GENERATION);
-        // The word to the others, see `fence`: before it is looked what they have stored.
+        // Announce the takeover before reading what the others have stored; see `fence`.
         let own = CopyId { term, entries: id };
         folder.put_atomic(&own.to_string(), &copy)?;
         let is_of_another = |it: &CopyId| it.term / TERMS_OF_GENERATION == generation && *it != own;
@@ -56,7 +56,7 @@ impl Copies {
         Ok(Some(Recovered { term, state }))
     }
 
-    /// The newest copy that is whole.
+    /// Reads the newest intact copy.
     fn read_newest(&self, folder: &Storage, places: &[CopyId]) -> Result<(CopyId, Vec<u8>, ClusterState)> {
         let mut failed = None;
         for place in places.iter().rev() {
@@ -66,7 +66,7 @@ impl Copies {
                     failed.get_or_insert(error);
                     continue;
                 }
-                // One that cannot be read now is not damaged: what it says must not be lost.
+                // A read error is not corruption: this copy's contents must not be lost.
                 copy => copy?,
             };
             let state = open_record(KEY, &copy, name).map_err(|error| error.into_error());
@@ -78,12 +78,13 @@ impl Copies {
                 }
             }
         }
-        // To begin with nothing would lose the jobs for good.
+        // Starting empty would lose the jobs permanently.
         Err(failed.unwrap_or_else(|| Error::internal("copies were listed and there are none")))
     }
 }
 
-/// What the storage has of a job: checkpoints that were completed after the copy was made are among it. Sinks may have committed with them.
+/// Finds a job's stored checkpoints, including those completed after the copy. Sinks may have committed with
+/// them.
 fn snapshots_of(record: &JobRecord, places: &Places) -> Result<FoundSnapshots> {
     let known = record.checkpoints().retained().next_back().and_then(|one| one.folder.rsplit_once('/'));
     let configured = || places.of_job(record.id(), &record.spec().settings.checkpoints);
@@ -92,11 +93,11 @@ fn snapshots_of(record: &JobRecord, places: &Places) -> Result<FoundSnapshots> {
     let folders = entries.iter().filter(|entry| entry.is_folder);
     let mut ids: Vec<u64> =
         folders.filter_map(|entry| entry.name.strip_prefix("chk-")?.parse().ok()).collect();
-    // No checkpoint has such a number.
+    // No real checkpoint has an id this high.
     ids.retain(|id| *id <= u64::MAX / 4);
     ids.sort_unstable();
     let mut found = FoundSnapshots { last_id: ids.last().copied().unwrap_or(0), ..FoundSnapshots::default() };
-    // A manifest is stored as a whole, when everything that it names is.
+    // A manifest is stored atomically, after all the files that it references.
     for id in ids.into_iter().rev() {
         if found.checkpoints.len() == record.retained_max() {
             break;

@@ -54,7 +54,7 @@ async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
     timeout(DEADLINE, asking).await.unwrap_or_else(|_| panic!("{what}: not in time"));
 }
 
-/// A checkpoint that was completed when nobody could write a copy any more.
+/// Stores a checkpoint that completed after the last copy could be written.
 fn store_checkpoint(folder: &str, id: u64) {
     let storage = Storage::open(&format!("{folder}/{JOB}/chk-{id}")).unwrap();
     storage.create().unwrap();
@@ -100,7 +100,7 @@ async fn a_cluster_without_its_disks_goes_on_from_the_copy_and_the_old_one_ends(
     store_checkpoint(&checkpoints, 12);
     std::fs::create_dir(folder.path().join(format!("checkpoints/{JOB}/chk-13"))).unwrap();
 
-    // It is still there, and out of reach.
+    // The first coordinator is still running, but unreachable.
     std::fs::remove_file(folder.path().join("storage/default/leader")).unwrap();
     let second = start(&folder, "second").await;
     assert!(second.handle().role().term().unwrap() > term + 1_000);
@@ -109,14 +109,14 @@ async fn a_cluster_without_its_disks_goes_on_from_the_copy_and_the_old_one_ends(
     assert_eq!(retained, [(12, format!("{checkpoints}/{JOB}/chk-12"))]);
     assert!(record.checkpoints().last_id() > 1_000, "{record:?}");
     until("the program", async || second.library().files().contains(digest)).await;
-    // Whatever it wants to note now, it finds its successor.
+    // On its next write, the first coordinator detects its successor.
     first.handle().cancel(JOB).await.unwrap();
     timeout(DEADLINE, first.ended()).await.expect("the old one ends");
     first.stop().await;
     let error = try_start(&folder, "first").await.unwrap_err().to_string();
     assert!(error.contains("another coordinator has gone on"), "{error}");
 
-    // It has a disk of its own now.
+    // The successor has its own log on disk now.
     second.handle().cancel(JOB).await.unwrap();
     second.stop().await;
     let second = start(&folder, "second").await;
@@ -160,7 +160,7 @@ fn a_damaged_copy_gives_way_to_the_one_before_and_nothing_readable_is_an_error()
     assert!(copies.recover(1).unwrap().is_none());
     let storage = Storage::open(&copies.folder).unwrap();
     storage.create().unwrap();
-    // As the first version with copies has written it.
+    // Written by the first version that had copies.
     let frozen = include_bytes!("../../samples/metadata-copy.bin");
     let mut damaged = frozen.to_vec();
     damaged[9] ^= 1;
@@ -170,7 +170,7 @@ fn a_damaged_copy_gives_way_to_the_one_before_and_nothing_readable_is_an_error()
     storage.put_atomic(&CopyId { term: 3, entries: 40 }.to_string(), frozen).unwrap();
     let first = copies.recover(1).unwrap().unwrap();
     assert!(first.term > 3 && first.state.jobs().count() > 0);
-    // It was lost before it had written a copy of its own.
+    // The first successor was lost before writing its own copy.
     let second = copies.recover(1).unwrap().unwrap();
     assert!(second.term > first.term && second.state.jobs().count() == first.state.jobs().count());
 }

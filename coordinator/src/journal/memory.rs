@@ -1,11 +1,11 @@
-//! The journal of a coordinator that is alone and keeps nothing.
+//! The journal of a standalone coordinator without persistence.
 
 use std::future::{pending, ready};
 
 use super::{Journal, Notice, Role};
 use crate::machine::Event;
 
-/// Commits at once, and forgets. Its coordinator leads from the start, in term 1.
+/// Commits immediately and stores nothing. Its coordinator leads from the start, in term 1.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MemoryJournal;
 

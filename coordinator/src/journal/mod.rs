@@ -1,8 +1,9 @@
-//! Where events become facts: they are committed here before the machine applies them.
+//! The journal commits events before the machine applies them.
 //!
-//! [`Journal`] is what the service knows of it. There are two: [`MemoryJournal`] of a coordinator that is alone and keeps
-//! nothing (the embedded cluster), and the [replicated log](raft) of a group of coordinators. Who may call it: the service's
-//! loop, which owns its journal. What must never happen here: a decision about a job, an effect on a worker.
+//! [`Journal`] is the service's interface. It has two implementations: [`MemoryJournal`] for a standalone
+//! coordinator without persistence (the embedded cluster), and the [replicated log](raft) for a group of
+//! coordinators. Who may call it: the service loop, which owns its journal. What must never happen here: a
+//! decision about a job, an effect on a worker.
 
 mod memory;
 pub mod raft;
@@ -16,7 +17,7 @@ use crate::machine::{ClusterState, Event};
 
 pub use memory::MemoryJournal;
 
-/// Where the leader of a group is reached.
+/// The addresses of a group's leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaderAddresses {
     /// `host:port` of its control port, for workers and coordinators.
@@ -25,17 +26,17 @@ pub struct LeaderAddresses {
     pub rest: String,
 }
 
-/// What a coordinator is in its group.
+/// A coordinator's role in its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It decides and gives orders.
+    /// Makes decisions and issues orders.
     Leader {
-        /// Counts the leaders of the group; orders of an older term are refused by workers.
+        /// Increases with each leader; workers reject orders from an older term.
         term: u64,
     },
-    /// It keeps the state, and answers questions about it.
+    /// Replicates the state and answers queries.
     Follower {
-        /// Who leads; nothing while that is being decided.
+        /// The leader; `None` during an election.
         leader: Option<LeaderAddresses>,
     },
 }
@@ -50,52 +51,51 @@ impl Role {
     }
 }
 
-/// What a journal tells. Notices come in the order in which they are to be acted upon.
+/// A notification from the journal. Notices must be handled in order.
 #[derive(Debug)]
 pub enum Notice {
     /// Events are committed: apply them.
     Committed {
-        /// The number of the proposal, when they were proposed here since the process started.
+        /// The proposal number, if this process proposed the events.
         proposal: Option<u64>,
         /// The events, in order.
         events: Vec<Event>,
     },
-    /// A proposal was not taken, because another coordinator leads. It may be committed by that one nevertheless.
+    /// A proposal was rejected because another coordinator leads. That leader may still commit it.
     Refused {
-        /// The proposal.
         proposal: u64,
     },
     /// The role has changed. A leader has applied everything that was committed before it became one.
     Role(Role),
-    /// A snapshot is wanted: hand over a copy of the state as it is now.
+    /// Requests a copy of the current state for a snapshot.
     Capture(oneshot::Sender<ClusterState>),
-    /// What has been applied so far is outdated: here is the state of a snapshot, to go on from.
+    /// Replaces the outdated state with a snapshot's.
     Restore(Box<ClusterState>, oneshot::Sender<()>),
-    /// The group has removed this coordinator, which has to end.
+    /// The group has removed this coordinator, which must stop.
     Dismissed,
-    /// The journal can commit nothing any more, for the reason given: the coordinator has to end.
+    /// The journal can no longer commit, for the given reason: the coordinator must stop.
     Broken(String),
 }
 
-/// Commits events. Every replica of a coordinator is told the same events in the same order.
+/// Commits events. Every replica receives the same events in the same order.
 pub trait Journal: Debug {
-    /// What the coordinator is now.
+    /// The coordinator's current role.
     fn role(&self) -> Role;
 
-    /// Bytes that the event takes in the log, roughly; nothing where nothing is stored. Fails if it cannot be stored.
+    /// The event's approximate size in the log; 0 if nothing is stored. Fails if the event cannot be stored.
     fn size_of(&self, event: &Event) -> Result<usize> {
         let _ = event;
         Ok(0)
     }
 
-    /// Proposes events as one group, which is committed as a whole or not at all. Gives them back if they are committed
-    /// already: apply them at once. Else a [`Notice`] follows, and until then nothing may be proposed. Only a leader may
+    /// Proposes events to commit atomically. Returns them if they are already committed: apply them
+    /// immediately. Otherwise a [`Notice`] follows, and until then nothing may be proposed. Only a leader may
     /// propose.
     fn propose(&mut self, proposal: u64, events: Vec<Event>) -> Option<Vec<Event>>;
 
-    /// The next notice. Waits until there is one; a dropped future loses none.
+    /// Waits for the next notice. Cancel-safe.
     fn next(&mut self) -> impl Future<Output = Notice> + Send;
 
-    /// Ends it: what is committed stays, nothing follows.
+    /// Closes the journal: committed events stay, and no more follow.
     fn close(&mut self) -> impl Future<Output = ()> + Send;
 }

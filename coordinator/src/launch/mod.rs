@@ -1,8 +1,8 @@
-//! Workers on demand: what starts them when jobs want slots, and ends them when they are idle.
+//! Workers on demand: started when jobs need slots, and stopped when idle.
 //!
-//! How many workers there should be is decided by [`crate::machine`] and performed by [`crate::service`]; where they come from, a
-//! [`Launcher`] knows. Who may call one: the service of the coordinator that leads. What must never happen in one: a decision about
-//! jobs or slots, a wait inside a call.
+//! [`crate::machine`] decides the number of workers, [`crate::service`] acts on that, and a [`Launcher`]
+//! provides them. Who may call one: the leader's service. What must never happen in one: a decision about
+//! jobs or slots, a blocking call.
 //!
 //! * [`local`]: processes on the coordinator's own host
 
@@ -20,52 +20,53 @@ use futures_util::future::BoxFuture;
 pub use self::local::LocalLauncher;
 pub use crate::machine::{DemandPolicy, KnownWorker, LaunchReport, WorkerRequest, WorkerSize};
 
-/// What ends with a launcher.
+/// The scope of a launcher's shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// This coordinator alone: another one, or itself started anew, may go on with the workers.
+    /// Only this coordinator: another one, or this one after a restart, may take over the workers.
     Coordinator,
-    /// The cluster: nothing of it may stay.
+    /// The whole cluster: nothing may remain.
     Cluster,
 }
 
-/// Starts and ends workers.
+/// Starts and stops workers.
 ///
-/// Calls hand over what is wanted and return at once; the work is done on tasks or threads of the launcher's own, and what comes of it
-/// is told by [`Launcher::next`]. Of each worker that was asked for, the end is told once: `Refused` or `Lost`. Every call may be
-/// repeated, say by the next leader, and is of no effect then.
+/// Calls return immediately; the launcher does the work on its own tasks or threads, and reports results
+/// through [`Launcher::next`]. The end of each requested worker is reported once: `Refused` or `Lost`. Calls
+/// are idempotent, so the next leader, for example, may repeat them.
 pub trait Launcher: Send + fmt::Debug {
-    /// Its name in messages for people, such as `local`.
+    /// The name used in messages, such as `local`.
     fn name(&self) -> &'static str;
 
-    /// Whether another coordinator of the group, with a launcher of the same kind, can go on with the workers of this one.
+    /// Whether another coordinator of the group, with the same kind of launcher, can take over these workers.
     fn serves_groups(&self) -> bool {
         false
     }
 
-    /// This coordinator leads from now on. Workers find it at `control_address` (`host:port`), or at `coordinator.members`.
-    /// `known` are all workers that are not known to have ended: who has an id is looked for, and told as lost if it is gone; who has
-    /// none is started, unless the launcher finds that this has happened. Workers of this cluster that are not among them are ended.
+    /// Called on gaining leadership. Workers reach this coordinator at `control_address` (`host:port`), or at
+    /// `coordinator.members`. `known` lists all workers not known to have ended: one with an id is looked up,
+    /// and reported lost if it is gone; one without is started, unless the launcher finds it already started.
+    /// Any other workers of this cluster are stopped.
     fn lead(&mut self, control_address: &str, known: Vec<KnownWorker>);
 
-    /// This coordinator does not lead any more: nothing is started or ended until it does again. Workers live on.
+    /// Called on losing leadership: nothing is started or stopped until it is regained. Workers keep running.
     fn follow(&mut self);
 
-    /// So many more workers are wanted.
+    /// Requests additional workers.
     fn start(&mut self, workers: Vec<WorkerRequest>);
 
-    /// This worker may go: it is idle, or has never come. It gets no more tasks. One that is not started yet is not wanted any more. Its end
-    /// is told in any case, also if nothing of it is found.
+    /// Releases a worker that is idle or never registered; it gets no more tasks. Cancels one that has not
+    /// started yet. Its end is always reported, even if it is not found.
     fn release(&mut self, name: &str);
 
-    /// The next report. Waits for as long as there is none; to drop the future loses nothing.
+    /// Waits for the next report. Cancel-safe.
     fn next(&mut self) -> BoxFuture<'_, LaunchReport>;
 
-    /// Ends the launcher and, with the cluster, its workers. Has a deadline of its own.
+    /// Stops the launcher, and its workers if the cluster is ending. Has its own timeout.
     fn end(self: Box<Self>, ending: Ending) -> BoxFuture<'static, ()>;
 }
 
-/// When workers are started and ended, and how large they are, as `configuration` says.
+/// Reads the scaling policy and worker size from `configuration`.
 pub fn policy_of(configuration: &Configuration) -> Result<DemandPolicy> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Ok(DemandPolicy {
@@ -78,7 +79,7 @@ pub fn policy_of(configuration: &Configuration) -> Result<DemandPolicy> {
         spare_workers: configuration.get(&options::REDUNDANT_WORKERS)?,
         idle_ms: millis(configuration.get(&options::WORKER_IDLE_TIMEOUT)?),
         registration_ms: millis(configuration.get(&options::WORKER_ARRIVAL_TIMEOUT)?),
-        // Larger ones are as good as none.
+        // Larger limits amount to no limit.
         failures_max: configuration.get(&options::START_WORKER_FAILURES)? as u32,
         pause_ms: millis(configuration.get(&options::START_WORKER_PAUSE)?),
     })

@@ -1,4 +1,4 @@
-//! What is known of the snapshots of a job: those under way, those it can go back to, and what people ask for.
+//! A job's snapshot records: pending snapshots, restore points, and what users request.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -6,43 +6,43 @@ use std::sync::Arc;
 use flott_schema::ids::VertexId;
 use flott_schema::snapshot::{AfterBarrier, Alignment, Barrier, RestoreFrom, SnapshotKind};
 
-/// Snapshots of a job that may be under way at once.
+/// Limit on a job's pending snapshots.
 pub const PENDING_CHECKPOINTS_MAX: usize = 32;
 
-/// The highest id; the one above it has a meaning of its own on the wire.
+/// The highest id; the next value is reserved on the wire.
 pub const CHECKPOINT_ID_MAX: u64 = u64::MAX - 1;
 
-/// Snapshots of a job that have ended and are remembered for people; Flink's `web.checkpoints.history`.
+/// Ended snapshots kept in a job's history; Flink's `web.checkpoints.history`.
 pub const CHECKPOINT_HISTORY_MAX: usize = 10;
 
-/// Savepoints of a job that are remembered as places to go back to.
+/// Savepoints kept per job as restore points.
 pub const SAVEPOINTS_MAX: usize = 16;
 
-/// Requests of users about a job whose outcome is remembered.
+/// User requests per job whose outcome is kept.
 pub const OPERATIONS_MAX: usize = 64;
 
-/// The number of a user's request, chosen by the user or at random: a request that is repeated is the same one.
+/// The id of a user's request, chosen by the user or at random. It makes repeated requests idempotent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OperationId(pub u128);
 
 /// What follows when a snapshot is complete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {
-    /// The job goes on.
+    /// The job continues.
     #[default]
     GoOn,
-    /// Its tasks commit and finish.
+    /// The tasks commit and finish.
     Stop,
-    /// The same, after the end of event time.
+    /// Like `Stop`, after the end of event time.
     Drain,
-    /// It goes on from there with another parallelism.
+    /// The job resumes from the snapshot with a new parallelism.
     Rescale,
-    /// It is cancelled.
+    /// The job is cancelled.
     Cancel,
 }
 
 impl Purpose {
-    /// What the barrier says of it.
+    /// The instruction that the barrier carries.
     pub fn after(self) -> AfterBarrier {
         match self {
             Purpose::GoOn | Purpose::Cancel => AfterBarrier::GoOn,
@@ -60,15 +60,15 @@ impl Purpose {
 /// A snapshot to be taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointRequest {
-    /// Whose it is.
+    /// Checkpoint or savepoint.
     pub kind: SnapshotKind,
-    /// What follows.
+    /// What follows the snapshot.
     pub purpose: Purpose,
     /// How barriers pass tasks with several channels.
     pub alignment: Alignment,
-    /// Path or URI: of a savepoint its own folder, of a checkpoint the one that holds all checkpoints of the job.
+    /// Path or URI: a savepoint's own folder, or the folder of all the job's checkpoints.
     pub folder: String,
-    /// The user's request behind it.
+    /// The originating user request.
     pub operation: Option<OperationId>,
     /// With [`Purpose::Rescale`]: parallelism by vertex; vertices that are not named stay as they are.
     pub parallelism: BTreeMap<VertexId, u32>,
@@ -84,47 +84,46 @@ impl CheckpointRequest {
     }
 }
 
-/// Where the checkpoints of a job, whose folders stand side by side, keep the files that they share.
+/// The folder of shared files, next to a job's checkpoint folders.
 pub fn shared_folder_of(checkpoint_folder: &str) -> Option<String> {
     checkpoint_folder.rsplit_once('/').map(|(parent, _)| format!("{parent}/shared"))
 }
 
-/// How a snapshot went, in Flink's numbers.
+/// A snapshot's statistics, as in Flink.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CheckpointStats {
-    /// Tasks that have handed in their part, those that had finished among them.
+    /// Tasks that have acknowledged, including finished ones.
     pub acknowledged: u32,
-    /// When the last of them did (milliseconds since 1970); 0: none has.
+    /// The time of the last acknowledgement (milliseconds since 1970); 0 if none.
     pub last_ack_ms: u64,
-    /// Bytes that it wrote.
+    /// Bytes that the snapshot wrote.
     pub written_bytes: u64,
-    /// Bytes of all that it names.
+    /// Total bytes that the snapshot references.
     pub state_bytes: u64,
     /// Bytes processed while barriers were aligned.
     pub processed_bytes: u64,
     /// Bytes of records in flight.
     pub persisted_bytes: u64,
-    /// Bytes of its manifest.
+    /// The manifest's size.
     pub manifest_bytes: u64,
     /// Whether barriers overtook records.
     pub unaligned: bool,
 }
 
-/// How far a snapshot is.
+/// The status of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckpointOutcome {
-    /// Under way.
+    /// In progress.
     Pending,
-    /// The job can go back to it.
+    /// The job can restore from it.
     Completed {
         /// When (milliseconds since 1970).
         at_ms: u64,
     },
-    /// It was given up.
+    /// Aborted.
     Failed {
         /// When (milliseconds since 1970).
         at_ms: u64,
-        /// Why.
         reason: String,
     },
 }
@@ -132,30 +131,29 @@ pub enum CheckpointOutcome {
 /// A snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointRecord {
-    /// From 1, growing over the life of the job.
+    /// Starts at 1 and increases over the life of the job.
     pub id: u64,
-    /// Whose it is.
+    /// Checkpoint or savepoint.
     pub kind: SnapshotKind,
-    /// What follows it.
+    /// What follows the snapshot.
     pub purpose: Purpose,
     /// How barriers pass tasks with several channels.
     pub alignment: Alignment,
     /// Its folder: path or URI.
     pub folder: String,
-    /// The user's request behind it.
+    /// The originating user request.
     pub operation: Option<OperationId>,
-    /// When it was begun (milliseconds since 1970).
+    /// The trigger time (milliseconds since 1970).
     pub triggered_ms: u64,
     /// Tasks of the job at that time.
     pub tasks: u32,
-    /// How it went; of one that is under way, nothing.
+    /// Empty while the snapshot is pending.
     pub stats: CheckpointStats,
-    /// How far it is.
     pub outcome: CheckpointOutcome,
 }
 
 impl CheckpointRecord {
-    /// The barrier that separates what it holds from the rest.
+    /// The snapshot's barrier.
     pub fn barrier(&self) -> Barrier {
         Barrier {
             checkpoint: self.id,
@@ -166,7 +164,7 @@ impl CheckpointRecord {
         }
     }
 
-    /// Where it puts what later checkpoints may share; nothing for a snapshot that shares nothing.
+    /// The folder for files that later checkpoints may share; `None` if the snapshot shares nothing.
     pub fn shared_folder(&self) -> Option<String> {
         match self.kind {
             SnapshotKind::Checkpoint => shared_folder_of(&self.folder),
@@ -182,7 +180,7 @@ impl CheckpointRecord {
         }
     }
 
-    /// Whether the job can go back to it.
+    /// Whether the job can restore from this snapshot.
     pub fn is_completed(&self) -> bool {
         matches!(self.outcome, CheckpointOutcome::Completed { .. })
     }
@@ -197,14 +195,14 @@ impl CheckpointRecord {
     }
 }
 
-/// A stop or a change of parallelism under way.
+/// A stop or rescale in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Closing {
     /// Its snapshot.
     pub checkpoint: u64,
-    /// Whether that is complete: tasks commit and finish.
+    /// Whether the snapshot is complete, so that tasks commit and finish.
     pub completed: bool,
-    /// What follows.
+    /// What follows the snapshot.
     pub purpose: Purpose,
     /// The folder of the snapshot.
     pub folder: String,
@@ -217,19 +215,18 @@ pub struct Closing {
 /// A user's request about a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Its number.
     pub id: OperationId,
-    /// What was asked for.
+    /// The requested action.
     pub purpose: Purpose,
     /// When (milliseconds since 1970).
     pub at_ms: u64,
-    /// The snapshot it led to; 0: none.
+    /// The resulting snapshot; 0 if none.
     pub checkpoint: u64,
-    /// What came of it: the folder of the snapshot, or why not.
+    /// The snapshot's folder, or the error.
     pub result: Option<Result<String, String>>,
 }
 
-/// What tasks were started from.
+/// The snapshot that tasks were restored from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// The snapshot.
@@ -241,14 +238,15 @@ pub struct Restored {
 /// The snapshots of a job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobCheckpoints {
-    /// The highest id given, also to those that failed; at the start that of the snapshot the job starts from.
+    /// The highest id assigned, including failed snapshots; initially that of the snapshot the job starts
+    /// from.
     pub(super) last_id: u64,
     pub(super) pending: BTreeMap<u64, CheckpointRecord>,
-    /// The job's own, the oldest first: no more than it retains.
+    /// The job's checkpoints, oldest first, up to its retention limit.
     pub(super) retained: VecDeque<CheckpointRecord>,
-    /// The user's, the oldest first.
+    /// The user's savepoints, oldest first.
     pub(super) savepoints: VecDeque<CheckpointRecord>,
-    /// Those that ended last, the oldest first.
+    /// Recently ended snapshots, oldest first.
     pub(super) history: VecDeque<CheckpointRecord>,
     pub(super) latest_completed: Option<CheckpointRecord>,
     pub(super) latest_savepoint: Option<CheckpointRecord>,
@@ -256,40 +254,40 @@ pub struct JobCheckpoints {
     pub(super) completed: u64,
     pub(super) failed: u64,
     pub(super) restores: u64,
-    /// Failures that count, since the last complete one.
+    /// Counted failures since the last completed snapshot.
     pub(super) failures_in_a_row: u32,
     pub(super) closing: Option<Closing>,
     pub(super) operations: VecDeque<Operation>,
-    /// What the tasks that are deployed now were started from.
+    /// The snapshot that the current deployment was restored from.
     pub(super) restored: Option<Restored>,
-    /// The snapshot that the job came with and owned is deleted.
+    /// Whether the claimed snapshot is deleted.
     pub(super) claim_ended: bool,
 }
 
 impl JobCheckpoints {
-    /// Of a job that starts from a snapshot, or from nothing.
+    /// The initial state, with or without a snapshot to restore.
     pub(super) fn new(restore: Option<&RestoreFrom>) -> Self {
-        // Behind an id out of all reason there would soon be none left.
+        // Clamp an absurdly high id, or ids would soon run out.
         let last_id = restore.map_or(0, |restore| restore.checkpoint).min(CHECKPOINT_ID_MAX / 2);
         JobCheckpoints { last_id, ..JobCheckpoints::default() }
     }
 
-    /// Those under way, by id.
+    /// Pending snapshots, by id.
     pub fn pending(&self) -> impl DoubleEndedIterator<Item = &CheckpointRecord> + ExactSizeIterator {
         self.pending.values()
     }
 
-    /// One that is under way.
+    /// Looks up a pending snapshot.
     pub fn pending_one(&self, id: u64) -> Option<&CheckpointRecord> {
         self.pending.get(&id)
     }
 
-    /// The highest id given so far.
+    /// The highest id assigned so far.
     pub fn last_id(&self) -> u64 {
         self.last_id
     }
 
-    /// The job's own that are complete and kept, the oldest first.
+    /// The completed, retained checkpoints, oldest first.
     pub fn retained(&self) -> impl DoubleEndedIterator<Item = &CheckpointRecord> + ExactSizeIterator {
         self.retained.iter()
     }
@@ -304,33 +302,33 @@ impl JobCheckpoints {
         self.savepoints.iter()
     }
 
-    /// Those that ended last, the oldest first.
+    /// Recently ended snapshots, oldest first.
     pub fn history(&self) -> impl DoubleEndedIterator<Item = &CheckpointRecord> + ExactSizeIterator {
         self.history.iter()
     }
 
-    /// The latest checkpoint, savepoint and failed one.
+    /// The latest checkpoint, savepoint and failed snapshot.
     pub fn latest(&self) -> [Option<&CheckpointRecord>; 3] {
         [self.latest_completed.as_ref(), self.latest_savepoint.as_ref(), self.latest_failed.as_ref()]
     }
 
-    /// One that is remembered.
+    /// Looks up a pending or recent snapshot.
     pub fn find(&self, id: u64) -> Option<&CheckpointRecord> {
         let mut ended = self.history.iter().chain(self.latest().into_iter().flatten());
         self.pending.get(&id).or_else(|| ended.find(|one| one.id == id))
     }
 
-    /// How many were completed.
+    /// The number of completed snapshots.
     pub fn completed(&self) -> u64 {
         self.completed
     }
 
-    /// How many failed.
+    /// The number of failed snapshots.
     pub fn failed(&self) -> u64 {
         self.failed
     }
 
-    /// Failures that count, since the last complete one.
+    /// Counted failures since the last completed snapshot.
     pub fn failures_in_a_row(&self) -> u32 {
         self.failures_in_a_row
     }
@@ -340,28 +338,29 @@ impl JobCheckpoints {
         self.restores
     }
 
-    /// What the tasks of the current deployment were started from.
+    /// The snapshot that the current deployment was restored from.
     pub fn restored(&self) -> Option<&Restored> {
         self.restored.as_ref()
     }
 
-    /// Whether the snapshot that the job came with and owned is deleted.
+    /// Whether the claimed snapshot is deleted.
     pub fn claim_has_ended(&self) -> bool {
         self.claim_ended
     }
 
-    /// The stop or change of parallelism under way.
+    /// The stop or rescale in progress.
     pub fn closing(&self) -> Option<&Closing> {
         self.closing.as_ref()
     }
 
-    /// A request that is remembered.
+    /// Looks up a recent request.
     pub fn operation(&self, id: OperationId) -> Option<&Operation> {
         self.operations.iter().find(|operation| operation.id == id)
     }
 
-    /// What tasks are to be started from now: the newest complete snapshot, else the one the job came with. A savepoint counts only if the job
-    /// was to end with it: sinks have not committed with others, which are the user's and may be gone (Flink: FLIP-203).
+    /// The restore point: the newest completed snapshot; without one, the caller uses the submitted one. A
+    /// savepoint counts only if the job was to end with it: sinks have not committed with others, which the
+    /// user owns and may have deleted (Flink: FLIP-203).
     pub(super) fn newest(&self) -> Option<RestoreFrom> {
         let ending = self.savepoints.iter().filter(|one| one.purpose.ends_tasks());
         let newest = self.retained.back().into_iter().chain(ending);
@@ -371,7 +370,7 @@ impl JobCheckpoints {
     pub(super) fn begin_operation(&mut self, id: OperationId, purpose: Purpose, checkpoint: u64, at_ms: u64) {
         self.operations.push_back(Operation { id, purpose, at_ms, checkpoint, result: None });
         while self.operations.len() > OPERATIONS_MAX {
-            // One that is under way is not forgotten: there are fewer than are kept.
+            // Pending operations are never evicted: there are fewer than the limit.
             let Some(oldest) = self.operations.iter().position(|one| one.result.is_some()) else { return };
             self.operations.remove(oldest);
         }
@@ -384,7 +383,7 @@ impl JobCheckpoints {
         }
     }
 
-    /// A snapshot under way is complete, or was given up.
+    /// Records that a pending snapshot completed or was aborted.
     pub(super) fn end(&mut self, mut record: CheckpointRecord, outcome: CheckpointOutcome) {
         record.outcome = outcome;
         let latest = match (&record.outcome, record.kind.is_savepoint()) {
@@ -408,13 +407,13 @@ impl JobCheckpoints {
         }
     }
 
-    /// A snapshot under way is given up, and with it the request behind it.
+    /// Aborts a pending snapshot and fails its request.
     pub(super) fn give_up(&mut self, record: CheckpointRecord, reason: String, at_ms: u64) {
         self.end_operation(record.operation, Err(reason.clone()));
         self.end(record, CheckpointOutcome::Failed { at_ms, reason });
     }
 
-    /// What is wrong with them, if something is. `is_running`: the state of the job; `retained_max`: how many it keeps.
+    /// Checks the invariants. `is_running`: the job's state; `retained_max`: its retention limit.
     pub(super) fn check(&self, is_running: bool, retained_max: usize) -> Result<(), String> {
         let ensure = |holds: bool, broken: &str| if holds { Ok(()) } else { Err(broken.to_string()) };
         ensure(self.pending.is_empty() || is_running, "a snapshot is under way of a job that does not run")?;

@@ -1,4 +1,4 @@
-//! Snapshots: how they begin, end, and what they are good for afterwards.
+//! The snapshot lifecycle: trigger, completion or abort, and restore.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use super::slots::SlotTable;
 use super::step::Step;
 use super::task::TaskRecord;
 
-/// Bytes of the reason of a failed snapshot that are kept.
+/// Length limit for a failed snapshot's reason.
 const REASON_BYTES_MAX: usize = 4 << 10;
 
 impl JobRecord {
-    /// Why no snapshot of the job can be begun at this moment, if none can.
+    /// What prevents a snapshot of the job from starting now, if anything.
     pub fn snapshot_obstacle(&self) -> Option<String> {
         if self.graph().mode == ExecutionMode::Batch {
             return Some("a batch job takes no snapshots: it runs its stages again instead".into());
@@ -53,11 +53,11 @@ impl JobRecord {
         self.task_obstacle()
     }
 
-    /// Why its tasks cannot take a snapshot at this moment, if they cannot.
+    /// What prevents the tasks from taking a snapshot now, if anything.
     fn task_obstacle(&self) -> Option<String> {
         let mut running = false;
         for (vertex, record) in self.graph().vertices.iter().zip(&self.vertices) {
-            // What the counts say needs no look at each task.
+            // Use the counts to avoid scanning every task.
             let counts = &record.counts;
             running |= counts.of(TaskState::Running) > 0;
             if counts.of(TaskState::Running) == counts.total() {
@@ -81,7 +81,7 @@ impl JobRecord {
         (!running).then(|| "all its tasks have finished".into())
     }
 
-    /// Why a snapshot that was asked for cannot be begun, if it cannot.
+    /// What prevents a requested snapshot from starting, if anything.
     pub(crate) fn request_obstacle(&self, request: &CheckpointRequest, slots: &SlotTable) -> Option<String> {
         self.snapshot_obstacle().or_else(|| match request.purpose {
             Purpose::Rescale => self.rescale_obstacle(&request.parallelism, slots),
@@ -89,9 +89,8 @@ impl JobRecord {
         })
     }
 
-    /// Snapshots under way that have begun, the oldest first: no more than may be taken at once. Those behind them wait for
-    /// their turn, and begin in the order of their ids. That of a change of parallelism has to itself what tasks can do, for nothing
-    /// comes out until it is complete.
+    /// Pending snapshots that have started, oldest first, up to the concurrency limit. The rest are queued
+    /// and start in id order. A rescale's snapshot runs alone, since there is no output until it completes.
     fn begun(&self) -> impl Iterator<Item = u64> {
         let concurrent_max = self.spec.settings.checkpoints.max_concurrent.max(1) as usize;
         let begun = self.checkpoints.pending.values().take(concurrent_max).enumerate();
@@ -100,7 +99,7 @@ impl JobRecord {
             .map(|(_, one)| one.id)
     }
 
-    /// Whether a snapshot under way has yet to begin, since others are being taken.
+    /// Whether a pending snapshot is queued behind others.
     pub fn awaits_its_turn(&self, id: u64) -> bool {
         self.checkpoints.pending.contains_key(&id) && self.begun().all(|begun| begun != id)
     }
@@ -110,7 +109,7 @@ impl JobRecord {
         self.checkpoints.pending.len() < self.spec.settings.checkpoints.max_concurrent.max(1) as usize
     }
 
-    /// The workers that run tasks of the job, and which of those that are `meant`.
+    /// The job's running tasks that match `meant`, by worker.
     fn running_tasks(&self, meant: impl Fn(&TaskRecord) -> bool) -> BTreeMap<WorkerId, Vec<AttemptId>> {
         let mut running: BTreeMap<WorkerId, Vec<AttemptId>> = BTreeMap::new();
         for task in self.vertices.iter().flat_map(|vertex| &vertex.tasks).filter(|task| meant(task)) {
@@ -121,7 +120,7 @@ impl JobRecord {
         running
     }
 
-    /// What tasks are to be started from: the newest complete snapshot, else what the job was submitted with.
+    /// The newest completed snapshot, else the one that the job was submitted with.
     pub(super) fn restore_point(&self) -> Option<RestoreFrom> {
         match self.graph().mode {
             ExecutionMode::Streaming => self.checkpoints.newest().or_else(|| self.spec.restore.clone()),
@@ -129,14 +128,14 @@ impl JobRecord {
         }
     }
 
-    /// Tasks are deployed anew: chooses what they start from.
+    /// Chooses the restore point for a new deployment.
     pub(super) fn choose_restore_point(&mut self, at_ms: u64) {
         let from = self.restore_point().map(Arc::new);
         self.checkpoints.restores += u64::from(from.is_some());
         self.checkpoints.restored = from.map(|from| Restored { from, at_ms });
     }
 
-    /// What the tasks that are being deployed start from.
+    /// The restore point of the tasks being deployed.
     pub(super) fn restore(&self) -> Option<Arc<RestoreFrom>> {
         self.checkpoints.restored.as_ref().map(|restored| restored.from.clone())
     }
@@ -153,7 +152,7 @@ impl Step<'_> {
             self.state.ignored.repeated += 1;
             return;
         }
-        // The interval has no need to queue: it comes again.
+        // A periodic checkpoint need not queue: it is triggered again.
         let crowded = || {
             let waits = request.operation.is_none() && !record.has_room();
             waits.then(|| "as many snapshots are under way as may be".to_string())
@@ -208,15 +207,15 @@ impl Step<'_> {
         self.touch(job, false);
     }
 
-    /// Has a snapshot under way taken by the tasks.
+    /// Orders the tasks to take a pending snapshot.
     fn order_snapshot(&mut self, job: JobId, id: u64) {
         let record = &self.state.jobs[&job];
         let one = &record.checkpoints.pending[&id];
-        // One that has waited for its turn has not waited on its way.
+        // Time spent queued does not count as barrier delay.
         let timestamp_ms = i64::try_from(self.state.now_ms).unwrap_or(i64::MAX);
         let barrier = Barrier { timestamp_ms, ..one.barrier() };
         let (folder, shared_folder) = (&one.folder, one.shared_folder());
-        // Who has handed in its last part answers no more.
+        // A task that has sent its final part no longer responds.
         let asked = record.running_tasks(|task| task.last.is_none());
         self.effects.extend(asked.into_iter().map(|(worker, attempts)| {
             let (folder, shared_folder) = (folder.clone(), shared_folder.clone());
@@ -227,10 +226,10 @@ impl Step<'_> {
         }));
     }
 
-    /// Snapshots have ended: begins those whose turn it is now, `begun` being the ones that had begun before.
+    /// Starts queued snapshots after others have ended. `begun` lists those already started.
     fn begin_waiting(&mut self, job: JobId, mut begun: Vec<u64>) {
         loop {
-            // It may be over by what ended last.
+            // The last snapshot's outcome may have ended the job.
             let Some(record) = self.state.jobs.get(&job).filter(|record| record.state == JobState::Running)
             else {
                 return;
@@ -244,7 +243,7 @@ impl Step<'_> {
         }
     }
 
-    /// Gives up a snapshot of which no task has heard.
+    /// Aborts a snapshot that no task has seen.
     fn give_up_waiting(&mut self, job: JobId, id: u64, reason: String) {
         let at_ms = self.state.now_ms;
         let Some((record, one)) = self.take_pending(job, id) else { return };
@@ -254,7 +253,7 @@ impl Step<'_> {
         self.touch(job, false);
     }
 
-    /// A stop or a change of parallelism does not come about, and the job goes on as it was.
+    /// A stop or rescale has failed, and the job continues unchanged.
     fn not_closed(&mut self, job: JobId, closing: Option<Closing>) {
         if closing.is_some_and(|closing| closing.purpose == Purpose::Rescale) {
             self.release_prepared(job);
@@ -287,7 +286,7 @@ impl Step<'_> {
         }
         let mut ended = vec![(id, true)];
         if !is_savepoint {
-            // What is older is of no use to the job any more.
+            // Older checkpoints are subsumed.
             let older = checkpoints.pending.range(..id).filter(|(_, one)| !one.kind.is_savepoint());
             for older in older.map(|(older, _)| *older).collect::<Vec<_>>() {
                 let one = checkpoints.pending.remove(&older).expect("it was just found");
@@ -308,7 +307,7 @@ impl Step<'_> {
         self.touch(job, false);
     }
 
-    /// `counts`: whether too many of the kind in a row are a failure of the job.
+    /// `counts`: whether this counts towards the consecutive failures that fail the job.
     pub(super) fn fail_checkpoint(
         &mut self,
         job: JobId,
@@ -355,7 +354,7 @@ impl Step<'_> {
         self.settle(job);
     }
 
-    /// A task has finished but for its report, and this is its part of all snapshots to come.
+    /// Stores a finishing task's final part, which applies to all future snapshots.
     pub(super) fn keep_last(&mut self, job: JobId, attempt: AttemptId, snapshot: Arc<TaskSnapshot>) {
         let ignored = &mut self.state.ignored;
         let Some(record) = self.state.jobs.get_mut(&job) else {
@@ -377,7 +376,7 @@ impl Step<'_> {
         let position = record.positions[&attempt.task.vertex];
         let task = &mut record.vertices[position].tasks[attempt.task.subtask as usize];
         match task.state {
-            // Reports may overtake each other: it may be known already that it has finished.
+            // Reports may be reordered: the task may already be marked finished.
             TaskState::Deploying | TaskState::Initializing | TaskState::Running | TaskState::Finished
                 if task.last.is_none() =>
             {
@@ -389,7 +388,7 @@ impl Step<'_> {
         self.touch(job, false);
     }
 
-    /// The user has taken a savepoint away: no job goes back to it.
+    /// The user has disposed of a savepoint: no job restores from it.
     pub(super) fn dispose(&mut self, folder: &str) {
         let folder = folder.trim_end_matches('/');
         for job in self.state.jobs.values_mut() {
@@ -405,7 +404,8 @@ impl Step<'_> {
         }
     }
 
-    /// The job runs no more, or not as it did: what was under way is given up, and requests learn what came of them.
+    /// The job has stopped running, or its deployment changed: aborts pending snapshots and resolves their
+    /// requests.
     pub(super) fn drop_pending(&mut self, job: JobId, state: JobState) {
         let at_ms = self.state.now_ms;
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
@@ -432,15 +432,15 @@ impl Step<'_> {
         checkpoints.end_operation(operation, result);
     }
 
-    /// A worker is back and may have missed how snapshots began and ended: what is under way is given up, and its tasks are
-    /// told of what they may have seen.
+    /// A reconnected worker may have missed triggers and outcomes: aborts snapshots in progress, and notifies
+    /// its tasks about those they may have seen.
     pub(super) fn end_missed(&mut self, worker: WorkerId, job: JobId) {
-        // It may have ended by this very event, and been forgotten.
+        // This same event may have ended and evicted the job.
         let Some(record) = self.state.jobs.get(&job) else { return };
         if record.checkpoints.last_id == 0 {
             return;
         }
-        // Of those that wait for their turn nothing was missed.
+        // Nothing was missed for queued snapshots.
         for id in self.begun(job) {
             let reason = format!("the connection to worker {} was lost meanwhile", worker.0);
             self.fail_checkpoint(job, id, reason, false, CheckpointStats::default());
@@ -492,7 +492,7 @@ impl Step<'_> {
     }
 }
 
-/// A reason that a log can hold.
+/// Truncates a reason to fit in the log.
 fn cut(mut reason: String) -> String {
     if reason.len() > REASON_BYTES_MAX {
         reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));

@@ -1,7 +1,7 @@
-//! How many workers there should be: from the jobs that wait, the slots that are free and the workers that are still to come.
+//! Derives the desired number of workers from waiting jobs, free slots and pending workers.
 //!
-//! Only the leader decides, by its own configuration; what it decides becomes events, and so is known to all. Who may call it:
-//! [`crate::service`], and tests. What must never happen here: I/O, a clock.
+//! Only the leader decides, using its own configuration; its decisions are replicated as events. Who may call
+//! it: [`crate::service`], and tests. What must never happen here: I/O, a clock.
 
 use std::collections::BTreeMap;
 
@@ -17,35 +17,35 @@ use super::region::regions_of;
 use super::state::ClusterState;
 use crate::scheduler::SlotSharing;
 
-/// The longest pause between workers that do not start.
+/// The maximum backoff after failed worker starts.
 const PAUSE_MAX_MS: u64 = 60_000;
 
-/// How long workers stay wanted for a rescale after it was last asked for.
+/// How long workers stay reserved for a rescale after it was last requested.
 const RESERVATION_MS: u64 = 60_000;
 
-/// When workers are started and ended.
+/// When workers are started and stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DemandPolicy {
-    /// The size of each.
+    /// The size of each worker.
     pub size: WorkerSize,
-    /// Slots that the cluster always has.
+    /// The cluster's minimum slot count.
     pub slots_min: u32,
-    /// Slots that it may have.
+    /// The cluster's maximum slot count.
     pub slots_max: u32,
-    /// Workers that are kept free beside those that jobs need.
+    /// Idle workers kept in addition to those that jobs need.
     pub spare_workers: u32,
     /// How long a worker may be idle.
     pub idle_ms: u64,
-    /// How long a started worker may take to register, and one that was lost to come back.
+    /// How long a started worker may take to register, and a lost one to reconnect.
     pub registration_ms: u64,
-    /// Of the workers asked for in a row, so many may fail to start before there is a pause.
+    /// Consecutive start failures before backing off.
     pub failures_max: u32,
-    /// The first pause; the next ones are longer.
+    /// The initial backoff; later ones are longer.
     pub pause_ms: u64,
 }
 
 impl Default for DemandPolicy {
-    /// Workers of one slot, and Flink's limits.
+    /// Single-slot workers, and Flink's limits.
     fn default() -> Self {
         DemandPolicy {
             size: WorkerSize { slots: 1, memory_bytes: 0 },
@@ -60,23 +60,23 @@ impl Default for DemandPolicy {
     }
 }
 
-/// Decides on workers.
+/// Decides when to start and release workers.
 #[derive(Clone, Debug)]
 pub struct Demand {
     policy: DemandPolicy,
-    /// Since when workers are idle. A new leader counts from anew.
+    /// When each worker became idle. Reset on a leader change.
     idle_since_ms: BTreeMap<WorkerId, u64>,
-    /// Slots that jobs are to have after a rescale, and until when that holds.
+    /// Slots that each job needs after a rescale, and when the reservation expires.
     reserved: BTreeMap<JobId, (u32, u64)>,
     due_ms: Option<u64>,
 }
 
-/// Slots, as a decision sees them.
+/// The slot counts for one decision.
 struct Balance {
     total: u32,
     free: u32,
     pending: u32,
-    /// Free slots that there should be.
+    /// The desired number of free slots.
     wanted: u32,
 }
 
@@ -98,7 +98,7 @@ impl Balance {
         for_jobs.max(slots_min.saturating_sub(self.total.saturating_add(self.pending)))
     }
 
-    /// Whether a worker of so many free slots is not wanted; or, with `pending`, one that is still to come.
+    /// Whether a worker with `slots` free slots is surplus; with `pending`, one that has yet to register.
     fn can_spare(&self, slots: u32, pending: bool, slots_min: u32) -> bool {
         let to_come = if pending { self.pending } else { 0 };
         let enough = |there: u32, wanted: u32| there.saturating_add(to_come) >= wanted.saturating_add(slots);
@@ -107,24 +107,24 @@ impl Balance {
 }
 
 impl Demand {
-    /// Nothing is decided yet.
+    /// The initial state for `policy`.
     pub fn new(policy: DemandPolicy) -> Self {
         Demand { policy, idle_since_ms: BTreeMap::new(), reserved: BTreeMap::new(), due_ms: None }
     }
 
-    /// Begins anew, as who begins to lead.
+    /// Resets the state, as for a new leader.
     pub fn clear(&mut self) {
         self.idle_since_ms.clear();
         self.reserved.clear();
         self.due_ms = None;
     }
 
-    /// When it has to be decided again though nothing has happened (milliseconds since 1970).
+    /// When the next decision is due even without events (milliseconds since 1970).
     pub fn due_ms(&self) -> Option<u64> {
         self.due_ms
     }
 
-    /// What follows from the state. The events must be applied before it is decided again.
+    /// Derives events from the state. They must be applied before the next call.
     pub fn decide(&mut self, state: &ClusterState, now_ms: u64) -> Vec<Event> {
         self.due_ms = None;
         let mut balance = Balance::of(state, &self.policy);
@@ -136,7 +136,8 @@ impl Demand {
         events
     }
 
-    /// Has workers started for a rescale that lacks nothing but slots, while the job runs on. False if workers would not help.
+    /// Requests workers for a rescale that lacks only slots, while the job keeps running. Returns false if
+    /// workers would not help.
     pub fn reserve(
         &mut self,
         state: &ClusterState,
@@ -161,7 +162,7 @@ impl Demand {
         let mut wanted = 0_u32;
         self.reserved.retain(|job, (needed, until_ms)| {
             let job = state.job(*job).filter(|job| job.state == JobState::Running && now_ms < *until_ms);
-            // What the job needs as it is has been counted.
+            // The job's current needs are already counted.
             let counted = job.map(|job| job.regions.iter().map(|region| region.sharing.slots_needed()).sum());
             let more = counted.map_or(0, |counted| needed.saturating_sub(counted));
             wanted = wanted.saturating_add(more);
@@ -176,7 +177,7 @@ impl Demand {
         wanted
     }
 
-    /// Workers that were started and are not there in time.
+    /// Gives up on started workers that do not register in time.
     fn give_up(&mut self, state: &ClusterState, now_ms: u64, events: &mut Vec<Event>) {
         let missing = |launch: &&Launch| {
             !launch.released && launch.worker.is_none() && (launch.id.is_some() || launch.came)
@@ -201,13 +202,13 @@ impl Demand {
         }
     }
 
-    /// Workers that nobody needs: those that are not started yet at once, the others when they were idle for long enough.
+    /// Releases surplus workers: unstarted ones immediately, others after the idle timeout.
     fn release(&mut self, state: &ClusterState, now_ms: u64, balance: &mut Balance, events: &mut Vec<Event>) {
         let Demand { policy, idle_since_ms, .. } = self;
         let is_idle = |worker: &WorkerId| state.slots.is_idle(*worker);
         idle_since_ms.retain(|worker, _| is_idle(worker));
         let mut due_ms = None;
-        // The youngest first.
+        // Newest first.
         for launch in state.launches.open.values().rev().filter(|launch| !launch.released) {
             let slots = match launch.worker {
                 None if launch.came || launch.id.is_some() => continue,
@@ -242,14 +243,14 @@ impl Demand {
         due_ms.into_iter().for_each(|due_ms| self.note_due(due_ms));
     }
 
-    /// Workers that are missing.
+    /// Requests the missing workers.
     fn ask(&mut self, state: &ClusterState, now_ms: u64, balance: &Balance, events: &mut Vec<Event>) {
         let DemandPolicy { size, slots_min, slots_max, .. } = self.policy;
         let wished = balance.missing(slots_min).div_ceil(size.slots.max(1));
         let there = balance.total.saturating_add(balance.pending);
         let allowed = slots_max.saturating_sub(there) / size.slots.max(1);
         let mut count = wished.min(allowed);
-        // Spare workers are no reason to say that something is missing.
+        // Missing spare workers are not reported as a shortage.
         let jobs_wait = needed(state, &self.policy) > balance.free.saturating_add(balance.pending);
         let limit = (count < wished && jobs_wait).then(|| {
             format!("no more workers are started, since slotmanager.number-of-slots.max is {slots_max}")
@@ -265,7 +266,8 @@ impl Demand {
         }
     }
 
-    /// Until when no worker is asked for, since too many did not start. Who submits a job after that wants to know whether one does now.
+    /// The end of the backoff after too many start failures. A job submitted since then skips it, so that its
+    /// user learns whether workers start now.
     fn pause(&self, state: &ClusterState) -> Option<u64> {
         let launches = &state.launches;
         let over = match launches.for_good {
@@ -284,7 +286,7 @@ impl Demand {
         self.due_ms = Some(self.due_ms.map_or(due_ms, |known| known.min(due_ms)));
     }
 
-    /// Why a job could never run here, if it could not.
+    /// What prevents a job from ever running here, if anything.
     pub fn obstacle(&self, state: &ClusterState, spec: &JobSpec) -> Option<String> {
         let needed = largest_region(spec);
         let most = most_slots(state, &self.policy);
@@ -298,7 +300,7 @@ impl Demand {
     }
 }
 
-/// Slots that there can be at most: workers that were started by hand stay.
+/// The maximum possible slot count; manually started workers stay.
 fn most_slots(state: &ClusterState, policy: &DemandPolicy) -> u32 {
     let launched = state.launches.open().filter_map(|launch| state.workers().get(&launch.worker?));
     let launched = launched.filter(|worker| !worker.is_draining()).map(|worker| worker.slots());
@@ -308,7 +310,7 @@ fn most_slots(state: &ClusterState, policy: &DemandPolicy) -> u32 {
     total.max(others.saturating_add(policy.slots_max.saturating_sub(others) / size * size))
 }
 
-/// Slots that have to be free at once for the job to come to its end.
+/// Slots that must be free at the same time for the job to finish.
 fn largest_region(spec: &JobSpec) -> u32 {
     let graph = spec.effective_graph();
     let needed = regions_of(&graph).into_iter().map(|shape| {
@@ -319,7 +321,8 @@ fn largest_region(spec: &JobSpec) -> u32 {
     needed.max().unwrap_or(0)
 }
 
-/// Free slots that the jobs need: for all that could start now, for what restarts and has lost slots, and to leave draining workers.
+/// Free slots that jobs need: to start everything that is ready, to replace lost slots on restart, and to
+/// leave draining workers.
 fn needed(state: &ClusterState, policy: &DemandPolicy) -> u32 {
     let most = most_slots(state, policy);
     let open = state.open.iter().map(|job| &state.jobs[job]);
@@ -342,7 +345,7 @@ fn needed_by(state: &ClusterState, job: &JobRecord, most: u32) -> u32 {
 }
 
 impl ClusterState {
-    /// Whether the worker can end without harm to any job.
+    /// Whether the worker can stop without harming any job.
     pub fn is_drained(&self, worker: WorkerId) -> bool {
         self.workers().get(&worker).is_some_and(|record| record.is_draining())
             && self.slots.is_idle(worker)

@@ -1,11 +1,12 @@
 //! The threads that write manifests and delete files.
 //!
-//! Manifests, deletions, and what people and new leaders ask have threads of their own: completing a checkpoint never waits for files
-//! of an older one to go. Among each of them every job has a place of its own: a storage that does not answer takes one thread, and holds
-//! up the jobs that use it. Who may call it: [`crate::service`]. What must never happen here: manifests of one job that are written in
-//! another order than they were given; a folder that comes back because it was deleted before its manifest came.
+//! Manifests, deletions, and requests from users and new leaders have separate thread pools: completing a
+//! checkpoint never waits for an older one's deletion. Each pool isolates jobs: an unresponsive storage
+//! occupies one thread and stalls the jobs that use it. Who may call it: [`crate::service`]. What must never
+//! happen here: a job's manifests written out of order; a deleted folder recreated by a late manifest.
 //!
-//! * [`Keeper`]: the way to the threads; `pool`: work that waits for them; `work`: what they do; `storing`: manifests under way
+//! * [`Keeper`]: the handle to the threads; `pool`: their work queue; `work`: their operations; `storing`:
+//!   in-flight manifests
 
 mod pool;
 mod storing;
@@ -27,42 +28,40 @@ use self::work::{Question, Store};
 use super::action::{Deletion, Survey, Surveyed};
 use crate::copies::Fence;
 
-/// Manifests: beyond these bounds they fail their snapshots.
+/// Manifests over these bounds fail their snapshots.
 const MANIFESTS: Bounds = Bounds { threads: 16, waiting: 1_024, waiting_of_owner: 64 };
 
-/// Files and folders to be deleted. What is beyond these bounds is given back, and tried again with the job's next deletion.
+/// Files and folders to delete. Work over these bounds is rejected, and retried with the job's next deletion.
 const DELETIONS: Bounds = Bounds { threads: 8, waiting: 200_000, waiting_of_owner: 50_000 };
 
-/// Surveys, which are tried again, and disposals.
+/// Surveys, which are retried, and disposals.
 const QUESTIONS: Bounds = Bounds { threads: 8, waiting: 256, waiting_of_owner: 4 };
 
-/// How much of what the threads have done may wait to be heard.
+/// Capacity of the result queue.
 const DONE_MAX: usize = 256;
 
-/// How often it is looked for calls that do not return.
+/// The interval between checks for hung calls.
 const WATCH_PAUSE: Duration = Duration::from_secs(5);
 
-/// What the threads have done.
+/// A result from the threads.
 #[derive(Debug)]
 pub enum Done {
-    /// A manifest is stored, in so many bytes, or is not.
+    /// The result of storing a manifest.
     Stored {
-        /// The job.
         job: JobId,
-        /// The snapshot.
         checkpoint: u64,
-        /// Bytes, or why not.
+        /// The size in bytes, or the error.
         result: std::result::Result<u64, String>,
     },
     /// These files could not be deleted.
     NotDeleted(Deletion),
     /// The snapshot that the job has claimed is deleted.
     ClaimEnded(JobId),
-    /// What was found.
+    /// The result of a survey.
     Surveyed(JobId, Surveyed),
 }
 
-/// The way to the threads. They end when all clones are gone.
+/// The handle to the threads. They exit when all clones are dropped.
 #[derive(Clone, Debug)]
 pub struct Keeper {
     manifests: Pool<Store>,
@@ -71,13 +70,13 @@ pub struct Keeper {
     questions: Pool<Question>,
     /// Numbers the requests.
     requests: Arc<AtomicU64>,
-    /// The watch ends with it.
+    /// Dropping this stops the watchdog.
     _watch: SyncSender<()>,
 }
 
 impl Keeper {
-    /// The way to threads, which are started when there is work for them; gives also what they will have done. If one cannot be started,
-    /// what it is given fails. Where `fence` is passed, nothing is complete any more, and nothing is deleted.
+    /// Returns the handle and a receiver for results. Threads start on demand; if one cannot start, its work
+    /// fails. Once `fence` is passed, no snapshot completes and nothing is deleted.
     pub fn start(fence: Fence) -> (Self, mpsc::Receiver<Done>) {
         let (done, finished) = mpsc::channel(DONE_MAX);
         let storing = Arc::new(Storing::default());
@@ -99,7 +98,7 @@ impl Keeper {
         (Keeper { manifests, storing, deletions, questions, requests, _watch: watch }, finished)
     }
 
-    /// Writes a manifest. An error says why it was not even begun.
+    /// Queues a manifest write. An error says why it was not queued.
     pub(crate) fn store(
         &self,
         job: JobId,
@@ -114,23 +113,23 @@ impl Keeper {
         })
     }
 
-    /// Deletes files; gives them back if there is no room for the work.
+    /// Queues a deletion; returns it if the queue is full.
     pub(crate) fn delete(&self, deletion: Deletion) -> std::result::Result<(), Deletion> {
         let deletion = self.storing.without(deletion);
         if deletion.is_empty() { Ok(()) } else { self.deletions.push(deletion) }
     }
 
-    /// Whether nothing is under way and nothing waits. What was done may still have to be heard.
+    /// Whether no work is running or queued. Results may still be unread.
     pub(crate) fn is_idle(&self) -> bool {
         self.manifests.is_idle() && self.deletions.is_idle() && self.questions.is_idle()
     }
 
-    /// Looks at what a leader has left. False: there is no room for the work.
+    /// Queues a survey of a previous leader's files. Returns false if the queue is full.
     pub(crate) fn survey(&self, survey: Survey) -> bool {
         self.questions.push(Question::Survey(survey)).is_ok()
     }
 
-    /// Deletes a savepoint, as its owner wants. What is no snapshot is left alone.
+    /// Deletes a savepoint at its owner's request. Anything that is not a snapshot is left alone.
     pub async fn dispose(&self, folder: String) -> Result<()> {
         let (reply, answer) = tokio::sync::oneshot::channel();
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
@@ -143,7 +142,7 @@ impl Keeper {
     }
 }
 
-/// Tells people of calls that do not return, until there is no keeper any more.
+/// Warns about hung calls until the keeper is dropped.
 fn look_for_slow(watched: &[Box<dyn Watched>], ended: &Receiver<()>) {
     while let Err(RecvTimeoutError::Timeout) = ended.recv_timeout(WATCH_PAUSE) {
         let now = Instant::now();

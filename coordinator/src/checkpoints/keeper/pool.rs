@@ -1,4 +1,5 @@
-//! Threads on which work waits for storage: each job in its own place, so that a storage that hangs holds up the jobs that use it.
+//! A thread pool for blocking storage calls. Jobs are isolated, so a hung storage stalls only the jobs that
+//! use it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -7,42 +8,41 @@ use std::time::{Duration, Instant};
 
 use flott_schema::ids::JobId;
 
-/// How long a call takes before people are told of it.
+/// A call that takes this long is reported.
 const SLOW: Duration = Duration::from_secs(60);
 
-/// Whose work it is. One piece of an owner's is worked on at a time, in the order in which they came.
+/// The owner of a work item. An owner's items run one at a time, in FIFO order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Owner {
     /// A job.
     Job(JobId),
-    /// A request of its own, by number.
+    /// A standalone request, by number.
     Request(u64),
 }
 
-/// Work of a pool.
+/// A work item.
 pub(super) trait Work: Sized + Send + 'static {
-    /// Whose it is.
     fn owner(&self) -> Owner;
-    /// How much room it takes while it waits; at least 1.
+    /// The queue capacity that the item uses; at least 1.
     fn size(&self) -> usize;
-    /// What it is about, for people.
+    /// A description for messages.
     fn subject(&self) -> String;
-    /// Takes up later work of the same owner; gives it back if that has to wait by itself.
+    /// Merges a later item of the same owner, or returns it if it must queue separately.
     fn join(&mut self, later: Self) -> Option<Self>;
 }
 
-/// What a pool may take up.
+/// The limits of a pool.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
-    /// Threads. They are started when there is work for them.
+    /// Threads, started on demand.
     pub(super) threads: usize,
-    /// Sizes of what waits, of all owners.
+    /// Total size of queued items.
     pub(super) waiting: usize,
-    /// The same of one owner, but for the first piece of work.
+    /// Size of one owner's queued items; its first item is exempt.
     pub(super) waiting_of_owner: usize,
 }
 
-/// The way to the threads. When all clones are gone, they end behind what waits.
+/// The handle to the threads. When all clones are dropped, they drain the queue and exit.
 pub(super) struct Pool<W: Work> {
     open: Arc<Open<W>>,
 }
@@ -59,7 +59,7 @@ impl<W: Work> std::fmt::Debug for Pool<W> {
     }
 }
 
-/// Closes the queue when nobody is left who could give more.
+/// Closes the queue when the last handle is dropped.
 struct Open<W: Work>(Arc<Shared<W>>);
 
 impl<W: Work> Drop for Open<W> {
@@ -79,28 +79,28 @@ struct Shared<W> {
 
 struct Queue<W> {
     waiting: VecDeque<W>,
-    /// Their sizes.
+    /// Total size of the queued items.
     size: usize,
     working: BTreeMap<Owner, Working>,
     threads: usize,
     is_closed: bool,
 }
 
-/// Work under way.
+/// A running item.
 struct Working {
     since: Instant,
     subject: String,
     is_slow: bool,
 }
 
-/// Tells people of calls that do not return, see [`Pool::watched`].
+/// Reports hung calls; see [`Pool::watched`].
 pub(super) trait Watched: Send {
-    /// Warns of calls that have become slow by `now`; gives how many those are.
+    /// Warns about calls that have become slow by `now`, and returns their count.
     fn warn(&self, now: Instant) -> usize;
 }
 
 impl<W: Work> Pool<W> {
-    /// A pool whose threads do this. `name` is for people, and for the names of threads.
+    /// A pool whose threads call `run`. `name` appears in messages and thread names.
     pub(super) fn new(name: &'static str, bounds: Bounds, run: impl Fn(W) + Send + Sync + 'static) -> Self {
         let queue = Queue {
             waiting: VecDeque::new(),
@@ -113,7 +113,7 @@ impl<W: Work> Pool<W> {
         Pool { open: Arc::new(Open(Arc::new(Shared { name, bounds, queue, came, run }))) }
     }
 
-    /// Puts it in the queue; gives it back if too much waits, or if nobody will ever take it.
+    /// Queues `work`; returns it if the queue is full or no thread can run it.
     pub(super) fn push(&self, work: W) -> Result<(), W> {
         let shared = &self.open.0;
         let mut queue = shared.lock();
@@ -148,20 +148,20 @@ impl<W: Work> Pool<W> {
         Ok(())
     }
 
-    /// Whether nothing waits and nothing is under way.
+    /// Whether no work is queued or running.
     pub(super) fn is_idle(&self) -> bool {
         let queue = self.open.0.lock();
         queue.waiting.is_empty() && queue.working.is_empty()
     }
 
-    /// For whoever looks at it from time to time. Does not keep the pool open.
+    /// A handle for the watchdog. Does not keep the pool open.
     pub(super) fn watched(&self) -> Box<dyn Watched> {
         Box::new(self.open.0.clone())
     }
 }
 
 impl<W: Work> Queue<W> {
-    /// Owners whose work could be begun now.
+    /// Counts the owners whose work could start now.
     fn startable(&self) -> usize {
         let mut owners: Vec<Owner> = self.waiting.iter().map(W::owner).collect();
         owners.sort_unstable();
@@ -171,7 +171,7 @@ impl<W: Work> Queue<W> {
 }
 
 impl<W: Work> Shared<W> {
-    /// Starts a thread; false: it cannot be, and there is no other.
+    /// Starts a thread; returns false if that fails and there is no other.
     fn start(self: &Arc<Self>, queue: &mut Queue<W>) -> bool {
         let shared = self.clone();
         let thread = std::thread::Builder::new().name(format!("flott-{}", self.name));
@@ -192,7 +192,7 @@ impl<W: Work> Shared<W> {
         }
     }
 
-    /// Waits for work of an owner that no thread works for; nothing once the queue is closed and empty.
+    /// Waits for an item whose owner has none running; `None` once the queue is closed and empty.
     fn next(&self) -> Option<W> {
         let mut queue = self.lock();
         loop {
@@ -206,7 +206,7 @@ impl<W: Work> Shared<W> {
             if queue.is_closed && queue.waiting.is_empty() {
                 return None;
             }
-            // Closing wakes it, and whoever could do that holds the pool: no deadline would help.
+            // No timeout is needed: the pool's last holder closes the queue, which wakes this thread.
             queue = self.came.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
     }
@@ -217,14 +217,15 @@ impl<W: Work> Shared<W> {
             let after_s = since.elapsed().as_secs();
             tracing::info!(name = self.name, subject, after_s, "a storage that did not answer has done so");
         }
-        // What waits for this owner is for this thread; with the queue closed the others have to see that nothing is left.
+        // This thread takes the owner's queued work; if the queue is closed, the others must wake to see it
+        // empty.
         if queue.is_closed {
             self.came.notify_all();
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue<W>> {
-        // The queue is whole at every moment, also where a holder of the lock panicked.
+        // The queue is always consistent, even after a panic.
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -261,7 +262,7 @@ mod tests {
 
     const DEADLINE: Duration = Duration::from_secs(20);
 
-    /// Something with a number; even ones of an owner join each other.
+    /// A numbered item; an owner's even-numbered items merge.
     #[derive(Debug, PartialEq)]
     struct Piece {
         job: u128,
@@ -294,7 +295,7 @@ mod tests {
         Piece { job, numbers: vec![number] }
     }
 
-    /// A pool whose pieces of the jobs below 10 wait for a word each; what is begun is told, and what has ended.
+    /// A pool in which each item of a job below 10 waits for a message. Finished items go to the receiver.
     fn pool(bounds: Bounds) -> (Pool<Piece>, SyncSender<()>, Receiver<Piece>) {
         let (go_on, word) = sync_channel(100);
         let (done, ended) = sync_channel(1_000);
@@ -340,7 +341,7 @@ mod tests {
         for job in [1, 2, 10] {
             pool.push(piece(job, 1)).unwrap();
         }
-        // Both threads are at work when one of the three waits.
+        // Both threads are busy when one of the three items is queued.
         while pool.open.0.lock().waiting.len() != 1 || pool.open.0.lock().working.len() != 2 {
             assert!(pool.open.0.lock().threads <= 2);
             std::thread::yield_now();
@@ -370,7 +371,7 @@ mod tests {
         assert_eq!(pool.push(piece(12, 2)), Err(piece(12, 2)));
         (0..2).for_each(|_| go_on.send(()).unwrap());
         drop(pool);
-        // What waits is done behind the end, and what could be joined was.
+        // Queued items still run after closing, merged where possible.
         let numbers: Vec<Vec<u32>> = [(); 3].map(|()| ended.recv_timeout(DEADLINE).unwrap().numbers).into();
         assert_eq!(numbers, [vec![1], vec![2, 4], vec![2, 4]]);
         let after = ended.recv_timeout(DEADLINE).unwrap_err();

@@ -1,12 +1,12 @@
-//! Manifests that are being written, and what has to wait for that.
+//! In-flight manifests, and the deletions that wait for them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::checkpoints::action::Deletion;
 
-/// The folders whose manifest is to be written, or is being written. A folder of these is not deleted before: the manifest would make
-/// it anew, and nobody would know of it.
+/// Folders with a queued or running manifest write. Their deletion is deferred: the write would recreate the
+/// folder and leak it.
 #[derive(Debug, Default)]
 pub(super) struct Storing {
     folders: Mutex<BTreeMap<String, Option<Deletion>>>,
@@ -18,12 +18,12 @@ impl Storing {
         self.lock().insert(folder.to_string(), None);
     }
 
-    /// It is written, or will not be. Gives what was to be deleted meanwhile.
+    /// The write finished or failed. Returns the deferred deletion.
     pub(super) fn end(&self, folder: &str) -> Option<Deletion> {
         self.lock().remove(folder).flatten()
     }
 
-    /// Keeps back of a deletion what would meet a manifest, and gives the rest.
+    /// Defers the part of a deletion that would race with a manifest, and returns the rest.
     pub(super) fn without(&self, mut deletion: Deletion) -> Deletion {
         let job = deletion.job;
         for (folder, kept_back) in self.lock().iter_mut() {
@@ -37,7 +37,7 @@ impl Storing {
                 kept.trees.push(folder.clone());
             }
             if meets_empty && let Some(kept) = kept_back {
-                // It is empty when the folder in it is gone, and whoever comes last takes it away.
+                // The parent is empty only once this folder is gone; the last deletion removes it.
                 kept.empty_folder.clone_from(&deletion.empty_folder);
             }
         }
@@ -45,7 +45,7 @@ impl Storing {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Option<Deletion>>> {
-        // The map is whole at every moment, also where a holder of the lock panicked.
+        // The map is always consistent, even after a panic.
         self.folders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

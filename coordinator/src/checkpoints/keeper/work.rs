@@ -1,4 +1,4 @@
-//! What the threads do, and how it waits for them.
+//! The threads' operations, and how they are queued.
 //!
 //! Who may call it: the threads. What must never happen here: a decision about what is deleted.
 
@@ -45,7 +45,7 @@ impl Work for Store {
     }
 }
 
-/// What is asked.
+/// A survey or disposal request.
 #[derive(Debug)]
 pub(super) enum Question {
     Survey(Survey),
@@ -76,13 +76,14 @@ impl Work for Question {
     }
 }
 
-/// What a job wants deleted later joins what of it still waits: so storage that is slow makes deletions larger, not more.
+/// A job's later deletions merge into its queued one, so slow storage makes deletions larger, not more
+/// numerous.
 impl Work for Deletion {
     fn owner(&self) -> Owner {
         self.job.map_or(Owner::Request(0), Owner::Job)
     }
 
-    /// Files and folders that it names.
+    /// The number of files and folders.
     fn size(&self) -> usize {
         let Deletion { job: _, files, trees, claimed, empty_folder } = self;
         files.len() + trees.len() + usize::from(claimed.is_some()) + usize::from(empty_folder.is_some())
@@ -111,7 +112,7 @@ pub(super) fn write(store: Store, storing: &Storing, fence: &Fence, done: &mpsc:
     let result = put(&folder, &manifest, fence).map_err(|error| error.to_string());
     let failed = storing.end(&folder).and_then(|deletion| delete(deletion, fence)).map(Done::NotDeleted);
     for told in [Some(Done::Stored { job, checkpoint, result }), failed].into_iter().flatten() {
-        // Nobody listens when the service has ended.
+        // The receiver is gone if the service has stopped.
         let _ = done.blocking_send(told);
     }
 }
@@ -122,7 +123,7 @@ pub(super) fn delete_and_tell(deletion: Deletion, fence: &Fence, done: &mpsc::Se
     let has_failed = failed.as_ref().is_some_and(|failed| failed.claimed.is_some());
     let claim_ended = claim_of.filter(|_| !has_failed).map(Done::ClaimEnded);
     for told in [claim_ended, failed.map(Done::NotDeleted)].into_iter().flatten() {
-        // Nobody listens when the service has ended; what was to be deleted is, all the same.
+        // The receiver is gone if the service has stopped; the deletion still ran.
         let _ = done.blocking_send(told);
     }
 }
@@ -133,7 +134,7 @@ pub(super) fn answer(question: Question, fence: &Fence, done: &mpsc::Sender<Done
             let _ = done.blocking_send(Done::Surveyed(survey.job, look(&survey)));
         }
         Question::Dispose { folder, reply, .. } => {
-            // Who asked may be gone.
+            // The caller may be gone.
             let _ = reply.send(check(fence).and_then(|()| dispose(&folder)));
         }
     }
@@ -141,16 +142,16 @@ pub(super) fn answer(question: Question, fence: &Fence, done: &mpsc::Sender<Done
 
 fn put(folder: &str, content: &Manifest, fence: &Fence) -> Result<u64> {
     let folder = Storage::open(folder)?;
-    // Tasks without files have made none.
+    // Tasks without files have not created the folder.
     folder.create()?;
     flott_faults::write("leader.manifest").map_err(|error| Error::io(&folder, error))?;
     let stored = manifest::write(&folder, content)?;
     flott_faults::point("leader.stored");
-    // Behind the manifest: a successor that is not seen now sees that, and goes on from there.
+    // Check after writing: a successor not visible now will see the manifest and resume from it.
     check(fence).map(|()| stored)
 }
 
-/// Who has a successor decides nothing any more.
+/// A coordinator with a successor must make no more decisions.
 fn check(fence: &Fence) -> Result<()> {
     match fence.is_passed()? {
         true => Err(Error::new(
@@ -161,7 +162,7 @@ fn check(fence: &Fence) -> Result<()> {
     }
 }
 
-/// Deletes what it can; gives the rest. What a successor may need stays.
+/// Deletes what it can and returns the rest. Keeps files that a successor may need.
 fn delete(deletion: Deletion, fence: &Fence) -> Option<Deletion> {
     match fence.is_passed() {
         Ok(false) => {}
@@ -233,7 +234,7 @@ fn look(survey: &Survey) -> Surveyed {
         Ok(entries) => entries,
         Err(error) => {
             let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
-            // A folder that was never needed is not there.
+            // A folder that was never used does not exist.
             if cause.is_none_or(|cause| cause.kind() != std::io::ErrorKind::NotFound) {
                 tracing::warn!(folder, %error, "what an earlier leader may have left there cannot be seen, and stays");
             }

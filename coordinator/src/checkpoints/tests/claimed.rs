@@ -26,7 +26,8 @@ fn a_claimed_snapshot_goes_when_as_many_of_the_jobs_own_are_complete_as_it_retai
     assert_eq!(claimed(leader.complete(6, &[])), ["file:///data/other/chk-4"]);
     leader.pass(100);
     assert!(claimed(leader.complete(7, &[])).is_empty(), "it goes once");
-    // Another leader does not know whether it is gone, until that is in the log: then what is there is somebody's.
+    // A new leader repeats the deletion until it is in the log; after that, anything at the path is someone
+    // else's.
     let (state, now) = (leader.state.clone(), leader.now());
     leader.ledger.take_over(&state, now);
     assert_eq!(claimed(leader.ledger.take_actions()), ["file:///data/other/chk-4"]);

@@ -1,4 +1,4 @@
-//! Which files go, and when: those of checkpoints that are replaced, and of jobs that have ended.
+//! When the files of subsumed checkpoints and ended jobs are deleted.
 
 use super::*;
 
@@ -13,7 +13,7 @@ fn shared_files_go_with_the_last_checkpoint_that_needs_them() {
         (deleted.files, deleted.trees),
         (vec![format!("{FOLDER}/shared/a")], vec![format!("{FOLDER}/chk-1")])
     );
-    // What could not be deleted is tried again with the next.
+    // A failed deletion is retried with the next one.
     let failed = Deletion { job: Some(JOB), files: vec!["x".into()], ..Deletion::default() };
     leader.ledger.not_deleted(failed);
     assert_eq!(leader.ledger.deletions_failed(), 1);

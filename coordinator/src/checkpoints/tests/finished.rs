@@ -1,4 +1,4 @@
-//! Tasks that finish while the job goes on: their last part counts in the checkpoints that follow.
+//! Tasks that finish while the job continues: their final part counts in later checkpoints.
 
 use super::*;
 
@@ -71,7 +71,7 @@ fn a_last_part_does_not_stand_for_one_that_the_task_has_handed_in_and_that_comes
         let stored = leader.pass(0);
         let [Action::Store { manifest, .. }] = &stored[..] else { panic!("{stored:?}") };
         assert_eq!(manifest.tasks.iter().map(|task| task.finished).collect::<Vec<_>>(), [false, false]);
-        // For the next one it does.
+        // The final part does count for the next checkpoint.
         let now = leader.now();
         leader.ledger.stored(JOB, 1, Ok(99), now);
         leader.pass(100);

@@ -1,4 +1,4 @@
-//! The ledger beside the real machine, with a clock that the tests move on.
+//! Tests of the ledger with the real machine and a manual clock.
 
 mod claimed;
 mod files;
@@ -33,7 +33,7 @@ struct Leader {
     state: ClusterState,
     ledger: Ledger,
     clock_ms: u64,
-    /// Whether its worker has yet to return.
+    /// Whether the worker has yet to reconnect.
     away: bool,
 }
 
@@ -53,7 +53,7 @@ fn settings() -> CheckpointSettings {
 }
 
 impl Leader {
-    /// A job of a source and a map, which run.
+    /// A running job with a source and a map.
     fn of(checkpoints: CheckpointSettings) -> Self {
         Self::restored(checkpoints, None)
     }
@@ -110,7 +110,7 @@ impl Leader {
         self.happen(Event::TaskStateChanged { job: JOB, attempt, state, failure: None, at_ms: 0 });
     }
 
-    /// Lets time go by and everything be committed that is proposed. Gives the other actions.
+    /// Advances time and commits all proposals. Returns the other actions.
     fn pass(&mut self, clock_ms: u64) -> Vec<Action> {
         self.clock_ms += clock_ms;
         let mut others = Vec::new();
@@ -142,7 +142,7 @@ impl Leader {
         self.job().checkpoints().pending().map(|one| one.id).collect()
     }
 
-    /// A task hands in a part that names these shared files.
+    /// A task acknowledges with a part that references these shared files.
     fn part(&mut self, vertex: &str, checkpoint: u64, shared: &[&str]) {
         let attempt = self.attempt(vertex);
         let report = SnapshotReport {
@@ -156,7 +156,7 @@ impl Leader {
         self.ledger.part(report, now);
     }
 
-    /// All tasks hand in, and the manifest is stored. Gives what follows.
+    /// All tasks acknowledge, and the manifest is stored. Returns the resulting actions.
     fn complete(&mut self, checkpoint: u64, shared: &[&str]) -> Vec<Action> {
         self.part("source", checkpoint, &[]);
         self.part("map", checkpoint, shared);

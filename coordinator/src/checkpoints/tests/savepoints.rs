@@ -19,7 +19,7 @@ fn a_savepoint_is_never_deleted_and_shares_nothing() {
     let deleted = deletions(leader.pass(0));
     assert!(deleted.trees.iter().all(|tree| tree.starts_with(FOLDER)), "{deleted:?}");
     assert!(deleted.files.is_empty());
-    // One that was given up was only half there.
+    // An aborted savepoint is only partly written.
     let mut leader = Leader::of(settings());
     let request =
         leader.ledger.user_request(leader.job(), kind, Purpose::GoOn, Some("/other"), operation).unwrap();
@@ -35,7 +35,7 @@ fn no_checkpoint_begins_while_a_savepoint_is_taken() {
     assert_eq!(leader.pending(), [1]);
     leader.complete(1, &[]);
     assert_eq!(leader.pending(), [2], "the interval has long been over");
-    // One that was under way into the log when a savepoint came is dropped, and comes again.
+    // A checkpoint still being proposed when a savepoint arrives is dropped and triggered again.
     let mut leader = Leader::of(settings());
     leader.clock_ms = 100;
     let now = leader.now();

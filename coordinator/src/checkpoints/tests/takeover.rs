@@ -1,4 +1,4 @@
-//! A new leader, which learns from the manifests what is there.
+//! A new leader, which discovers existing files from the manifests.
 
 use super::*;
 use crate::checkpoints::action::Surveyed;
@@ -17,7 +17,7 @@ fn a_new_leader_gives_up_what_was_pending_and_learns_which_files_are_shared() {
     assert_eq!(survey.retained, [(1, format!("{FOLDER}/chk-1"))]);
     assert_eq!(pending.trees, [format!("{FOLDER}/chk-2")]);
     assert_eq!(leader.pending(), [0; 0]);
-    // Checkpoints go on before that is known.
+    // Checkpoints continue before the survey finishes.
     leader.pass(500);
     assert_eq!(leader.pending(), [3]);
     let surveyed = Surveyed {

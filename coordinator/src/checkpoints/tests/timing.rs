@@ -1,4 +1,4 @@
-//! When checkpoints begin, how long they may take, and what gives them up.
+//! When checkpoints trigger, time out and abort.
 
 use super::*;
 
@@ -60,7 +60,7 @@ fn one_that_takes_too_long_is_given_up_with_who_was_missing() {
     let failed = leader.job().checkpoints().latest()[2].unwrap().clone();
     let reason = format!("{:?}", failed.outcome);
     assert!(reason.contains("within 1000 ms; it waited for 'map' (1)"), "{reason}");
-    // What comes late is of no use to anybody.
+    // The files of a late part are not needed.
     leader.part("map", 1, &["b"]);
     assert_eq!(deletions(leader.pass(0)).files, [format!("{FOLDER}/shared/b")]);
 }

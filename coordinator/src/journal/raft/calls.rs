@@ -1,4 +1,4 @@
-//! What is said to another member, and its answers, in the forms of `raft.capnp`.
+//! Requests to other members and their responses, encoded per `raft.capnp`.
 
 use flott_schema::job::ProgramDigest;
 use flott_schema::wire::generated::raft_capnp as form;
@@ -51,7 +51,7 @@ pub(super) async fn append(
     }))
 }
 
-/// Answered with nothing if the group has removed the candidate.
+/// Returns `None` if the group has removed the candidate.
 pub(super) async fn vote(
     client: &form::raft_peer::Client,
     to: u64,

@@ -1,65 +1,63 @@
-//! What changes of a group are allowed. Pure: who is there and who answers comes from outside.
+//! Validates membership changes. Pure: the caller supplies the members and their reachability.
 
 use std::fmt;
 
 use super::status::{PeerRole, PeerStatus};
 
-/// Coordinators of a group at most: each entry of the log waits for a majority of them.
+/// The maximum group size: each log entry waits for a majority.
 pub(super) const MEMBERS_MAX: usize = 7;
 
 /// A member of the group, as the others see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberView {
-    /// Its id.
     pub id: u64,
     /// `host:port` of its control port.
     pub address: String,
-    /// Whether it has a vote.
     pub is_voter: bool,
-    /// What it says of itself, or why it does not.
+    /// The member's reported status, or why it is unavailable.
     pub status: Result<PeerStatus, String>,
 }
 
 impl MemberView {
-    /// Its id as people write it.
+    /// The id, formatted for display.
     pub fn name(&self) -> String {
         format!("{:x}", self.id)
     }
 }
 
-/// Why a group stays as it is.
+/// Why a membership change failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    /// Another one leads.
+    /// Another coordinator leads.
     #[error("this coordinator does not lead")]
     NotLeader,
     /// One change at a time.
     #[error("the group is being changed already ({0}); try again when that is done")]
     UnderWay(String),
-    /// It makes no sense, or would do harm.
+    /// The change is invalid or unsafe.
     #[error("{0}")]
     Refused(String),
-    /// Nobody of that name.
+    /// No member has that name.
     #[error("'{name}' is no coordinator of this group: {members}")]
     Unknown {
-        /// What was asked for.
+        /// The requested name.
         name: String,
-        /// Who there is.
+        /// The current members.
         members: String,
     },
-    /// Somebody does not answer in time.
+    /// A coordinator did not respond in time.
     #[error("{0}")]
     Late(String),
 }
 
-/// What is to be done to have a coordinator in the group.
+/// How to add a coordinator to the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Addition {
-    /// It gets the log, and then a vote.
+    /// Replicate the log, then promote to voter.
     New,
-    /// It was being added before.
+    /// Resume an earlier addition.
     GoOn,
-    /// It is a member at another address.
+    /// An existing member has a new address.
     Moved,
 }
 
@@ -75,7 +73,7 @@ pub(super) fn addition(
 ) -> Result<Addition, ChangeError> {
     if let Some(member) = members.iter().find(|member| member.id == found.id) {
         return match member {
-            // Lone coordinators of earlier versions all have the same id.
+            // Standalone coordinators of earlier versions all have the same id.
             member if member.address != address && member.status.is_ok() => refused(format!(
                 "the coordinator at {address} belongs to another group; start it with an empty directory and --join"
             )),
@@ -84,7 +82,7 @@ pub(super) fn addition(
             _ => Ok(Addition::GoOn),
         };
     }
-    // One that was given up half-way has a part of this log, and had no vote.
+    // An aborted addition leaves a non-voter with part of this log.
     let is_ours = |member: &MemberView| found.members.contains_key(&member.id);
     let is_free = match found.role {
         PeerRole::Waiting => true,
@@ -110,7 +108,7 @@ pub(super) fn addition(
     Ok(Addition::New)
 }
 
-/// The member that `name` means: its address, its id, or the beginning of that.
+/// Finds a member by address, id or id prefix.
 pub(super) fn find<'a>(members: &'a [MemberView], name: &str) -> Result<&'a MemberView, ChangeError> {
     let wanted = name.to_lowercase();
     let exact = members.iter().find(|member| member.address == name || member.name() == wanted);
@@ -125,7 +123,7 @@ pub(super) fn find<'a>(members: &'a [MemberView], name: &str) -> Result<&'a Memb
         .ok_or_else(|| ChangeError::Unknown { name: name.to_string(), members: Named(members).to_string() })
 }
 
-/// Whether the group goes on without a member.
+/// Checks that the group can continue without a member.
 pub(super) fn removal(members: &[MemberView], id: u64) -> Result<(), ChangeError> {
     let Some(leaving) = members.iter().find(|member| member.id == id).filter(|member| member.is_voter) else {
         return Ok(());
@@ -202,7 +200,7 @@ mod tests {
             (&[1][..], 1, false),
             (&[1, 2], 2, true),
             (&[1, 2], 1, true),
-            // The dead one goes, and nobody else before it.
+            // The dead member must be removed first.
             (&[1, 2, -3], 3, true),
             (&[1, 2, -3], 2, false),
             (&[1, 2, 3, -4, -5], 4, true),
@@ -225,7 +223,7 @@ mod tests {
         assert!(reason(add("other:6123", 2, PeerRole::Follower)).contains("another group"));
         assert!(reason(add("host2:6123", 2, PeerRole::Follower)).contains("already"));
         assert!(reason(add("host4:6123", 4, PeerRole::Leader)).contains("another group"));
-        // Its disk was lost: the old one has to go before anybody takes its place.
+        // The member lost its disk: it must be removed before it is replaced.
         assert!(reason(add("host3:6123", 4, PeerRole::Waiting)).contains("remove-coordinator 3"));
         let full = group(&[1, 2, 3, 4, 5, 6, 7]);
         assert!(reason(addition(&full, "host8:6123", &status(8, PeerRole::Waiting))).contains("at most"));

@@ -1,4 +1,4 @@
-//! openraft's values in the forms of `raft.capnp`, for the disk and for the wire.
+//! Encodes openraft's values per `raft.capnp`, for the disk and the wire.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +13,11 @@ use flott_schema::wire::generated::raft_capnp as form;
 use super::status::{PeerRole, PeerStatus};
 use super::types::{Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Vote};
 
-/// Words that a stored message may have: 128 Mi words are 1 GiB, more than a log entry or a snapshot's description can
-/// need; the checksum of the record is what protects against nonsense.
+/// Word limit of a stored message: 128 Mi words are 1 GiB, more than a log entry or snapshot metadata can
+/// need. The record's checksum guards against corruption.
 const TRAVERSAL_WORDS_MAX: usize = 128 << 20;
 
-/// A value as a message of its own.
+/// Encodes a value as a standalone message.
 pub(super) fn message<F: Owned>(
     write: impl FnOnce(<F as Owned>::Builder<'_>) -> Result<()>,
 ) -> Result<Vec<u8>> {
@@ -26,14 +26,14 @@ pub(super) fn message<F: Owned>(
     Ok(capnp::serialize::write_message_to_words(&message))
 }
 
-/// The value in a message.
+/// Decodes a value from a message.
 pub(super) fn from_message<F: Owned, T>(
     mut bytes: &[u8],
     read: impl FnOnce(<F as Owned>::Reader<'_>) -> Result<T>,
 ) -> Result<T> {
     let mut options = ReaderOptions::new();
     options.traversal_limit_in_words(Some(TRAVERSAL_WORDS_MAX));
-    // Copied: a record may lie anywhere, and Cap'n Proto reads words where they are aligned.
+    // Copied: a record may be unaligned, and Cap'n Proto needs aligned words.
     let message = capnp::serialize::read_message(&mut bytes, options).map_err(broken)?;
     read(message.get_root().map_err(broken)?)
 }

@@ -1,4 +1,4 @@
-//! What can be wrong with a coordinator's log.
+//! Errors of a coordinator's log.
 
 use std::path::PathBuf;
 
@@ -7,42 +7,37 @@ use flott_schema::error::{Error, ErrorKind};
 /// Why the log cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// The disk changed what was written.
+    /// A record is corrupt on disk.
     #[error(
         "{record} is damaged: its checksum does not match ({bytes} bytes). If other coordinators have the log, remove this one \
          (flott cluster remove-coordinator), empty the directory, start it with --join and add it again. Restore the directory \
          from a copy only if it is the only coordinator"
     )]
     Damaged {
-        /// Which record.
         record: String,
-        /// How long it is.
+        /// The record's length.
         bytes: usize,
     },
-    /// A record that cannot be read though its checksum is right: it was written by another version.
+    /// A record has a valid checksum but cannot be decoded: another version wrote it.
     #[error("{record} cannot be read: {reason}")]
     Unreadable {
-        /// Which record.
         record: String,
-        /// Why.
         reason: String,
     },
-    /// The database refuses.
+    /// A database operation failed.
     #[error("the coordinator's log in '{}': {reason}", .directory.display())]
     Database {
-        /// Where it lies.
         directory: PathBuf,
-        /// What the database says.
+        /// The database's error message.
         reason: String,
     },
-    /// The directory is of a newer version, or of something else.
+    /// The directory has a newer or foreign format.
     #[error("'{}' holds the log of another version of Flott (format {found}, this one reads {known})", .directory.display())]
     Format {
-        /// The directory.
         directory: PathBuf,
-        /// What it says.
+        /// The directory's format.
         found: String,
-        /// What is understood.
+        /// The supported format.
         known: u32,
     },
     /// The group has removed this member.
@@ -51,34 +46,35 @@ pub enum JournalError {
          --join", .directory.display()
     )]
     Removed {
-        /// Where its log is.
+        /// The log directory.
         directory: PathBuf,
     },
-    /// The configuration of the group makes no sense.
+    /// The group configuration is invalid.
     #[error("coordinator.members: {0}")]
     Members(String),
-    /// The copy of the metadata cannot be read. To begin without it might lose the jobs for good, or lead beside another coordinator.
+    /// The metadata copy is unreadable. Starting without it could lose the jobs permanently, or create a
+    /// second leader.
     #[error(
         "the copy of the cluster's metadata cannot be read (high-availability.storageDir): {0}; to begin without it, name another \
          high-availability.cluster-id"
     )]
     Copy(String),
-    /// Another coordinator has gone on from the copy since this one has led.
+    /// Another coordinator has recovered from the copy since this one last led.
     #[error(
         "another coordinator has gone on from the copy of this cluster's metadata, so the log in '{}' is old: remove that directory; a \
          coordinator that starts with an empty one takes over when the other one has ended", .directory.display()
     )]
     Succeeded {
-        /// Where its log is.
+        /// The log directory.
         directory: PathBuf,
     },
-    /// The cluster whose copy this is has not ended.
+    /// The cluster that wrote the copy is still running.
     #[error(
         "the coordinator at {address} leads the cluster whose metadata are in high-availability.storageDir: end it first, or name another \
          high-availability.cluster-id"
     )]
     Led {
-        /// Of its control port.
+        /// The leader's control address.
         address: String,
     },
     /// openraft has stopped.
@@ -87,7 +83,7 @@ pub enum JournalError {
 }
 
 impl JournalError {
-    /// The error in the form that crosses rooms.
+    /// Converts to the error type shared between crates.
     pub fn into_error(self) -> Error {
         let kind = match &self {
             JournalError::Members(_)

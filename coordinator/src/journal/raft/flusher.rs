@@ -1,5 +1,5 @@
-//! The thread that waits for the disk: what was written before a call is on the disk when the call is answered. Calls that
-//! wait together share one sync.
+//! The sync thread: writes made before a call are durable when the call is answered. Calls that wait together
+//! share one sync.
 
 use std::fmt;
 use std::io;
@@ -14,12 +14,12 @@ use tokio::sync::oneshot;
 
 use super::types::Types;
 
-/// Calls that may wait. openraft has one append and one vote under way at most.
+/// Queue capacity. openraft has at most one append and one vote in flight.
 const CALLS_MAX: usize = 64;
 
-/// Who is told.
+/// Whom to notify after the sync.
 pub(super) enum Done {
-    /// openraft, of appended entries.
+    /// openraft, for appended entries.
     Appended(LogFlushed<Types>),
     /// A caller.
     Saved(oneshot::Sender<io::Result<()>>),
@@ -35,13 +35,13 @@ impl Done {
     pub(super) fn tell(self, result: io::Result<()>) {
         match self {
             Done::Appended(callback) => callback.log_io_completed(result),
-            // Who called may be gone.
+            // The caller may be gone.
             Done::Saved(reply) => drop(reply.send(result)),
         }
     }
 }
 
-/// The way to the thread, which ends with it.
+/// The handle to the thread, which exits when this is dropped.
 #[derive(Debug)]
 pub(super) struct Flusher {
     calls: Option<SyncSender<Done>>,
@@ -60,7 +60,7 @@ impl Flusher {
         Ok(Flusher { calls: Some(calls), thread: Some(thread), syncs })
     }
 
-    /// Has everything that is written brought to the disk, and `done` told.
+    /// Requests a sync of all writes, after which `done` is notified.
     pub(super) fn flush(&self, done: Done) {
         let gone = || io::Error::other("the thread of the log has ended");
         match &self.calls {

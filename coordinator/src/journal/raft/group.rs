@@ -1,4 +1,4 @@
-//! The group, looked at and changed while it works.
+//! Inspects and changes the membership of a running group.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -13,13 +13,13 @@ use super::options::RaftOptions;
 use super::status::PeerStatus;
 use super::types::Raft;
 
-/// Entries that a new member may be behind when it gets its vote.
+/// Entries that a new member may lag by when it is promoted.
 const NEAR_ENTRIES: u64 = 64;
-/// How long a new member may get nothing before it is given up.
+/// How long a new member may make no progress before its addition is aborted.
 const CATCH_UP_SILENCE: Duration = Duration::from_secs(30);
 /// How long the group may take to agree on a change.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a leader that was removed goes on, so that who asked for it hears of it.
+/// How long a removed leader keeps running, so that the caller gets the response.
 const FAREWELL: Duration = Duration::from_millis(500);
 
 /// The group of a coordinator. Clones share it.
@@ -27,10 +27,10 @@ const FAREWELL: Duration = Duration::from_millis(500);
 pub struct Group {
     raft: Raft,
     network: Network,
-    /// `host:port` of the own control port, once it is open.
+    /// `host:port` of this coordinator's control port, once it is open.
     address: Arc<OnceLock<String>>,
     alone: Option<Alone>,
-    /// The change that is under way.
+    /// The change in progress.
     change: Arc<Mutex<Option<String>>>,
 }
 
@@ -40,7 +40,7 @@ impl fmt::Debug for Group {
     }
 }
 
-/// A change under way. Another one may begin when this is dropped.
+/// A guard for the change in progress. Dropping it allows the next change.
 #[derive(Debug)]
 struct Turn(Arc<Mutex<Option<String>>>);
 
@@ -50,7 +50,7 @@ impl Drop for Turn {
     }
 }
 
-/// A coordinator that has the log of the group, and no vote yet.
+/// A learner: a coordinator that has the group's log but no vote yet.
 #[derive(Debug)]
 pub struct Joining {
     id: u64,
@@ -65,7 +65,7 @@ impl Joining {
     }
 }
 
-/// Why a coordinator can have no others beside it.
+/// Why a coordinator cannot have peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Alone {
     #[error(
@@ -90,7 +90,7 @@ impl From<&RaftOptions> for Option<Alone> {
     }
 }
 
-/// Whether other hosts find somebody else at this address.
+/// Whether this address is valid only on the local host.
 fn is_local(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -104,17 +104,17 @@ impl Group {
         Group { raft, network, address: Arc::default(), alone, change: Arc::default() }
     }
 
-    /// Where the others reach the control port, once it is open. The first word stands.
+    /// Sets the advertised address of the control port, once it is open. The first call wins.
     pub fn set_address(&self, address: String) {
         let _ = self.address.set(address);
     }
 
-    /// The same, once it is known.
+    /// The advertised address, once known.
     pub(crate) fn address(&self) -> Option<String> {
         self.address.get().cloned()
     }
 
-    /// What this coordinator says of itself.
+    /// This coordinator's status.
     pub fn own(&self) -> PeerStatus {
         PeerStatus::of(&self.raft.metrics().borrow(), self.network.rest_address())
     }
@@ -128,12 +128,12 @@ impl Group {
         self.network.dismissal().note();
     }
 
-    /// What is being changed.
+    /// The change in progress.
     pub fn change(&self) -> Option<String> {
         self.change.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// All members; each is asked, and answers within seconds or is silent.
+    /// Queries every member's status, with a timeout of seconds.
     pub async fn members(&self) -> Vec<MemberView> {
         let own = self.own();
         let membership = self.raft.metrics().borrow().membership_config.clone();
@@ -170,7 +170,7 @@ impl Group {
         Ok(Turn(self.change.clone()))
     }
 
-    /// Has a coordinator that waits for a group get the log of this one. [`Group::promote`] ends it.
+    /// Replicates the log to a coordinator that waits to join. [`Group::promote`] completes the addition.
     pub async fn admit(&self, address: &str) -> Outcome<Joining> {
         let turn = self.turn(format!("{address} is being added"))?;
         if let Some(alone) = &self.alone {
@@ -190,7 +190,7 @@ impl Group {
         if let ([alone], Some(own)) = (members.as_slice(), self.address.get())
             && alone.address != *own
         {
-            // Nobody has called it until now, so nobody has minded.
+            // The stale address did not matter while no peer called it.
             self.commit(ChangeMembers::SetNodes([(alone.id, node(own))].into()), true).await?;
         }
         match planned {
@@ -204,7 +204,7 @@ impl Group {
         }
         if let Err(error) = self.caught_up(found.id, address).await {
             if planned == Addition::New {
-                // Without a vote it can be left out again at any time.
+                // A non-voter can be removed at any time.
                 let _ = self.commit(ChangeMembers::RemoveNodes([found.id].into()), false).await;
             }
             return Err(error);
@@ -212,14 +212,14 @@ impl Group {
         Ok(Joining { id: found.id, address: address.to_string(), _turn: turn })
     }
 
-    /// Gives it its vote.
+    /// Promotes a learner to voter.
     pub async fn promote(&self, joining: Joining) -> Outcome<()> {
         self.commit(ChangeMembers::AddVoterIds([joining.id].into()), true).await?;
         tracing::info!(address = joining.address, "coordinator added to the group");
         Ok(())
     }
 
-    /// Waits until a member has the log, or gets nothing any more.
+    /// Waits until a member catches up or stops making progress.
     async fn caught_up(&self, id: u64, address: &str) -> Outcome<()> {
         let mut metrics = self.raft.metrics();
         let (mut had, mut since) = (None, Instant::now());
@@ -242,12 +242,12 @@ impl Group {
                     CATCH_UP_SILENCE.as_secs()
                 )));
             }
-            // A snapshot on its way changes nothing here until it is in place.
+            // A snapshot transfer shows no progress here until it is installed.
             let _ = timeout(Duration::from_secs(1), metrics.changed()).await;
         }
     }
 
-    /// Removes the member of this address or id; gives its address.
+    /// Removes the member with this address or id, and returns its address.
     pub async fn remove(&self, name: &str) -> Outcome<String> {
         let _turn = self.turn(format!("{name} is being removed"))?;
         let members = self.members().await;
@@ -268,13 +268,13 @@ impl Group {
         } else if leaving.status.is_ok()
             && let Err(reason) = self.network.dismiss(&leaving.address, leaving.id).await
         {
-            // The others tell it when it wants their votes.
+            // It learns of its removal when it requests votes.
             tracing::info!(reason, "the removed coordinator was not told");
         }
         Ok(leaving.address.clone())
     }
 
-    /// Ends a change that a former leader has left half-way.
+    /// Completes a change that a former leader left unfinished.
     pub(super) async fn settle(&self) {
         let is_joint = |group: &Self| {
             group.raft.metrics().borrow().membership_config.membership().get_joint_config().len() > 1

@@ -1,4 +1,4 @@
-//! Which member a coordinator is, and how a new one comes to its group.
+//! A coordinator's member id, and how a new one forms or joins a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -20,34 +20,35 @@ use super::types::{LogId, Membership, Raft, SnapshotMeta, StoredMembership, Vote
 use crate::copies::Recovered;
 use crate::machine::persist::encode_state;
 
-/// Time after which a founder asks again who is silent.
+/// The interval at which a founder polls unresponsive founders.
 const ASKED_AGAIN: Duration = Duration::from_millis(50);
 
-/// How long the members of a group that was lost are waited for, and how often they are called.
+/// Timeout and retry interval for inviting the members of a lost group.
 const INVITED_MAX: Duration = Duration::from_secs(600);
 const INVITED_AGAIN: Duration = Duration::from_millis(500);
 
-/// How long a coordinator that is about to end is waited for, by who is to take its place.
+/// How long a successor waits for the previous leader to stop.
 const LED_MAX: Duration = Duration::from_secs(5);
-/// How often it may give no answer until it is taken for ended.
+/// Unanswered calls after which the previous leader is presumed dead.
 const SILENT_MAX: u32 = 3;
 
-/// What a coordinator is to do at its start.
+/// What a coordinator does at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Beginning {
-    /// It has belonged to a group before, whose log says everything.
+    /// Rejoin the group recorded in the log.
     Back,
-    /// It forms a group of its own.
+    /// Form a single-member group.
     Alone,
-    /// It forms a group together with these, itself among them.
+    /// Form a group of these members, including this one.
     Founder(Vec<(u64, String)>),
-    /// It goes on from the copy of a group that was lost, and adds these, who have lost their directories too.
+    /// Recover from a lost group's copy, and add these members, which have lost their directories too.
     Survivor(Vec<(u64, String)>),
-    /// It waits until a group adds it.
+    /// Wait to be added to a group.
     Waiting,
 }
 
-/// The own id, and what is to be done. What the directory says counts more than the configuration, which may be older than the group.
+/// Determines this member's id and startup action. The directory overrides the configuration, which may
+/// predate the group.
 pub(super) fn identify(store: &Store, options: &RaftOptions) -> Result<(u64, Beginning), JournalError> {
     if store.is_removed()? {
         return Err(JournalError::Removed { directory: options.directory.clone() });
@@ -55,7 +56,7 @@ pub(super) fn identify(store: &Store, options: &RaftOptions) -> Result<(u64, Beg
     let membership = store.membership()?;
     let own = store.own()?.map(|(id, _)| id);
     if let Some(membership) = membership {
-        // A directory of an older version does not say which member it is of.
+        // A directory from an older version does not record its member id.
         let nodes: Vec<_> = membership.nodes().collect();
         let found = match nodes.as_slice() {
             [(id, _)] => Some(**id),
@@ -95,7 +96,8 @@ pub(super) fn identify(store: &Store, options: &RaftOptions) -> Result<(u64, Beg
     Ok((id, beginning))
 }
 
-/// Puts the state of a cluster that was lost into an empty directory, as a snapshot of a group of this one alone. Whether there is one.
+/// Restores a lost cluster's state into an empty directory, as the snapshot of a single-member group. Returns
+/// whether there was a state.
 pub(super) fn recover(store: &Store, id: u64, options: &RaftOptions) -> Result<bool, JournalError> {
     let Some(copies) = &options.copies else { return Ok(false) };
     let failed = |error: Error| JournalError::Copy(error.to_string());
@@ -113,13 +115,13 @@ pub(super) fn recover(store: &Store, id: u64, options: &RaftOptions) -> Result<b
         let done = written.blocking_recv().map_err(|error| JournalError::Copy(error.to_string()))?;
         done.map_err(|error| JournalError::Copy(error.to_string()))
     };
-    // The vote first: with a snapshot alone it would begin with terms of old coordinators after a crash.
+    // Save the vote first: after a crash, a snapshot alone would reuse the old coordinators' terms.
     on_disk(store.save_vote(&Vote::new(term, id))?)?;
     on_disk(store.save_snapshot(&meta, &state)?)?;
     Ok(true)
 }
 
-/// Refuses a directory whose cluster another one has taken the place of.
+/// Rejects a directory whose cluster has been superseded.
 pub(super) fn check_successor(store: &Store, options: &RaftOptions) -> Result<(), JournalError> {
     let Some(copies) = &options.copies else { return Ok(()) };
     let term = store.vote()?.map_or(0, |vote| vote.leader_id.term);
@@ -130,7 +132,7 @@ pub(super) fn check_successor(store: &Store, options: &RaftOptions) -> Result<()
     }
 }
 
-/// Waits until the coordinator that has led last does not any more; gives its address if it goes on.
+/// Waits until the previous leader stops leading; fails with its address if it does not.
 pub(super) async fn wait_for_end(network: &Network, leader: (u64, String)) -> Result<(), JournalError> {
     let (id, address) = leader;
     let (began, mut silent) = (Instant::now(), 0);
@@ -149,23 +151,24 @@ pub(super) async fn wait_for_end(network: &Network, leader: (u64, String)) -> Re
     }
 }
 
-/// An id that no other directory has, so that nobody answers for a member whose address it has got. Short, for people.
+/// An id unique to this directory, so that a coordinator at a reused address cannot answer for the old
+/// member. Short, for readability.
 fn new_id(address: &str) -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     let hash = stable_hash(&(address, since_epoch.as_nanos() as u64, std::process::id()));
     (hash & 0xffff_ffff) | 0x1000_0000
 }
 
-/// What the founders say of a group.
+/// Whether the founders know of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Found {
-    /// One of them belongs to one. Whether this coordinator does, too.
+    /// A founder belongs to a group. `has_this`: so does this coordinator.
     Group { has_this: bool },
-    /// None does, as far as they answer.
+    /// No founder that responded belongs to a group.
     Nobody,
 }
 
-/// Asks the founders whether there is a group already. One that is silent may be starting, and have one, so it is waited for.
+/// Asks the founders whether a group exists. Waits for unresponsive ones, which may be starting and have one.
 pub(super) async fn ask(network: &Network, id: u64, founders: &[(u64, String)], patience: Duration) -> Found {
     let began = Instant::now();
     loop {
@@ -184,10 +187,11 @@ pub(super) async fn ask(network: &Network, id: u64, founders: &[(u64, String)], 
     }
 }
 
-/// Forms the group of the founders, unless one of them belongs to a group already: then that one adds this coordinator, or has it.
+/// Forms the founders' group, unless a founder already belongs to one: that group then adds this coordinator,
+/// or already has it.
 ///
-/// One member forms the group, and the others hear of it; the next one does if nobody has. A member that stands for election while a
-/// leader is there already would make it step down.
+/// One member forms the group and the others learn of it; if it does not, the next one tries. A member that
+/// starts an election would make an existing leader step down.
 pub(super) async fn found(
     raft: Raft,
     network: Network,
@@ -210,7 +214,7 @@ pub(super) async fn found(
     }
 }
 
-/// Has the other founders of a group that was lost added to the one that goes on from its copy.
+/// Adds the other founders of a lost group to the group recovered from its copy.
 pub(super) async fn invite(group: Group, id: u64, founders: Vec<(u64, String)>) {
     let began = Instant::now();
     let mut missing: Vec<_> = founders.into_iter().filter(|(other, _)| *other != id).collect();
@@ -225,7 +229,7 @@ pub(super) async fn invite(group: Group, id: u64, founders: Vec<(u64, String)>) 
                 Err(error) if began.elapsed() >= INVITED_MAX => {
                     tracing::warn!(address, %error, "not added again: see flott cluster add-coordinator");
                 }
-                // It is yet to start, or this one to lead.
+                // The founder has not started yet, or this member does not lead yet.
                 Err(_) => missing.push((other, address)),
             }
         }

@@ -1,4 +1,4 @@
-//! The replicated journal: what the service proposes goes through openraft, what is committed comes back.
+//! The replicated journal: passes the service's proposals to openraft and delivers committed events.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -31,26 +31,25 @@ use crate::machine::Event;
 use crate::machine::persist::encode_event;
 use crate::programs::ProgramPeers;
 
-/// Committed groups that may wait for the service's loop; then openraft waits.
+/// Committed proposals queued for the service loop before openraft blocks.
 const ORDERS_MAX: usize = 64;
-/// Bytes of an event without texts and lists in the log, at most.
+/// The maximum log size of an event without strings or lists.
 const SMALL_EVENT_BYTES: usize = 256;
-/// How long the other coordinators have to be silent before a group goes on from its copy without them.
+/// How long the other coordinators must be unresponsive before a group recovers from its copy without them.
 const LOST_AFTER: Duration = Duration::from_secs(10);
-/// How long the end may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A member's journal. It lives in the service's loop.
+/// A member's journal, owned by the service loop.
 pub struct RaftJournal {
     raft: Raft,
     id: u64,
-    /// Tells this process from others, also from one that was this member before.
+    /// Identifies this process, even against earlier runs of the same member.
     proposer: u64,
     role: Role,
     /// The term whose mark was proposed.
     marked: Option<u64>,
     orders: mpsc::Receiver<Order>,
-    /// What came before the service's loop ran.
+    /// Notices from before the service loop started.
     early: VecDeque<Notice>,
     under_way: Option<UnderWay>,
     metrics: watch::Receiver<RaftMetrics<u64, BasicNode>>,
@@ -68,10 +67,10 @@ pub struct RaftJournal {
     group: Group,
 }
 
-/// A proposal that openraft works on.
+/// An in-flight proposal.
 struct UnderWay {
     proposal: u64,
-    /// Whether it was taken.
+    /// Whether openraft accepted the proposal.
     taken: Pin<Box<oneshot::Receiver<bool>>>,
 }
 
@@ -101,7 +100,7 @@ impl RaftJournal {
         let (machine, state) = StateMachine::open(store.clone(), orders)?;
         let mut early = VecDeque::new();
         if let Some(state) = state {
-            // Nobody waits until it is in place: it comes first.
+            // No need to wait for the restore: it is the first notice.
             early.push_back(Notice::Restore(Box::new(state), oneshot::channel().0));
         }
         let (weak, sync_count) = (Arc::downgrade(&store), store.sync_count());
@@ -148,8 +147,8 @@ impl RaftJournal {
         Ok((journal, member))
     }
 
-    /// A new coordinator goes on from the copy of a cluster that was lost, if there is one. Of several, the first one does, and has the
-    /// others added.
+    /// A new coordinator recovers from a lost cluster's copy, if there is one. Of several founders, the first
+    /// recovers and adds the others.
     async fn from_copy(
         store: &Arc<Store>,
         network: &Network,
@@ -187,7 +186,7 @@ impl RaftJournal {
         Ok(if recovering.await.map_err(aside)?? { recovered } else { beginning })
     }
 
-    /// Comes to the group that this member belongs to, or forms one.
+    /// Joins this member's group, or forms one.
     async fn begin(&self, beginning: Beginning, network: Network) -> Result<(), JournalError> {
         let failed = |error: &dyn fmt::Display| JournalError::Raft(error.to_string());
         match beginning {
@@ -213,12 +212,12 @@ impl RaftJournal {
         Ok(())
     }
 
-    /// The coordinators with a vote, by id; changes with the group.
+    /// Watches the voting members, by id.
     pub fn roster(&self) -> watch::Receiver<BTreeMap<u64, String>> {
         self.roster.subscribe()
     }
 
-    /// The way of programs to the other members, over the network that openraft uses too.
+    /// Transfers programs to the other members, over the same network as openraft.
     pub fn program_peers(&self, network: &Network) -> ProgramPeers {
         ProgramPeers::new(self.id, network.clone(), self.roster())
     }
@@ -234,7 +233,7 @@ impl RaftJournal {
         });
     }
 
-    /// Counts how often the disk was waited for.
+    /// Counts disk syncs.
     pub fn sync_count(&self) -> Arc<AtomicU64> {
         self.sync_count.clone()
     }
@@ -253,7 +252,7 @@ impl RaftJournal {
             Order::Apply { proposer, number, events, .. } => {
                 self.cut_log();
                 let proposal = (proposer == self.proposer).then_some(number);
-                // The word that it was taken may come later than the next proposal.
+                // openraft's confirmation may arrive after the next proposal.
                 self.under_way.take_if(|under_way| proposal == Some(under_way.proposal));
                 Some(Notice::Committed { proposal, events })
             }
@@ -272,7 +271,7 @@ impl RaftJournal {
         }
     }
 
-    /// What openraft says about who leads.
+    /// Derives the role from openraft's metrics.
     fn look(&mut self) -> Option<Notice> {
         let metrics = self.metrics.borrow_and_update().clone();
         self.note_members();
@@ -306,12 +305,12 @@ impl RaftJournal {
         self.marked = Some(term);
         let raft = self.raft.clone();
         let mark = Proposal { proposer: self.proposer, number: MARK, events: Vec::new() };
-        // If it is not taken, another one leads, and the metrics will say so.
+        // If the mark is rejected, another member leads, and the metrics will show it.
         tokio::spawn(async move { raft.client_write(mark).await.is_ok() });
         self.change(Role::Follower { leader: None })
     }
 
-    /// The group has removed this member: it must not come back as if nothing had happened.
+    /// Persists this member's removal, so that it cannot restart as a member.
     async fn leave(&mut self) -> Notice {
         self.is_broken = true;
         let saved = self.store.upgrade().map(|store| store.save_removed(self.id));
@@ -324,7 +323,8 @@ impl RaftJournal {
     fn change(&mut self, role: Role) -> Option<Notice> {
         (self.role != role).then(|| {
             if role.term().is_none() {
-                // The service has given up what was under way, and may propose at once when this one leads again.
+                // The service has abandoned the in-flight proposal, and may propose as soon as this member
+                // leads again.
                 self.under_way = None;
             }
             self.role = role.clone();
@@ -333,7 +333,7 @@ impl RaftJournal {
     }
 }
 
-/// What an order of the time before the service's loop means.
+/// Converts an order received before the service loop started.
 fn replayed(order: Order) -> Notice {
     match order {
         Order::Apply { events, .. } => Notice::Committed { proposal: None, events },
@@ -342,7 +342,7 @@ fn replayed(order: Order) -> Notice {
     }
 }
 
-/// A number that no process had before.
+/// A number unique to this process.
 fn new_proposer(id: u64) -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     stable_hash(&(id, since_epoch.as_nanos() as u64, std::process::id()))
@@ -355,7 +355,7 @@ impl Journal for RaftJournal {
 
     fn size_of(&self, event: &Event) -> SchemaResult<usize> {
         Ok(match event {
-            // Thousands of them come at once: their form is known.
+            // These arrive by the thousand, and their layout is known.
             Event::TaskStateChanged { failure, .. } => {
                 let text = |failure: &TaskFailure| {
                     failure.vertex.len()
@@ -426,7 +426,7 @@ impl Journal for RaftJournal {
                     None => std::future::pending().await,
                 }
             };
-            // What was applied comes before the word that it was taken.
+            // Deliver applied events before their confirmation.
             let notice = tokio::select! {
                 biased;
                 Some(order) = self.orders.recv() => self.take_order(order),
@@ -451,13 +451,13 @@ impl Journal for RaftJournal {
     }
 
     async fn close(&mut self) {
-        // Who applies must not wait for a loop that has ended.
+        // The state machine must not block on a stopped loop.
         self.orders.close();
         while self.orders.try_recv().is_ok() {}
         self.early.clear();
         let ending = async {
             let _ = self.raft.shutdown().await;
-            // Its channel ends when the database has been closed.
+            // The channel closes once the database is closed.
             while self.closed.changed().await.is_ok() {}
         };
         if timeout(CLOSE_TIMEOUT, ending).await.is_err() {

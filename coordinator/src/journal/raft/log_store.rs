@@ -1,4 +1,4 @@
-//! The log as openraft wants it, over the [`Store`].
+//! openraft's log storage, on top of the [`Store`].
 
 use std::fmt::Debug;
 use std::io;
@@ -12,11 +12,11 @@ use super::flusher::Done;
 use super::store::Store;
 use super::types::{Entry, LogId, StorageError, Types, Vote};
 
-/// Bytes of entries sent to another member at once, roughly; an entry that is larger goes alone. Signs of life of the leader
-/// wait behind them.
+/// Approximate bytes of entries per replication request; a larger entry is sent alone. The leader's
+/// heartbeats queue behind them.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// openraft's hold on the log.
+/// openraft's handle to the log.
 #[derive(Clone, Debug)]
 pub struct LogStore {
     store: Arc<Store>,
@@ -28,12 +28,12 @@ impl LogStore {
     }
 }
 
-/// Errors of openraft hold the error's text.
+/// openraft's errors keep the error's text.
 fn any(error: impl std::error::Error + 'static) -> AnyError {
     AnyError::new(&error)
 }
 
-/// Waits until something is on the disk.
+/// Waits until a write is durable.
 pub(super) async fn on_disk(saved: tokio::sync::oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
     saved.await.unwrap_or_else(|_| Err(io::Error::other("the thread of the log has ended")))
 }

@@ -1,14 +1,17 @@
 //! The replicated journal: a group of coordinators that agree on their events by Raft (openraft).
 //!
-//! [`RaftJournal`] is the journal of one member. Its log and snapshots lie in a database of its own; the other members are
-//! called over the control port. Who may call it: what starts a coordinator. What must never happen here: an event that is
-//! applied before a majority has it on disk; a wait of the thread that answers workers for the disk.
+//! [`RaftJournal`] is the journal of one member. Its log and snapshots are in its own database; the other
+//! members are called over the control port. Who may call it: coordinator startup. What must never happen
+//! here: applying an event before a majority has it on disk; blocking the thread that serves workers on the
+//! disk.
 //!
 //! * [`RaftOptions`], [`RaftJournal`], [`JournalError`]
-//! * [`Group`]: the group looked at and changed; `changes`: what changes are allowed (pure); `identity`: which member this is
-//! * [`Member`]: what answers the others' calls; [`connect_peers`]: the calls to them; [`Network`]: where openraft hands them over
+//! * [`Group`]: membership queries and changes; `changes`: their validation (pure); `identity`: this member's
+//!   id
+//! * [`Member`]: serves calls from peers; [`connect_peers`]: makes calls to them; [`Network`]: queues
+//!   openraft's calls
 //! * `store`, `record`, `flusher`: the database; `log_store`, `state_machine`: openraft's view of it and of the state
-//! * `types`, `codec`: openraft's types and their stored forms
+//! * `types`, `codec`: openraft's types and their encoding
 
 mod calls;
 mod changes;

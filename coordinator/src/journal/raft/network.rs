@@ -20,48 +20,47 @@ use tokio::time::timeout;
 use super::status::{Dismissal, PeerStatus};
 use super::types::{LogId, Types, Vote};
 
-/// Calls that may wait for the thread that carries them out.
+/// Capacity of the call queue.
 const CALLS_MAX: usize = 256;
-/// Pause before a member that could not be reached is called again.
+/// The delay before retrying an unreachable member.
 const RETRY_MS: u64 = 100;
-/// Deadline for a part of a program, of which the last is answered when the whole is on the disk.
+/// Timeout for a program chunk; the last is answered once the whole program is on disk.
 const PROGRAM_TIMEOUT_MS: u64 = 30_000;
 
-/// Deadline for a question that needs no disk.
+/// Timeout for a request without disk I/O.
 const STATUS_TIMEOUT_MS: u64 = 2_000;
 
-/// Why a call failed. The member is called again after a pause, whatever the reason: an answer that fails at once must
-/// not be asked for without end.
+/// Why a call failed. Every retry is delayed, whatever the reason, so that immediate failures do not cause a
+/// busy loop.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("coordinator {address}: {reason}")]
 pub(super) struct CallError {
     /// The address called.
     pub(super) address: String,
-    /// What happened.
     pub(super) reason: String,
 }
 
 type Reply<T> = oneshot::Sender<Result<T, CallError>>;
 
-/// A call on its way.
+/// An outgoing call.
 pub(super) enum Request {
-    /// To this member: another one that got its address must not answer for it.
+    /// Carries the target's id: another member that reuses its address must not answer.
     Append(u64, Box<AppendEntriesRequest<Types>>, Reply<AppendEntriesResponse<u64>>),
-    /// Answered with nothing if the group has removed this coordinator.
+    /// Returns `None` if the group has removed this coordinator.
     Vote(u64, Box<VoteRequest<u64>>, Reply<Option<VoteResponse<u64>>>),
-    /// Answered with nothing if the parts have to start again.
+    /// Returns `None` if the transfer must restart.
     Snapshot(u64, Box<InstallSnapshotRequest<Types>>, Reply<Option<InstallSnapshotResponse<u64>>>),
-    /// What it says of itself.
+    /// Requests the peer's status.
     Status(Reply<PeerStatus>),
     /// The group has removed this member.
     Dismiss(u64, Reply<()>),
-    /// Answered with whether the program is complete there.
+    /// Returns whether the peer has the complete program.
     StoreProgram(ProgramPart, Reply<bool>),
-    /// Answered with the part and the size of the whole.
+    /// Returns the chunk and the program's total size.
     ReadProgram { digest: ProgramDigest, offset: u64, length: u32, reply: Reply<(Vec<u8>, u64)> },
 }
 
-/// A part of a program on its way to another member.
+/// A program chunk to send to another member.
 pub(super) struct ProgramPart {
     pub(super) from: u64,
     pub(super) digest: ProgramDigest,
@@ -71,7 +70,7 @@ pub(super) struct ProgramPart {
 }
 
 impl Request {
-    /// Nobody waits for the answer any more.
+    /// Whether the caller has stopped waiting.
     pub(super) fn is_abandoned(&self) -> bool {
         match self {
             Request::Append(_, _, reply) => reply.is_closed(),
@@ -97,18 +96,18 @@ impl Request {
     }
 }
 
-/// A call and whom it goes to.
+/// A call and its destination.
 pub(super) struct Call {
     pub(super) address: String,
     pub(super) request: Request,
 }
 
-/// Makes the callers that openraft asks for.
+/// Creates callers for openraft.
 #[derive(Clone, Debug)]
 pub struct Network {
     calls: mpsc::Sender<Call>,
     dismissal: Dismissal,
-    /// `host:port` of the own REST API, once it is known.
+    /// `host:port` of this coordinator's REST API, once known.
     rest_address: Arc<OnceLock<String>>,
 }
 
@@ -123,7 +122,7 @@ impl Network {
         self.rest_address.get().cloned().unwrap_or_default()
     }
 
-    /// Where it is noted that the group has removed this coordinator.
+    /// The flag that records this coordinator's removal from the group.
     pub(super) fn dismissal(&self) -> Dismissal {
         self.dismissal.clone()
     }
@@ -136,7 +135,7 @@ impl Network {
         self.begin(address, request).await?.await.map_err(|_| Self::ended(address))?
     }
 
-    /// Hands a call over, and gives what its answer comes by.
+    /// Queues a call, and returns the receiver for its response.
     async fn begin<T>(
         &self,
         address: &str,
@@ -173,7 +172,7 @@ impl Network {
         }
     }
 
-    /// What the coordinator at an address says of itself.
+    /// Requests the status of the coordinator at `address`.
     pub(super) async fn status(&self, address: &str) -> Result<PeerStatus, String> {
         self.call_within(STATUS_TIMEOUT_MS, address, Request::Status).await
     }
@@ -183,7 +182,7 @@ impl Network {
         self.call_within(STATUS_TIMEOUT_MS, address, |reply| Request::Dismiss(member, reply)).await
     }
 
-    /// Sends a part of a program; whether the program is complete there.
+    /// Sends a program chunk. Returns whether the peer has the complete program.
     pub(crate) async fn store_program(
         &self,
         address: &str,
@@ -197,7 +196,7 @@ impl Network {
         self.call_in_time(address, |reply| Request::StoreProgram(part, reply)).await
     }
 
-    /// Reads a part of a program, and its size.
+    /// Reads a program chunk and the program's size.
     pub(crate) async fn read_program(
         &self,
         address: &str,
@@ -226,8 +225,8 @@ pub struct Caller {
     sent: Option<Sent>,
 }
 
-/// Entries on their way, which openraft gives up after a heartbeat interval, whatever their size, and sends again from the
-/// start. The same entries once more wait for the answer to the first time.
+/// An in-flight append. openraft times out after one heartbeat interval, regardless of size, and resends from
+/// the start. A resend of the same entries waits for the original's response.
 #[derive(Debug)]
 struct Sent {
     vote: Vote,
@@ -347,7 +346,7 @@ mod tests {
         let Request::Append(2, _, reply) = first.request else { panic!("not an append") };
         reply.send(Ok(AppendEntriesResponse::Success)).unwrap();
         assert!(matches!(caller.append(entries(5)).await, Ok(AppendEntriesResponse::Success)));
-        // Others are, and what they replace is nobody's any more.
+        // Different entries are sent, and the call that they replace is abandoned.
         assert!(timeout(short, caller.append(entries(5))).await.is_err());
         let second = calls.try_recv().unwrap();
         assert!(timeout(short, caller.append(entries(6))).await.is_err());

@@ -12,39 +12,39 @@ use openraft::{Config, SnapshotPolicy};
 use super::error::JournalError;
 use crate::copies::Copies;
 
-/// Entries sent to another member at once.
+/// Entries per replication request.
 const ENTRIES_AT_ONCE: u64 = 256;
-/// Entries kept behind a snapshot, so that a member that was away for a moment needs no snapshot.
+/// Entries kept although a snapshot covers them, so that a briefly absent member needs no snapshot.
 const ENTRIES_KEPT: u64 = 512;
-/// Bytes of a snapshot sent at once.
+/// The chunk size for sending a snapshot.
 const SNAPSHOT_PART_BYTES: u64 = 1 << 20;
-/// Deadline for a part of a snapshot, of which the last is answered when the whole is in place.
+/// Timeout for a snapshot chunk; the last is answered once the snapshot is installed.
 const SNAPSHOT_PART_TIMEOUT_MS: u64 = 30_000;
 
 /// Settings of a member.
 #[derive(Clone, Debug)]
 pub struct RaftOptions {
-    /// Where its log is kept.
+    /// The log directory.
     pub directory: PathBuf,
-    /// `host:port` under which the others reach it; one of `members` if there are any.
+    /// The advertised `host:port`; one of `members` if there are any.
     pub address: String,
-    /// All members of a group that is to be formed; empty: this one alone. Once there is a group, its log says who belongs to it.
+    /// The initial members; empty for this one alone. Once the group exists, its log defines the membership.
     pub members: Vec<String>,
-    /// A new member waits to be added to a group, and forms none.
+    /// Whether a new member waits to be added to a group instead of forming one.
     pub is_joining: bool,
-    /// Whether the directory goes with the process.
+    /// Whether the directory is deleted when the process exits.
     pub is_temporary: bool,
-    /// Whether it starts workers, which another leader would know nothing of.
+    /// Whether this member launches workers, which another leader would not know about.
     pub has_launcher: bool,
-    /// Where a new coordinator finds the state of a cluster that has lost all others.
+    /// Where a new coordinator finds the state of a cluster that has lost all its coordinators.
     pub copies: Option<Copies>,
-    /// Time between two signs of life of a leader.
+    /// The interval between a leader's heartbeats.
     pub heartbeat_interval_ms: u64,
-    /// Silence of the leader after which the others choose a new one: at least this long, at most twice as long.
+    /// Followers start an election after the leader is silent for one to two times this long.
     pub election_timeout_ms: u64,
-    /// Size of the log at which a snapshot replaces it, roughly.
+    /// The approximate log size that triggers a snapshot.
     pub snapshot_log_bytes: u64,
-    /// Entries of the log at which a snapshot replaces it.
+    /// The log entry count that triggers a snapshot.
     pub snapshot_log_entries: u64,
 }
 
@@ -66,7 +66,7 @@ impl RaftOptions {
         }
     }
 
-    /// What `configuration` says. The log goes below `data_directory`.
+    /// Reads the settings from `configuration`. The log is stored under `data_directory`.
     pub fn from_configuration(configuration: &Configuration, data_directory: &Path) -> Result<Self> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let host = configuration.get(&options::COORDINATOR_HOST)?;
@@ -87,8 +87,8 @@ impl RaftOptions {
         self.election_timeout_ms * 2
     }
 
-    /// Id and address of each member of a group that is to be formed of those that are named. The id is made of the address, so that
-    /// members need not be numbered by hand. Nothing where this one is alone, or is to be added to a group.
+    /// Id and address of each initial member. Ids are derived from addresses, so that members need not be
+    /// numbered by hand. Empty if this member is alone or joining a group.
     pub(super) fn founders(&self) -> Result<Vec<(u64, String)>, JournalError> {
         let mut members = self.members.clone();
         members.sort();

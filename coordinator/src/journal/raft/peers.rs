@@ -1,5 +1,5 @@
-//! The connections to the other members: one each, made when it is needed and anew when it broke, on a thread of their own,
-//! since Cap'n Proto's clients stay on one.
+//! One connection to each other member, opened on demand and reopened after a failure. They run on a
+//! dedicated thread, since Cap'n Proto's clients cannot change threads.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -23,32 +23,35 @@ use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 use super::calls::{append, dismiss, install_snapshot, read_program, status, store_program, vote};
 use super::network::{Call, CallError, Network, Request};
 
-/// Calls to one member that may wait or be under way.
+/// Limit on queued or in-flight calls per member.
 const CALLS_PER_MEMBER_MAX: usize = 64;
 
-/// The name that is called in TLS: any, since members know each other by their authority.
+/// The TLS server name. It is arbitrary, since members authenticate each other by their certificate
+/// authority.
 const CALLED: &str = "coordinator.flott";
 
-/// How long a call may take that waits for a disk.
+/// Timeout for a call that waits for a disk.
 const SLOW_CALL: Duration = Duration::from_secs(30);
 
-/// What this coordinator tells another when it connects.
+/// Settings for connecting to other coordinators.
 #[derive(Clone, Debug)]
 pub struct PeerOptions {
     /// The secret of the cluster.
     pub token: Token,
-    /// What connections are encrypted with.
+    /// TLS settings for the connections.
     pub tls: Option<Tls>,
-    /// `host:port` of the own REST API, once it is known: the others tell it to clients while this one leads.
+    /// `host:port` of this coordinator's REST API, once known; followers pass it to clients while this one
+    /// leads.
     pub rest_address: Arc<OnceLock<String>>,
     /// Deadline for making a connection.
     pub connect_timeout_ms: u64,
-    /// How long a member may leave signs of life unanswered before its connection is given up: what was sent into a
-    /// partition would hold up what is sent after it.
+    /// How long heartbeats may go unanswered before the connection is dropped: data sent into a partition
+    /// would delay later data.
     pub silence_max_ms: u64,
 }
 
-/// The way to the other members. A thread of its own carries the calls out, until the last clone of the network is gone.
+/// Creates the network to the other members. A dedicated thread executes its calls until the last clone is
+/// dropped.
 pub fn connect_peers(options: PeerOptions) -> io::Result<Network> {
     let (network, calls) = Network::new(options.rest_address.clone());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -59,14 +62,14 @@ pub fn connect_peers(options: PeerOptions) -> io::Result<Network> {
     Ok(network)
 }
 
-/// Carries out the calls of a [`Network`].
+/// Executes the calls of a [`Network`].
 struct PeerConnections {
     calls: mpsc::Receiver<Call>,
     options: Rc<PeerOptions>,
 }
 
 impl PeerConnections {
-    /// Runs until the network is gone.
+    /// Runs until the network is dropped.
     async fn run(mut self) {
         let mut members: BTreeMap<String, mpsc::Sender<Request>> = BTreeMap::new();
         while let Some(Call { address, request }) = self.calls.recv().await {
@@ -103,11 +106,11 @@ struct Link {
     rpc: JoinHandle<()>,
 }
 
-/// What is known of the other end of a connection.
+/// The liveness of a connection's peer.
 struct Pulse {
-    /// When it answered last.
+    /// The time of the last response.
     heard: Cell<Instant>,
-    /// Calls under way that may take their time, and others with them: parts of snapshots and programs.
+    /// In-flight calls that may be slow and delay others: snapshot and program chunks.
     slow: Cell<usize>,
     silence_max: Duration,
 }
@@ -139,7 +142,7 @@ impl Pulse {
     }
 }
 
-/// Ends with the call.
+/// A guard held for the duration of a slow call.
 struct SlowCall(Rc<Pulse>);
 
 impl Drop for SlowCall {
@@ -181,7 +184,7 @@ async fn serve(peer: Rc<Peer>, mut requests: mpsc::Receiver<Request>) {
             let peer = peer.clone();
             spawn_local(async move {
                 if carry_out(&peer, client, &pulse, request).await.is_err() {
-                    // Made anew by the next call; a newer connection stays.
+                    // The next call reconnects; a newer connection is kept.
                     let mut link = peer.link.borrow_mut();
                     drop(link.take_if(|link| link.number == number));
                 }
@@ -212,7 +215,7 @@ impl Peer {
         let mut system = RpcSystem::new(Box::new(network), None);
         let coordinator: coordinator::Client = system.bootstrap(Side::Server);
         let rpc = spawn_local(async move {
-            // The end of the connection is noticed by its calls.
+            // Calls detect the closed connection themselves.
             let _ = system.await;
         });
         let guard = AbortOnDrop(Some(rpc));
@@ -232,14 +235,14 @@ impl Peer {
     }
 }
 
-/// Messages leave at once, and a host that is gone is noticed: the system stops sending what it has sent in vain for
-/// `silence_ms`, instead of ever more rarely.
+/// Sends messages without delay, and detects a dead host: the OS stops retransmitting after `silence_ms`
+/// instead of backing off further.
 fn prepare(stream: &TcpStream, silence_ms: u64) -> io::Result<()> {
     stream.set_nodelay(true)?;
     flott_host::limit_silence(stream, Duration::from_millis(silence_ms))
 }
 
-/// Ends the tasks of a connection that did not come about.
+/// Aborts the tasks of a failed connection attempt.
 struct AbortOnDrop(Option<JoinHandle<()>>);
 
 impl AbortOnDrop {
@@ -256,7 +259,7 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// Makes a call and tells who waits; fails if the connection is of no more use.
+/// Makes a call and replies to the caller; fails if the connection is unusable.
 async fn carry_out(
     peer: &Peer,
     client: form::raft_peer::Client,
@@ -271,10 +274,11 @@ async fn carry_out(
         ($reply:ident, $call:expr) => {{
             let mut reply = $reply;
             let outcome = tokio::select! {
-                // Who asked has given the call up; so does the other side.
+                // The caller has cancelled; the peer cancels too.
                 () = reply.closed(), if is_slow => return Ok(()),
                 outcome = $call => outcome,
-                // Signs of life are waited for longer than openraft does: their answers tell whether the member is there.
+                // Wait for heartbeats longer than openraft does: their responses show whether the member is
+                // alive.
                 () = pulse.stops(began), if !is_slow => {
                     let silence_ms = began.elapsed().as_millis();
                     tracing::warn!(address = peer.address, silence_ms, "a coordinator is silent: its connection is given up");

@@ -1,10 +1,10 @@
-//! The form of a stored record: CRC-32C of what follows (4 bytes, little-endian), and the message.
+//! The stored record format: CRC-32C of what follows (4 bytes, little-endian), then the message.
 
 use super::error::JournalError;
 
 const CHECKSUM_BYTES: usize = 4;
 
-/// A message as it is stored. `key` takes part in the checksum, so that a record in a wrong place is damaged too.
+/// Wraps a message for storage. The checksum covers `key`, so a misplaced record counts as corrupt too.
 pub(crate) fn seal(key: &[u8], message: &[u8]) -> Vec<u8> {
     let mut record = Vec::with_capacity(CHECKSUM_BYTES + message.len());
     record.extend_from_slice(&checksum(key, message).to_le_bytes());
@@ -12,7 +12,7 @@ pub(crate) fn seal(key: &[u8], message: &[u8]) -> Vec<u8> {
     record
 }
 
-/// The message in a record; `name` is what an error calls it.
+/// Extracts the message from a record; `name` identifies it in errors.
 pub(crate) fn open<'a>(
     key: &[u8],
     record: &'a [u8],

@@ -1,4 +1,4 @@
-//! The member that others call: answers the calls of `RaftPeer` by asking openraft.
+//! The server side: forwards `RaftPeer` calls to openraft.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use super::group::Group;
 use super::types::{Raft, Types};
 use crate::programs::{ProgramError, Programs};
 
-/// Where members answer clients, as they say while they lead.
+/// The REST addresses that members announce while they lead.
 #[derive(Clone, Debug)]
 pub(super) struct RestAddresses {
     known: Arc<watch::Sender<BTreeMap<u64, String>>>,
@@ -65,12 +65,12 @@ impl Member {
         Member { raft, group, rest_addresses, programs: None }
     }
 
-    /// The group, to be looked at and changed.
+    /// The group, for membership queries and changes.
     pub fn group(&self) -> &Group {
         &self.group
     }
 
-    /// Refuses what is meant for another member: that one has had this address.
+    /// Rejects calls meant for another member that used to have this address.
     fn check(&self, to: u64) -> Result<(), String> {
         let own = self.raft.metrics().borrow().id;
         match to == 0 || to == own {
@@ -89,12 +89,12 @@ impl Member {
         is_settled && !is_member && rpc.last_log_id.map(|id| id.index) <= now.last_log_index
     }
 
-    /// With the store of programs, which others fill and read.
+    /// Adds the program store, which peers write and read.
     pub fn with_programs(self, programs: Programs) -> Self {
         Member { programs: Some(programs), ..self }
     }
 
-    /// What `Cluster.raft` hands out. Only callers that have shown the cluster's token may get it.
+    /// The capability that `Cluster.raft` returns. Only for callers that have presented the cluster's token.
     pub fn peer(&self) -> form::raft_peer::Client {
         capnp_rpc::new_client(PeerServer { member: self.clone() })
     }
@@ -149,7 +149,7 @@ impl form::raft_peer::Server for PeerServer {
             Ok(AppendEntriesResponse::PartialSuccess(Some(id))) => {
                 codec::write_log_id(&id, reply.init_partial());
             }
-            // Nothing of it matches: the same as to say that what came before is missing.
+            // No entry matches: equivalent to reporting the preceding entries missing.
             Ok(AppendEntriesResponse::PartialSuccess(None)) => reply.set_conflict(()),
             Err(error) => reply.set_failed(error.to_string()),
         }
@@ -295,7 +295,7 @@ impl PeerServer {
     }
 }
 
-/// Does on another thread what may wait for the disk.
+/// Runs work that may block on the disk on another thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ProgramError> + Send + 'static,
 ) -> Result<Result<T, ProgramError>, capnp::Error> {

@@ -1,5 +1,5 @@
-//! The machine as openraft sees it. The state itself belongs to the service's loop; here committed entries are decoded and
-//! handed to it, in order, and snapshots are taken of it and given to it.
+//! openraft's state machine adapter. The service loop owns the state; this module decodes committed entries
+//! and delivers them in order, and captures and restores snapshots.
 
 use std::io::{self, Cursor};
 use std::sync::Arc;
@@ -15,27 +15,26 @@ use super::types::{Entry, LogId, SnapshotMeta, StorageError, StoredMembership, T
 use crate::machine::persist::{decode_event, decode_state, encode_state};
 use crate::machine::{ClusterState, Event};
 
-/// What openraft wants done to the state, on its way to the service's loop.
+/// A request from openraft to the service loop.
 #[derive(Debug)]
 pub(super) enum Order {
     /// Apply these events.
     Apply {
         /// The process that proposed them.
         proposer: u64,
-        /// Its number there.
+        /// The proposal's number in that process.
         number: u64,
         /// The term in which they were proposed.
         term: u64,
-        /// The events.
         events: Vec<Event>,
     },
-    /// Give a copy of the state.
+    /// Return a copy of the state.
     Capture(oneshot::Sender<ClusterState>),
-    /// Go on from this state.
+    /// Replace the state.
     Restore(Box<ClusterState>, oneshot::Sender<()>),
 }
 
-/// openraft's hold on the state.
+/// openraft's handle to the state.
 #[derive(Debug)]
 pub struct StateMachine {
     store: Arc<Store>,
@@ -59,7 +58,7 @@ fn state_of(data: &[u8], name: &str) -> Result<ClusterState, JournalError> {
 }
 
 impl StateMachine {
-    /// Begins with the stored snapshot, which is the state given back; nothing: there is none.
+    /// Starts from the stored snapshot, and returns its state, if there is one.
     pub(super) fn open(
         store: Arc<Store>,
         orders: mpsc::Sender<Order>,
@@ -96,7 +95,7 @@ impl StateMachine {
 }
 
 impl Drop for StateMachine {
-    /// openraft lets go of it at the end, and after the first failure: then no snapshot comes any more.
+    /// openraft drops this at shutdown or after the first failure: no snapshot follows.
     fn drop(&mut self) {
         self.store.fail_wait("the coordinator has stopped");
     }
@@ -177,7 +176,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 }
 
-/// Has a snapshot saved on a thread that may wait: the database makes who writes much wait for the disk.
+/// Saves a snapshot on a blocking thread: the database stalls large writes.
 async fn save_aside(
     store: &Arc<Store>,
     meta: &SnapshotMeta,
@@ -188,7 +187,7 @@ async fn save_aside(
     saving.await.map_err(any)?.map_err(any)
 }
 
-/// A copy of the state, on its way to the disk.
+/// A copy of the state, to be written to disk.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     store: Arc<Store>,
@@ -201,7 +200,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
         let failed = |error: AnyError| StorageIOError::write_snapshot(None, error);
         let state = self.state.take().ok_or_else(|| failed(stopped()))?;
-        // A large state takes its time; the group has to go on meanwhile.
+        // Encoding a large state is slow and must not stall the group.
         let encoding = tokio::task::spawn_blocking(move || encode_state(&state));
         let data = encoding
             .await

@@ -1,43 +1,42 @@
-//! What a coordinator says of itself, and how it learns that the group has removed it.
+//! A coordinator's status, and how it learns of its removal from the group.
 
 use std::collections::BTreeMap;
 
 use openraft::{BasicNode, RaftMetrics, ServerState};
 use tokio::sync::watch;
 
-/// What a coordinator is to its group.
+/// A coordinator's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerRole {
-    /// It belongs to none, and waits to be added to one.
+    /// Waits to be added to a group.
     Waiting,
-    /// It gets the log, and has no vote.
+    /// Replicates the log without voting.
     Learner,
-    /// It follows a leader, or looks for one.
+    /// Follows a leader, or waits for one.
     Follower,
-    /// It stands for election.
+    /// Requests votes.
     Candidate,
-    /// It leads.
+    /// Leads the group.
     Leader,
 }
 
-/// What a coordinator says of itself.
+/// The status that a coordinator reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
     /// Its id in the group.
     pub id: u64,
-    /// What it is.
     pub role: PeerRole,
-    /// The last term that it has heard of.
+    /// The latest term seen.
     pub term: u64,
-    /// Entries of the log that it has, counted from the beginning of the group.
+    /// The log length, counted from the creation of the group.
     pub entries: u64,
-    /// How many of them are in its state.
+    /// Entries applied to the state.
     pub applied: u64,
-    /// Ids and addresses of the group, as far as it knows; empty while it waits for one.
+    /// Ids and addresses of the known members; empty while waiting for a group.
     pub members: BTreeMap<u64, String>,
     /// `host:port` of its REST API.
     pub rest_address: String,
-    /// Of its Flott.
+    /// The Flott version.
     pub version: String,
 }
 
@@ -78,12 +77,12 @@ impl Default for Dismissal {
 }
 
 impl Dismissal {
-    /// It has.
+    /// Records the removal.
     pub(super) fn note(&self) {
         self.told.send_replace(true);
     }
 
-    /// Whether it has.
+    /// Whether the removal was recorded.
     pub fn is_noted(&self) -> bool {
         *self.told.borrow()
     }

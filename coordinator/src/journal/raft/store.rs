@@ -1,7 +1,7 @@
-//! The database of a coordinator: one RocksDB with the log, what belongs beside it, and the latest snapshot.
+//! A coordinator's database: one RocksDB with the log, its metadata, and the latest snapshot.
 //!
-//! Every record carries a checksum ([`record`]); all are read when the database is opened, so that a damaged one is
-//! found before anything is decided on it. The log is short: a snapshot cuts it.
+//! Every record has a checksum ([`record`]). All are verified on open, so that corruption is found before any
+//! decision relies on it. Snapshots keep the log short.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,9 +32,9 @@ const VOTE_KEY: &[u8] = b"vote";
 const COMMITTED_KEY: &[u8] = b"committed";
 const PURGED_KEY: &[u8] = b"purged";
 const AWAITED_KEY: &[u8] = b"awaited";
-/// Which member this is; absent where an older version has made the database.
+/// This member's identity; absent if an older version created the database.
 const OWN_KEY: &[u8] = b"own";
-/// There when the group has removed this member.
+/// Present if the group has removed this member.
 const REMOVED_KEY: &[u8] = b"removed";
 const SNAPSHOT_META_KEY: &[u8] = b"meta";
 const SNAPSHOT_DATA_KEY: &[u8] = b"data";
@@ -45,21 +45,22 @@ const WAL_BYTES_MAX: u64 = 16 << 20;
 
 type Result<T> = std::result::Result<T, JournalError>;
 
-/// What waits for the snapshot of a leader: openraft cuts the log, and appends behind the cut, while that is still on its way to the disk.
+/// Work that waits for a leader's snapshot: openraft purges the log and appends to it before that snapshot is
+/// on disk.
 #[derive(Debug, Default)]
 struct Awaited {
-    /// Up to where the log is to go.
+    /// The last entry to purge.
     up_to: Option<LogId>,
-    /// Whose entries count once all before them are on the disk too. openraft has one append under way.
+    /// Appends to acknowledge once everything before them is on disk. openraft has one append in flight.
     appended: Vec<Done>,
-    /// Why the snapshot does not come.
+    /// Why the snapshot will not arrive.
     failed: Option<String>,
 }
 
 /// The database. Dropping the last reference closes it.
 #[derive(Debug)]
 pub(super) struct Store {
-    /// In front of the database, so that it ends first.
+    /// Declared before the database, so that it is dropped first.
     flusher: Flusher,
     database: Arc<DB>,
     directory: PathBuf,
@@ -68,13 +69,13 @@ pub(super) struct Store {
     /// Held while a snapshot is stored.
     saving: Mutex<()>,
     awaited: Mutex<Awaited>,
-    /// Goes when everything else has gone.
+    /// Dropped last.
     _open: watch::Sender<()>,
 }
 
 impl Store {
-    /// Opens the database in `directory`, or makes one, and checks every record. The receiver's channel ends when the
-    /// database has been closed.
+    /// Opens or creates the database in `directory`, and checks every record. The receiver's channel closes
+    /// once the database is closed.
     pub(super) fn open(directory: &Path) -> Result<(Arc<Self>, watch::Receiver<()>)> {
         let refused = |reason: String| JournalError::Database { directory: directory.into(), reason };
         std::fs::create_dir_all(directory).map_err(|error| refused(error.to_string()))?;
@@ -118,7 +119,7 @@ impl Store {
         }
     }
 
-    /// Reads every record once, and looks whether the log goes on where the snapshot ends.
+    /// Reads every record, and checks that the log continues where the snapshot ends.
     fn check(&self) -> Result<()> {
         let covered = self.snapshot_meta()?.and_then(|meta| meta.last_log_id);
         let to_purge = self.log_id(AWAITED_KEY)?;
@@ -132,7 +133,8 @@ impl Store {
                 if awaited.is_none_or(|last| index > last.index + 1) {
                     return Err(self.missing(next, index - 1));
                 }
-                // They stand behind a snapshot that did not get to the disk, so nobody was told that they do.
+                // These entries follow a snapshot that never reached the disk, so they were never
+                // acknowledged.
                 self.truncate(index)?;
                 break;
             }
@@ -154,10 +156,10 @@ impl Store {
         let Some(last) = to_purge else { return Ok(()) };
         let mut batch = WriteBatch::default();
         if awaited.is_none() {
-            // The snapshot came to the disk, and the process ended before the log was cut.
+            // The snapshot reached the disk, but the process ended before the log was purged.
             self.purge_in(&mut batch, &last)?;
         }
-        // A hole that is found later is one.
+        // Any gap found later is a real one.
         batch.delete_cf(self.family(META), AWAITED_KEY);
         self.write(batch)
     }
@@ -172,7 +174,8 @@ impl Store {
 
     // The log.
 
-    /// Appends entries: readable at once, on the disk with all before them when `done` is told.
+    /// Appends entries. They are readable immediately, and durable with all earlier ones when `done` is
+    /// notified.
     pub(super) fn append(&self, entries: impl IntoIterator<Item = Entry>, done: Done) -> Result<()> {
         let mut batch = WriteBatch::default();
         let mut first = None;
@@ -204,7 +207,7 @@ impl Store {
     pub(super) fn entries(&self, start: u64, end: Option<u64>, bytes_max: usize) -> Result<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
-        // What is to go is gone for openraft.
+        // To openraft, entries awaiting a purge are already gone.
         let from = start.max(self.awaited().up_to.map_or(0, |last| last.index + 1)).to_be_bytes();
         let mode = IteratorMode::From(&from, Direction::Forward);
         for record in self.database.iterator_cf(self.family(LOG), mode) {
@@ -242,8 +245,8 @@ impl Store {
         self.write(batch)
     }
 
-    /// Removes the entries up to `last` (inclusive), and remembers it. Where no stored snapshot covers them yet, that is done with the next one: else
-    /// neither would be there after a crash.
+    /// Removes the entries up to `last` (inclusive), and records that. If no stored snapshot covers them yet,
+    /// the purge waits for the next one: otherwise a crash would lose both.
     pub(super) fn purge(&self, last: &LogId) -> Result<()> {
         let mut awaited = self.awaited();
         let mut batch = WriteBatch::default();
@@ -261,12 +264,12 @@ impl Store {
         self.put_log_id(batch, PURGED_KEY, last)
     }
 
-    /// Up to where the log is gone, or will be.
+    /// The last entry that is purged or awaiting a purge.
     pub(super) fn purged(&self) -> Result<Option<LogId>> {
         Ok(self.awaited().up_to.max(self.log_id(PURGED_KEY)?))
     }
 
-    /// Does what has waited for a snapshot that covers the log up to `covered`.
+    /// Runs the work that waited for a snapshot covering the log up to `covered`.
     fn end_wait(&self, covered: Option<LogId>) -> Result<()> {
         let mut awaited = self.awaited();
         let Some(up_to) = awaited.up_to.filter(|last| Some(*last) <= covered) else { return Ok(()) };
@@ -281,7 +284,8 @@ impl Store {
         Ok(())
     }
 
-    /// The snapshot of a leader does not come. Who waits for it is told: openraft waits for an append before it hears of anything else.
+    /// Fails the waiters when a leader's snapshot will not arrive: openraft handles nothing else until an
+    /// append completes.
     pub(super) fn fail_wait(&self, reason: &str) {
         let mut awaited = self.awaited();
         let first = awaited.failed.get_or_insert_with(|| reason.to_string()).clone();
@@ -291,7 +295,7 @@ impl Store {
     }
 
     fn awaited(&self) -> MutexGuard<'_, Awaited> {
-        // Whole also where a holder of the lock panicked.
+        // Consistent even after a panic.
         self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -300,14 +304,14 @@ impl Store {
         self.log_bytes.load(Ordering::Relaxed)
     }
 
-    /// Counts how often the disk was waited for.
+    /// Counts disk syncs.
     pub(super) fn sync_count(&self) -> Arc<AtomicU64> {
         self.flusher.sync_count()
     }
 
-    // Beside the log.
+    // Log metadata.
 
-    /// Saves a vote; it is on the disk when the receiver is told.
+    /// Saves a vote; it is durable when the receiver resolves.
     pub(super) fn save_vote(&self, vote: &Vote) -> Result<oneshot::Receiver<std::io::Result<()>>> {
         let message = self.message::<form::vote::Owned>(|form| codec::write_vote(vote, form))?;
         let mut batch = WriteBatch::default();
@@ -320,7 +324,7 @@ impl Store {
         self.read::<form::vote::Owned, _>(META, VOTE_KEY, |form| Ok(codec::read_vote(form)))
     }
 
-    /// Remembers what is committed. Not waited for: it may be behind after a crash of the host.
+    /// Saves the commit position without a sync: it may lag after a host crash.
     pub(super) fn save_committed(&self, committed: Option<&LogId>) -> Result<()> {
         let mut batch = WriteBatch::default();
         match committed {
@@ -334,12 +338,12 @@ impl Store {
         self.log_id(COMMITTED_KEY)
     }
 
-    /// Id and address of this member, as it was when it was new.
+    /// This member's id and original address.
     pub(super) fn own(&self) -> Result<Option<(u64, String)>> {
         self.read::<form::member::Owned, _>(META, OWN_KEY, codec::read_member)
     }
 
-    /// Remembers which member this is. On the disk before the first vote is, since that is written later.
+    /// Saves this member's identity. It is durable before the first vote, which is written later.
     pub(super) fn save_own(&self, id: u64, address: &str) -> Result<()> {
         self.put_member(OWN_KEY, id, address)
     }
@@ -349,7 +353,7 @@ impl Store {
         Ok(self.get(META, REMOVED_KEY)?.is_some())
     }
 
-    /// Remembers that it has; on the disk when the receiver is told.
+    /// Saves this member's removal; it is durable when the receiver resolves.
     pub(super) fn save_removed(&self, id: u64) -> Result<oneshot::Receiver<std::io::Result<()>>> {
         self.put_member(REMOVED_KEY, id, "")?;
         Ok(self.synced())
@@ -375,8 +379,8 @@ impl Store {
 
     // The snapshot.
 
-    /// Replaces the snapshot, unless that is newer: one that was being taken may come after one of the leader. What is stored then is on the
-    /// disk when the receiver is told.
+    /// Replaces the snapshot, unless the stored one is newer: a local snapshot may finish after the leader's
+    /// arrives. The stored snapshot is durable when the receiver resolves.
     pub(super) fn save_snapshot(
         &self,
         meta: &SnapshotMeta,
@@ -403,11 +407,11 @@ impl Store {
         self.read::<form::snapshot_meta::Owned, _>(SNAPSHOT, SNAPSHOT_META_KEY, codec::read_snapshot_meta)
     }
 
-    /// The snapshot, with what belongs to it.
+    /// The snapshot with its metadata.
     pub(super) fn snapshot(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>> {
         loop {
             let (meta, data) = (self.snapshot_meta()?, self.get(SNAPSHOT, SNAPSHOT_DATA_KEY)?);
-            // Another one may have taken its place meanwhile.
+            // The snapshot may have been replaced meanwhile.
             if self.snapshot_meta()? == meta {
                 return Ok(meta.zip(data));
             }
@@ -489,7 +493,8 @@ impl Store {
     }
 }
 
-/// Small: a log that is cut at some megabytes needs no caches, and the coordinator's memory is better used elsewhere.
+/// Small: a log that is compacted at a few megabytes needs no caches, and the coordinator's memory is better
+/// used elsewhere.
 fn database_options() -> Options {
     let mut options = family_options();
     options.create_if_missing(true);
@@ -498,7 +503,7 @@ fn database_options() -> Options {
     options.set_max_file_opening_threads(1);
     options.set_max_background_jobs(2);
     options.set_max_total_wal_size(WAL_BYTES_MAX);
-    // A torn end is what a crash leaves, and was never promised; damage before it must not go unnoticed.
+    // A crash leaves a torn tail, which was never acknowledged; earlier corruption must be detected.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Warn);

@@ -1,4 +1,4 @@
-//! The types with which openraft is used.
+//! The type configuration for openraft.
 
 use std::fmt;
 use std::io::Cursor;
@@ -6,17 +6,17 @@ use std::io::Cursor;
 use openraft::{BasicNode, TokioRuntime};
 use serde::{Deserialize, Serialize};
 
-/// Number of a proposal that carries no events: a new leader commits it, and has applied all before it when it comes back.
+/// The number of an empty proposal. A new leader commits one; once it is delivered, all earlier entries are
+/// applied.
 pub(super) const MARK: u64 = 0;
 
-/// Events that are committed together, each in the machine's stored form.
+/// Serialized events that are committed together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     /// The process that proposed them.
     pub proposer: u64,
-    /// Its number there, or [`MARK`].
+    /// The proposal's number in that process, or [`MARK`].
     pub number: u64,
-    /// The events.
     pub events: Vec<Vec<u8>>,
 }
 

@@ -1,10 +1,10 @@
 //! The local launcher: workers are processes on the coordinator's own host.
 //!
-//! * `process`: one process, how it is started, found again and ended
+//! * `process`: starting, rediscovering and stopping one process
 //!
-//! Their configuration is that of the coordinator; it goes to them in their environment, so that no secret stands in a list of processes.
-//! They end with the coordinator. Where the coordinator keeps its data and crashes, they run on, and the next one with the same data
-//! finds them by their names.
+//! Workers get the coordinator's configuration through their environment, so that no secret appears in the
+//! process list. They stop with the coordinator. If a coordinator with persistent data crashes, they keep
+//! running, and the next one with the same data finds them by name.
 
 mod process;
 
@@ -22,11 +22,11 @@ use tokio::time::timeout;
 use self::process::{Found, Start};
 use super::{Ending, KnownWorker, LaunchReport, Launcher, WorkerRequest};
 
-/// Reports that may wait to be read; those who report wait for room.
+/// Capacity of the report queue; senders wait when it is full.
 const REPORTS_MAX: usize = 256;
-/// How long all workers may take to end with the coordinator: longer than one takes until it is killed.
+/// Timeout for stopping all workers with the coordinator; longer than one worker's kill timeout.
 const END_MAX: Duration = Duration::from_secs(12);
-/// Log folders of workers that are kept, those of living ones among them.
+/// Worker log folders kept, including those of running workers.
 const FOLDERS_KEPT: usize = 100;
 
 /// Starts workers on this host.
@@ -36,9 +36,9 @@ pub struct LocalLauncher {
     program: PathBuf,
     /// The configuration of the workers, as `key=value`.
     properties: Vec<String>,
-    /// Folder of their log folders.
+    /// The parent of the workers' log folders.
     logs: PathBuf,
-    /// Whether they end with this process, however it ends.
+    /// Whether workers stop with this process, however it exits.
     bound: bool,
     control_address: String,
     workers: BTreeMap<String, Worker>,
@@ -54,7 +54,7 @@ struct Worker {
 }
 
 impl LocalLauncher {
-    /// One whose workers have the configuration of their coordinator. `program` is the `flott` command.
+    /// A launcher whose workers inherit the coordinator's configuration. `program` is the `flott` command.
     pub fn new(configuration: &Configuration, program: PathBuf) -> Result<Self> {
         let logs = configuration.get(&options::LOG_DIR)?.unwrap_or_else(|| "log".into());
         let logs = std::path::absolute(&logs).map_err(|error| Error::io(&logs, error))?;
@@ -72,7 +72,7 @@ impl LocalLauncher {
         })
     }
 
-    /// Reports something that is known without waiting.
+    /// Sends a report that is available immediately.
     fn say(&self, report: LaunchReport) {
         let sender = self.sender.clone();
         tokio::spawn(async move { drop(sender.send(report).await) });
@@ -121,7 +121,7 @@ impl Launcher for LocalLauncher {
                 }
             }
         }
-        // Nobody knows of these any more.
+        // The remaining workers are orphans.
         for (name, process) in found {
             if !self.workers.contains_key(&name) {
                 self.adopt(name.clone(), process);
@@ -153,7 +153,7 @@ impl Launcher for LocalLauncher {
     fn next(&mut self) -> BoxFuture<'_, LaunchReport> {
         Box::pin(async {
             let Some(report) = self.reports.recv().await else {
-                // It holds a sender itself.
+                // The launcher holds a sender itself.
                 return std::future::pending().await;
             };
             if let LaunchReport::Lost { name, .. } | LaunchReport::Refused { name, .. } = &report {
@@ -172,7 +172,7 @@ impl Launcher for LocalLauncher {
             let ended = async {
                 for worker in workers.into_values() {
                     let mut task = worker.task;
-                    // What they report is read, so that none of them waits for room.
+                    // Drain the reports, so that no sender blocks.
                     loop {
                         tokio::select! {
                             _ = &mut task => break,

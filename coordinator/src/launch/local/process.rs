@@ -17,24 +17,24 @@ use super::LaunchReport;
 
 /// How long a worker may take to end before it is killed.
 const TERMINATE_MAX: Duration = Duration::from_secs(10);
-/// How often it is looked whether a process lives that is no child of this one.
+/// The liveness poll interval for a process that is not a child.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 /// How much of the end of a worker's output is read for its last line.
 const TAIL_BYTES: u64 = 4 << 10;
-/// Of that line so much is told.
+/// Characters of that line that are reported.
 const LINE_CHARACTERS: usize = 400;
-/// The file with what a worker prints.
+/// The file for a worker's output.
 const OUTPUT: &str = "flott-worker.out";
 
-/// What a worker is started with.
+/// A worker's launch parameters.
 pub(super) struct Start {
     pub(super) program: PathBuf,
     pub(super) name: String,
     pub(super) properties: Vec<String>,
     pub(super) control_address: String,
-    /// Of its log files.
+    /// The log folder.
     pub(super) folder: PathBuf,
-    /// Whether it ends with this process, however that ends.
+    /// Whether the worker stops with this process, however it exits.
     pub(super) bound: bool,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Found {
     id: u32,
 }
 
-/// Starts a worker and stays with it until it has ended.
+/// Starts a worker and supervises it until it exits.
 pub(super) async fn run(
     start: Start,
     mut released: watch::Receiver<bool>,
@@ -72,7 +72,7 @@ pub(super) async fn run(
     let _ = reports.send(report).await;
 }
 
-/// Stays with a worker that another process has started, until it has ended.
+/// Supervises a worker started by another process until it exits.
 pub(super) async fn watch(
     name: String,
     found: Found,
@@ -83,7 +83,7 @@ pub(super) async fn watch(
     tracing::info!(worker = name, id, "worker found again on this host");
     let _ = reports.send(LaunchReport::Started { name: name.clone(), id }).await;
     let mut kill_at = None;
-    // The number may be given to another process at any time, so it is looked at before each use.
+    // The pid may be reused at any time, so check it before each use.
     while worker_of(found.id).is_some_and(|(known, _)| known == name) {
         if *released.borrow_and_update() && kill_at.is_none() {
             send_signal(found.id, libc::SIGTERM);
@@ -122,7 +122,7 @@ impl Start {
         let properties = serde_json::to_string(&self.properties).map_err(|error| error.to_string())?;
         command.env(DYNAMIC_PROPERTIES, properties);
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
-        // A group of its own: Ctrl-C at the coordinator's terminal is not meant for it.
+        // A separate process group, so that Ctrl-C at the coordinator's terminal does not reach the worker.
         command.process_group(0);
         if self.bound {
             let parent = std::process::id();
@@ -132,7 +132,7 @@ impl Start {
         command.spawn().map_err(cannot(&self.program))
     }
 
-    /// What the worker said last, for people.
+    /// The worker's last output line, for messages.
     fn last_line(&self) -> String {
         let read = || -> std::io::Result<String> {
             let mut file = File::open(self.folder.join(OUTPUT))?;
@@ -150,7 +150,7 @@ impl Start {
     }
 }
 
-/// Has this process, a child that is about to become a worker, end when the thread ends that started it.
+/// Makes this child, about to become a worker, exit when the thread that spawned it does.
 #[cfg(target_os = "linux")]
 fn end_with(parent: u32) -> std::io::Result<()> {
     // SAFETY: prctl with these arguments takes numbers only.
@@ -165,13 +165,13 @@ fn end_with(parent: u32) -> std::io::Result<()> {
     }
 }
 
-/// Elsewhere a worker ends by itself when it finds no coordinator for too long.
+/// On other platforms a worker exits by itself after too long without a coordinator.
 #[cfg(not(target_os = "linux"))]
 fn end_with(_: u32) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Waits for the end of a child, which is told to end when it is released.
+/// Waits for a child to exit, and terminates it when it is released.
 async fn ended(child: &mut Child, released: &mut watch::Receiver<bool>) -> String {
     let mut children = match signal(SignalKind::child()) {
         Ok(children) => children,
@@ -179,7 +179,7 @@ async fn ended(child: &mut Child, released: &mut watch::Receiver<bool>) -> Strin
     };
     let mut kill_at = None;
     loop {
-        // Asked after the listening has begun, so that no end is missed.
+        // Checked after subscribing to the signal, so that no exit is missed.
         match child.try_wait() {
             Ok(Some(status)) => return format!("its process ended ({status})"),
             Ok(None) => {}
@@ -187,7 +187,7 @@ async fn ended(child: &mut Child, released: &mut watch::Receiver<bool>) -> Strin
         }
         tokio::select! {
             _ = children.recv() => {}
-            // Nobody holds the other end any more only when the coordinator is gone.
+            // The sender is dropped only when the coordinator is gone.
             _ = released.wait_for(|released| *released), if kill_at.is_none() => {
                 send_signal(child.id(), libc::SIGTERM);
                 kill_at = Some(Instant::now() + TERMINATE_MAX);
@@ -200,7 +200,7 @@ async fn ended(child: &mut Child, released: &mut watch::Receiver<bool>) -> Strin
     }
 }
 
-/// Sends a signal to a process that is known to be a worker: a child not waited for yet, or one just looked at.
+/// Signals a process known to be a worker: an unreaped child, or a pid just checked.
 fn send_signal(process: u32, signal: i32) {
     if let Ok(process) = libc::pid_t::try_from(process) {
         // SAFETY: kill takes numbers only.
@@ -208,7 +208,7 @@ fn send_signal(process: u32, signal: i32) {
     }
 }
 
-/// The workers of this cluster that live on this host, by name: those whose logs are in a folder within `logs`.
+/// This cluster's running workers on this host, by name: those that log to a folder within `logs`.
 pub(super) fn find(logs: &Path) -> BTreeMap<String, Found> {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let numbers = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
@@ -230,7 +230,7 @@ fn parent_of(process: u32) -> Option<u32> {
 fn worker_of(process: u32) -> Option<(String, PathBuf)> {
     let line = fs::read(format!("/proc/{process}/cmdline")).ok()?;
     let line = String::from_utf8(line).ok()?;
-    // A script has the name of its shell in front.
+    // A script's command line starts with its shell.
     let is_worker = line.split('\0').take(3).any(|word| word == "worker");
     let mut words = line.split('\0');
     let mut value = |key: &str| words.find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
@@ -238,7 +238,7 @@ fn worker_of(process: u32) -> Option<(String, PathBuf)> {
     (is_worker && name.starts_with("launched-")).then(|| (name.to_string(), folder.into()))
 }
 
-/// Removes the log folders of workers that were written to longest ago, if there are more than `kept`.
+/// Removes the least recently written worker log folders, if there are more than `kept`.
 pub(super) fn remove_old_folders(logs: &Path, kept: usize) {
     let entries = fs::read_dir(logs).into_iter().flatten().flatten();
     let launched = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("launched-"));

@@ -1,4 +1,4 @@
-//! The launcher with programs that are no workers: what it says of those that fail, run, and are told to end.
+//! Tests the launcher's reports with stub programs that fail, run, and are stopped.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,7 +11,7 @@ use crate::launch::WorkerSize;
 /// A launcher that runs this script instead of the `flott` command.
 fn launcher(folder: &TempDir, script: &str) -> LocalLauncher {
     let program = folder.path().join("program");
-    // Written by another process: a program that is open here for writing, even in a child just about to start, is refused.
+    // Written by another process: exec fails on a file open for writing here, even in a just-forked child.
     let write = "printf '#!/bin/sh\\n%s\\n' \"$1\" >\"$2\" && chmod 755 \"$2\"";
     let written = Command::new("sh").args(["-c", write, "sh", script]).arg(&program).status().unwrap();
     assert!(written.success());
@@ -39,7 +39,7 @@ async fn next(launcher: &mut LocalLauncher) -> LaunchReport {
     timeout(Duration::from_secs(30), launcher.next()).await.expect("it says something")
 }
 
-/// The output of a worker, once it has so many lines.
+/// A worker's output, once it has `lines` lines.
 async fn printed(folder: &TempDir, name: &str, lines: usize) -> String {
     let output = folder.path().join("log").join(name).join("flott-worker.out");
     let began = std::time::Instant::now();
@@ -77,7 +77,7 @@ async fn a_program_that_does_not_start_and_one_that_fails_are_told_with_the_reas
 #[tokio::test]
 async fn a_worker_is_found_again_by_another_launcher_and_ends_when_it_may_go() {
     let folder = tempfile::tempdir().unwrap();
-    // Its command line stays that of the worker.
+    // The script keeps the worker's command line.
     let script = "echo \"$*\"; echo \"$FLOTT_DYNAMIC_PROPERTIES\"; while sleep 0.02; do :; done";
     let mut first = launcher(&folder, script);
     first.start(vec![wanted("launched-1-a"), wanted("launched-2-a")]);
@@ -91,7 +91,7 @@ async fn a_worker_is_found_again_by_another_launcher_and_ends_when_it_may_go() {
     assert!(arguments.ends_with("-D coordinator.host=localhost -D coordinator.port=7000"), "{arguments}");
     assert!(properties.contains("security.token=not-to-be-seen"), "{properties}");
 
-    // The one that nobody knows of is told to end; so is the other when it is released.
+    // The orphan is stopped; so is the other worker when it is released.
     let known =
         |name: &str, id: Option<&str>| KnownWorker { request: wanted(name), id: id.map(str::to_string) };
     let mut second = leading(

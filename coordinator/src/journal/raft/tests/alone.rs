@@ -1,4 +1,4 @@
-//! A coordinator that is alone, and its disk.
+//! A standalone coordinator and its disk.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::service::{CoordinatorError, Options};
 
 const JOB: JobId = JobId(7);
 
-/// Registers a worker, and gives the orders it gets.
+/// Registers a worker, and returns its order queue.
 async fn register(node: &Node, slots: u32) -> (WorkerId, mpsc::Receiver<ToWorker>) {
     let worker = node.handle.new_worker_id().await.unwrap();
     let orders = node.link.attach(worker, 64);
@@ -26,7 +26,7 @@ async fn register(node: &Node, slots: u32) -> (WorkerId, mpsc::Receiver<ToWorker
     (worker, orders)
 }
 
-/// The tasks of the next order, which is to deploy.
+/// The tasks of the next order, which must be a deployment.
 async fn deployed(orders: &mut mpsc::Receiver<ToWorker>) -> Vec<RunningTask> {
     match timeout(DEADLINE, orders.recv()).await.unwrap() {
         Some(ToWorker::Deploy { job, tasks, .. }) => tasks
@@ -58,7 +58,7 @@ async fn it_leads_and_finds_its_jobs_again_after_it_was_killed() {
     }
     node.kill().await;
 
-    // The address may change; what it is, lies in the directory.
+    // The address may change; the identity is stored in the directory.
     let options = RaftOptions { address: alone(directory.path()).address, ..options };
     let node = Node::start(options.clone(), Options::default()).unwrap();
     let second = leads(&node).await;
@@ -130,7 +130,7 @@ async fn many_reports_share_a_wait_for_the_disk() {
     let before = node.sync_count.load(Ordering::Relaxed);
     node.handle.worker_reports(reports(&tasks)).await.unwrap();
     let after = node.sync_count.load(Ordering::Relaxed);
-    // The entry's, and at most one more for the database's own ends.
+    // One sync for the entry, and at most one for the database itself.
     assert!(after - before <= 2, "{} syncs", after - before);
     let running = node.handle.status(JOB).await.unwrap().counts().of(TaskState::Running);
     assert_eq!(running, TASKS);
@@ -158,7 +158,7 @@ async fn what_is_too_large_for_an_entry_is_refused_and_the_rest_goes_in_small_on
     let refused = node.handle.submit(JOB, with_argument(5 << 20)).await.unwrap_err();
     assert!(matches!(refused, CoordinatorError::TooLarge { .. }), "{refused}");
     assert!(refused.to_string().contains("make the job smaller"), "{refused}");
-    // They wait for the first together, and together they are too large for one entry.
+    // The submissions queue behind the first, and together are too large for one entry.
     let submitting = (0..12).map(|job| node.handle.submit(JobId(job), with_argument(900 << 10)));
     for submitted in futures_util::future::join_all(submitting).await {
         submitted.unwrap();
@@ -199,7 +199,7 @@ async fn a_worker_that_returns_in_time_keeps_its_tasks() {
     assert!(matches!(timeout(DEADLINE, orders.recv()).await.unwrap(), Some(ToWorker::Cancel { .. })));
     node.kill().await;
 
-    // Now it does not come back.
+    // This time the worker does not return.
     let node = Node::start(options, Options { worker_return_ms: 50, ..Options::default() }).unwrap();
     leads(&node).await;
     let outcome = timeout(DEADLINE, node.handle.wait(JOB)).await.expect("it is given up").unwrap();
@@ -245,7 +245,7 @@ async fn what_the_log_says_of_the_group_counts_more_than_the_configuration() {
     leads(&node).await;
     submit(&node, 7).await;
     node.stop().await;
-    // The others are to be added: until then it leads alone.
+    // The node leads alone until the others are added.
     let mut members = super::cluster::free_addresses(2);
     members.push(options.address.clone());
     let node = Node::start(RaftOptions { members, ..options }, Options::default()).unwrap();
@@ -257,7 +257,7 @@ async fn what_the_log_says_of_the_group_counts_more_than_the_configuration() {
 #[tokio::test]
 async fn a_leader_is_there_at_once_when_there_can_be_no_other() {
     let directory = tempfile::tempdir().unwrap();
-    // With timeouts that nobody could wait for.
+    // The timeouts are too long to wait out.
     let options = RaftOptions {
         heartbeat_interval_ms: 60_000,
         election_timeout_ms: 300_000,

@@ -1,4 +1,4 @@
-//! A group that changes while it works.
+//! Membership changes in a running group.
 
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ impl Hosts {
         self.directory.path().join(name)
     }
 
-    /// A coordinator with the directory of this name. The first host's forms a group of its own; others wait for one.
+    /// Starts a coordinator in the named directory. The first host's forms a group; others wait to join.
     fn try_start(&self, host: usize, directory: &str) -> Result<Node, JournalError> {
         let options = RaftOptions {
             is_joining: host > 0,
@@ -68,7 +68,7 @@ async fn a_group_of_one_grows_to_three_and_goes_back_to_another_one() {
     assert!(twice.contains("already"), "{twice}");
     assert_eq!(add(&second, &hosts.addresses[2]).await.unwrap_err(), ChangeError::NotLeader);
 
-    // The leader goes, and another one leads. It ends, and stays away.
+    // The leader is removed and another takes over. The removed one stops and cannot restart.
     assert_eq!(first.group.remove(&hosts.addresses[0]).await.unwrap(), hosts.addresses[0]);
     first.ended().await;
     let refused = hosts.try_start(0, "0").err().unwrap().to_string();
@@ -82,7 +82,7 @@ async fn a_group_of_one_grows_to_three_and_goes_back_to_another_one() {
     let alone = leader.group.remove(&format!("{:x}", leader.group.own().id)).await.unwrap_err().to_string();
     assert!(alone.contains("the only coordinator"), "{alone}");
 
-    // A member comes back by itself, whatever the configuration said when it was new.
+    // A member rejoins by itself, regardless of its initial configuration.
     let own = leader.group.own().id;
     let host = hosts
         .addresses
@@ -115,7 +115,7 @@ async fn a_dead_member_is_replaced_and_one_without_its_directory_does_not_vote_f
     third.kill().await;
     let needed = first.group.remove(&hosts.addresses[1]).await.unwrap_err().to_string();
     assert!(needed.contains("no majority") && needed.contains(&hosts.addresses[2]), "{needed}");
-    // At its address, with an empty directory.
+    // A new coordinator at the dead member's address, with an empty directory.
     let other = hosts.try_start(2, "new").unwrap();
     let former = add(&first, &hosts.addresses[2]).await.unwrap_err().to_string();
     assert!(former.contains(&format!("remove-coordinator {dead:x}")), "{former}");
@@ -127,7 +127,7 @@ async fn a_dead_member_is_replaced_and_one_without_its_directory_does_not_vote_f
     let replaced = other.group.own().id;
     assert_ne!(replaced, dead);
 
-    // What was dead comes back with what it had, at another address: it is sent away, and the leader stays.
+    // The dead member returns with its old log at another address: it is dismissed, and the leader stays.
     let term = leads(&first).await;
     let options = RaftOptions {
         heartbeat_interval_ms: 100,

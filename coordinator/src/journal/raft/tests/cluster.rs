@@ -39,7 +39,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a member that has the service's options, too.
+    /// Starts a member with the given service options.
     pub fn start(raft: RaftOptions, service: Options) -> Result<Node, JournalError> {
         let (started, outcome) = std::sync::mpsc::sync_channel(1);
         let (kill, killed) = oneshot::channel();
@@ -94,19 +94,19 @@ impl Node {
         Ok(Node { handle, link, programs, sync_count, group, kill: Some(kill), thread: Some(thread) })
     }
 
-    /// Ends it as a killed process ends: nobody is told, nothing is finished.
+    /// Stops the node like a killed process: no notifications, no cleanup.
     pub async fn kill(mut self) {
         drop(self.kill.take());
         self.join().await;
     }
 
-    /// Ends it in good order.
+    /// Stops the node gracefully.
     pub async fn stop(mut self) {
         self.handle.stop().await.unwrap();
         self.join().await;
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits until the node stops by itself.
     pub async fn ended(mut self) {
         self.join().await;
     }
@@ -127,12 +127,12 @@ impl Drop for Node {
     }
 }
 
-/// Waits until the role is as wanted.
+/// Waits until the role matches `wanted`.
 pub async fn role_when(roles: &mut watch::Receiver<Role>, wanted: impl Fn(&Role) -> bool) -> Role {
     timeout(DEADLINE, roles.wait_for(|role| wanted(role))).await.expect("a role in time").unwrap().clone()
 }
 
-/// Waits until the node leads, and gives its term.
+/// Waits until the node leads, and returns its term.
 pub async fn leads(node: &Node) -> u64 {
     role_when(&mut node.handle.watch_role(), |role| role.term().is_some()).await.term().unwrap()
 }
@@ -164,7 +164,7 @@ pub async fn submit_to(nodes: &[&Node], job: u128) {
     timeout(DEADLINE, submitting).await.expect("a leader takes the job");
 }
 
-/// Asks until the answer is yes.
+/// Polls until `ask` returns true.
 pub async fn eventually(what: &str, mut ask: impl AsyncFnMut() -> bool) {
     let asking = async {
         while !ask().await {
@@ -174,7 +174,7 @@ pub async fn eventually(what: &str, mut ask: impl AsyncFnMut() -> bool) {
     timeout(DEADLINE, asking).await.unwrap_or_else(|_| panic!("{what}: not in time"));
 }
 
-/// Addresses on which nobody listens.
+/// Unused addresses.
 pub fn free_addresses(count: usize) -> Vec<String> {
     (0..count).map(|_| flott_ports::address().to_string()).collect()
 }

@@ -45,7 +45,7 @@ impl Group {
     }
 }
 
-/// Takes the leader out.
+/// Separates the leader from the other nodes.
 async fn split(mut nodes: Vec<(usize, Node)>) -> ((usize, Node), Vec<(usize, Node)>) {
     let (leader, _) = leader_of(&nodes.iter().map(|(_, node)| node).collect::<Vec<_>>()).await;
     let leader = nodes.remove(leader);
@@ -60,7 +60,7 @@ async fn a_submitted_job_survives_the_loss_of_the_leader() {
     let term = leads(&leader).await;
     submit(&leader, 7).await;
 
-    // The others have it, know who leads, and refuse what is the leader's business.
+    // Followers have the job, know the leader, and reject leader-only requests.
     for (_, other) in &others {
         eventually("the job at a follower", async || has_job(other, 7).await).await;
         let knows = |role: &Role| match role {
@@ -89,16 +89,16 @@ async fn a_submitted_job_survives_the_loss_of_the_leader() {
     submit(&leader, 8).await;
     leader.handle.cancel(JobId(7)).await.unwrap();
     for waiting in waiting {
-        // Who waits at a follower is told, too.
+        // A client waiting at a follower is notified too.
         let outcome = timeout(DEADLINE, waiting).await.expect("the job ends").unwrap().unwrap();
         assert_eq!(outcome, JobOutcome::Canceled);
     }
 
-    // The lost one comes back and learns what it missed.
+    // The lost member returns and catches up.
     let back = group.start(index);
     eventually("the job of the other leader", async || has_job(&back, 8).await).await;
 
-    // Without a majority nothing is committed, and nobody is told that it was.
+    // Without a majority nothing is committed or reported as committed.
     rest.into_iter().next().unwrap().1.kill().await;
     back.kill().await;
     let mut roles = leader.handle.watch_role();
@@ -142,7 +142,7 @@ async fn a_program_is_with_a_majority_before_jobs_may_name_it_and_later_with_all
     let (_, other) = others.remove(0);
     away.kill().await;
 
-    // More than a part, and not a whole number of them.
+    // More than one chunk, and not a multiple of the chunk size.
     let content: Vec<u8> = (0..2_500_000u32).map(|byte| (byte % 251) as u8).collect();
     let mut upload = leader.programs.upload().unwrap();
     upload.write(&content).unwrap();
@@ -161,19 +161,19 @@ async fn a_program_is_with_a_majority_before_jobs_may_name_it_and_later_with_all
     back.programs.sweep(&back.handle, Duration::from_secs(3_600)).await.unwrap();
     assert_eq!(std::fs::read(back.programs.path(stored.digest)).unwrap(), content);
 
-    // Or, before that, when a worker asks for it.
+    // The program is fetched earlier if a worker requests it.
     back.programs.remove(stored.digest).unwrap();
     let digest = stored.digest;
     let fetched = (0..4).map(|_| ReadProgram::fetch(&back.programs, digest));
     futures_util::future::join_all(fetched).await;
     assert_eq!(std::fs::read(back.programs.path(digest)).unwrap(), content);
 
-    // Once it is not listed any more, it goes.
+    // An unlisted program is deleted.
     leader.handle.remove_program(stored.digest).await.unwrap();
     leader.programs.sweep(&leader.handle, Duration::ZERO).await.unwrap();
     assert!(!leader.programs.contains(stored.digest));
 
-    // Two that bring the same new program at once do each other no harm.
+    // Concurrent uploads of the same new program do not interfere.
     let mut upload = leader.programs.upload().unwrap();
     upload.write(&content[1..]).unwrap();
     let digest = upload.finish(&leader.programs, None).await.unwrap().digest;

@@ -1,4 +1,4 @@
-//! The database, and openraft's demands on a store.
+//! The database, and openraft's storage requirements.
 
 use std::io::Cursor;
 use std::path::Path;
@@ -19,7 +19,7 @@ use super::super::store::Store;
 use super::super::types::{Entry, LogId, Proposal, SnapshotMeta, StorageError, Types, Vote};
 use crate::machine::{ClusterState, Limits};
 
-/// Plays the service's loop, on a thread of its own.
+/// Simulates the service loop on a separate thread.
 fn obey(mut orders: mpsc::Receiver<Order>) {
     std::thread::spawn(move || {
         let mut state = ClusterState::new(Limits::default());
@@ -95,7 +95,7 @@ fn what_was_written_is_there_after_the_process_has_gone() {
     assert_eq!(store.last().unwrap(), Some(log_id(8)));
     let entries = store.entries(0, None, usize::MAX).unwrap();
     assert_eq!(entries, (4..9).map(entry).collect::<Vec<_>>());
-    // A reader that wants little gets an entry nevertheless, and the next ones later.
+    // A read with a tiny limit still returns one entry; the rest come later.
     assert_eq!(store.entries(5, Some(8), 0).unwrap(), vec![entry(5)]);
 }
 
@@ -126,7 +126,7 @@ fn the_log_stays_until_a_snapshot_covers_it() {
     store.purge(&log_id(20)).unwrap();
     assert_eq!(store.purged().unwrap(), Some(log_id(20)));
     drop(store);
-    // The process was killed before it was.
+    // The process was killed before the snapshot reached the disk.
     let store = open(directory.path()).unwrap();
     assert_eq!((store.purged().unwrap(), store.last().unwrap()), (None, Some(log_id(9))));
     store.purge(&log_id(20)).unwrap();
@@ -148,7 +148,7 @@ fn entries_behind_a_snapshot_count_when_that_is_on_the_disk() {
         let (done, mut saved) = oneshot::channel();
         store.append([entry(21)], Done::Saved(done)).unwrap();
         assert_eq!(store.entries(21, None, usize::MAX).unwrap(), [entry(21)]);
-        // Behind it in the queue of those that wait for the disk.
+        // The vote queues behind the append for the sync.
         store.save_vote(&Vote::new_committed(3, 1)).unwrap().blocking_recv().unwrap().unwrap();
         assert!(saved.try_recv().is_err());
         if is_saved {
@@ -158,7 +158,7 @@ fn entries_behind_a_snapshot_count_when_that_is_on_the_disk() {
             store.save_committed(Some(&log_id(21))).unwrap();
         }
         drop(store);
-        // Twice: what is cleared away once is no damage either.
+        // Open twice: the first cleanup must not look like corruption.
         for _ in 0..2 {
             let store = open(directory.path()).unwrap();
             let entries = store.entries(0, None, usize::MAX).unwrap();
@@ -180,7 +180,7 @@ fn a_log_that_was_not_cut_when_the_process_ended_is_cut_when_it_is_opened() {
     drop(store);
     save_snapshot(&open(other.path()).unwrap(), 20, b"state");
     {
-        // The snapshot came to the disk, and nothing after it.
+        // The snapshot reached the disk, but nothing after it did.
         let [into, from] = [&directory, &other].map(|directory| database(directory.path()));
         for record in from.iterator_cf(from.cf_handle("snapshot").unwrap(), rocksdb::IteratorMode::Start) {
             let (key, value) = record.unwrap();
@@ -211,7 +211,7 @@ async fn who_waits_for_a_snapshot_that_cannot_be_installed_is_told() {
     assert!(machine.install_snapshot(&meta, snapshot).await.is_err());
     let error = saved.await.unwrap().unwrap_err().to_string();
     assert!(error.contains("without a state"), "{error}");
-    // Nor does anybody begin to wait for it.
+    // New appends do not wait for the snapshot either.
     assert!(append(22).is_err());
 }
 
@@ -260,7 +260,7 @@ fn a_hole_in_the_log_is_noticed() {
         append(store, (0..4).map(entry));
         store.save_committed(Some(&log_id(8))).unwrap();
     });
-    // What a snapshot covers may be there in part.
+    // Entries that a snapshot covers may be partly present.
     opened(&|store| {
         append(store, (2..4).chain(5..9).map(entry));
         save_snapshot(store, 6, b"state");
