@@ -1,7 +1,7 @@
-//! Metrics of the coordinator's process, in Prometheus' text, under the names that Flink's Prometheus reporter gives them.
+//! Coordinator metrics in the Prometheus text format, named as by Flink's Prometheus reporter.
 //!
-//! What the state tells is measured when it is asked for, into a recorder that lives for that answer: a job that is
-//! forgotten leaves no series behind.
+//! State metrics are computed per scrape, into a recorder that lasts for that response, so an evicted job
+//! leaves no series behind.
 
 use metrics::{describe_gauge, gauge, with_local_recorder};
 use metrics_exporter_prometheus::PrometheusBuilder;
@@ -9,42 +9,37 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use crate::machine::ClusterState;
 use crate::rest::checkpoint_metrics;
 
-/// The cluster in numbers.
+/// Cluster metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterNumbers {
     /// Registered workers.
     pub workers: u64,
-    /// Their slots.
     pub slots_total: u64,
-    /// Free ones.
+    /// Free slots.
     pub slots_available: u64,
-    /// Jobs that are not over.
+    /// Jobs that have not ended.
     pub jobs_running: u64,
-    /// Each of them.
+    /// Metrics of each of those jobs.
     pub jobs: Vec<JobNumbers>,
 }
 
-/// A job in numbers.
+/// Job metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobNumbers {
-    /// Its id.
     pub id: String,
-    /// Its name.
     pub name: String,
-    /// Flink's word for its state, in lower case.
+    /// Flink's name for the state, in lower case.
     pub state: String,
-    /// Times it was started again.
     pub restarts: u64,
-    /// Its tasks that run.
     pub tasks_running: u64,
-    /// All its tasks.
+    /// Total number of tasks.
     pub tasks: u64,
-    /// Flink's metrics of its checkpoints.
+    /// Flink's checkpoint metrics.
     pub checkpoints: Vec<(&'static str, i64)>,
 }
 
 impl ClusterNumbers {
-    /// Of a state.
+    /// Computes the metrics from the state.
     pub fn of(state: &ClusterState) -> Self {
         let open = state.jobs().filter(|job| !job.state().is_terminal());
         let jobs: Vec<JobNumbers> = open
@@ -68,26 +63,25 @@ impl ClusterNumbers {
     }
 }
 
-/// What this process uses.
+/// Resource usage of this process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProcessNumbers {
     /// Resident memory, bytes.
     pub resident_bytes: u64,
-    /// Processor time since its start, milliseconds.
+    /// CPU time since process start, milliseconds.
     pub cpu_ms: u64,
-    /// Its threads.
     pub threads: u64,
 }
 
-/// Bytes in a page, and ticks of the kernel's clock in a second: what Linux has on every machine it runs on today.
+/// Page size and kernel clock ticks per second, as on every current Linux machine.
 const PAGE_BYTES: u64 = 4_096;
 const TICKS_PER_SECOND: u64 = 100;
 
 impl ProcessNumbers {
-    /// As `/proc` tells; zeros where there is none.
+    /// Reads `/proc`; zeros if it is unavailable.
     pub fn read() -> Self {
         let Ok(stat) = std::fs::read_to_string("/proc/self/stat") else { return Self::default() };
-        // The name of the program, in brackets, may hold anything; the numbers follow its end.
+        // The parenthesized program name may contain anything; the numbers follow it.
         let Some((_, rest)) = stat.rsplit_once(')') else { return Self::default() };
         let fields: Vec<&str> = rest.split_whitespace().collect();
         let number = |index: usize| fields.get(index).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
@@ -99,29 +93,29 @@ impl ProcessNumbers {
     }
 }
 
-/// What this coordinator is to its group and to callers.
+/// This coordinator's role and counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Own {
-    /// Whether it leads.
+    /// Whether this coordinator is the leader.
     pub leads: bool,
-    /// Callers that were turned away at its control port.
+    /// Callers rejected at the control port.
     pub callers_refused: u64,
-    /// Files of snapshots that nobody needs and that could not be deleted, each time it was tried.
+    /// Failed attempts to delete obsolete snapshot files.
     pub deletions_failed: u64,
 }
 
-/// The numbers of a task, or of one of its operators.
+/// The metrics of a task or of one of its operators.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TaskSeries {
-    /// `task` or `task_operator`: a part of the names.
+    /// `task` or `task_operator`; part of the metric names.
     pub scope: &'static str,
-    /// Which task of which job, on which worker.
+    /// Identify the job, task and worker.
     pub labels: Vec<(&'static str, String)>,
     /// Flink's names and the values.
     pub values: Vec<(String, f64)>,
 }
 
-/// Everything as text.
+/// Renders all metrics as text.
 pub fn render(cluster: &ClusterNumbers, process: &ProcessNumbers, own: Own, tasks: &[TaskSeries]) -> String {
     let recorder = PrometheusBuilder::new().build_recorder();
     let rendered = recorder.handle();

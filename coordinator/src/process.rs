@@ -1,7 +1,7 @@
-//! The process of a coordinator: journal, service, programs and control port, put together as a configuration says.
+//! The coordinator process: journal, service, programs and control port, assembled from a configuration.
 //!
-//! Who may call it: the `flott` binary, and tests of the whole. What must never happen here: anything that a part could do
-//! by itself. The REST API is started by the caller, beside the process, over [`Process::rest_services`].
+//! Callers: the `flott` binary and end-to-end tests. Not allowed here: anything that a component could do
+//! itself. The caller starts the REST API separately, using [`Process::rest_services`].
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,10 +26,10 @@ use crate::rest;
 use crate::rpc::{self, RpcHandle, RpcLink};
 use crate::service::{self, Coordinator, Handle};
 
-/// Deadline for a connection to another coordinator.
+/// Timeout for connecting to another coordinator.
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
 
-/// How long a storage may hold up the end of the process.
+/// How long storage may delay shutdown.
 const STORAGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A coordinator that runs in this process, on threads of its own.
@@ -46,13 +46,13 @@ pub struct Process {
     thread: Option<JoinHandle<()>>,
 }
 
-/// Workers on demand: what starts them, and how many.
+/// The launcher and policy for on-demand workers.
 struct OnDemand {
     launcher: Box<dyn Launcher>,
     policy: DemandPolicy,
 }
 
-/// The launcher that the configuration names.
+/// The configured launcher.
 fn launcher_of(configuration: &Configuration) -> Result<Option<Box<dyn Launcher>>> {
     match configuration.get(&options::COORDINATOR_LAUNCHER)? {
         WorkerLauncher::None => Ok(None),
@@ -77,7 +77,7 @@ WorkerLauncher::Local => {
     }
 }
 
-/// What the thread of the service has begun.
+/// The components that the service thread started.
 struct Begun {
     handle: Handle,
     rpc: RpcHandle,
@@ -86,18 +86,20 @@ struct Begun {
 }
 
 impl Process {
-    /// Starts a coordinator. `token` is the secret that `configuration` names. Returns when its control port is open; in a
-    /// group, a leader is chosen afterwards.
+    /// Starts a coordinator. `token` is the secret that `configuration` names. Returns once the control port
+    /// is open; a group elects its leader afterwards.
     pub fn start(configuration: &Configuration, token: Token) -> Result<Self> {
         Process::start_with(configuration, token, launcher_of(configuration)?)
     }
 
-    /// The same for one that, where its directory is new, forms no group and waits until one adds it.
+    /// Like `start`, but with a new directory the coordinator waits to be added to a group instead of forming
+    /// one.
     pub fn join(configuration: &Configuration, token: Token) -> Result<Self> {
         Self::start_as(configuration, token, launcher_of(configuration)?, true)
     }
 
-    /// The same with a launcher of the caller's, whatever `coordinator.launcher` says; nothing: no worker is started on demand.
+    /// Like `start`, with a launcher that overrides `coordinator.launcher`. `None` disables on-demand
+    /// workers.
     pub fn start_with(
         configuration: &Configuration,
         token: Token,
@@ -141,7 +143,7 @@ impl Process {
         let tls = Files::internal(configuration)?.map(Tls::internal).transpose()?;
         port.tls = tls.clone();
         if raft.members.len() > 1 {
-            // The others know it under one address only.
+            // Peers know this coordinator by one address only.
             port.ports.truncate(1);
         }
         let programs_max = configuration.get(&options::COORDINATOR_PROGRAMS_MAX_SIZE)?.bytes();
@@ -152,7 +154,7 @@ impl Process {
             tls,
             rest_address: rest_address.clone(),
             connect_timeout_ms: CONNECT_TIMEOUT_MS,
-            // Nobody waits for a leader longer than for two elections.
+            // Wait at most two elections for a leader.
             silence_max_ms: raft.election_timeout_ms.saturating_mul(4).max(CONNECT_TIMEOUT_MS),
         };
 
@@ -182,7 +184,7 @@ impl Process {
                     Err(error) => drop(begun.send(Err(error))),
                 }
             });
-            // Its directory goes last, if it is a temporary one. A storage that does not answer is not waited for.
+            // A temporary directory is removed last. Do not wait for unresponsive storage.
             if has_copies {
                 runtime.shutdown_timeout(STORAGE_TIMEOUT)
             } else {
@@ -197,7 +199,7 @@ impl Process {
         let Begun { handle, rpc, library, group } = match begun.flatten() {
             Ok(begun) => begun,
             Err(error) => {
-                // It ends by itself, and removes its directory if that is a temporary one.
+                // The thread exits on its own and removes a temporary directory.
                 let _ = thread.join();
                 return Err(error);
             }
@@ -210,7 +212,7 @@ impl Process {
         &self.handle
     }
 
-    /// The control port, which also knows the numbers of workers and asks them.
+    /// The control port, which also holds worker statistics and queries workers.
     pub fn rpc(&self) -> &RpcHandle {
         &self.rpc
     }
@@ -225,7 +227,7 @@ impl Process {
         &self.group
     }
 
-    /// What a REST API of this coordinator answers from. `stop_cluster` ends the processes of the cluster.
+    /// The services behind this coordinator's REST API. `stop_cluster` ends the cluster's processes.
     pub fn rest_services(&self, stop_cluster: Arc<dyn Fn() + Send + Sync>) -> rest::Services {
         let stats = Arc::new(self.rpc.stats());
         let workers = Arc::new(self.rpc.clone());
@@ -237,31 +239,33 @@ impl Process {
         rest::Services { programs: Some(programs), group, stop_cluster, callers_refused, ..services }
     }
 
-    /// Where the REST API of this coordinator is reached, `host:port`, so that the others can tell clients. Once.
+    /// Sets the `host:port` of this coordinator's REST API, so that peers can refer clients to it. Can be set
+    /// once.
     pub fn set_rest_address(&self, address: String) {
-        // The first word stands.
+        // The first value wins.
         let _ = self.rest_address.set(address);
     }
 
-    /// Waits until the coordinator has ended: because it was told to ([`Handle::stop`]), or because its log is broken.
+    /// Waits until the coordinator has stopped, on request ([`Handle::stop`]) or because its log is broken.
     pub async fn ended(&self) {
-        // Nothing is ever sent; the other end goes with the thread.
+        // Nothing is ever sent; the sender is dropped with the thread.
         let _ = self.ended.clone().changed().await;
     }
 
-    /// Tells the coordinator to end, not the jobs, and waits until its log is closed. Workers that it has started on its own host end too.
+    /// Stops the coordinator, but not the jobs, and waits until its log is closed. Workers that it started on
+    /// its own host stop too.
     pub async fn stop(self) {
         let lives = self.ended.has_changed().is_ok();
         if lives && self.handle.role().term().is_some() {
-            // What was promised is to be known to who comes after it.
+            // A successor must see everything that was acknowledged.
             self.fence.copied(self.group.own().applied, STORAGE_TIMEOUT).await;
         }
         let _ = self.handle.stop().await;
         self.wait_for_thread().await;
     }
 
-    /// Ends the coordinator and all workers that were started on demand, and waits for it. Gives whether the cluster is over: other members of
-    /// its group go on, and so does who has taken its place.
+    /// Stops the coordinator and all on-demand workers, and waits. Returns whether the cluster has ended:
+    /// other group members keep running, as does a coordinator that has replaced this one.
     pub async fn stop_cluster(self) -> bool {
         let is_alone = self.group.own().members.len() <= 1;
         let _ = self.handle.stop_cluster().await;
@@ -292,8 +296,8 @@ impl Process {
     }
 }
 
-/// Where the checkpoints of jobs go that name no folder: with the things of the coordinator, which is well on one host. Workers on other
-/// hosts do not reach it.
+/// The default checkpoint folder, in the coordinator's data directory. Works on a single host; workers on
+/// other hosts cannot reach it.
 fn path_of_checkpoints(data: &Path) -> Result<String> {
     let path = std::path::absolute(data.join("checkpoints"));
     let path = path.map_err(|error| Error::io(data.display().to_string(), error))?;
@@ -313,7 +317,7 @@ async fn begin(
         connect_peers(peers).map_err(|error| Error::io("the thread that calls coordinators", error))?;
     let host = raft.address.rsplit_once(':').map(|(host, _)| host.to_string()).unwrap_or_default();
     let copies = raft.copies.clone();
-    // Its lock keeps a second coordinator out of the directory, before anything there is touched.
+    // The journal's lock keeps a second coordinator out of the directory before anything there is touched.
     let (journal, member) =
         RaftJournal::start(raft, network.clone()).await.map_err(JournalError::into_error)?;
     let program_peers = journal.program_peers(&network).with_copies(copies);
@@ -340,10 +344,9 @@ async fn begin(
     Ok((coordinator, Begun { library: Library::new(programs, handle.clone()), handle, rpc, group }))
 }
 
-/// Where the coordinator keeps its things.
 enum DataDirectory {
     Kept(PathBuf),
-    /// Gone with the process.
+    /// Deleted when the process ends.
     Temporary(TempDir),
 }
 
@@ -432,7 +435,7 @@ mod tests {
         let listed =
             |digest| process.handle().read("programs", move |it| it.programs().contains_key(&digest));
         timeout(DEADLINE, async {
-            // Beyond the budget the one goes that no job needs, once it is older than the moment.
+            // Over budget, the program that no job needs is evicted once any time has passed.
             while listed(other).await.unwrap() {
                 shed(process.handle(), 0, Duration::ZERO).await.unwrap();
             }

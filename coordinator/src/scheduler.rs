@@ -1,7 +1,7 @@
 //! Placement: which subtasks share a slot, and which free slots they get.
 //!
-//! Pure functions of counts; who calls them owns the slots. Two steps: [`SlotSharing::of`] folds the subtasks of vertices
-//! into *shared slots*, [`assign`] finds a real slot for each shared slot, all of them or none.
+//! Pure functions of counts; the caller owns the slots. Two steps: [`SlotSharing::of`] folds the subtasks of
+//! vertices into *shared slots*, and [`assign`] finds a real slot for each shared slot, all or none.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -64,8 +64,8 @@ impl SlotSharing {
         first + (u64::from(subtask) * u64::from(width) / u64::from(parallelism)) as u32
     }
 
-    /// The shared slots in an order of which any run holds the same share of every group: so neighbouring subtasks,
-    /// and equal indexes of different groups, come to lie on one worker.
+    /// Orders the shared slots so that any contiguous run holds the same share of every group. This puts
+    /// neighbouring subtasks, and equal indexes of different groups, on one worker.
     fn interleaved(&self) -> Vec<u32> {
         let mut slots: Vec<(u64, u32)> = Vec::with_capacity(self.slots_needed() as usize);
         for group in &self.groups {
@@ -82,9 +82,8 @@ impl SlotSharing {
 /// A worker as the scheduler sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct WorkerSlots<'a> {
-    /// The worker.
     pub worker: WorkerId,
-    /// Number of its slots, taken and free.
+    /// Total slots, taken and free.
     pub slots: u32,
     /// Indexes of its free slots.
     pub free: &'a BTreeSet<u32>,
@@ -99,9 +98,9 @@ pub struct Shortage {
     pub free: u32,
 }
 
-/// Finds a slot for each shared slot, all or none. `workers` is sorted by id; `preferred` has an entry for each shared
-/// slot: the slot it would like (where its input lies, where it ran before). A shared slot gets, in this order: the
-/// slot it prefers; another slot of that worker; a slot of the workers that are least used, so that all fill evenly.
+/// Finds a slot for each shared slot, all or none. `workers` is sorted by id; `preferred` has each shared
+/// slot's preferred slot (where its input is, or where it ran before). Tries, in order: the preferred slot;
+/// another slot of that worker; a slot of the least used workers, so that all fill evenly.
 pub fn assign(
     sharing: &SlotSharing,
     workers: &[WorkerSlots],
@@ -138,7 +137,7 @@ pub fn assign(
     Ok(chosen.into_iter().map(|slot| slot.expect("the quotas add up to the open slots")).collect())
 }
 
-/// How many of `wanted` slots each worker gives: one at a time from the worker that is then used least.
+/// Splits `wanted` slots among the workers, taking one at a time from the least used.
 fn even_quotas(offers: &[Offer], wanted: usize) -> Vec<usize> {
     let mut quotas = vec![0; offers.len()];
     let usage = |position: usize, quota: usize| {
@@ -159,7 +158,7 @@ fn even_quotas(offers: &[Offer], wanted: usize) -> Vec<usize> {
     quotas
 }
 
-/// A worker's free slots while some of them are being given away.
+/// A worker's free slots during assignment.
 struct Offer<'a> {
     worker: WorkerId,
     slots: u32,
@@ -189,7 +188,8 @@ impl<'a> Offer<'a> {
         Some(SlotId { worker: self.worker, index })
     }
 
-    /// The lowest free slot. Asked for by number only before all exact wishes are met, so `rest` never runs back.
+    /// Takes the lowest free slot. Specific slots are requested only while exact preferences are served, so
+    /// `rest` never has to rewind.
     fn take_any(&mut self) -> Option<SlotId> {
         let taken = &self.taken;
         let index = *self.rest.by_ref().find(|index| !taken.contains(index))?;

@@ -1,4 +1,4 @@
-//! What happens to the machine and what it wants done.
+//! The state machine's inputs (events) and outputs (effects).
 
 use std::sync::Arc;
 
@@ -14,202 +14,160 @@ use super::checkpoint::{CheckpointRequest, CheckpointStats};
 use super::job::{JobOutcome, JobState};
 use super::launches::{LaunchReport, WorkerRequest, WorkerSize};
 
-/// A fact, with the time it was noted (milliseconds since 1970). Time never runs backwards in the machine: an earlier
-/// stamp counts as the latest one seen.
+/// A fact, with the time it was recorded (milliseconds since 1970). The machine's time is monotonic: an
+/// earlier timestamp is raised to the latest one seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A worker offers its slots. A worker that comes back has a new id.
+    /// A worker offers its slots. A worker that registers again has a new id.
     WorkerRegistered {
-        /// The worker.
         worker: WorkerId,
-        /// Its slots, and what people want to know of it.
+        /// The worker's slots and display details.
         profile: WorkerProfile,
-        /// When.
         at_ms: u64,
     },
-    /// A worker is about to end, and gets no more tasks.
+    /// A worker is about to shut down and gets no more tasks.
     WorkerDraining {
-        /// The worker.
         worker: WorkerId,
-        /// When.
         at_ms: u64,
     },
-    /// A worker is gone, with its tasks and the results it kept.
+    /// A worker is lost, along with its tasks and stored results.
     WorkerLost {
-        /// The worker.
         worker: WorkerId,
-        /// When.
         at_ms: u64,
     },
-    /// A registered worker is back, after its connection or its coordinator was lost. It has the same slots.
+    /// A registered worker reconnected after losing its connection or its coordinator. Its slots are
+    /// unchanged.
     WorkerReturned {
-        /// The worker.
         worker: WorkerId,
-        /// The attempts that were ordered and whose end is not acknowledged, in a state that they are or were in (reports that
-        /// are not acknowledged follow); more may be named, such as ended ones whose results it keeps. Orders of the session
-        /// before must not take effect any more once this list is made. A task that is placed there, not over and missing
-        /// has failed (was cancelled, if it was to stop), unless it was still to be deployed: then it is ordered again.
+        /// The ordered attempts whose end is unacknowledged, each in its current or an earlier state
+        /// (unacknowledged reports follow). May include others, such as ended attempts whose results the
+        /// worker keeps. Orders from the previous session must not take effect once this list is built. A
+        /// live task placed on the worker but missing here has failed (or was cancelled, if it was stopping),
+        /// unless it was still deploying: then it is deployed again.
         tasks: Vec<RunningTask>,
-        /// When.
         at_ms: u64,
     },
-    /// A job to run; its id is chosen by the caller and new.
+    /// A job to run. The caller chooses an unused id.
     JobSubmitted {
-        /// The job.
         job: JobId,
-        /// What it is; its graph has passed [`super::check_graph`].
+        /// The graph has passed [`super::check_graph`].
         spec: Arc<JobSpec>,
-        /// When.
         at_ms: u64,
     },
-    /// A worker's report on a task. `Failed` of a task that has finished says that its result is gone, say with the
-    /// process that kept it.
+    /// A worker's report on a task. `Failed` for a finished task means that its result is lost, e.g. with the
+    /// process that held it.
     TaskStateChanged {
-        /// The job.
         job: JobId,
-        /// The deployment.
         attempt: AttemptId,
-        /// The state it is in now.
+        /// The task's new state.
         state: TaskState,
-        /// The cause, with `Failed`.
+        /// The cause, if the state is `Failed`.
         failure: Option<TaskFailure>,
-        /// When.
         at_ms: u64,
     },
-    /// A user wants the job to end.
+    /// A user asked to cancel the job.
     CancelRequested {
-        /// The job.
         job: JobId,
-        /// When.
         at_ms: u64,
     },
-    /// The job has waited for slots for as long as it may.
+    /// The job's wait for slots timed out.
     SlotWaitExpired {
-        /// The job.
         job: JobId,
-        /// The number that [`Effect::StartSlotWait`] gave; another wait is not meant.
+        /// The number from [`Effect::StartSlotWait`]; other waits are unaffected.
         wait: u32,
-        /// When.
         at_ms: u64,
     },
-    /// The delay before a restart is over.
+    /// The restart delay has expired.
     RestartDelayExpired {
-        /// The job.
         job: JobId,
-        /// The number that [`Effect::StartRestartDelay`] gave; another delay is not meant.
+        /// The number from [`Effect::StartRestartDelay`]; other delays are unaffected.
         number: u32,
-        /// When.
         at_ms: u64,
     },
-    /// A program is stored, on so many members of the cluster that it will not be lost.
+    /// A program is stored on enough cluster members to be durable.
     ProgramStored {
-        /// Its SHA-256.
+        /// The program's SHA-256.
         digest: ProgramDigest,
-        /// Its file name.
+        /// The file name.
         name: String,
-        /// Bytes.
+        /// In bytes.
         size: u64,
-        /// When.
         at_ms: u64,
     },
     /// A program is no longer listed. Its file stays while [`super::ClusterState::needs_program`].
     ProgramRemoved {
-        /// Its SHA-256.
+        /// The program's SHA-256.
         digest: ProgramDigest,
-        /// When.
         at_ms: u64,
     },
-    /// A snapshot is to be taken. The machine gives it an id, or refuses it.
+    /// A snapshot is requested. The machine assigns it an id or refuses it.
     CheckpointRequested {
-        /// The job.
         job: JobId,
-        /// What for.
+        /// The snapshot's purpose.
         request: CheckpointRequest,
-        /// When.
         at_ms: u64,
     },
-    /// All parts of a snapshot are in its manifest, which is stored: the job can go back to it, and sinks may commit.
+    /// A snapshot's complete manifest is stored: the job can restore from it, and sinks may commit.
     CheckpointCompleted {
-        /// The job.
         job: JobId,
-        /// The snapshot.
         checkpoint: u64,
-        /// How it went.
         stats: CheckpointStats,
-        /// When.
         at_ms: u64,
     },
-    /// A snapshot is given up.
+    /// A snapshot is aborted.
     CheckpointFailed {
-        /// The job.
         job: JobId,
-        /// The snapshot.
         checkpoint: u64,
-        /// Why.
         reason: String,
-        /// Whether it counts as one of the failures of which a job survives so many in a row.
+        /// Whether this counts toward the job's limit of consecutive failures.
         counts: bool,
-        /// How it went.
         stats: CheckpointStats,
-        /// When.
         at_ms: u64,
     },
-    /// A task has nothing more to do, and this is its part of all snapshots to come.
+    /// A task has finished its work and reports its part of all future snapshots.
     LastSnapshot {
-        /// The job.
         job: JobId,
-        /// The deployment.
         attempt: AttemptId,
-        /// Its state.
+        /// The task's state.
         snapshot: Arc<TaskSnapshot>,
-        /// When.
         at_ms: u64,
     },
-    /// A user has the files of a savepoint deleted.
+    /// A user deletes the files of a savepoint.
     SavepointDisposed {
-        /// Its folder.
         folder: String,
-        /// When.
         at_ms: u64,
     },
-    /// The snapshot that a job has claimed is deleted: what is in its folder from now on is somebody's.
+    /// The snapshot that a job claimed is deleted: the job no longer owns the folder's contents.
     ClaimEnded {
-        /// The job.
         job: JobId,
-        /// When.
         at_ms: u64,
     },
-    /// More workers are wanted.
+    /// More workers are requested.
     WorkersAsked {
-        /// How many; 0: none may be asked for, though jobs wait.
+        /// 0 if none may be requested although jobs are waiting.
         count: u32,
-        /// How large each of them has to be.
+        /// The required size of each worker.
         size: WorkerSize,
-        /// What keeps more from being asked for, for people.
+        /// Human-readable reason why no more can be requested.
         limit: Option<String>,
-        /// When.
         at_ms: u64,
     },
-    /// What a launcher says of a worker that it was asked for.
+    /// A launcher's report on a requested worker.
     LaunchReported {
-        /// What it says.
         report: LaunchReport,
-        /// When.
         at_ms: u64,
     },
-    /// A worker that a launcher was asked for may go. One that was given tasks meanwhile stays.
+    /// A requested worker is released, unless it has received tasks meanwhile.
     WorkerReleased {
-        /// Its name.
         name: String,
-        /// Why it is given up, if it never registered; nothing: it is idle.
+        /// Why the worker is abandoned, if it never registered; `None` if it is idle.
         reason: Option<String>,
-        /// When.
         at_ms: u64,
     },
 }
 
 impl Event {
-    /// When the event was noted.
+    /// When the event was recorded.
     pub fn at_ms(&self) -> u64 {
         match self {
             Event::WorkerRegistered { at_ms, .. }
@@ -236,111 +194,89 @@ impl Event {
     }
 }
 
-/// Something to do outside. Effects are performed in order, and performing one twice does no harm: attempts fence
+/// An action outside the machine. Effects are performed in order and are safe to repeat: attempts fence
 /// deployments, and the rest is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Start tasks on a worker.
     Deploy {
-        /// The worker.
         worker: WorkerId,
-        /// The job.
         job: JobId,
-        /// What it is.
         spec: Arc<JobSpec>,
         /// The tasks to start there.
         tasks: Vec<Placement>,
         /// Every task of the job placed so far, on all workers.
         peers: Arc<[Placement]>,
-        /// The workers that `peers` names, and where their executors are reached.
+        /// The workers in `peers`, with their executors' addresses.
         hosts: Arc<[WorkerHost]>,
-        /// The snapshot they start from.
+        /// The snapshot to restore from.
         restore: Option<Arc<RestoreFrom>>,
     },
-    /// Have a worker make ready for tasks that may be deployed there soon.
+    /// Prepare a worker for tasks that may be deployed there soon.
     Prepare {
-        /// The worker.
         worker: WorkerId,
-        /// What for.
         order: PrepareOrder,
     },
-    /// Have the tasks on a worker take their part in a snapshot.
+    /// Trigger a snapshot of the tasks on a worker.
     Checkpoint {
-        /// The worker.
         worker: WorkerId,
-        /// What to take.
         order: CheckpointOrder,
     },
-    /// Tell the tasks on a worker that a snapshot is complete, or was given up. Said again, it is of no effect.
+    /// Notify the tasks on a worker that a snapshot completed or was aborted. Idempotent.
     CheckpointEnded {
-        /// The worker.
         worker: WorkerId,
-        /// The job.
         job: JobId,
-        /// The snapshot.
         checkpoint: u64,
-        /// Whether it is complete.
+        /// False if the snapshot was aborted.
         completed: bool,
-        /// The deployments there.
+        /// The attempts on that worker.
         attempts: Vec<AttemptId>,
     },
     /// Stop tasks on a worker.
     Cancel {
-        /// The worker.
         worker: WorkerId,
-        /// The job.
         job: JobId,
-        /// The deployments to stop.
+        /// The attempts to stop.
         attempts: Vec<AttemptId>,
     },
-    /// The job has ended: let the worker drop what it keeps for it.
+    /// The job has ended: the worker may free the job's resources.
     Release {
-        /// The worker.
         worker: WorkerId,
-        /// The job.
         job: JobId,
     },
-    /// Have workers started.
+    /// Launch workers.
     StartWorkers {
-        /// Each of them.
         workers: Vec<WorkerRequest>,
     },
-    /// Let a worker go that was asked for.
+    /// Release a requested worker.
     ReleaseWorker {
-        /// Its name.
         name: String,
     },
-    /// Set a timer: when it is due, [`Event::SlotWaitExpired`] follows with the same number.
+    /// Set a timer that fires [`Event::SlotWaitExpired`] with the same number.
     StartSlotWait {
-        /// The job.
         job: JobId,
-        /// Counts the waits of the job.
+        /// Sequence number of the wait within the job.
         wait: u32,
     },
-    /// Set a timer: when it is due, [`Event::RestartDelayExpired`] follows with the same number. It takes the place of the
-    /// job's earlier one.
+    /// Set a timer that fires [`Event::RestartDelayExpired`] with the same number. Replaces the job's earlier
+    /// timer.
     StartRestartDelay {
-        /// The job.
         job: JobId,
-        /// Counts the delays of the job.
+        /// Sequence number of the delay within the job.
         number: u32,
-        /// How long to wait; 0 is due at once.
+        /// 0 fires immediately.
         delay_ms: u64,
     },
-    /// The job entered a state: tell who watches.
+    /// The job changed state: notify watchers.
     JobStateChanged {
-        /// The job.
         job: JobId,
         /// The new state.
         state: JobState,
-        /// When.
         at_ms: u64,
     },
-    /// The job is over: tell who waits.
+    /// The job has ended: notify waiters.
     JobEnded {
-        /// The job.
         job: JobId,
-        /// How.
         outcome: JobOutcome,
     },
 }

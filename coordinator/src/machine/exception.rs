@@ -1,4 +1,4 @@
-//! What went wrong with a job: a bounded history for people.
+//! A job's bounded exception history, shown to users.
 
 use std::collections::VecDeque;
 
@@ -7,41 +7,38 @@ use flott_schema::ids::{AttemptId, WorkerId};
 
 use super::job::JobFailure;
 
-/// Failures kept beside the first one; of a lost worker with many tasks the rest says nothing new.
+/// Maximum failures kept besides the first. When a worker with many tasks is lost, the rest add nothing.
 pub const CONCURRENT_FAILURES_MAX: usize = 100;
 
 /// The failure of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedTask {
-    /// When it was noted (milliseconds since 1970).
+    /// When the failure was recorded (milliseconds since 1970).
     pub at_ms: u64,
-    /// The deployment that failed.
     pub attempt: AttemptId,
-    /// The worker it ran on; nothing if it was never placed.
+    /// `None` if the task was never placed.
     pub worker: Option<WorkerId>,
-    /// Why.
     pub failure: TaskFailure,
 }
 
-/// A failure that restarted a job or ended it, and what failed along with it.
+/// A failure that restarted or ended a job, with its concurrent failures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobException {
-    /// When it was noted (milliseconds since 1970).
+    /// When the failure was recorded (milliseconds since 1970).
     pub at_ms: u64,
-    /// What happened.
     pub cause: JobFailure,
-    /// The deployment that failed; nothing if no task is to blame.
+    /// The failed attempt; `None` if no task caused the failure.
     pub attempt: Option<AttemptId>,
-    /// The worker it ran on.
+    /// The worker that ran the attempt.
     pub worker: Option<WorkerId>,
-    /// Whether the job was started again.
+    /// Whether the job was restarted.
     pub restarted: bool,
     /// Other tasks that failed before the job was up again; at most [`CONCURRENT_FAILURES_MAX`].
     pub concurrent: Vec<FailedTask>,
 }
 
 impl JobException {
-    /// A failure of tasks: the first is the cause. There must be one.
+    /// The first task is the cause. `failed` must not be empty.
     pub(super) fn of_tasks(mut failed: Vec<FailedTask>) -> Self {
         let FailedTask { at_ms, attempt, worker, failure } = failed.remove(0);
         failed.truncate(CONCURRENT_FAILURES_MAX);
@@ -55,14 +52,14 @@ impl JobException {
         }
     }
 
-    /// What failed, as a part of another exception; nothing if no task is to blame.
+    /// The failed tasks, for merging into another exception; `None` if no task caused this one.
     pub(super) fn as_concurrent(&self) -> Option<Vec<FailedTask>> {
         let (JobFailure::Task(failure), Some(attempt)) = (&self.cause, self.attempt) else { return None };
         let first = FailedTask { at_ms: self.at_ms, attempt, worker: self.worker, failure: failure.clone() };
         Some(std::iter::once(first).chain(self.concurrent.iter().cloned()).collect())
     }
 
-    /// A failure that no task is to blame for.
+    /// A failure not caused by a task.
     pub(super) fn of_job(at_ms: u64, cause: JobFailure) -> Self {
         JobException { at_ms, cause, attempt: None, worker: None, restarted: false, concurrent: Vec::new() }
     }
@@ -74,7 +71,7 @@ impl JobException {
     }
 }
 
-/// The latest exceptions of a job, and how many there were.
+/// A job's latest exceptions and the total count.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExceptionHistory {
     pub(super) latest: VecDeque<JobException>,
@@ -82,12 +79,12 @@ pub struct ExceptionHistory {
 }
 
 impl ExceptionHistory {
-    /// The exceptions that are kept, the oldest first.
+    /// The retained exceptions, oldest first.
     pub fn latest(&self) -> impl DoubleEndedIterator<Item = &JobException> + ExactSizeIterator {
         self.latest.iter()
     }
 
-    /// Exceptions there ever were, also those no longer kept.
+    /// Number of exceptions, including dropped ones.
     pub fn total(&self) -> u64 {
         self.total
     }
@@ -98,14 +95,14 @@ impl ExceptionHistory {
         self.keep(kept_max);
     }
 
-    /// Forgets all but the latest.
+    /// Drops all but the latest `kept_max`.
     pub(super) fn keep(&mut self, kept_max: usize) {
         while self.latest.len() > kept_max {
             self.latest.pop_front();
         }
     }
 
-    /// Adds what failed along with the latest.
+    /// Adds concurrent failures to the latest exception.
     pub(super) fn add_concurrent(&mut self, failed: impl IntoIterator<Item = FailedTask>) {
         if let Some(latest) = self.latest.back_mut() {
             failed.into_iter().for_each(|failed| latest.add(failed));

@@ -1,8 +1,8 @@
-//! Failover: which regions a failure takes back, and how they start again.
+//! Failover: which regions restart after a failure, and how.
 //!
-//! The rule is that of Flink's pipelined-region failover. A region goes back as a whole. So does every region whose result
-//! it has to read again and which is gone, and every region that read from one that goes back, because a result that is
-//! made twice need not be the same.
+//! Follows Flink's pipelined-region failover. A region restarts as a whole. So does every region whose lost
+//! result it must reread, and every region that read from a restarting one, because a recomputed result may
+//! differ.
 
 use std::collections::BTreeSet;
 
@@ -21,15 +21,15 @@ use super::state::ClusterState;
 use super::step::Step;
 
 impl Step<'_> {
-    /// Notes a failure of a job that is not going down: its restart strategy decides whether these regions, and those that
-    /// hang on them, start again, or the job fails. [`Step::settle`] follows.
+    /// Records a failure of a job that is not shutting down. The restart strategy decides whether these
+    /// regions and their dependents restart or the job fails. [`Step::settle`] follows.
     pub(super) fn fail(&mut self, job: JobId, mut exception: JobException, failed: BTreeSet<usize>) {
         let ClusterState { jobs, slots, now_ms, limits, .. } = &mut *self.state;
         let record = jobs.get_mut(&job).expect("its job is known");
-        // What only somebody can put right fails again, however often it is tried.
+        // Errors that need a manual fix would fail every retry.
         let strategy = match exception.cause.kind() {
             ErrorKind::Configuration | ErrorKind::Graph => RestartStrategy::None,
-            // Going back further by itself would repeat what sinks have committed since.
+            // Falling back to an older snapshot automatically would duplicate committed output.
             ErrorKind::Snapshot => {
                 exception.cause.add(&advice(record));
                 RestartStrategy::None
@@ -69,7 +69,7 @@ impl Step<'_> {
         self.effects.push(Effect::StartRestartDelay { job, number, delay_ms });
     }
 
-    /// Notes failures of tasks that were being stopped: they belong to what stopped them.
+    /// Attributes failures of stopping tasks to the exception that stopped them.
     pub(super) fn note_concurrent(&mut self, job: JobId, failed: impl IntoIterator<Item = FailedTask>) {
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
         if matches!(record.state, JobState::Failing | JobState::Restarting) {
@@ -77,7 +77,7 @@ impl Step<'_> {
         }
     }
 
-    /// The delay before a restart is over.
+    /// Handles the expiry of a restart delay.
     pub(super) fn end_delay(&mut self, job: JobId, number: u32) {
         let Some(record) = self.state.jobs.get_mut(&job) else {
             self.state.ignored.unknown_job += 1;
@@ -94,7 +94,7 @@ impl Step<'_> {
         self.settle(job);
     }
 
-    /// Starts the regions again whose tasks have all ended, once the delay is over.
+    /// Restarts the regions once all their tasks have ended and the delay has expired.
     pub(super) fn restart_if_due(&mut self, job: JobId) {
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
         let over = |restart: &PendingRestart| restart.regions.iter().all(|region| record.is_over(*region));
@@ -117,7 +117,7 @@ impl Step<'_> {
                 }
             }
         }
-        // What starts from now on belongs to the new epoch.
+        // Tasks that start from now on belong to the new epoch.
         for task in record.vertices.iter_mut().flat_map(|vertex| &mut vertex.tasks) {
             if task.state == TaskState::Created {
                 task.attempt.job_epoch = job_epoch;
@@ -125,7 +125,7 @@ impl Step<'_> {
         }
         self.enter(job, JobState::Running);
         self.touch(job, true);
-        // Before all others: the slots were kept for it.
+        // Place this job first: the slots were reserved for it.
         self.place_job(job);
         if self.state.jobs[&job].graph().mode == ExecutionMode::Streaming {
             self.release_prepared(job);
@@ -136,7 +136,7 @@ impl Step<'_> {
     }
 }
 
-/// What can be done about a snapshot of which a file is missing or damaged.
+/// Advice for a snapshot with a missing or corrupt file.
 fn advice(record: &JobRecord) -> String {
     let damaged = record.restore().map_or(0, |from| from.checkpoint);
     let kept = record.checkpoints.retained().chain(record.checkpoints.savepoints());
@@ -153,7 +153,7 @@ fn advice(record: &JobRecord) -> String {
     }
 }
 
-/// The regions that go back with the failed ones, and with those that go back already.
+/// The regions that must restart along with the failed and the already restarting ones.
 fn regions_to_restart(record: &JobRecord, slots: &SlotTable, failed: BTreeSet<usize>) -> BTreeSet<usize> {
     let placed = |region: usize| record.regions[region].placed;
     if record.spec.settings.restart_all {
@@ -187,7 +187,7 @@ fn has_results(record: &JobRecord, slots: &SlotTable, position: usize) -> bool {
     })
 }
 
-/// Vertices whose spooled results are still needed: some reader has not finished, or will start again.
+/// Vertices whose spooled results are still needed: a reader has not finished or will restart.
 pub(super) fn missed_results(record: &JobRecord) -> BTreeSet<usize> {
     let restarting = |position: usize| record.is_restarting(record.region_of(position));
     let edges = record.graph.edges.iter().filter(|edge| edge.exchange == Exchange::Blocking);

@@ -1,4 +1,4 @@
-//! What holds after every event. Each check names what is broken.
+//! Invariants that hold after every event. Each check names the violation.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::slots::{SlotOwner, SlotTable};
 use super::state::ClusterState;
 use super::task::TaskCounts;
 
-/// Checks the whole state. Costs as much as there are slots and tasks: for tests and tools; [`super::apply`] checks what
+/// Checks the whole state, for tests and tools. Linear in slots and tasks; [`super::apply`] checks only what
 /// an event touched.
 pub fn check_invariants(state: &ClusterState) -> Result<(), String> {
     let mut held: BTreeMap<SlotId, SlotOwner> = BTreeMap::new();
@@ -50,7 +50,7 @@ pub fn check_invariants(state: &ClusterState) -> Result<(), String> {
     check_slots(&state.slots, &held)
 }
 
-/// The slot table agrees with what the jobs hold.
+/// Checks the slot table against the slots that jobs hold.
 fn check_slots(slots: &SlotTable, held: &BTreeMap<SlotId, SlotOwner>) -> Result<(), String> {
     let mut free = 0;
     for (worker, record) in slots.workers() {
@@ -70,7 +70,7 @@ fn check_slots(slots: &SlotTable, held: &BTreeMap<SlotId, SlotOwner>) -> Result<
     ensure(free == slots.free(), || format!("{free} slots are free, {} are counted", slots.free()))
 }
 
-/// What can be told from counts.
+/// The checks that need only counts.
 pub(super) fn check_job_briefly(job: &JobRecord) -> Result<(), String> {
     let counts = job.counts();
     let total = counts.total();
@@ -131,7 +131,7 @@ pub(super) fn check_job_briefly(job: &JobRecord) -> Result<(), String> {
     })
 }
 
-/// Everything about one job and its slots.
+/// Fully checks one job and its slots.
 pub(super) fn check_job(slots: &SlotTable, job: &JobRecord) -> Result<(), String> {
     check_job_briefly(job)?;
     for vertex in &job.vertices {

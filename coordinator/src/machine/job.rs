@@ -16,7 +16,7 @@ use super::restart::RestartMemory;
 use super::task::{StateTimes, TaskCounts, TaskRecord};
 use crate::scheduler::SlotSharing;
 
-/// State of a job, in Flink's words.
+/// State of a job, named as in Flink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum JobState {
     /// Submitted; no task is placed yet.
@@ -27,13 +27,13 @@ pub enum JobState {
     Failing,
     /// Ended by a failure.
     Failed,
-    /// Somebody asked it to end; its tasks are being stopped.
+    /// Cancellation was requested; the tasks are being stopped.
     Cancelling,
     /// Ended on request.
     Canceled,
     /// All tasks finished.
     Finished,
-    /// A task failed; its region is being stopped and starts again after a delay. Other regions run on.
+    /// A task failed; its region is being stopped and restarts after a delay. Other regions keep running.
     Restarting,
 }
 
@@ -50,12 +50,12 @@ impl JobState {
         JobState::Restarting,
     ];
 
-    /// Whether the job is over.
+    /// Whether the job has ended.
     pub fn is_terminal(self) -> bool {
         matches!(self, JobState::Failed | JobState::Canceled | JobState::Finished)
     }
 
-    /// Flink's word.
+    /// Flink's name for the state.
     pub fn word(self) -> &'static str {
         match self {
             JobState::Created => "CREATED",
@@ -73,19 +73,18 @@ impl JobState {
 /// Why a job failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobFailure {
-    /// One of its tasks did.
+    /// A task failed.
     Task(TaskFailure),
-    /// No task is to blame: there were not enough slots.
+    /// Not caused by a task: there were not enough slots.
     Job {
-        /// Who may act.
+        /// Indicates who can act on the error.
         kind: ErrorKind,
-        /// What happened.
         message: String,
     },
 }
 
 impl JobFailure {
-    /// Who may act.
+    /// The error kind, which indicates who can act on it.
     pub fn kind(&self) -> ErrorKind {
         match self {
             JobFailure::Task(failure) => failure.kind,
@@ -93,7 +92,7 @@ impl JobFailure {
         }
     }
 
-    /// Adds to what it says.
+    /// Appends to the message.
     pub(super) fn add(&mut self, text: &str) {
         match self {
             JobFailure::Task(failure) => failure.message.push_str(text),
@@ -101,7 +100,7 @@ impl JobFailure {
         }
     }
 
-    /// The failure as an error; a task's names vertex and subtask.
+    /// The failure as an error. A task failure names its vertex and subtask.
     pub fn to_error(&self) -> Error {
         match self {
             JobFailure::Task(failure) => failure.to_error(),
@@ -115,41 +114,40 @@ impl JobFailure {
 pub enum JobOutcome {
     /// All tasks finished.
     Finished,
-    /// On request.
+    /// Cancelled on request.
     Canceled,
-    /// By its first failure.
+    /// Holds the job's first failure.
     Failed(JobFailure),
 }
 
-/// A wait for slots in course. While tasks of the job run, none is: their ends will free slots.
+/// An ongoing wait for slots. A job with running tasks has none: they will free slots when they end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotWait {
-    /// Counts the waits of the job, from 0.
+    /// Sequence number within the job, from 0.
     pub number: u32,
-    /// When it began (milliseconds since 1970).
+    /// When the wait began (milliseconds since 1970).
     pub since_ms: u64,
     /// Slots that the next region needs.
     pub needed: u32,
 }
 
-/// A restart on its way: its regions wait until all their tasks have ended and the delay is over.
+/// A pending restart: its regions wait until all their tasks have ended and the delay has expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingRestart {
-    /// Counts the delays of the job, from 0.
+    /// Sequence number of the delay within the job, from 0.
     pub number: u32,
     /// When the delay began (milliseconds since 1970).
     pub since_ms: u64,
-    /// The delay.
     pub delay_ms: u64,
-    /// Whether the delay is over.
+    /// Whether the delay has expired.
     pub(super) expired: bool,
-    /// Positions of the regions that start again. They keep their slots until then, so that a job that restarts does not
-    /// lose its place to one that waits.
+    /// Positions of the regions to restart. They keep their slots until then, so that a waiting job cannot
+    /// take them.
     pub(super) regions: BTreeSet<usize>,
 }
 
 impl PendingRestart {
-    /// Whether the delay is over, and only tasks that have yet to end hold it up.
+    /// Whether the delay has expired, so that the restart only waits for tasks to end.
     pub fn delay_is_over(&self) -> bool {
         self.expired
     }
@@ -163,7 +161,7 @@ pub struct VertexRecord {
 }
 
 impl VertexRecord {
-    /// The tasks by parallel index.
+    /// The tasks by subtask index.
     pub fn tasks(&self) -> &[TaskRecord] {
         &self.tasks
     }
@@ -186,7 +184,7 @@ impl VertexRecord {
         task.times.enter(state as usize, at_ms);
     }
 
-    /// Makes a task ready for its next deployment.
+    /// Resets a task for its next attempt.
     pub(super) fn reset(&mut self, subtask: usize, job_epoch: u32, at_ms: u64) {
         let task = &mut self.tasks[subtask];
         self.counts.remove(task.state);
@@ -201,7 +199,7 @@ pub(super) struct Region {
     pub(super) shape: RegionShape,
     pub(super) sharing: SlotSharing,
     pub(super) placed: bool,
-    /// From its placement until its last task has ended.
+    /// Held from placement until the region's last task has ended.
     pub(super) slots: Vec<SlotId>,
 }
 
@@ -210,7 +208,7 @@ pub(super) struct Region {
 pub struct JobRecord {
     pub(super) id: JobId,
     pub(super) spec: Arc<JobSpec>,
-    /// The graph of `spec` at the parallelism the job has now.
+    /// The graph of `spec` at the current parallelism.
     pub(super) graph: Arc<JobGraph>,
     pub(super) positions: BTreeMap<VertexId, usize>,
     pub(super) state: JobState,
@@ -218,16 +216,16 @@ pub struct JobRecord {
     pub(super) vertices: Vec<VertexRecord>,
     pub(super) regions: Vec<Region>,
     pub(super) region_of_vertex: Vec<usize>,
-    /// Workers that were sent tasks and may keep something for the job. Those of a job that is over were told to
-    /// drop it.
+    /// Workers that were sent tasks and may hold resources for the job. If the job has ended, they were
+    /// ordered to release them.
     pub(super) workers: BTreeSet<WorkerId>,
     pub(super) wait: Option<SlotWait>,
     pub(super) waits: u32,
     pub(super) failure: Option<JobFailure>,
-    /// Counts the deployments of the job: every restart raises it.
+    /// Counts the job's deployments: every restart increments it.
     pub(super) epoch: u32,
     pub(super) restart: Option<PendingRestart>,
-    /// Delays so far; the number of the next.
+    /// Restart delays so far, which is also the next delay's number.
     pub(super) delays: u32,
     pub(super) restarts: u32,
     pub(super) memory: RestartMemory,
@@ -236,7 +234,7 @@ pub struct JobRecord {
 }
 
 impl JobRecord {
-    /// A new job of a graph that has passed [`super::check_graph`].
+    /// Creates a job whose graph has passed [`super::check_graph`].
     pub(super) fn new(id: JobId, spec: Arc<JobSpec>, at_ms: u64) -> Self {
         let graph = spec.effective_graph();
         let vertices = graph.vertices.iter().map(|vertex| {
@@ -295,27 +293,27 @@ impl JobRecord {
         self.id
     }
 
-    /// Its graph, at the parallelism it has now.
+    /// The graph at the current parallelism.
     pub fn graph(&self) -> &Arc<JobGraph> {
         &self.graph
     }
 
-    /// What it was submitted as.
+    /// The submitted specification.
     pub fn spec(&self) -> &Arc<JobSpec> {
         &self.spec
     }
 
-    /// The state it is in.
+    /// The current state.
     pub fn state(&self) -> JobState {
         self.state
     }
 
-    /// When it entered `state`, if it ever did (milliseconds since 1970).
+    /// When the job entered `state`, if ever (milliseconds since 1970).
     pub fn entered_ms(&self, state: JobState) -> Option<u64> {
         self.times.get(state as usize)
     }
 
-    /// Its vertices, in the order of the graph.
+    /// The vertices in graph order.
     pub fn vertices(&self) -> &[VertexRecord] {
         &self.vertices
     }
@@ -333,42 +331,42 @@ impl JobRecord {
         counts
     }
 
-    /// The wait for slots in course.
+    /// The ongoing wait for slots.
     pub fn slot_wait(&self) -> Option<SlotWait> {
         self.wait
     }
 
-    /// The first failure: the one that made it fail.
+    /// The first failure, which failed the job.
     pub fn failure(&self) -> Option<&JobFailure> {
         self.failure.as_ref()
     }
 
-    /// The restart on its way.
+    /// The pending restart, if any.
     pub fn pending_restart(&self) -> Option<&PendingRestart> {
         self.restart.as_ref()
     }
 
-    /// Number of restarts since it was submitted.
+    /// Number of restarts since submission.
     pub fn restarts(&self) -> u32 {
         self.restarts
     }
 
-    /// Its snapshots.
+    /// The job's snapshots.
     pub fn checkpoints(&self) -> &JobCheckpoints {
         &self.checkpoints
     }
 
-    /// Checkpoints that it keeps.
+    /// Number of checkpoints to retain.
     pub fn retained_max(&self) -> usize {
         (self.spec.settings.checkpoints.num_retained as usize).max(1)
     }
 
-    /// What went wrong so far.
+    /// The exception history.
     pub fn exceptions(&self) -> &ExceptionHistory {
         &self.exceptions
     }
 
-    /// How it ended, once it has.
+    /// The outcome, if the job has ended.
     pub fn outcome(&self) -> Option<JobOutcome> {
         match self.state {
             JobState::Finished => Some(JobOutcome::Finished),
@@ -384,13 +382,13 @@ impl JobRecord {
         }
     }
 
-    /// Every task that has a place, in the order of the graph.
+    /// All placed tasks in graph order.
     pub fn placements(&self) -> impl Iterator<Item = Placement> {
         let tasks = self.vertices.iter().flat_map(|vertex| &vertex.tasks);
         tasks.filter_map(|task| Some(Placement { attempt: task.attempt, slot: task.slot? }))
     }
 
-    /// Tasks in each state, of one region.
+    /// One region's task counts by state.
     pub(super) fn region_counts(&self, region: usize) -> TaskCounts {
         let mut counts = TaskCounts::default();
         for position in &self.regions[region].shape.vertices {
@@ -399,12 +397,12 @@ impl JobRecord {
         counts
     }
 
-    /// Whether no task of a region lives.
+    /// Whether a region has no live tasks.
     pub(super) fn is_over(&self, region: usize) -> bool {
         self.region_counts(region).live() == 0
     }
 
-    /// Whether all results that a region reads are complete, and none of them is about to be made again.
+    /// Whether all results that a region reads are complete, and none is about to be recomputed.
     pub(super) fn is_ready(&self, region: usize) -> bool {
         let complete = |position: &usize| {
             self.vertices[*position].is_finished() && !self.is_restarting(self.region_of(*position))
@@ -428,7 +426,7 @@ impl JobRecord {
         FailedTask { at_ms, attempt, worker: slot.map(|slot| slot.worker), failure }
     }
 
-    /// A failure of a task that no worker has described.
+    /// Builds a task failure that no worker reported.
     pub(super) fn task_failure(&self, task: TaskId, kind: ErrorKind, message: String) -> TaskFailure {
         let position = self.positions.get(&task.vertex);
         let vertex = position.map(|position| &self.graph.vertices[*position]);

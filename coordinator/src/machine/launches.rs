@@ -1,7 +1,7 @@
-//! Workers that were asked for: what a launcher was told, what it said, and who has come.
+//! Requested workers: launch requests, launcher reports and registrations.
 //!
-//! The coordinators keep this in common, so that a new leader asks neither twice nor never: its launcher is given what is open. How many
-//! are wanted is decided by [`super::demand`].
+//! This state is replicated so that a new leader neither duplicates nor loses a request: its launcher
+//! receives the open ones. [`super::demand`] decides how many workers are needed.
 
 use std::collections::BTreeMap;
 
@@ -14,74 +14,74 @@ use super::job::{JobFailure, JobState};
 use super::state::ClusterState;
 use super::step::Step;
 
-/// Workers that may be asked for and not have ended; more is a mistake in a configuration, and would cost memory for nothing.
+/// Maximum open launches. More indicates a misconfiguration and would waste memory.
 pub const LAUNCHES_MAX: usize = 65_536;
 
-/// How large a worker has to be.
+/// The required size of a worker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WorkerSize {
-    /// The slots that it has to offer.
+    /// Slots that the worker must offer.
     pub slots: u32,
-    /// Memory of its process and its executors together, bytes; 0: as the launcher likes.
+    /// Total memory of the worker process and its executors; 0 lets the launcher choose.
     pub memory_bytes: u64,
 }
 
-/// A worker that is wanted.
+/// A request for a worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkerRequest {
-    /// The name under which it has to register (`worker.id`): that is how the cluster knows that it has come. No two requests have the
-    /// same one. At most 40 small letters, digits and hyphens, the first one a letter.
+    /// The name the worker must register under (`worker.id`), so that the cluster can match it to this
+    /// request. Unique per request. At most 40 lowercase letters, digits and hyphens, starting with a letter.
     pub name: String,
-    /// How large it has to be.
     pub size: WorkerSize,
 }
 
-/// A worker that was asked for earlier, perhaps of a launcher in another process, and of whose end nobody knows.
+/// A worker requested earlier, possibly from a launcher in another process, and not known to have ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownWorker {
-    /// What was asked for.
     pub request: WorkerRequest,
-    /// What [`LaunchReport::Started`] said of it; nothing: it was only asked for, as far as is known.
+    /// The id from [`LaunchReport::Started`]; `None` if the worker is not known to have started.
     pub id: Option<String>,
 }
 
-/// What has become of a worker that was asked for.
+/// The status of a requested worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LaunchReport {
-    /// There is no room for it yet: the launcher goes on trying. Said when the reason is new.
+    /// No capacity yet; the launcher keeps trying. Reported when the reason changes.
     Waiting {
-        /// Its name.
+        /// The worker's name.
         name: String,
-        /// What it waits for, for people: one sentence without a full stop.
+        /// What the launch is waiting for: one human-readable sentence without a full stop.
         reason: String,
     },
-    /// It was started, and will register by itself.
+    /// The worker was started and will register itself.
     Started {
-        /// Its name.
+        /// The worker's name.
         name: String,
-        /// What the launcher needs to find it again, also from another process; people see it too. At most 256 bytes.
+        /// Lets a launcher find the worker again, even from another process. Shown to users. At most 256
+        /// bytes.
         id: String,
     },
-    /// It was not started, and the launcher has given it up. The cluster asks for another one, after a pause.
+    /// The launcher gave up without starting the worker. The cluster requests another after a backoff.
     Refused {
-        /// Its name.
+        /// The worker's name.
         name: String,
-        /// Why, and what helps, for people.
+        /// Human-readable cause and remedy.
         reason: String,
-        /// Whether any other worker of this size will be refused too, until somebody changes a setting: jobs that need one fail at once.
+        /// Whether all workers of this size will be refused until a setting changes. Jobs that need one then
+        /// fail immediately.
         for_good: bool,
     },
-    /// It has ended, or is not to be found: by itself, or because it was released. Nothing of it is left.
+    /// The worker ended, on its own or after its release, or cannot be found. Nothing of it remains.
     Lost {
-        /// Its name.
+        /// The worker's name.
         name: String,
-        /// How it ended, for people.
+        /// Human-readable description of how the worker ended.
         reason: String,
     },
 }
 
 impl LaunchReport {
-    /// The worker that it is about.
+    /// The worker's name.
     pub fn name(&self) -> &str {
         match self {
             LaunchReport::Waiting { name, .. }
@@ -92,89 +92,88 @@ impl LaunchReport {
     }
 }
 
-/// A worker that was asked for and has not ended, as far as is known.
+/// A requested worker that is not known to have ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Launch {
     pub(super) request: WorkerRequest,
-    /// When it was asked for, started, or last lost: the latest of these (milliseconds since 1970).
+    /// When the worker was last requested, started or lost (milliseconds since 1970).
     pub(super) since_ms: u64,
     pub(super) id: Option<String>,
     pub(super) waits_for: Option<String>,
-    /// Under which it is registered.
+    /// The id the worker is registered under.
     pub(super) worker: Option<WorkerId>,
-    /// Whether it ever registered.
+    /// Whether the worker ever registered.
     pub(super) came: bool,
-    /// Whether it was told to go.
     pub(super) released: bool,
 }
 
 impl Launch {
-    /// What was asked for.
+    /// The original request.
     pub fn request(&self) -> &WorkerRequest {
         &self.request
     }
 
-    /// The launcher's word for it, once it is started.
+    /// The launcher's id for the worker, once started.
     pub fn id(&self) -> Option<&str> {
         self.id.as_deref()
     }
 
-    /// The worker that it has become.
+    /// The id the worker is registered under.
     pub fn worker(&self) -> Option<WorkerId> {
         self.worker
     }
 
-    /// Whether it is still to come: its slots can be counted on.
+    /// Whether the worker is still expected to register, so that its slots count.
     pub fn is_pending(&self) -> bool {
         !self.came && !self.released
     }
 
-    /// Whether it was told to go.
+    /// Whether the worker was released.
     pub fn is_released(&self) -> bool {
         self.released
     }
 }
 
-/// All workers that were asked for and have not ended.
+/// All requested workers that have not ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Launches {
-    /// The number of the latest one.
+    /// The number of the latest launch.
     pub(super) last: u64,
     pub(super) open: BTreeMap<u64, Launch>,
-    /// Of those asked for since one came, so many never will.
+    /// Failed launches since a requested worker last registered.
     pub(super) failures: u32,
     pub(super) failed_ms: u64,
-    /// Why the last of these did not come.
+    /// Why the last of these failed.
     pub(super) trouble: Option<String>,
     /// Whether the launcher will refuse all others too.
     pub(super) for_good: bool,
-    /// What keeps more workers from being asked for, though jobs wait.
+    /// Why no more workers can be requested although jobs are waiting.
     pub(super) limit: Option<String>,
 }
 
 impl Launches {
-    /// Those that have not ended, the oldest first.
+    /// Launches that have not ended, oldest first.
     pub fn open(&self) -> impl Iterator<Item = &Launch> {
         self.open.values()
     }
 
-    /// What a new leader gives to its launcher.
+    /// The workers that a new leader passes to its launcher.
     pub fn known(&self) -> Vec<KnownWorker> {
         let open = self.open.values().filter(|launch| !launch.released);
         open.map(|launch| KnownWorker { request: launch.request.clone(), id: launch.id.clone() }).collect()
     }
 
-    /// Those that were told to go and have not ended: a new leader tells them again.
+    /// Released workers that have not ended; a new leader releases them again.
     pub fn to_release(&self) -> impl Iterator<Item = String> {
         self.open.values().filter(|launch| launch.released).map(|launch| launch.request.name.clone())
     }
 
-    /// Workers that are still to come.
+    /// Number of workers still expected to register.
     pub fn pending(&self) -> u32 {
         self.open.values().filter(|launch| launch.is_pending()).count() as u32
     }
 
-    /// Why workers that are wanted are not there, as far as is known.
+    /// Why needed workers are missing, if known.
     pub fn obstacle(&self) -> Option<String> {
         let waits_for =
             || self.open.values().filter(|one| one.is_pending()).find_map(|one| one.waits_for.as_ref());
@@ -195,7 +194,7 @@ impl Launches {
     }
 }
 
-/// The name of a worker that is asked for. The time tells it from that of a cluster which had lost its memory.
+/// Names a requested worker. The timestamp avoids collisions with names from before a loss of cluster state.
 fn name_of(number: u64, at_ms: u64) -> String {
     format!("launched-{number}-{:x}", at_ms / 1_000)
 }
@@ -205,7 +204,7 @@ fn number_of(name: &str) -> Option<u64> {
 }
 
 impl ClusterState {
-    /// Workers that were asked for.
+    /// The requested workers.
     pub fn launches(&self) -> &Launches {
         &self.launches
     }
@@ -275,7 +274,7 @@ impl Step<'_> {
         }
     }
 
-    /// Jobs that have not started and wait for workers that will never come need not wait.
+    /// Fails unstarted jobs that wait for workers which will never register.
     fn fail_waiting(&mut self, reason: &str) {
         for job in self.state.open.clone() {
             let record = &self.state.jobs[&job];
@@ -290,14 +289,14 @@ impl Step<'_> {
         }
     }
 
-    /// Ends a job for a reason that only somebody can remove.
+    /// Fails a job for a reason that needs a manual fix.
     fn refuse(&mut self, job: JobId, message: String) {
         let cause = JobFailure::Job { kind: ErrorKind::Configuration, message };
         self.fail(job, JobException::of_job(self.state.now_ms, cause), Default::default());
         self.settle(job);
     }
 
-    /// A worker that was asked for may go, because it is idle, or for `reason`, because it has never come.
+    /// Releases a requested worker that is idle or, with `reason`, never registered.
     pub(super) fn release_worker(&mut self, name: String, reason: Option<String>) {
         let launches = &mut self.state.launches;
         let known = launches.find(&name).and_then(|number| launches.open.get_mut(&number));
@@ -307,7 +306,7 @@ impl Step<'_> {
         };
         if let Some(worker) = launch.worker {
             if !self.state.slots.is_idle(worker) {
-                // It was given tasks since.
+                // The worker has received tasks since.
                 self.state.ignored.overtaken += 1;
                 return;
             }
@@ -321,7 +320,7 @@ impl Step<'_> {
         self.effects.push(Effect::ReleaseWorker { name });
     }
 
-    /// A worker has registered: it may be one that was asked for.
+    /// Matches a newly registered worker to its launch, if any.
     pub(super) fn note_arrival(&mut self, worker: WorkerId, name: &str) {
         let launches = &mut self.state.launches;
         let Some(launch) = launches.find(name).and_then(|number| launches.open.get_mut(&number)) else {
@@ -331,7 +330,7 @@ impl Step<'_> {
         launch.came = true;
         launch.waits_for = None;
         if launch.released {
-            // Its connection broke before it heard that it may go.
+            // The worker disconnected before it received the release.
             self.state.slots.drain(worker);
             self.effects.push(Effect::ReleaseWorker { name: name.to_string() });
             return;
@@ -339,7 +338,8 @@ impl Step<'_> {
         (launches.failures, launches.trouble, launches.for_good) = (0, None, false);
     }
 
-    /// A worker is lost. One that was asked for may come back under a new id, unless its launcher says that it has ended.
+    /// Records a lost worker. A requested one may register again under a new id, unless its launcher reports
+    /// that it ended.
     pub(super) fn note_departure(&mut self, worker: WorkerId) {
         let now_ms = self.state.now_ms;
         let gone = self.state.launches.open.values_mut().find(|launch| launch.worker == Some(worker));

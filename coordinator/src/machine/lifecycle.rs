@@ -1,4 +1,4 @@
-//! How tasks and jobs end: failures, cancellation, lost workers, and what is freed then.
+//! How tasks and jobs end: failures, cancellation, lost workers and cleanup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use super::step::Step;
 use super::task::TaskRecord;
 
 impl Step<'_> {
-    /// The job enters `state`.
+    /// Moves the job to `state`.
     pub(super) fn enter(&mut self, job: JobId, state: JobState) {
         let at_ms = self.state.now_ms;
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
@@ -28,7 +28,7 @@ impl Step<'_> {
         }
     }
 
-    /// Asks all tasks to stop; those that were never sent are stopped at once.
+    /// Asks all tasks to stop; undeployed tasks stop immediately.
     pub(super) fn stop_tasks(&mut self, job: JobId) {
         let at_ms = self.state.now_ms;
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
@@ -69,7 +69,7 @@ impl Step<'_> {
         self.touch(job, true);
     }
 
-    /// After tasks have ended: frees the slots of regions that are over, starts regions again that are due, and ends the
+    /// After tasks have ended: frees the slots of ended regions, restarts regions that are due, and ends the
     /// job with its last task.
     pub(super) fn settle(&mut self, job: JobId) {
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
@@ -95,10 +95,10 @@ impl Step<'_> {
         self.close(job);
     }
 
-    /// The job is over: its workers are told, and the oldest of the ended jobs may be forgotten.
+    /// Notifies an ended job's workers, and may evict the oldest ended job.
     fn close(&mut self, job: JobId) {
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
-        // The workers stay noted: an order may be lost, see `returned`.
+        // Keep the worker list: an order may be lost, see `returned`.
         let workers = record.workers.iter();
         self.effects.extend(workers.map(|worker| Effect::Release { worker: *worker, job }));
         let outcome = record.outcome().expect("the job is over");
@@ -108,8 +108,8 @@ impl Step<'_> {
         self.state.forget_oldest();
     }
 
-    /// A worker is gone: its tasks fail, and so do regions whose results it kept for readers that have yet to read them.
-    /// One lost worker is one failure, however many tasks it ran.
+    /// Fails a lost worker's tasks, and the regions whose results it held for unfinished readers. One lost
+    /// worker is one failure, however many tasks it ran.
     pub(super) fn lose(&mut self, worker: WorkerId) {
         if !self.state.slots.lose(worker) {
             self.state.ignored.unknown_worker += 1;
@@ -136,7 +136,7 @@ impl Step<'_> {
         }
     }
 
-    /// What follows from tasks and results that are gone.
+    /// Handles lost tasks and results.
     pub(super) fn take_losses(&mut self, job: JobId, losses: Losses) {
         self.touch(job, true);
         self.note_concurrent(job, losses.concurrent);
@@ -147,7 +147,7 @@ impl Step<'_> {
     }
 }
 
-/// Tasks and results of a job that are gone at once.
+/// Tasks and results of a job that were lost together.
 #[derive(Debug, Default)]
 pub(super) struct Losses {
     /// Failures to act on.
@@ -159,7 +159,7 @@ pub(super) struct Losses {
 }
 
 impl JobRecord {
-    /// Ends tasks that live: as `how` says, and with which message where that is a failure.
+    /// Ends live tasks. `how` returns the final state and, for a failure, its message.
     pub(super) fn end_tasks(
         &mut self,
         at_ms: u64,
@@ -190,7 +190,7 @@ impl JobRecord {
         }
     }
 
-    /// Counts the results as lost that are gone with finished tasks and that some reader misses.
+    /// Records lost results of finished tasks that a reader still needs.
     pub(super) fn miss_results(
         &self,
         at_ms: u64,
@@ -206,7 +206,7 @@ impl JobRecord {
             let gone = tasks.find(|task| task.state == TaskState::Finished && is_gone(task));
             let Some(task) = gone else { continue };
             losses.regions.insert(self.region_of(position));
-            // Tasks that failed say more.
+            // Task failures are more informative.
             if losses.failed.is_empty() {
                 let failure = self.task_failure(task.attempt.task, ErrorKind::Io, message.to_string());
                 losses.failed.push(self.failed_task(task.attempt, failure, at_ms));

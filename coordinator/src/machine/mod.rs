@@ -1,23 +1,24 @@
-//! The job state machine: what is true about workers, slots, jobs and tasks, and what follows from an event.
+//! The job state machine: the state of workers, slots, jobs and tasks, and its transitions.
 //!
-//! [`apply`] takes the state and an event and returns effects: things somebody has to do. Every replica of a coordinator
+//! [`apply`] takes the state and an event and returns effects: actions to perform. Every coordinator replica
 //! applies the same events in the same order and holds the same state; only the leader performs the effects.
-//! Who may call it: [`crate::service`], and tests. What must never happen here: I/O, a clock (time stamps come inside
-//! events), randomness, an async runtime, a map of random order. It imports `flott_schema` and the scheduler, nothing else.
+//! Callers: [`crate::service`] and tests. Not allowed here: I/O, clocks (events carry timestamps),
+//! randomness, an async runtime, maps with random iteration order. Imports only `flott_schema` and the
+//! scheduler.
 //!
 //! * [`event`]: the events and the effects
-//! * [`state`]: [`ClusterState`], the whole of it
-//! * [`slots`]: workers and who holds their slots
-//! * [`job`], [`task`]: the records of a job and of a task, their states and time stamps; [`checkpoint`]: of its snapshots
-//! * `restart`: when a failed job starts again; [`exception`]: what went wrong so far
-//! * [`launches`]: workers that were asked for; [`demand`]: how many there should be
-//! * `recovered`: how a cluster that was lost begins again with a copy of its state
-//! * `returned`: what follows when a worker comes back; [`programs`]: the stored programs
-//! * [`region`]: the parts of a graph that are placed at once
-//! * `step`: dispatch of an event; `placement`: regions into slots; `lifecycle`: how tasks and jobs end; `failover`: which
-//!   regions a failure takes back, and how they start again; `checkpointing`: how snapshots begin and end; `rescale`: another
-//!   parallelism
-//! * [`persist`]: the stored forms of events and of the state
+//! * [`state`]: [`ClusterState`], the complete state
+//! * [`slots`]: workers and slot ownership
+//! * [`job`], [`task`]: job and task records, with states and timestamps; [`checkpoint`]: snapshot records
+//! * `restart`: restart strategies; [`exception`]: the exception history
+//! * [`launches`]: requested workers; [`demand`]: how many are needed
+//! * `recovered`: recovery of a lost cluster from a copy of its state
+//! * `returned`: reconciliation with a reconnected worker; [`programs`]: the stored programs
+//! * [`region`]: the parts of a graph that are placed together
+//! * `step`: event dispatch; `placement`: placing regions in slots; `lifecycle`: how tasks and jobs end;
+//!   `failover`: which regions restart after a failure, and how; `checkpointing`: how snapshots begin and
+//!   end; `rescale`: changing parallelism
+//! * [`persist`]: serialization of events and state
 //! * [`invariants`]: what holds after every event
 
 pub mod checkpoint;

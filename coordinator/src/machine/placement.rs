@@ -1,4 +1,4 @@
-//! Regions into slots.
+//! Placement of regions in slots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use super::task::TaskRecord;
 use crate::scheduler::assign;
 
 impl Step<'_> {
-    /// Places every region that may start and for which there are slots. Jobs that run come before jobs that have not
-    /// started, so that a batch job keeps its slots from stage to stage; otherwise the order is that of submission.
+    /// Places every ready region for which there are slots. Running jobs go before unstarted ones, so that a
+    /// batch job keeps its slots between stages; otherwise jobs go in submission order.
     pub(super) fn place_ready(&mut self) {
         for states in [&[JobState::Running, JobState::Restarting][..], &[JobState::Created]] {
             for position in 0..self.state.open.len() {
@@ -45,7 +45,7 @@ impl Step<'_> {
         self.keep_waiting(job, blocked);
     }
 
-    /// Starts, goes on with or ends the wait for `blocked` slots.
+    /// Starts, continues or ends the wait for `blocked` slots.
     fn keep_waiting(&mut self, job: JobId, blocked: Option<u32>) {
         let since_ms = self.state.now_ms;
         let record = self.state.jobs.get_mut(&job).expect("open jobs are known");
@@ -59,7 +59,7 @@ impl Step<'_> {
                     self.touch(job, false);
                 }
             }
-            // Its own tasks hold slots and will free them, or its restart comes first.
+            // The job's own tasks will free slots, or its restart comes first.
             Some(_) | None => record.wait = None,
         }
     }
@@ -98,7 +98,7 @@ impl Step<'_> {
         self.touch(job, true);
     }
 
-    /// Sends placed tasks to their workers; `which` is given the position of the vertex and the task.
+    /// Sends placed tasks to their workers; `which` receives the vertex position and the task.
     pub(super) fn deploy(&mut self, job: JobId, which: impl Fn(usize, &TaskRecord) -> bool) {
         let record = &self.state.jobs[&job];
         let mut tasks: BTreeMap<WorkerId, Vec<Placement>> = BTreeMap::new();
@@ -127,8 +127,8 @@ impl Step<'_> {
     }
 }
 
-/// The slot each shared slot of a region would like: where its tasks ran before; else where the matching subtask of a
-/// blocking input ran, whose result lies on that worker.
+/// The preferred slot for each shared slot of a region: where its tasks ran before, or else where the
+/// matching subtask of a blocking input ran, since that worker holds the result.
 pub(super) fn wishes(record: &JobRecord, region: usize) -> Vec<Option<SlotId>> {
     let region = &record.regions[region];
     let mut wishes = vec![None; region.sharing.slots_needed() as usize];

@@ -1,4 +1,4 @@
-//! The programs that the cluster stores, as a list: the files themselves are kept outside of the machine.
+//! The list of stored programs. The files are kept outside the machine.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,9 @@ use super::step::Step;
 /// A stored program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredProgram {
-    /// Its file name, for people: that of its latest upload.
+    /// The file name of the latest upload, for display.
     pub name: String,
-    /// Bytes.
+    /// In bytes.
     pub size: u64,
     /// When it was stored (milliseconds since 1970).
     pub stored_ms: u64,
@@ -24,7 +24,7 @@ impl ClusterState {
         &self.programs
     }
 
-    /// Whether the file of a program has to be kept: it is listed, or a job that is not over may have to start it again.
+    /// Whether a program's file must be kept: it is listed, or an open job may have to restart it.
     pub fn needs_program(&self, digest: &ProgramDigest) -> bool {
         let names = |job: &super::JobRecord| {
             job.spec.program.as_ref().is_some_and(|program| program.digest == *digest)
@@ -34,8 +34,8 @@ impl ClusterState {
 }
 
 impl ClusterState {
-    /// The programs, longest unused first, without which the rest takes at most `total_max_bytes`: of those that no open
-    /// job names, and that were neither stored nor run since `unused_since_ms`.
+    /// The programs to evict, least recently used first, to fit in `total_max_bytes`. Considers only programs
+    /// that no open job uses and that were neither stored nor run since `unused_since_ms`.
     pub fn programs_to_shed(&self, total_max_bytes: u64, unused_since_ms: u64) -> Vec<ProgramDigest> {
         let mut total = self.programs.values().map(|program| program.size).fold(0, u64::saturating_add);
         if total <= total_max_bytes {
@@ -46,7 +46,7 @@ impl ClusterState {
         for job in self.jobs() {
             let named = job.spec().program.as_ref().and_then(|program| used.get_mut(&program.digest));
             if let Some(last) = named {
-                // Nothing: in use.
+                // `None` means in use.
                 *last = match job.state().is_terminal() {
                     true => {
                         last.map(|last| job.entered_ms(job.state()).map_or(last, |ended| ended.max(last)))
@@ -125,7 +125,7 @@ mod tests {
         assert_eq!(state.programs_to_shed(49, 10_000), vec![digest(3)]);
         assert_eq!(state.programs_to_shed(20, 10_000), vec![digest(3), digest(4), digest(5)]);
         assert_eq!(state.programs_to_shed(0, 10_000), [3, 4, 5, 2].map(digest).to_vec());
-        // What was used lately stays, whatever the budget.
+        // Recently used programs stay, whatever the budget.
         assert_eq!(state.programs_to_shed(0, 400), vec![digest(3)]);
     }
 }

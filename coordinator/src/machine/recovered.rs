@@ -1,8 +1,8 @@
-//! A state that comes from a copy, after all coordinators were lost: it is older than the files of its jobs, and nobody knows what became
-//! of its workers. So every job starts again, from its newest checkpoint.
+//! Recovery from a copy of the state after all coordinators were lost. The copy is older than the jobs' files
+//! and the workers' status is unknown, so every job restarts from its newest checkpoint.
 //!
-//! Tasks of then may still run. They are strangers to this state: all ids that are given from now on are far above those that can have
-//! been given meanwhile.
+//! Old tasks may still be running. They match nothing in this state: new ids are far above any that could
+//! have been assigned since the copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,25 +20,25 @@ use super::slots::SlotTable;
 use super::state::ClusterState;
 use super::step::Step;
 
-/// Workers, checkpoints and deployments that there can have been since the copy was made.
+/// Upper bound on the workers, checkpoints and deployments created since the copy was made.
 const IDS_APART: u32 = 1_000;
 
-/// What is there of the snapshots of a job.
+/// The snapshots found for a job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FoundSnapshots {
-    /// The highest id that was seen, also of checkpoints that are not complete.
+    /// The highest id seen, including incomplete checkpoints.
     pub last_id: u64,
-    /// Complete checkpoints, by id: their folders. No more than the job keeps.
+    /// Folders of complete checkpoints, by id. No more than the job retains.
     pub checkpoints: BTreeMap<u64, String>,
-    /// Savepoints that are complete, of those that were under way.
+    /// In-progress savepoints that turned out to be complete.
     pub savepoints: BTreeSet<u64>,
 }
 
 impl ClusterState {
-    /// Makes of a copy the state that a new cluster begins with. `found`: by open job.
+    /// Turns a copy into the initial state of a new cluster. `found` is keyed by open job.
     pub fn start_again(&mut self, found: &BTreeMap<JobId, FoundSnapshots>, now_ms: u64) {
         self.now_ms = self.now_ms.max(now_ms.min(u64::MAX - 1));
-        // A worker that lives registers anew, and drops what it runs.
+        // A surviving worker registers again and drops its tasks.
         self.slots = SlotTable::default();
         self.last_worker_id = self.last_worker_id.saturating_add(IDS_APART.into());
         for launch in self.launches.open.values_mut() {
@@ -48,7 +48,7 @@ impl ClusterState {
         for job in self.open.clone() {
             let mut step = Step::of(self);
             step.start_job_again(job, found.get(&job).unwrap_or(&nothing));
-            // Orders that follow from it are nobody's: no worker is known.
+            // The resulting orders have no recipient: no worker is known.
             step.check();
         }
     }
@@ -62,7 +62,7 @@ impl Step<'_> {
         record.workers.clear();
         record.adopt(found, at_ms);
         if let JobState::Failing | JobState::Cancelling = record.state {
-            // That was all that was left to do.
+            // Stopping the tasks was all that remained.
             record.end_tasks(at_ms, &mut Losses::default(), |_| Some((TaskState::Canceled, String::new())));
             return self.settle(job);
         }
@@ -79,7 +79,7 @@ impl Step<'_> {
 }
 
 impl JobRecord {
-    /// Notes which snapshots there are, and gives up what was under way.
+    /// Records the snapshots found and aborts those in progress.
     fn adopt(&mut self, found: &FoundSnapshots, at_ms: u64) {
         let (retained_max, tasks) = (self.retained_max(), self.counts().total());
         let checkpoints = &mut self.checkpoints;
@@ -112,7 +112,8 @@ impl JobRecord {
             checkpoints.end_operation(closing.operation, Err(lost.to_string()));
         }
         if found.checkpoints.is_empty() {
-            // If those that are known are gone, the job has to say so: to begin with nothing would repeat what sinks have committed.
+            // If the known checkpoints are gone, the job must report it: starting from scratch would
+            // duplicate committed output.
             return;
         }
         complete.extend(checkpoints.retained.drain(..).map(|one| (one.id, one)));

@@ -1,9 +1,10 @@
-//! Regions: the parts of a graph that are placed at once.
+//! Regions: the parts of a graph that are placed together.
 //!
-//! A streaming job is one region. A batch job falls apart at its blocking edges: vertices connected by pipelined edges
-//! form a region, and a region may start when all results it reads from other regions are complete. Where regions would
-//! wait for each other in a circle (a vertex feeds another directly and also through a blocking detour), they become
-//! one; the reader of a blocking edge inside a region starts with its writer and waits for the result in its worker.
+//! A streaming job is one region. A batch job splits at its blocking edges: vertices connected by pipelined
+//! edges form a region, which may start when all results it reads from other regions are complete. Regions
+//! that would wait for each other in a cycle (a vertex feeds another both directly and through a blocking
+//! path) are merged. The reader of a blocking edge inside a region starts with its writer and waits for the
+//! result on its worker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,13 +17,12 @@ pub fn check_graph(graph: &JobGraph) -> Result<()> {
     graph.validate()
 }
 
-/// A region by the positions of its vertices in the graph, ascending, and the positions of the vertices of other
-/// regions whose results it reads.
+/// A region: the ascending graph positions of its vertices, and the positions of the outside vertices whose
+/// results it reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RegionShape {
-    /// Its vertices.
     pub vertices: Vec<usize>,
-    /// Sources of the blocking edges that lead into it from outside.
+    /// Sources of the blocking edges that enter the region.
     pub inputs: Vec<usize>,
 }
 
@@ -68,8 +68,8 @@ pub(super) fn positions(graph: &JobGraph) -> BTreeMap<VertexId, usize> {
     graph.vertices.iter().enumerate().map(|(position, vertex)| (vertex.id, position)).collect()
 }
 
-/// Joins sets that reach each other over the edges between sets. Kosaraju: the order in which a depth-first search over
-/// the edges leaves the sets, taken backwards, is the order in which a search over the reversed edges finds circles.
+/// Merges mutually reachable sets. Kosaraju's algorithm: searching the reversed edges in reverse depth-first
+/// postorder finds the cycles.
 fn merge_circles(sets: &mut DisjointSets, edges: &[(usize, usize, Exchange)]) {
     let mut forward: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
     let mut backward: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
@@ -94,7 +94,7 @@ fn merge_circles(sets: &mut DisjointSets, edges: &[(usize, usize, Exchange)]) {
     }
 }
 
-/// Depth-first search from `start`; appends each new node to `left` when all below it have been seen.
+/// Depth-first search from `start`; appends new nodes to `left` in postorder.
 fn search(
     start: usize,
     edges: &BTreeMap<usize, BTreeSet<usize>>,

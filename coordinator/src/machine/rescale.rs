@@ -1,10 +1,11 @@
-//! Another parallelism: whether a job can have it, and how it goes on with it from a snapshot.
+//! Rescaling: validating a new parallelism and resuming with it from a snapshot.
 //!
-//! The job is suspended with a checkpoint; when that is complete its tasks commit and finish. Then all of them are made anew, in
-//! another number and under a new epoch, and start from the checkpoint. No restart is counted.
+//! The job is suspended with a checkpoint; once that completes, its tasks commit and finish. All tasks are
+//! then recreated at the new parallelism under a new epoch and restore from the checkpoint. This does not
+//! count as a restart.
 //!
-//! Workers hear of it before, and make ready while the tasks of now still run. That is a plan and no promise: where tasks go is decided
-//! when their slots are free.
+//! Workers are notified in advance and prepare while the old tasks still run. The plan is tentative:
+//! placement is decided when the slots are free.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,11 +25,11 @@ use super::step::Step;
 use crate::scheduler::{SlotSharing, assign};
 
 impl JobRecord {
-    /// The job with another parallelism of some vertices.
+    /// The job's spec with a new parallelism for some vertices.
     fn spec_with(&self, parallelism: &BTreeMap<VertexId, u32>) -> JobSpec {
         let mut spec = JobSpec::clone(&self.spec);
         spec.parallelism.extend(parallelism);
-        // What is as it was submitted needs no word.
+        // The submitted parallelism needs no override.
         let submitted: BTreeMap<VertexId, u32> =
             self.spec.graph.vertices.iter().map(|vertex| (vertex.id, vertex.parallelism)).collect();
         spec.parallelism.retain(|vertex, parallelism| submitted.get(vertex) != Some(parallelism));
@@ -82,8 +83,8 @@ impl JobRecord {
         Ok((needed, self.regions.iter().map(|region| slots.usable(&region.slots)).sum()))
     }
 
-    /// What the job will be with another parallelism, and where its tasks would be placed if its slots were free now; nothing if there are
-    /// too few.
+    /// The spec at a new parallelism, and the placements if the job's slots were free now; `None` if there
+    /// are too few slots.
     fn plan(
         &self,
         parallelism: &BTreeMap<VertexId, u32>,
@@ -112,7 +113,7 @@ impl JobRecord {
         Some((planned.spec, placements))
     }
 
-    /// Makes all tasks anew, for the next deployment of what `spec` says. None may live.
+    /// Recreates all tasks for the next deployment of `spec`. No task may be live.
     pub(super) fn remake(&mut self, spec: JobSpec, at_ms: u64) {
         let fresh = JobRecord::new(self.id, Arc::new(spec), at_ms);
         let epoch = self.epoch + 1;
@@ -134,7 +135,7 @@ impl JobRecord {
 }
 
 impl Step<'_> {
-    /// Tells the workers on which tasks would be placed with another parallelism.
+    /// Notifies the workers that would receive tasks at the new parallelism.
     pub(super) fn prepare(&mut self, job: JobId, parallelism: &BTreeMap<VertexId, u32>) {
         let record = &self.state.jobs[&job];
         let Some((spec, placements)) = record.plan(parallelism, &self.state.slots, self.state.now_ms) else {
@@ -151,20 +152,20 @@ impl Step<'_> {
         }));
     }
 
-    /// The job keeps its parallelism after all: workers on which none of its tasks run, or ran before they were stopped, drop what
-    /// they keep for it.
+    /// The job keeps its parallelism after all: releases it on workers where none of its tasks run or ran
+    /// before being stopped.
     pub(super) fn release_prepared(&mut self, job: JobId) {
         let record = &self.state.jobs[&job];
         let tasks = record.vertices.iter().flat_map(|vertex| &vertex.tasks);
         let used: BTreeSet<WorkerId> =
             tasks.flat_map(|task| [task.slot, task.previous]).flatten().map(|slot| slot.worker).collect();
-        // They stay noted: the order may be lost, and is given again at the end of the job.
+        // Keep the worker list: the order may be lost, and is resent when the job ends.
         let unused =
             record.workers.difference(&used).filter(|worker| self.state.slots.workers().contains_key(worker));
         self.effects.extend(unused.map(|worker| Effect::Release { worker: *worker, job }));
     }
 
-    /// Goes on with another parallelism if that is what the job waits for, now that all its tasks have ended. False: it is not.
+    /// Performs a pending rescale now that all tasks have ended. Returns false if there is none.
     pub(super) fn rescale_if_due(&mut self, job: JobId) -> bool {
         let at_ms = self.state.now_ms;
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
@@ -174,7 +175,7 @@ impl Step<'_> {
             .take_if(|closing| closing.purpose == Purpose::Rescale && closing.completed);
         let (JobState::Running, Some(closing)) = (record.state, due) else { return false };
         let Closing { folder, operation, parallelism, .. } = closing;
-        // Slots may have gone since the request was judged: then it goes on as it was.
+        // If slots were lost since the request was validated, keep the old parallelism.
         let (spec, result) = match record.rescale_obstacle(&parallelism, &self.state.slots) {
             None => (record.spec_with(&parallelism), Ok(folder)),
             Some(obstacle) => (JobSpec::clone(&record.spec), Err(obstacle)),
@@ -182,7 +183,7 @@ impl Step<'_> {
         record.remake(spec, at_ms);
         let is_refused = result.is_err();
         record.checkpoints.end_operation(operation, result);
-        // Before all others: its slots have just been freed for it.
+        // Place this job first: its slots were just freed for it.
         self.place_job(job);
         if is_refused {
             self.release_prepared(job);

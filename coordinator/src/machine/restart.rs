@@ -6,35 +6,34 @@ use flott_schema::ids::JobId;
 use flott_schema::job::RestartStrategy;
 use flott_schema::stable_hash::stable_hash;
 
-/// What a strategy remembers of the failures of a job.
+/// A restart strategy's state for one job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct RestartMemory {
-    /// Failures that counted, since the job began or since the last quiet time.
+    /// Failures counted since the job started or since the last quiet period.
     pub(super) counted: u32,
-    /// When the latest failures happened, the oldest first: as many as a failure rate looks at.
+    /// Times of the latest failures, oldest first; as many as the failure-rate strategy needs.
     pub(super) failures_ms: VecDeque<u64>,
-    /// The growing delay that was used last; 0 before the first.
+    /// The last backoff used; 0 before the first.
     pub(super) backoff_ms: u64,
-    /// When the delay in course ends, or the last one ended.
+    /// When the current or last delay ends.
     pub(super) next_restart_ms: u64,
 }
 
-/// What follows a failure.
+/// The response to a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The job goes on after the delay.
+    /// The job restarts after the delay.
     Restart {
-        /// The delay.
         delay_ms: u64,
-        /// Whether this is a restart of its own, rather than a failure that joins the restart in course.
+        /// False if the failure joins the pending restart.
         is_new: bool,
     },
-    /// It fails for good.
+    /// The job fails permanently.
     GiveUp,
 }
 
 impl RestartMemory {
-    /// Notes a failure. Depends on its arguments alone, so that every replica comes to the same delay.
+    /// Records a failure. Deterministic, so that every replica computes the same delay.
     pub(super) fn note_failure(&mut self, strategy: &RestartStrategy, job: JobId, now_ms: u64) -> Verdict {
         match *strategy {
             RestartStrategy::None => Verdict::GiveUp,
@@ -65,7 +64,7 @@ impl RestartMemory {
                 reset_ms,
                 attempts,
             } => {
-                // Failures while a restart is on its way share it: mostly they have one cause.
+                // Failures during a pending restart join it: they usually share a cause.
                 if self.counted > 0 && now_ms < self.next_restart_ms {
                     return Verdict::Restart { delay_ms: self.next_restart_ms - now_ms, is_new: false };
                 }
@@ -93,13 +92,13 @@ impl RestartMemory {
     }
 }
 
-/// `value` times so many thousandths.
+/// `value * milli / 1000`.
 fn scaled(value: u64, milli: u64) -> u64 {
     u64::try_from(u128::from(value) * u128::from(milli) / 1_000).unwrap_or(u64::MAX)
 }
 
-/// The delay, made longer or shorter by up to the given share, so that jobs that failed together do not restart in step.
-/// The chance comes from a hash of what is replicated.
+/// Varies the delay by up to the given fraction, so that jobs that failed together do not restart in
+/// lockstep. The randomness is a hash of replicated state.
 fn jittered(delay_ms: u64, jitter_milli: u32, job: JobId, count: (u32, u64)) -> u64 {
     let reach_ms = scaled(delay_ms, u64::from(jitter_milli.min(1_000)));
     let span_ms = reach_ms.saturating_mul(2).saturating_add(1);
@@ -113,7 +112,7 @@ mod tests {
 
     const JOB: JobId = JobId(7);
 
-    /// The delays that follow failures at these times; nothing where the job fails for good.
+    /// The delays after failures at these times; `None` where the job fails permanently.
     fn delays(strategy: RestartStrategy, failures_ms: &[u64]) -> Vec<Option<u64>> {
         let mut memory = RestartMemory::default();
         let delay = |at_ms: &u64| match memory.note_failure(&strategy, JOB, *at_ms) {

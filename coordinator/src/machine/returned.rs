@@ -1,7 +1,7 @@
-//! A worker is back: what it runs is compared with what it should run.
+//! Reconciles the tasks that a reconnected worker runs with those it should run.
 //!
-//! While it was away orders to it may have been lost, and so may the effects of events that an earlier leader committed.
-//! Its reports were not: it says again what was not acknowledged.
+//! Orders may have been lost while the worker was disconnected, as may the effects of events that an earlier
+//! leader committed. Its reports are not lost: it resends unacknowledged ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +14,11 @@ use super::lifecycle::Losses;
 use super::step::Step;
 use super::task::{Report, TaskRecord, judge};
 
-/// Jobs that a worker is told once more to drop: those that ended before its connection or its leader did, and no more than
-/// its queue takes at once.
+/// Maximum releases resent for jobs that ended before the worker lost its connection or leader. No more than
+/// its queue accepts at once.
 const RELEASES_REPEATED_MAX: usize = 64;
 
-/// What a worker says it runs of one job.
+/// A worker's reported attempts for one job.
 type Attempts = BTreeMap<AttemptId, TaskState>;
 
 impl Step<'_> {
@@ -42,8 +42,8 @@ impl Step<'_> {
         }
     }
 
-    /// Lets the worker drop jobs that ended lately: the order may have been lost with its connection or its leader, and it need
-    /// not name jobs of which nothing runs.
+    /// Resends releases of recently ended jobs: the order may have been lost with the connection or leader,
+    /// and the worker need not list jobs without running tasks.
     fn release_again(&mut self, worker: WorkerId, said: &BTreeMap<JobId, Attempts>) {
         for job in self.state.ended.iter().rev().take(RELEASES_REPEATED_MAX) {
             if self.state.jobs[job].workers.contains(&worker) && !said.contains_key(job) {
@@ -52,7 +52,7 @@ impl Step<'_> {
         }
     }
 
-    /// Stops what the worker runs and should not, and lets it drop jobs that are over.
+    /// Stops attempts that the worker should not be running, and releases ended jobs.
     fn stop_strangers(&mut self, worker: WorkerId, job: JobId, said: &Attempts) {
         let record = self.state.jobs.get_mut(&job).filter(|record| !record.state.is_terminal());
         let wanted = |attempt: &AttemptId| {
@@ -67,7 +67,7 @@ impl Step<'_> {
             self.effects.push(Effect::Cancel { worker, job, attempts: strangers });
         }
         match record {
-            // It keeps something for the job, and is told when that ends.
+            // The worker holds resources for the job and is notified when it ends.
             Some(record) => {
                 record.workers.insert(worker);
             }
@@ -75,7 +75,7 @@ impl Step<'_> {
         }
     }
 
-    /// Takes over the states that the worker tells; ends tasks that it does not run, or orders them again.
+    /// Adopts the reported states, and ends or redeploys tasks that the worker does not run.
     fn compare(&mut self, worker: WorkerId, job: JobId, said: &Attempts) {
         let at_ms = self.state.now_ms;
         let record = self.state.jobs.get_mut(&job).expect("open jobs are known");
@@ -91,7 +91,7 @@ impl Step<'_> {
             if task.attempt != *attempt {
                 continue;
             }
-            // A failure or an unasked end is a loss, see below; what is known or impossible needs nothing.
+            // A failure or unrequested end is a loss, see below; known or impossible states need no action.
             let vertex = &mut record.vertices[position];
             let subtask = attempt.task.subtask as usize;
             match judge(vertex.tasks[subtask].state, *told) {
@@ -114,7 +114,7 @@ impl Step<'_> {
         self.replan |= finished(record) > finished_before;
         self.take_losses(job, losses);
 
-        // What was to be deployed and is now to stop was never there: nobody else would say that it has.
+        // Tasks cancelled while deploying never reached the worker, so nothing else would report their end.
         if let Some(record) = self.state.jobs.get_mut(&job) {
             record.end_tasks(at_ms, &mut Losses::default(), |task| {
                 let never_there = task.state == TaskState::Canceling && !said.contains_key(&task.attempt);
@@ -126,7 +126,7 @@ impl Step<'_> {
         self.end_missed(worker, job);
     }
 
-    /// Orders what is still to be done and may never have arrived: tasks to start, tasks to stop.
+    /// Resends pending deploy and cancel orders that may have been lost.
     fn order_again(&mut self, worker: WorkerId, job: JobId, said: &Attempts) {
         let Some(record) = self.state.jobs.get(&job) else { return };
         let (mut start, mut stop) = (BTreeSet::new(), Vec::new());
@@ -142,7 +142,7 @@ impl Step<'_> {
                 _ => {}
             }
         }
-        // Those that this very event sent are among them: once is enough.
+        // Skip tasks that this event has already sent.
         let sent = self.effects.iter().flat_map(|effect| match effect {
             Effect::Deploy { worker: to, job: of, tasks, .. } if (*to, *of) == (worker, job) => {
                 tasks.iter().map(|task| task.attempt).collect()
@@ -164,8 +164,8 @@ impl Step<'_> {
     }
 }
 
-/// How a task ended that its worker does not run, or says has failed; nothing for one that lives, may yet be ordered again,
-/// or is elsewhere.
+/// The end state of a task that its worker does not run or reports as failed; `None` if the task is live, may
+/// be redeployed, or is on another worker.
 fn how_it_ended(task: &TaskRecord, worker: WorkerId, said: Option<TaskState>) -> Option<(TaskState, String)> {
     if !task.is_on(worker) {
         return None;

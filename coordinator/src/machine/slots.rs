@@ -1,4 +1,4 @@
-//! Workers and who holds their slots.
+//! Workers and slot ownership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,12 @@ use flott_schema::stats::WorkerProfile;
 
 use crate::scheduler::WorkerSlots;
 
-/// Most slots a worker may offer; more is a mistake and would cost memory for nothing.
+/// Maximum slots per worker; more is a mistake and would waste memory.
 pub const WORKER_SLOTS_MAX: u32 = 65_536;
 
-/// Who holds a slot: a region of a job. Within it, the tasks of one slot-sharing group.
+/// The job region that holds a slot, for the tasks of one slot-sharing group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotOwner {
-    /// The job.
     pub job: JobId,
     /// Position of the region among the job's regions.
     pub region: usize,
@@ -31,32 +30,32 @@ pub struct WorkerRecord {
 }
 
 impl WorkerRecord {
-    /// What it said of itself when it registered.
+    /// The profile sent at registration.
     pub fn profile(&self) -> &WorkerProfile {
         &self.profile
     }
 
-    /// Number of its slots.
+    /// Number of slots.
     pub fn slots(&self) -> u32 {
         self.owners.len() as u32
     }
 
-    /// Number of its free slots.
+    /// Number of free slots.
     pub fn free_slots(&self) -> u32 {
         self.free.len() as u32
     }
 
-    /// Who holds each slot, by index.
+    /// The owner of each slot, by index.
     pub fn owners(&self) -> &[Option<SlotOwner>] {
         &self.owners
     }
 
-    /// When it registered (milliseconds since 1970).
+    /// Registration time (milliseconds since 1970).
     pub fn registered_ms(&self) -> u64 {
         self.registered_ms
     }
 
-    /// Whether it gets no more tasks: its free slots do not count.
+    /// Whether the worker accepts no more tasks; its free slots then do not count.
     pub fn is_draining(&self) -> bool {
         self.draining
     }
@@ -79,22 +78,22 @@ impl SlotTable {
         &self.workers
     }
 
-    /// Free slots of all workers that take tasks.
+    /// Free slots of all non-draining workers.
     pub fn free(&self) -> u32 {
         self.free
     }
 
-    /// Slots of all workers that take tasks.
+    /// Slots of all non-draining workers.
     pub fn total(&self) -> u32 {
         self.workers.values().filter(|worker| !worker.draining).map(WorkerRecord::slots).sum()
     }
 
-    /// Whether the worker is there, and nobody holds a slot of it.
+    /// Whether the worker is registered and all its slots are free.
     pub fn is_idle(&self, worker: WorkerId) -> bool {
         self.workers.get(&worker).is_some_and(|worker| worker.free_slots() == worker.slots())
     }
 
-    /// How many of these slots are on workers that take tasks.
+    /// How many of these slots are on workers that accept tasks.
     pub(super) fn usable(&self, slots: &[SlotId]) -> u32 {
         slots
             .iter()
@@ -102,18 +101,18 @@ impl SlotTable {
             .count() as u32
     }
 
-    /// Who holds this slot; nothing if it is free or its worker is gone.
+    /// The slot's owner; `None` if the slot is free or its worker is lost.
     pub fn owner(&self, slot: SlotId) -> Option<SlotOwner> {
         *self.workers.get(&slot.worker)?.owners.get(slot.index as usize)?
     }
 
-    /// Where the executors of a worker are reached.
+    /// The address of a worker's executors.
     pub fn host(&self, worker: WorkerId) -> Option<WorkerHost> {
         let record = self.workers.get(&worker)?;
         Some(WorkerHost { worker, data_address: record.profile.data_address.clone() })
     }
 
-    /// Adds a worker; false if it is there already, or offers an absurd number of slots.
+    /// Adds a worker; false if it is already registered or offers too many slots.
     pub(super) fn register(&mut self, worker: WorkerId, profile: WorkerProfile, at_ms: u64) -> bool {
         if self.workers.contains_key(&worker) || profile.slots > WORKER_SLOTS_MAX {
             return false;
@@ -131,7 +130,7 @@ impl SlotTable {
         true
     }
 
-    /// Forgets a worker; false if it is not there.
+    /// Removes a worker; false if it is unknown.
     pub(super) fn lose(&mut self, worker: WorkerId) -> bool {
         match self.workers.remove(&worker) {
             Some(record) => {
@@ -144,7 +143,7 @@ impl SlotTable {
         }
     }
 
-    /// The worker gets no more tasks, if it is there.
+    /// Marks the worker as draining, if registered.
     pub(super) fn drain(&mut self, worker: WorkerId) {
         if let Some(worker) = self.workers.get_mut(&worker)
             && !std::mem::replace(&mut worker.draining, true)
@@ -153,14 +152,14 @@ impl SlotTable {
         }
     }
 
-    /// Whether the slot exists and nobody holds it.
+    /// Whether the slot exists and has no owner.
     pub(super) fn is_free(&self, slot: SlotId) -> bool {
         self.workers
             .get(&slot.worker)
             .is_some_and(|worker| !worker.draining && worker.free.contains(&slot.index))
     }
 
-    /// Gives a free slot to `owner`.
+    /// Assigns a free slot to `owner`.
     pub(super) fn take(&mut self, slot: SlotId, owner: SlotOwner) {
         let worker = self.workers.get_mut(&slot.worker).expect("the scheduler chose a registered worker");
         assert!(worker.free.remove(&slot.index), "{slot:?} is taken already");
@@ -168,7 +167,7 @@ impl SlotTable {
         self.free -= 1;
     }
 
-    /// Frees a slot, if its worker is still there.
+    /// Frees a slot, if its worker is still registered.
     pub(super) fn release(&mut self, slot: SlotId, owner: SlotOwner) {
         let Some(worker) = self.workers.get_mut(&slot.worker) else { return };
         assert_eq!(worker.owners[slot.index as usize].take(), Some(owner), "{slot:?} is not theirs to free");

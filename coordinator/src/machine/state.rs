@@ -10,12 +10,12 @@ use super::launches::Launches;
 use super::programs::StoredProgram;
 use super::slots::{SlotTable, WorkerRecord};
 
-/// How much the machine remembers. Every replica must be given the same.
+/// Retention limits. Must be the same on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Of the jobs that have ended, the last so many are kept.
+    /// Number of most recently ended jobs to keep.
     pub ended_jobs_max: usize,
-    /// Of the exceptions of a job, the last so many are kept.
+    /// Number of latest exceptions to keep per job.
     pub exceptions_max: usize,
 }
 
@@ -26,25 +26,23 @@ impl Default for Limits {
     }
 }
 
-/// A timer that the leader has to keep.
+/// A timer that the leader must run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timer {
-    /// Ends with [`super::Event::SlotWaitExpired`].
+    /// Fires [`super::Event::SlotWaitExpired`].
     SlotWait {
-        /// The job.
         job: JobId,
         /// The number of the wait.
         wait: u32,
-        /// When it began (milliseconds since 1970).
+        /// When the wait began (milliseconds since 1970).
         since_ms: u64,
     },
-    /// Ends with [`super::Event::RestartDelayExpired`].
+    /// Fires [`super::Event::RestartDelayExpired`].
     RestartDelay {
-        /// The job.
         job: JobId,
         /// The number of the delay.
         number: u32,
-        /// When it is over (milliseconds since 1970).
+        /// When the delay expires (milliseconds since 1970).
         due_ms: u64,
     },
 }
@@ -54,16 +52,16 @@ pub enum Timer {
 pub struct ClusterState {
     pub(super) slots: SlotTable,
     pub(super) jobs: BTreeMap<JobId, JobRecord>,
-    /// Jobs that are not over, in the order of submission: the order in which they get slots.
+    /// Jobs that have not ended, in submission order, which is the order in which they get slots.
     pub(super) open: Vec<JobId>,
-    /// Jobs that are over, the oldest first.
+    /// Ended jobs, oldest first.
     pub(super) ended: VecDeque<JobId>,
     pub(super) limits: Limits,
-    /// The highest worker id ever given.
+    /// The highest worker id ever assigned.
     pub(super) last_worker_id: u64,
     pub(super) programs: BTreeMap<ProgramDigest, StoredProgram>,
     pub(super) launches: Launches,
-    /// The latest time stamp seen.
+    /// The latest timestamp seen.
     pub(super) now_ms: u64,
     pub(super) ignored: Ignored,
 }
@@ -85,7 +83,7 @@ impl ClusterState {
         }
     }
 
-    /// Changes the limits, as a coordinator does that was configured anew. What is too much by them is forgotten.
+    /// Changes the limits, as after reconfiguring a coordinator, and evicts the excess.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
         self.forget_oldest();
@@ -101,7 +99,7 @@ impl ClusterState {
         }
     }
 
-    /// The job, running or ended and not yet forgotten.
+    /// Looks up a running job, or an ended one not yet evicted.
     pub fn job(&self, job: JobId) -> Option<&JobRecord> {
         self.jobs.get(&job)
     }
@@ -111,12 +109,12 @@ impl ClusterState {
         self.jobs.values()
     }
 
-    /// Jobs that are not over, in the order of submission.
+    /// Jobs that have not ended, in submission order.
     pub fn open_jobs(&self) -> impl Iterator<Item = JobId> {
         self.open.iter().copied()
     }
 
-    /// The timers in course: what a new leader has to set.
+    /// The active timers, which a new leader must set.
     pub fn timers(&self) -> Vec<Timer> {
         let open = self.open.iter().map(|job| &self.jobs[job]);
         open.flat_map(|job| {
@@ -141,12 +139,12 @@ impl ClusterState {
         WorkerId(self.last_worker_id.saturating_add(1))
     }
 
-    /// The latest time stamp seen (milliseconds since 1970).
+    /// The latest timestamp seen (milliseconds since 1970).
     pub fn latest_ms(&self) -> u64 {
         self.now_ms
     }
 
-    /// How much is remembered.
+    /// The retention limits.
     pub fn limits(&self) -> Limits {
         self.limits
     }
@@ -156,53 +154,53 @@ impl ClusterState {
         self.slots.workers()
     }
 
-    /// Workers and who holds their slots.
+    /// Workers and slot ownership.
     pub fn slots(&self) -> &SlotTable {
         &self.slots
     }
 
-    /// Events that changed nothing, counted by why.
+    /// Counts of ignored events, by reason.
     pub fn ignored(&self) -> Ignored {
         self.ignored
     }
 }
 
-/// Events that changed nothing, counted by why. None is an error of the machine: reports cross with requests, links
-/// repeat, workers that were given up come back.
+/// Counts of ignored events, by reason. None indicates a bug: reports race with requests, links duplicate
+/// messages, and workers declared lost reconnect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ignored {
-    /// Of a job that is not known (any more).
+    /// For an unknown or evicted job.
     pub unknown_job: u64,
-    /// Of a task that the job does not have.
+    /// For a task that the job does not have.
     pub unknown_task: u64,
-    /// Of another deployment than the current one.
+    /// For an attempt other than the current one.
     pub stale_attempt: u64,
-    /// A task that would come back to life or go backwards.
+    /// A task would leave a terminal state or go backwards.
     pub impossible_transition: u64,
     /// Sent before the worker had seen the cancel request.
     pub overtaken: u64,
-    /// Said before: a state the task is in, a cancel of a job that is going down or over.
+    /// Duplicates: a task's current state, or a cancel of a stopping or ended job.
     pub repeated: u64,
-    /// A slot wait that is over.
+    /// A slot wait that has already ended.
     pub stale_slot_wait: u64,
-    /// A restart delay that is over.
+    /// A restart delay that has already ended.
     pub stale_restart_delay: u64,
-    /// A worker that is lost or back, and not registered.
+    /// Loss or reconnection of an unregistered worker.
     pub unknown_worker: u64,
-    /// A registration under a known id, or with an absurd number of slots.
+    /// A registration with a known id or too many slots.
     pub refused_worker: u64,
-    /// A submission under a known id, or of a graph that is not valid.
+    /// A submission with a known id or an invalid graph.
     pub refused_job: u64,
-    /// A program that is removed and was not listed.
+    /// Removal of an unlisted program.
     pub unknown_program: u64,
-    /// A snapshot that could not be begun.
+    /// A snapshot that could not be started.
     pub refused_checkpoint: u64,
-    /// The end of a snapshot that is not under way (any more).
+    /// The end of a snapshot that is not in progress.
     pub stale_checkpoint: u64,
 }
 
 impl Ignored {
-    /// All of them.
+    /// The sum of all counts.
     pub fn total(&self) -> u64 {
         let Ignored {
             unknown_job,

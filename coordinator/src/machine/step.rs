@@ -1,4 +1,4 @@
-//! One step of the machine: dispatch, then placement of what may now start, then the invariants.
+//! One step of the machine: dispatch the event, place ready regions, check the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,11 +18,11 @@ use super::region::check_graph;
 use super::state::ClusterState;
 use super::task::{Report, judge};
 
-/// Applies an event. Events that make no sense (a report of an older attempt, an unknown job) change nothing and are
-/// counted in [`super::Ignored`]. Panics if an invariant is broken afterwards: that is a bug of the machine, and going on
-/// would spread it.
+/// Applies an event. Inapplicable events (a report on an older attempt, an unknown job) change nothing and
+/// are counted in [`super::Ignored`]. Panics if an invariant is violated afterwards: that is a bug in the
+/// machine, and continuing would spread the damage.
 pub fn apply(state: &mut ClusterState, event: Event) -> Vec<Effect> {
-    // The very end of time is left free for the stored form of time stamps.
+    // `u64::MAX` is reserved for the encoding of timestamps.
     state.now_ms = state.now_ms.max(event.at_ms().min(u64::MAX - 1));
     let mut step = Step::of(state);
     match event {
@@ -151,7 +151,7 @@ impl Step<'_> {
         };
         let position = record.positions[&attempt.task.vertex];
         record.vertices[position].enter(attempt.task.subtask as usize, next, self.state.now_ms);
-        // A complete result may be what another region waits for.
+        // Another region may be waiting for this result.
         self.replan |= record.vertices[position].is_finished();
         self.touch(job, false);
         if let Some(failure) = failure {
@@ -169,7 +169,7 @@ impl Step<'_> {
         }
     }
 
-    /// The result of a finished task is gone; that is a failure if somebody has yet to read it.
+    /// Handles a finished task's lost result, which is a failure if a reader still needs it.
     fn lose_result(&mut self, job: JobId, attempt: AttemptId, failure: Option<TaskFailure>) {
         let at_ms = self.state.now_ms;
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
@@ -203,7 +203,7 @@ impl Step<'_> {
                 self.stop_tasks(job);
                 self.settle(job);
             }
-            // Its tasks are being stopped already.
+            // The tasks are already being stopped.
             JobState::Failing => self.enter(job, JobState::Cancelling),
             JobState::Cancelling | JobState::Canceled | JobState::Failed | JobState::Finished => {
                 self.state.ignored.repeated += 1;

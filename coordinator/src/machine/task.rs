@@ -1,4 +1,4 @@
-//! The record of a task, and which reports about it make sense.
+//! The record of a task, and validation of reports about it.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ impl TaskCounts {
         self.0.iter().sum()
     }
 
-    /// Tasks that have ended in whatever way.
+    /// Tasks in any terminal state.
     pub fn terminal(&self) -> u32 {
         self.sum_of(|state| state.is_terminal())
     }
@@ -78,17 +78,17 @@ impl TaskCounts {
     }
 }
 
-/// A task: one parallel instance of a vertex, in its current deployment.
+/// A task: one parallel instance of a vertex, in its current attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskRecord {
     pub(super) attempt: AttemptId,
     pub(super) state: TaskState,
     pub(super) slot: Option<SlotId>,
-    /// Where the deployment before this one ran: it would like to go there again.
+    /// The previous attempt's slot, preferred for this one.
     pub(super) previous: Option<SlotId>,
-    /// Whether its finished result is gone though its worker is still there.
+    /// Whether the finished result is lost although its worker is still registered.
     pub(super) result_lost: bool,
-    /// Its part of all snapshots to come, once it has nothing more to do.
+    /// The task's part of all future snapshots, once its work is done.
     pub(super) last: Option<Arc<TaskSnapshot>>,
     pub(super) times: StateTimes<{ TaskState::ALL.len() }>,
 }
@@ -108,62 +108,63 @@ impl TaskRecord {
         task
     }
 
-    /// Ready for the next deployment.
+    /// Resets the task for its next attempt.
     pub(super) fn reset(&mut self, job_epoch: u32, at_ms: u64) {
         let attempt = AttemptId { job_epoch, attempt: self.attempt.attempt + 1, ..self.attempt };
         *self = TaskRecord { previous: self.slot.or(self.previous), ..TaskRecord::new(attempt, at_ms) };
     }
 
-    /// Whether it runs on this worker, or ran there.
+    /// Whether the task runs or ran on this worker.
     pub(super) fn is_on(&self, worker: WorkerId) -> bool {
         self.slot.is_some_and(|slot| slot.worker == worker)
     }
 
-    /// The current deployment; a report on another is stale.
+    /// The current attempt; reports on others are stale.
     pub fn attempt(&self) -> AttemptId {
         self.attempt
     }
 
-    /// The state it is in.
+    /// The current state.
     pub fn state(&self) -> TaskState {
         self.state
     }
 
-    /// Where it runs, or ran. Nothing for a task that was never placed.
+    /// Where the task runs or ran; `None` if it was never placed.
     pub fn slot(&self) -> Option<SlotId> {
         self.slot
     }
 
-    /// Its part of all snapshots to come, if it has handed that in.
+    /// The task's part of all future snapshots, if reported.
     pub fn last_snapshot(&self) -> Option<&Arc<TaskSnapshot>> {
         self.last.as_ref()
     }
 
-    /// When it entered `state`, if it ever did in this attempt (milliseconds since 1970).
+    /// When this attempt entered `state`, if ever (milliseconds since 1970).
     pub fn entered_ms(&self, state: TaskState) -> Option<u64> {
         self.times.get(state as usize)
     }
 }
 
-/// What to make of a report.
+/// The classification of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Report {
     /// The task enters the state.
     Enter(TaskState),
-    /// The task is gone although nobody asked it to stop: a failure.
+    /// The task stopped without a cancel request: a failure.
     UnaskedCancel,
-    /// It is in that state already.
+    /// The task is already in that state.
     Repeated,
-    /// The task has finished, and now its result is gone.
+    /// The finished task's result is lost.
     ResultLost,
     /// Sent before the worker had seen the cancel request.
     Overtaken,
-    /// Cannot be: a terminal task lives again, or a task goes backwards.
+    /// The task would leave a terminal state or go backwards.
     Impossible,
 }
 
-/// Judges a worker's report. Workers report `Initializing`, `Running` and the terminal states, in this order, and may
-/// leave some out; `Failed` of a task that has finished says that its result is gone. `Created` to `Deploying` and `Canceling` are the coordinator's own words.
+/// Classifies a worker's report. Workers report `Initializing`, `Running` and the terminal states, in this
+/// order, and may skip some; `Failed` for a finished task means that its result is lost. Only the coordinator
+/// sets `Created` to `Deploying`, and `Canceling`.
 pub(super) fn judge(now: TaskState, reported: TaskState) -> Report {
     use TaskState::*;
     match (now, reported) {

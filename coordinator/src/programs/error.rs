@@ -1,66 +1,61 @@
-//! What can be wrong with a program.
+//! Errors of the program store.
 
 use std::path::PathBuf;
 
 use flott_schema::error::{Error, ErrorKind};
 use flott_schema::job::ProgramDigest;
 
-/// Why a program was not stored or is not there.
+/// Why a program could not be stored or found.
 #[derive(Debug, thiserror::Error)]
 pub enum ProgramError {
-    /// Nobody has stored it.
+    /// The program is not stored.
     #[error("there is no program {0}; upload it first")]
     Unknown(ProgramDigest),
-    /// More bytes than a program may have.
+    /// The program exceeds the size limit.
     #[error(
         "the program is larger than {max_bytes} bytes, the most that is stored (coordinator.programs.max-size)"
     )]
     TooLarge {
-        /// The limit.
         max_bytes: u64,
     },
-    /// It is not the file that was meant: something was lost or changed on the way.
+    /// The file was truncated or altered in transit.
     #[error("the program's SHA-256 is {found}, not {expected}; upload it again")]
     WrongDigest {
-        /// What was said.
+        /// The declared digest.
         expected: ProgramDigest,
-        /// What has come.
+        /// The digest of the received bytes.
         found: ProgramDigest,
     },
-    /// Parts came in another order than sent.
+    /// Parts arrived out of order.
     #[error("a part of program {digest} begins at {offset}, where {expected} bytes have come")]
     OutOfOrder {
-        /// The program.
         digest: ProgramDigest,
         /// Where the part begins.
         offset: u64,
-        /// Where it should.
+        /// The expected offset.
         expected: u64,
     },
-    /// The disk.
+    /// A disk operation failed.
     #[error("'{}': {reason}", .path.display())]
     Disk {
-        /// Which file.
         path: PathBuf,
-        /// What the system says.
         reason: std::io::Error,
     },
-    /// Too few coordinators have it for it to survive the loss of one.
+    /// Too few coordinators have the program to survive the loss of one.
     #[error("only {stored} of {members} coordinators could store program {digest}: {reason}")]
     NoMajority {
-        /// The program.
         digest: ProgramDigest,
-        /// Who has it.
+        /// Members that have the program.
         stored: usize,
-        /// Who should.
+        /// Members in the group.
         members: usize,
-        /// Why one of the others has not.
+        /// Why one of the others lacks the program.
         reason: String,
     },
 }
 
 impl ProgramError {
-    /// Who may act.
+    /// The error kind, which indicates who can act on it.
     pub fn kind(&self) -> ErrorKind {
         match self {
             ProgramError::Unknown(_)
@@ -71,7 +66,7 @@ impl ProgramError {
         }
     }
 
-    /// The error in the form that crosses rooms.
+    /// Converts to the error type shared between crates.
     pub fn into_error(self) -> Error {
         let kind = self.kind();
         Error::from(self).with_kind(kind)

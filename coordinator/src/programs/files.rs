@@ -20,11 +20,11 @@ use super::replicate::ProgramPeers;
 use super::upload::Upload;
 use crate::rpc::ReadProgram;
 
-/// The end of the names of files that are not complete.
+/// Suffix of incomplete files.
 const PART: &str = ".part";
-/// Programs that other members may be sending at once; the one of which nothing came for longest gives way.
+/// Maximum concurrent transfers from other members; the longest idle one is evicted.
 const INCOMING_MAX: usize = 8;
-/// Bytes given out at once at most.
+/// Maximum bytes returned by one read.
 pub(super) const READ_BYTES_MAX: u32 = 4 << 20;
 
 /// A program in the store.
@@ -32,7 +32,6 @@ pub(super) const READ_BYTES_MAX: u32 = 4 << 20;
 pub struct StoredProgram {
     /// SHA-256 of the file.
     pub digest: ProgramDigest,
-    /// Its length.
     pub size_bytes: u64,
 }
 
@@ -69,13 +68,13 @@ struct Inner {
     max_bytes: u64,
     peers: ProgramPeers,
     uploads: AtomicU64,
-    /// What other members are sending.
+    /// Transfers from other members.
     incoming: Mutex<Incoming>,
-    /// One at a time sends a program to the others, or gets it from them.
+    /// Per-program locks that serialize sending to and fetching from peers.
     turns: Mutex<BTreeMap<ProgramDigest, Weak<AsyncMutex<()>>>>,
 }
 
-/// Uploads by the number of the sender and what is sent, each with the number of its latest part.
+/// Uploads by sender id and digest, each with the sequence number of its latest part.
 #[derive(Debug, Default)]
 struct Incoming {
     uploads: BTreeMap<(u64, ProgramDigest), (u64, Upload)>,
@@ -83,8 +82,8 @@ struct Incoming {
 }
 
 impl Programs {
-    /// Opens the store in `directory`, or makes one. What was not complete when the process ended is removed. A program
-    /// may have `max_bytes` at most.
+    /// Opens or creates the store in `directory` and removes incomplete files from an earlier run.
+    /// `max_bytes` limits the size of a program.
     pub fn open(
         directory: impl Into<PathBuf>,
         max_bytes: u64,
@@ -118,12 +117,12 @@ impl Programs {
         &self.inner.directory
     }
 
-    /// The file of a program, whether it is there or not.
+    /// The path of a program's file, which need not exist.
     pub fn path(&self, digest: ProgramDigest) -> PathBuf {
         self.inner.directory.join(digest.to_string())
     }
 
-    /// Begins to store a program.
+    /// Starts an upload.
     pub fn upload(&self) -> Result<Upload, ProgramError> {
         let number = self.inner.uploads.fetch_add(1, Ordering::Relaxed);
         Upload::begin(self.inner.directory.join(format!("{number}{PART}")), self.inner.max_bytes)
@@ -134,7 +133,7 @@ impl Programs {
         self.path(digest).is_file()
     }
 
-    /// What is stored here, by digest.
+    /// The local programs, sorted by digest.
     pub fn list(&self) -> Result<Vec<StoredProgram>, ProgramError> {
         let disk = |reason| ProgramError::Disk { path: self.inner.directory.clone(), reason };
         let mut programs = Vec::new();
@@ -153,7 +152,7 @@ impl Programs {
         Ok(programs)
     }
 
-    /// At most `length` bytes of a program from `offset` on (less than asked for at the end, and never more than a few
+    /// Returns up to `length` bytes of a program from `offset` (fewer at the end, and never more than a few
     /// megabytes), and its size.
     pub fn read(
         &self,
@@ -174,7 +173,7 @@ impl Programs {
         Ok((part, size))
     }
 
-    /// Removes a program; whether it was there. That no job needs it, the caller has made sure.
+    /// Removes a program and returns whether it existed. The caller must ensure that no job needs it.
     pub fn remove(&self, digest: ProgramDigest) -> Result<bool, ProgramError> {
         let path = self.path(digest);
         match fs::remove_file(&path) {
@@ -184,7 +183,7 @@ impl Programs {
         }
     }
 
-    /// The lock of a program on its way between members: who gets it looks again whether there is something to do.
+    /// The transfer lock of a program. After acquiring it, recheck whether the transfer is still needed.
     pub(super) fn turn(&self, digest: ProgramDigest) -> Arc<AsyncMutex<()>> {
         let mut turns = self.inner.turns.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(turn) = turns.get(&digest).and_then(Weak::upgrade) {
@@ -196,15 +195,15 @@ impl Programs {
         turn
     }
 
-    /// A number that no other sending of a program has, of this member or another.
+    /// A transfer id that is unique across all members.
     pub(super) fn new_sender(&self, own_id: u64) -> u64 {
         let number = self.inner.uploads.fetch_add(1, Ordering::Relaxed);
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
         stable_hash(&(own_id, number, since_epoch.as_nanos() as u64))
     }
 
-    /// Takes a part of a program that sender `from` sends; whether the program is complete now. The part with offset 0
-    /// begins it anew.
+    /// Accepts a part from sender `from` and returns whether the program is now complete. Offset 0 restarts
+    /// the transfer.
     pub(crate) fn take_part(
         &self,
         from: u64,
@@ -244,7 +243,7 @@ impl Programs {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Incoming> {
-        // The map is whole at every moment, also where a holder of the lock panicked.
+        // The map is always consistent, even if a lock holder panicked.
         self.inner.incoming.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! The programs of the cluster: the files, and the events that say that they are there.
+//! The cluster's programs: the files, and the events that record them.
 
 use flott_schema::error::Result;
 use flott_schema::job::ProgramDigest;
@@ -17,7 +17,7 @@ pub struct Library {
 }
 
 impl Library {
-    /// Of the coordinator that `handle` talks to.
+    /// Creates the library of the coordinator behind `handle`.
     pub fn new(files: Programs, handle: Handle) -> Self {
         Library { files, handle }
     }
@@ -27,7 +27,7 @@ impl Library {
         &self.files
     }
 
-    /// Begins to store a program; [`Library::add`] ends it. Refused by a follower, before anything is sent to it.
+    /// Starts an upload, which [`Library::add`] completes. A follower refuses before any data is sent.
     pub fn upload(&self) -> Result<Upload> {
         match self.handle.role() {
             Role::Leader { .. } => self.files.upload().map_err(ProgramError::into_error),
@@ -35,7 +35,7 @@ impl Library {
         }
     }
 
-    /// Ends an upload: jobs may name the program when this returns, also after this coordinator is lost.
+    /// Completes an upload. On return jobs may use the program, even if this coordinator is lost.
     pub async fn add(
         &self,
         upload: Upload,
@@ -49,8 +49,8 @@ impl Library {
         Ok(stored)
     }
 
-    /// Takes a program off the list; whether it was on it. Refused while a job that is not over needs it. The file goes
-    /// later, when the folder is swept.
+    /// Unlists a program and returns whether it was listed. Refused while an open job needs it. A later sweep
+    /// deletes the file.
     pub async fn remove(&self, digest: ProgramDigest) -> Result<bool> {
         match self.handle.remove_program(digest).await {
             Ok(()) => Ok(true),

@@ -1,9 +1,9 @@
-//! The programs of jobs: files by their SHA-256, kept by every coordinator of the group.
+//! Job programs: files named by their SHA-256, stored by every coordinator of the group.
 //!
-//! [`Programs`] is the store of this coordinator: an [`Upload`] streams a file in, [`Programs::replicate`] brings it to the
-//! others, [`Programs::read`] gives it out in parts. That a program is there is a fact only once it is an event; [`Library`]
-//! stores, replicates, then has it committed. Who may call it: the REST API, the control port, the members of the group.
-//! What must never happen here: a program that is started, or a file whose content is not what its name says.
+//! [`Programs`] is this coordinator's store: an [`Upload`] streams a file in, [`Programs::replicate`] copies
+//! it to the peers, and [`Programs::read`] serves it in parts. A program counts as stored only once an event
+//! records it; [`Library`] stores, replicates, then commits. Callers: the REST API, the control port and
+//! group members. Must never run a program, or keep a file whose content does not match its name.
 
 mod error;
 mod files;

@@ -1,4 +1,4 @@
-//! Programs between the members of a group.
+//! Replication of programs between group members.
 
 use std::collections::BTreeMap;
 
@@ -13,21 +13,20 @@ use super::files::{Programs, READ_BYTES_MAX};
 use crate::copies::Copies;
 use crate::journal::raft::Network;
 
-/// Bytes of a part.
 const PART_BYTES: u32 = 1 << 20;
 
 /// The other members of the group, seen from the store.
 #[derive(Clone, Debug, Default)]
 pub struct ProgramPeers {
     own_id: u64,
-    /// The way to them, and who they are now, by id.
+    /// The network, and the current members by id.
     group: Option<(Network, watch::Receiver<BTreeMap<u64, String>>)>,
     /// Where the leader keeps copies.
     copies: Option<Copies>,
 }
 
 impl ProgramPeers {
-    /// A coordinator that is alone has none.
+    /// No peers, for a standalone coordinator.
     pub fn none() -> Self {
         Self::default()
     }
@@ -40,12 +39,12 @@ impl ProgramPeers {
         ProgramPeers { own_id, group: Some((network, members)), copies: None }
     }
 
-    /// With a place where programs are that nobody has any more.
+    /// Adds a fallback source for programs that no member has any more.
     pub fn with_copies(self, copies: Option<Copies>) -> Self {
         ProgramPeers { copies, ..self }
     }
 
-    /// The network, and the addresses of the others; nothing where there are none.
+    /// The network and the peers' addresses; `None` if there are no peers.
     fn others(&self) -> Option<(Network, Vec<String>)> {
         let (network, members) = self.group.as_ref()?;
         let others =
@@ -55,19 +54,20 @@ impl ProgramPeers {
 }
 
 impl Programs {
-    /// Brings a stored program to the other members. Returns when a majority has it; the others get it meanwhile, or
-    /// when they need it.
+    /// Copies a stored program to the other members. Returns when a majority has it; the rest receive it in
+    /// the background or on demand.
     pub async fn replicate(&self, digest: ProgramDigest) -> Result<(), ProgramError> {
         let Some((network, others)) = self.peers().others() else { return Ok(()) };
         let members = others.len() + 1;
-        // Two that store the same program send it once: the second hears at its first part that it is there.
+        // Concurrent uploads of a program send it once: the second learns on its first part that the peer has
+        // it.
         let turn = self.turn(digest);
         let _turn = turn.lock().await;
         let (own, mut stored, mut reason) = (self.peers().own_id, 1, String::new());
         let mut sending: FuturesUnordered<_> = others
             .into_iter()
             .map(|address| {
-                // A task of its own goes on when the majority has it.
+                // A spawned task keeps sending after a majority is reached.
                 tokio::spawn(send(self.clone(), network.clone(), own, address, digest))
             })
             .collect();
@@ -82,7 +82,7 @@ impl Programs {
         Ok(())
     }
 
-    /// Brings a stored program to one coordinator, which is to become a member.
+    /// Sends a stored program to a joining coordinator.
     pub async fn send_to(&self, address: &str, digest: ProgramDigest) -> Result<(), String> {
         let Some((network, _)) = &self.peers().group else { return Ok(()) };
         let turn = self.turn(digest);
@@ -90,7 +90,8 @@ impl Programs {
         send(self.clone(), network.clone(), self.peers().own_id, address.to_string(), digest).await
     }
 
-    /// Gets a program from the other members, if it is not here: one that was away when it came lacks it.
+    /// Fetches a missing program from the other members. A member that was offline during the upload lacks
+    /// it.
     pub async fn fetch(&self, digest: ProgramDigest) -> Result<(), ProgramError> {
         if self.contains(digest) {
             return Ok(());
@@ -120,11 +121,11 @@ impl Programs {
         {
             return Ok(());
         }
-        // That it cannot be stored here says more than that another does not have it.
+        // A local storage error is more informative than a peer lacking the program.
         Err(failed.unwrap_or(ProgramError::Unknown(digest)))
     }
 
-    /// Whether there is a copy in the storage.
+    /// Fetches the copy from storage; returns whether there is one.
     async fn fetch_copy(&self, copies: Copies, digest: ProgramDigest) -> Result<bool, ProgramError> {
         let unread = move |error: Error| tracing::debug!(%digest, %error, "no copy of a program");
         let fetching = self.aside(move |programs| {
@@ -139,7 +140,7 @@ impl Programs {
         fetching.await
     }
 
-    /// Whether the member has it.
+    /// Fetches the program from a member; returns whether the member has it.
     async fn fetch_from(
         &self,
         network: &Network,
@@ -168,7 +169,7 @@ impl Programs {
     }
 }
 
-/// A part of a program, read where the disk may be waited for.
+/// Reads a part of a program on a blocking thread.
 async fn read_aside(
     programs: &Programs,
     digest: ProgramDigest,
@@ -178,7 +179,7 @@ async fn read_aside(
     read.await.map_err(|error| error.to_string())
 }
 
-/// Sends a program to a member, part after part.
+/// Sends a program to a member, part by part.
 async fn send(
     programs: Programs,
     network: Network,
@@ -192,10 +193,10 @@ async fn send(
         let (part, size) = read_aside(&programs, digest, offset).await?;
         let next = offset + part.len() as u64;
         let is_last = next >= size;
-        // A member that has it already says so at the first part.
+        // A member that already has the program reports so on the first part.
         let is_stored = match network.store_program(&address, from, digest, offset, part, is_last).await {
             Ok(is_stored) => is_stored,
-            // The connection broke, or the member has dropped what it had got.
+            // The connection broke, or the member dropped the partial upload.
             Err(reason) if offset > 0 && !has_begun_again => {
                 tracing::debug!(address, %digest, reason, "a program is sent again");
                 (offset, has_begun_again) = (0, true);

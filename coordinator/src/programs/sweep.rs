@@ -1,4 +1,4 @@
-//! The store brought in line with the state: what no job needs goes, what is missing comes.
+//! Reconciles the store with the state: deletes unneeded programs and fetches missing ones.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -8,13 +8,13 @@ use super::error::ProgramError;
 use super::files::Programs;
 use crate::service::{CoordinatorError, Handle};
 
-/// Age below which a program stays although the state does not name it: it may have been uploaded just now.
+/// Grace period for a program that the state does not list: it may have just been uploaded.
 const UNKNOWN_KEPT: Duration = Duration::from_secs(3_600);
 /// Time between two sweeps.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Has programs taken off the list that were not used for `kept`, longest unused first, until the rest is within the
-/// budget. The leader's business; others do nothing.
+/// Unlists programs unused for `kept`, least recently used first, until the rest fit the budget. Does nothing
+/// except on the leader.
 pub(crate) async fn shed(
     handle: &Handle,
     total_max_bytes: u64,
@@ -31,7 +31,7 @@ pub(crate) async fn shed(
     for digest in unused {
         match handle.remove_program(digest).await {
             Ok(()) => tracing::info!(%digest, total_max_bytes, "program removed: longest unused"),
-            // A job came meanwhile, or somebody else has removed it.
+            // The program was used by a new job or removed meanwhile.
             Err(CoordinatorError::ProgramInUse { .. } | CoordinatorError::UnknownProgram(_)) => {}
             Err(error) => return Err(error),
         }
@@ -40,8 +40,8 @@ pub(crate) async fn shed(
 }
 
 impl Programs {
-    /// Sweeps from time to time and when the role has changed, until the coordinator has stopped.
-    /// `total_max_bytes` is what the programs of the group may take together.
+    /// Sweeps periodically and on role changes until the coordinator stops. `total_max_bytes` is the budget
+    /// for all programs of the group.
     pub async fn keep_swept(self, handle: Handle, total_max_bytes: u64) {
         let mut roles = handle.watch_role();
         loop {
@@ -51,15 +51,15 @@ impl Programs {
                 Err(CoordinatorError::Stopped) => return,
                 Err(error) => tracing::warn!(%error, "the programs were not swept"),
             }
-            // Who begins to lead is asked for programs soon.
+            // A new leader will soon be asked for programs.
             if let Ok(Err(_)) = tokio::time::timeout(SWEEP_INTERVAL, roles.changed()).await {
                 return;
             }
         }
     }
 
-    /// Removes the programs that are older than `kept` and that neither the list of programs nor a job that is not over
-    /// names, and gets those from the other members that are listed and missing here.
+    /// Deletes programs older than `kept` that are neither listed nor used by an open job, and fetches
+    /// missing listed ones from the other members.
     pub async fn sweep(&self, handle: &Handle, kept: Duration) -> Result<(), CoordinatorError> {
         let here: Vec<ProgramDigest> = match self.aside(Programs::list).await {
             Ok(programs) => programs.into_iter().map(|program| program.digest).collect(),
@@ -94,7 +94,7 @@ impl Programs {
         Ok(())
     }
 
-    /// Does on another thread what may wait for the disk.
+    /// Runs disk I/O on a blocking thread.
     pub(super) async fn aside<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T, ProgramError> + Send + 'static,
@@ -109,7 +109,7 @@ impl Programs {
 
     fn age(&self, digest: ProgramDigest) -> Option<Duration> {
         let modified = std::fs::metadata(self.path(digest)).ok()?.modified().ok()?;
-        // A clock that was put back makes it new.
+        // If the clock went backwards, the file counts as new.
         Some(SystemTime::now().duration_since(modified).unwrap_or(Duration::ZERO))
     }
 }

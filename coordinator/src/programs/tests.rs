@@ -37,7 +37,7 @@ async fn a_program_is_stored_under_its_hash_and_read_in_parts() {
     assert_eq!(programs.read(digest, 3, 3).unwrap(), (b"lo".to_vec(), 5));
     assert_eq!(programs.read(digest, 9, 3).unwrap(), (Vec::new(), 5));
     assert_eq!(std::fs::read(programs.path(digest)).unwrap(), b"hello");
-    // Alone, it is a majority.
+    // A single coordinator is a majority.
     programs.replicate(digest).await.unwrap();
     assert!(programs.remove(digest).unwrap());
     assert!(!programs.remove(digest).unwrap());
@@ -55,7 +55,7 @@ async fn a_program_that_cannot_be_stored_here_is_not_said_to_be_unknown() {
         connect_timeout_ms: 1_000,
         silence_max_ms: 1_000,
     };
-    // It comes to no call.
+    // No call is ever made.
     let peers = ProgramPeers::new(
         1,
         connect_peers(options).unwrap(),
@@ -81,7 +81,7 @@ async fn what_is_too_large_broken_off_or_something_else_leaves_nothing_behind() 
     let error = upload.finish(&programs, Some(digest)).await.unwrap_err();
     assert!(matches!(error, ProgramError::WrongDigest { .. }), "{error}");
     assert_eq!(files(directory.path()), 0);
-    // A process that was killed leaves a part, which the next one removes.
+    // A killed process leaves a partial file, which the next one removes.
     std::fs::write(directory.path().join("3.part"), b"he").unwrap();
     std::mem::forget(programs.upload().unwrap());
     let programs = open(directory.path());
@@ -96,7 +96,7 @@ fn parts_of_another_member_become_a_program_only_in_order() {
     assert!(!programs.take_part(1, digest, 0, b"he", false).unwrap());
     let error = programs.take_part(1, digest, 3, b"lo", true).unwrap_err();
     assert!(matches!(error, ProgramError::OutOfOrder { offset: 3, expected: 2, .. }), "{error}");
-    // It starts again; meanwhile another member sends the same.
+    // The sender restarts while another member sends the same program.
     assert!(!programs.take_part(1, digest, 0, b"he", false).unwrap());
     assert!(!programs.take_part(2, digest, 0, b"h", false).unwrap());
     assert!(programs.take_part(1, digest, 2, b"llo", true).unwrap());
@@ -120,7 +120,7 @@ fn senders_of_the_same_program_do_not_mix_and_the_one_of_which_nothing_came_give
     for other in 0..7 {
         assert!(!programs.take_part(other, digest, 0, b"he", false).unwrap());
     }
-    // Room is for eight: the second one had to go.
+    // The limit is eight, so the second was evicted.
     assert!(matches!(
         programs.take_part(second, digest, 3, b"lo", true),
         Err(ProgramError::OutOfOrder { offset: 3, expected: 0, .. })

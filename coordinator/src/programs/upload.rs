@@ -1,4 +1,4 @@
-//! A program on its way into the store.
+//! Uploading a program into the store.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use super::error::ProgramError;
 use super::files::{Programs, StoredProgram};
 
-/// A file that is being written, and hashed meanwhile. Dropped before it is finished, it leaves nothing behind.
+/// A file that is hashed as it is written. Dropping an unfinished upload deletes it.
 #[derive(Debug)]
 pub struct Upload {
     path: PathBuf,
@@ -31,12 +31,12 @@ impl Upload {
         }
     }
 
-    /// Bytes that have come.
+    /// Bytes received so far.
     pub fn size_bytes(&self) -> u64 {
         self.size_bytes
     }
 
-    /// The next bytes. They go to the system's cache; the disk is waited for at the end.
+    /// Appends bytes. They go to the page cache and are synced at the end.
     pub fn write(&mut self, part: &[u8]) -> Result<(), ProgramError> {
         self.size_bytes += part.len() as u64;
         if self.size_bytes > self.max_bytes {
@@ -46,7 +46,7 @@ impl Upload {
         self.file.write_all(part).map_err(|reason| self.disk(reason))
     }
 
-    /// [`Upload::write`] on a thread that may wait: the system makes who writes much wait for the disk.
+    /// [`Upload::write`] on a blocking thread, since the OS throttles heavy writers.
     pub(super) async fn write_aside(mut self, part: Vec<u8>) -> Result<Self, ProgramError> {
         let path = self.path.clone();
         let writing = tokio::task::spawn_blocking(move || self.write(&part).map(|()| self));
@@ -56,8 +56,8 @@ impl Upload {
         }
     }
 
-    /// Stores what has come, on the disk when the call returns. `expected` is what the sender says it is. Blocks for as
-    /// long as the disk takes: not for a thread that others wait for, see [`Upload::finish`].
+    /// Stores the received bytes durably. `expected` is the sender's digest. Blocks on the disk, so do not
+    /// call it on a shared thread; see [`Upload::finish`].
     pub fn finish_as(
         mut self,
         programs: &Programs,
@@ -69,7 +69,7 @@ impl Upload {
         }
         self.file.sync_all().map_err(|reason| self.disk(reason))?;
         let target = programs.path(digest);
-        // One that is there already is the same.
+        // An existing file has the same content.
         fs::rename(&self.path, &target).map_err(|reason| self.disk(reason))?;
         self.is_kept = true;
         let directory = programs.directory();
@@ -78,7 +78,7 @@ impl Upload {
         Ok(StoredProgram { digest, size_bytes: self.size_bytes })
     }
 
-    /// [`Upload::finish_as`] on a thread that may wait.
+    /// [`Upload::finish_as`] on a blocking thread.
     pub async fn finish(
         self,
         programs: &Programs,
@@ -100,7 +100,7 @@ impl Upload {
 impl Drop for Upload {
     fn drop(&mut self) {
         if !self.is_kept {
-            // What cannot be removed now is when the store is opened again.
+            // On failure, the file is removed when the store is next opened.
             let _ = fs::remove_file(&self.path);
         }
     }

@@ -1,7 +1,7 @@
-//! Who has changed what: a line of JSON for each request that was to have an effect.
+//! The audit log: one JSON line per mutating request.
 //!
-//! The coordinator that leads writes it, or the one that refused the request. What strangers try, who have shown no token, is not there:
-//! it changes nothing, and could fill a disk.
+//! Written by the leader, or by the coordinator that refused the request. Requests without a token are not
+//! logged: they change nothing and could fill a disk.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use serde_json::{Map, Value};
 
 use super::forward::FORWARDED;
 
-/// Takes lines, without their ends.
+/// A sink for audit lines, without line terminators.
 #[derive(Clone)]
 pub struct Audit(Arc<dyn Fn(&str) + Send + Sync>);
 
 impl Audit {
-    /// Has `write` keep the lines.
+    /// Passes each line to `write`.
     pub fn new(write: impl Fn(&str) + Send + Sync + 'static) -> Self {
         Audit(Arc::new(write))
     }
@@ -38,16 +38,16 @@ impl fmt::Debug for Audit {
     }
 }
 
-/// What a request is about, where its path does not say.
+/// The subject of a request whose path does not identify it.
 pub(super) struct Subject(pub String);
 
-/// Notes what the request that is being answered is about.
+/// Records the subject of the current request.
 pub(super) fn is_about(request: &HttpRequest, subject: String) {
     request.extensions_mut().insert(Subject(subject));
 }
 
 impl Audit {
-    /// Notes a request that was answered with `status`, or refused for a `reason`.
+    /// Logs a request that was answered with `status`, or refused for a `reason`.
     pub(super) fn note(
         &self,
         request: &HttpRequest,
@@ -63,11 +63,11 @@ impl Audit {
         put("who", person.name.clone());
         put("role", person.role.to_string());
         put("from", peer);
-        // A follower says for whom it asks. Anyone could, so it takes no one's place.
+        // A follower names the original client. Anyone could forge this, so it does not replace the caller.
         if let Some(client) = request.headers().get(FORWARDED).and_then(|client| client.to_str().ok()) {
             put("for", client.chars().take(64).collect());
         }
-        // Without parameters: there may be secrets among those of a program.
+        // Omit parameters: a program's may contain secrets.
         put("what", format!("{} {}", request.method(), request.path()));
         if let Some(Subject(subject)) = request.extensions().get() {
             put("subject", subject.clone());
@@ -80,12 +80,12 @@ impl Audit {
     }
 }
 
-/// Who calls where everyone is let in, or has the secret of the cluster.
+/// The identity used when access is open or the caller has the cluster secret.
 pub(super) fn nobody_special(name: &str) -> Person {
     Person { name: name.into(), role: Role::Administer }
 }
 
-/// A moment in UTC, as `2026-11-22T10:20:30.123Z`.
+/// Formats a UTC timestamp as `2026-11-22T10:20:30.123Z`.
 fn time(ms: u64) -> String {
     let (secs, ms) = (ms / 1_000, ms % 1_000);
     let (hour, minute, second) = (secs / 3_600 % 24, secs / 60 % 60, secs % 60);

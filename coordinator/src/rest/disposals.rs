@@ -1,15 +1,15 @@
-//! Savepoints that are being deleted on request, and what came of it. The memory of one coordinator: another that leads knows nothing
-//! of them.
+//! Savepoint disposal requests and their results. Kept in one coordinator's memory, so another leader does
+//! not know them.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::machine::OperationId;
 
-/// Requests that are remembered.
+/// Maximum requests retained.
 const REMEMBERED_MAX: usize = 256;
 
-/// What came of a request; nothing while it is under way.
+/// The result of a request; `None` while in progress.
 type Disposal = Option<Result<(), String>>;
 
 /// The requests, the oldest first. Clones share them.
@@ -17,7 +17,7 @@ type Disposal = Option<Result<(), String>>;
 pub(super) struct Disposals(Arc<Mutex<VecDeque<(OperationId, Disposal)>>>);
 
 impl Disposals {
-    /// Notes a request. False: it is known already.
+    /// Records a request; false if it is already known.
     pub(super) fn begin(&self, operation: OperationId) -> bool {
         let mut known = self.lock();
         if known.iter().any(|(other, _)| *other == operation) {
@@ -36,13 +36,13 @@ impl Disposals {
         }
     }
 
-    /// What came of a request; nothing if it is not known.
+    /// The result of a request; `None` if the request is unknown.
     pub(super) fn result(&self, operation: OperationId) -> Option<Disposal> {
         self.lock().iter().find(|(other, _)| *other == operation).map(|(_, result)| result.clone())
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<(OperationId, Disposal)>> {
-        // It is whole at every moment, also where a holder of the lock panicked.
+        // The queue is always consistent, even if a lock holder panicked.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

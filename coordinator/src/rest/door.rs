@@ -1,4 +1,4 @@
-//! How connections come in where the REST API speaks TLS. Who does not is told so, in HTTP.
+//! Accepts TLS connections for the REST API. Plaintext clients get an HTTP error.
 
 use std::io;
 use std::net::TcpListener;
@@ -18,13 +18,13 @@ use tokio::time::timeout;
 
 use super::gate::{Api, serve};
 
-/// Longest head of a request that is read to be refused.
+/// Maximum request head read before refusing a plaintext request.
 const HEAD_BYTES_MAX: u64 = 64 << 10;
 
-/// How long that may take, and reading the answer.
+/// Timeout for that read, and for the client to read the response.
 const PARTING: Duration = Duration::from_secs(1);
 
-/// What a server needs beside the port.
+/// What a server needs besides the port.
 #[derive(Clone)]
 pub(super) struct Behind {
     pub api: Data<Api>,
@@ -34,7 +34,7 @@ pub(super) struct Behind {
     pub idleness: Duration,
 }
 
-/// Has `server` answer requests that come by TLS connections.
+/// Makes `server` serve requests over TLS.
 pub(super) fn listen(
     server: ServerBuilder,
     listener: TcpListener,
@@ -76,7 +76,7 @@ async fn open(stream: TcpStream, tls: &Tls) -> io::Result<Stream> {
     }
 }
 
-/// Answers a plain request, whatever it is.
+/// Refuses any plaintext request.
 async fn refuse(stream: &mut TcpStream) -> io::Result<()> {
     let (mut head, mut bytes) = (Vec::new(), (&mut *stream).take(HEAD_BYTES_MAX));
     while !head.windows(4).any(|end| end == b"\r\n\r\n") && bytes.read_buf(&mut head).await? > 0 {}
@@ -88,7 +88,7 @@ async fn refuse(stream: &mut TcpStream) -> io::Result<()> {
     );
     stream.write_all(answer.as_bytes()).await?;
     stream.shutdown().await?;
-    // Closed with something unread, it would be reset before the answer is read.
+    // Closing with unread data would reset the connection before the client reads the response.
     let mut rest = [0; 1 << 10];
     while stream.read(&mut rest).await? > 0 {}
     Ok(())

@@ -1,4 +1,4 @@
-//! An entry of the table of paths, and what a request fills into it.
+//! An entry of the route table, and a request's path parameters.
 
 use flott_schema::ids::{JobId, VertexId};
 use flott_schema::job::ProgramDigest;
@@ -13,19 +13,19 @@ type Read = fn(&Filled<'_>) -> Result<Route, ApiError>;
 #[derive(Clone, Copy)]
 pub(super) struct Entry {
     pub(super) method: &'static str,
-    /// Names of what a request fills in begin with a colon.
+    /// Path parameters start with a colon.
     pub(super) path: &'static str,
-    /// For people.
+    /// Human-readable description.
     pub(super) what: &'static str,
-    /// Parameters behind the question mark.
+    /// Query parameters.
     pub(super) parameters: &'static [&'static str],
     /// Fields of the body.
     pub(super) fields: &'static [&'static str],
-    /// Whether the answer is text rather than JSON.
+    /// Whether the response is text rather than JSON.
     pub(super) is_text: bool,
-    /// Whether Flink has it and Flott does not.
+    /// Whether only Flink supports this path.
     pub(super) is_absent: bool,
-    /// Whether the answer is kept when the job has ended.
+    /// Whether the response is archived when the job ends.
     pub(super) is_kept: bool,
     read: Read,
 }
@@ -48,7 +48,7 @@ pub(super) const fn get(path: &'static str, read: Read, what: &'static str) -> E
     entry("GET", path, read, what)
 }
 
-/// A GET that is answered with text.
+/// A GET with a text response.
 pub(super) const fn text(path: &'static str, read: Read, what: &'static str) -> Entry {
     Entry { is_text: true, ..entry("GET", path, read, what) }
 }
@@ -75,42 +75,42 @@ pub(super) const fn absent(method: &'static str, path: &'static str, why: &'stat
 }
 
 impl Entry {
-    /// With parameters of the address.
+    /// Declares query parameters.
     pub(super) const fn asks(self, parameters: &'static [&'static str]) -> Self {
         Entry { parameters, ..self }
     }
 
-    /// With a body of these fields.
+    /// Declares body fields.
     pub(super) const fn takes(self, fields: &'static [&'static str]) -> Self {
         Entry { fields, ..self }
     }
 
-    /// The answer is kept when the job has ended.
+    /// Archives the response when the job ends.
     pub(super) const fn kept(self) -> Self {
         Entry { is_kept: true, ..self }
     }
 
-    /// Whether a path has this form.
+    /// Whether a path matches this entry.
     pub(super) fn fits(&self, parts: &[&str]) -> bool {
         let mut own = self.path.split('/').skip(1);
         let fits = |part: &&str| own.next().is_some_and(|own| own.starts_with(':') || own == *part);
         parts.iter().all(fits) && own.next().is_none()
     }
 
-    /// What a request for a path of this form asks for.
+    /// Resolves a matching path to its route.
     pub(super) fn read(&self, parts: &[&str]) -> Result<Route, ApiError> {
         (self.read)(&Filled { entry: self, parts })
     }
 }
 
-/// A path that fits an entry.
+/// A path that matches an entry.
 pub(super) struct Filled<'a> {
     entry: &'a Entry,
     parts: &'a [&'a str],
 }
 
 impl Filled<'_> {
-    /// What stands in the place of a name.
+    /// The value of a path parameter.
     pub(super) fn text(&self, name: &str) -> &str {
         let place = self.entry.path.split('/').skip(1).position(|own| own.strip_prefix(':') == Some(name));
         place.and_then(|place| self.parts.get(place)).copied().unwrap_or_default()
@@ -137,7 +137,7 @@ impl Filled<'_> {
         self.id("vertexid").map(VertexId)
     }
 
-    /// The number of a request.
+    /// The trigger id.
     pub(super) fn operation(&self) -> Result<OperationId, ApiError> {
         self.id("triggerid").map(OperationId)
     }
@@ -166,7 +166,7 @@ impl Filled<'_> {
         Ok(Route::Job(self.job_id()?, part))
     }
 
-    /// A job under the name of the application that it is.
+    /// A job addressed by its application id.
     pub(super) fn application(&self, part: JobPart) -> Result<Route, ApiError> {
         Ok(Route::Job(self.id("applicationid").map(JobId)?, part))
     }

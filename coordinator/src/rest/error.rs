@@ -1,4 +1,4 @@
-//! Answers that are errors: `{"errors": [..]}` with a status code, as Flink gives them.
+//! Error responses: `{"errors": [..]}` with a status code, as in Flink.
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
@@ -8,7 +8,7 @@ use flott_schema::ids::JobId;
 use crate::programs::ProgramError;
 use crate::service::CoordinatorError;
 
-/// Why a request is not answered with what it asked for.
+/// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{status}: {message}")]
 pub(super) struct ApiError {
@@ -26,7 +26,7 @@ impl ApiError {
         Self::new(StatusCode::BAD_REQUEST, message)
     }
 
-    /// 400, for a part of the address that cannot be read; in Flink's words.
+    /// 400 for an unparsable part of the URL, with Flink's wording.
     pub(super) fn parameters(message: impl std::fmt::Display) -> Self {
         Self::bad_request(format!("Bad request, could not parse parameters: {message}"))
     }
@@ -46,7 +46,6 @@ impl ApiError {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
     }
 
-    /// The answer.
     pub(super) fn response(&self) -> HttpResponse {
         HttpResponse::build(self.status).json(serde_json::json!({ "errors": [self.message] }))
     }

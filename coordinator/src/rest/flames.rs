@@ -15,16 +15,16 @@ use super::error::ApiError;
 use super::gate::Api;
 use crate::machine::{TaskRecord, VertexRecord};
 
-/// What Flink gives as `endTimestamp` where there is no graph.
+/// Flink's `endTimestamp` values when there is no graph.
 const NOT_RUNNING: i64 = -1;
 const DISABLED: i64 = -2;
 const WAITING: i64 = -3;
 
-/// An older result is sampled again when it is asked for.
+/// An older result is resampled on request.
 const FRESH_MS: u64 = 15_000;
-/// Results kept, and so samplings at a time.
+/// Maximum cached results, and thus concurrent samplings.
 const GRAPHS_MAX: usize = 16;
-/// Of a wider vertex, evenly spaced tasks are sampled.
+/// For a wider vertex, evenly spaced tasks are sampled.
 const TASKS_MAX: usize = 32;
 /// A frame is two levels of JSON, and some parsers stop at 128.
 const DEPTH_MAX: usize = 60;

@@ -1,7 +1,7 @@
-//! A follower hands a request on to the leader and its answer back, piece by piece.
+//! A follower proxies requests to the leader and streams the responses back.
 //!
-//! One connection a request, in HTTP/1.0: few requests come this way, and nothing has to be known of connections that are
-//! kept. Answers of a coordinator come in one piece of known length, so nothing has to be known of chunks either.
+//! Uses HTTP/1.0 with one connection per request: few requests take this path, and it avoids keep-alive
+//! handling. Coordinator responses have a known length, so chunked encoding is not needed either.
 
 use std::time::Duration;
 
@@ -19,29 +19,29 @@ use tokio::time::timeout;
 use super::error::ApiError;
 use super::gate::Api;
 
-/// Marks a request that was handed on once, and says for whom.
+/// Marks a request as already forwarded, and names the original client.
 pub(super) const FORWARDED: &str = "x-flott-forwarded";
 
-/// Longest head of an answer.
+/// Maximum size of a response head.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
-/// Bytes of an answer that are read at once.
+/// Response bytes per read.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// Headers of a request that are handed on.
+/// Request headers to forward.
 const HANDED_ON: [HeaderName; 5] =
     [header::AUTHORIZATION, header::CONTENT_TYPE, header::CONTENT_LENGTH, header::ACCEPT, header::RANGE];
 
-/// Headers of an answer that are handed back.
+/// Response headers to forward.
 const HANDED_BACK: [HeaderName; 3] = [header::CONTENT_TYPE, header::CONTENT_RANGE, header::WWW_AUTHENTICATE];
 
-/// Longest answer that is read whole.
+/// Maximum size of a fully buffered response.
 const FETCHED_BYTES_MAX: u64 = 16 << 20;
 
-/// Deadline for making the connection.
+/// Connect timeout.
 const CONNECT_MS: u64 = 5_000;
 
-/// Hands a request to the leader at `address`.
+/// Forwards a request to the leader at `address`.
 pub(super) async fn forward(
     request: &HttpRequest,
     mut payload: Payload,
@@ -113,7 +113,7 @@ pub(super) async fn fetch(address: &str, path: &str, api: &Api) -> std::io::Resu
     Ok(body)
 }
 
-/// The head of the request as it is handed on.
+/// The head of the forwarded request.
 fn head_of(request: &HttpRequest) -> Result<String, ApiError> {
     let has_body = ![Method::GET, Method::HEAD].contains(request.method());
     if has_body && request.headers().contains_key(header::TRANSFER_ENCODING) {
@@ -135,14 +135,14 @@ fn head_of(request: &HttpRequest) -> Result<String, ApiError> {
     Ok(head)
 }
 
-/// The head of an answer.
+/// A response head.
 struct Head {
     status: StatusCode,
-    /// Those worth handing on.
+    /// The headers to forward.
     headers: Vec<(HeaderName, HeaderValue)>,
-    /// Bytes of the body: every answer of a coordinator says.
+    /// The content length, which every coordinator response has.
     length: u64,
-    /// What was read of the body already.
+    /// Body bytes already read.
     body: Vec<u8>,
 }
 

@@ -1,4 +1,4 @@
-//! What every request passes before and after it is answered: the token, the origin, the way to the leader, the deadline.
+//! Middleware for every request: token, origin, forwarding to the leader, deadline.
 
 use std::time::Duration;
 
@@ -26,13 +26,13 @@ use super::services::Services;
 use crate::journal;
 use crate::trends::Trends;
 
-/// Tells with `/config` what the caller may do, so that a page offers nothing else.
+/// Sent with `/config`, so that the dashboard offers only what the caller may do.
 const ROLE: HeaderName = HeaderName::from_static("x-flott-role");
 
-/// How long the body of a known caller is read before a refusal.
+/// How long an authenticated caller's body is drained before a refusal.
 const DISCARD_MAX: Duration = Duration::from_secs(30);
 
-/// What the threads of the server share.
+/// State shared by the server's threads.
 pub(super) struct Api {
     pub(super) options: Options,
     pub(super) services: Services,
@@ -44,14 +44,14 @@ pub(super) struct Api {
 }
 
 impl Api {
-    /// Where this server is called.
+    /// This server's URL.
     pub(super) fn url(&self) -> String {
         let scheme = if self.options.tls.is_some() { "https" } else { "http" };
         format!("{scheme}://{}", self.address)
     }
 }
 
-/// Answers a request, whatever it is.
+/// Entry point for every request.
 pub(super) async fn serve(request: HttpRequest, payload: Payload, api: Data<Api>) -> HttpResponse {
     let mut response = match respond(&request, payload, &api).await {
         Ok(response) => response,
@@ -126,7 +126,7 @@ async fn respond(request: &HttpRequest, payload: Payload, api: &Api) -> Result<H
     answered
 }
 
-/// The leader has answered, and notes what there is to note.
+/// Marks a response from the leader, which writes the audit line itself.
 struct HandedOn;
 
 async fn pass(
@@ -143,14 +143,14 @@ async fn pass(
         return Err(ApiError::not_found("A history server shows jobs that have ended, and changes nothing."));
     }
     let deadline = Duration::from_millis(match route {
-        // A program may be large and the line slow; its silence has a deadline of its own.
+        // A program may be large and the link slow; stalls have their own timeout.
         Route::UploadProgram | Route::RunProgram(_) | Route::PlanProgram(_) => UPLOAD_DEADLINE_MS,
         // A new coordinator gets the state and all programs first.
         Route::AddCoordinator | Route::RemoveCoordinator(_) => UPLOAD_DEADLINE_MS,
         _ => api.options.request_deadline_ms,
     });
     let work = async {
-        // What a process measures of itself is its own affair, and how the group is has to be said without a leader too.
+        // Process metrics are local, and group status must be available without a leader.
         let is_own = matches!(route, Route::Prometheus | Route::Coordinators | Route::OpenApi);
         let leader = if is_own { None } else { leader(request, api).await? };
         match leader {
@@ -172,10 +172,10 @@ async fn pass(
     })
 }
 
-/// Longest time that the upload or the run of a program may take.
+/// Deadline for uploading or running a program.
 const UPLOAD_DEADLINE_MS: u64 = 600_000;
 
-/// The leader to forward to; nothing where this one answers. Waits while there is none.
+/// The leader to forward to; `None` if this coordinator responds itself. Waits while there is no leader.
 async fn leader(request: &HttpRequest, api: &Api) -> Result<Option<String>, ApiError> {
     let mut role = api.services.handle.watch_role();
     let wait = Duration::from_millis(api.options.request_deadline_ms / 2);
@@ -186,7 +186,7 @@ async fn leader(request: &HttpRequest, api: &Api) -> Result<Option<String>, ApiE
     let found = timeout(wait, role.wait_for(known)).await;
     match found.map(|role| role.map(|role| role.clone())) {
         Ok(Ok(journal::Role::Leader { .. })) => Ok(None),
-        // Two that take each other for the leader must not play ball.
+        // Avoid a forwarding loop between two members that each think the other leads.
         Ok(Ok(journal::Role::Follower { leader: Some(leader) }))
             if !request.headers().contains_key(FORWARDED) =>
         {
@@ -199,8 +199,8 @@ async fn leader(request: &HttpRequest, api: &Api) -> Result<Option<String>, ApiE
     }
 }
 
-/// Answers a browser that asks whether a page of another origin may call. Flink never allows it for more than what
-/// needs no question; so does this, unless the configuration names an origin.
+/// Answers a CORS preflight. Like Flink, allows only requests that need no preflight, unless an origin is
+/// configured.
 fn preflight(request: &HttpRequest, api: &Api) -> Result<HttpResponse, ApiError> {
     let origin = request.headers().get(header::ORIGIN);
     if api.options.allow_origin == "*"
@@ -220,7 +220,7 @@ fn preflight(request: &HttpRequest, api: &Api) -> Result<HttpResponse, ApiError>
     Ok(response.finish())
 }
 
-/// Who calls. Refuses a caller that shows no token, where there are any.
+/// Authenticates the caller. If tokens are configured, refuses a caller without one.
 fn recognise(request: &HttpRequest, options: &Options) -> Result<Person, ApiError> {
     if options.token.is_none() && options.people.is_none() {
         return Ok(nobody_special("anyone"));
@@ -241,7 +241,7 @@ fn recognise(request: &HttpRequest, options: &Options) -> Result<Person, ApiErro
     known.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "the token is not that of this cluster"))
 }
 
-/// Refuses what the caller's role does not reach to.
+/// Refuses requests that the caller's role does not permit.
 fn check_role(method: &Method, route: &Route, person: &Person) -> Result<(), ApiError> {
     let needed = needed(method, route);
     if person.role >= needed {
@@ -254,7 +254,7 @@ fn check_role(method: &Method, route: &Route, person: &Person) -> Result<(), Api
     Err(ApiError::new(StatusCode::FORBIDDEN, message))
 }
 
-/// The role that a request needs. What is not named here and has an effect is about the cluster.
+/// The role that a request needs. Mutating requests not listed here are cluster administration.
 fn needed(method: &Method, route: &Route) -> Role {
     match route {
         _ if !changes(method, route) => Role::See,

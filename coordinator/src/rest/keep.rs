@@ -1,5 +1,5 @@
-//! What is kept of jobs that have ended: the answers about a job are made once, when it ends, and given again when the coordinators have
-//! forgotten it.
+//! Archiving of ended jobs: responses are rendered once, when the job ends, and served after the coordinators
+//! have evicted it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,25 +21,25 @@ use super::table::ENTRIES;
 use crate::archive::{Part, Shelf};
 use crate::machine::{ClusterState, JobRecord};
 
-/// Time between two looks for jobs that have ended.
+/// Poll interval for ended jobs.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// How long the last one may take.
+/// Timeout for the final poll.
 const LAST_LOOK: Duration = Duration::from_secs(5);
 
-/// Jobs that are kept in one go; others are answered in between.
+/// Jobs archived per round; requests are served in between.
 const JOBS_AT_ONCE: usize = 16;
 
-/// Bytes of the answers about one job; what comes behind them is left out.
+/// Limit on one job's archived responses; the rest are omitted.
 const JOB_BYTES_MAX: usize = 64 << 20;
 
-/// Keeps the shelf as it should be for as long as the server runs.
+/// Maintains the archive while the server runs.
 pub(super) async fn run(api: Data<Api>, shelf: Shelf) {
     let (mut done, mut due, mut last) = (BTreeSet::new(), Instant::now(), String::new());
     loop {
         let now = Instant::now();
         let mut outcome = Ok(());
-        // A history server only looks.
+        // A history server only reads.
         let keeps = !api.options.is_history && api.services.handle.role().term().is_some();
         if now >= due {
             due = now + shelf.refresh_interval();
@@ -56,7 +56,7 @@ pub(super) async fn run(api: Data<Api>, shelf: Shelf) {
                     tracing::warn!(%error, "jobs that have ended are not kept or listed as they should be");
                     last = text;
                 }
-                // What is broken stays so for a while.
+                // Back off: failures tend to persist.
                 sleep(shelf.refresh_interval()).await;
             }
         }
@@ -64,7 +64,7 @@ pub(super) async fn run(api: Data<Api>, shelf: Shelf) {
     }
 }
 
-/// Keeps what has ended since the last look, when the server ends.
+/// On shutdown, archives jobs that ended since the last poll.
 pub(super) async fn finish(api: &Api) {
     let Some(shelf) = api.options.shelf.as_ref().filter(|_| !api.options.is_history) else { return };
     if api.services.handle.role().term().is_none() {
@@ -89,7 +89,7 @@ async fn refresh(api: &Api, shelf: &Shelf, tidies: bool) -> Result<()> {
     .await
 }
 
-/// Works with the shelf on a thread that may wait for files.
+/// Accesses the archive on a blocking thread.
 async fn at_the_shelf<T: Send + 'static>(
     shelf: &Shelf,
     work: impl FnOnce(&Shelf) -> Result<T> + Send + 'static,
@@ -99,13 +99,14 @@ async fn at_the_shelf<T: Send + 'static>(
     worked.map_err(|error| Error::internal(format!("the work with archives ended: {error}")))?
 }
 
-/// Keeps jobs that have ended since the last look. `done` are those that this has kept, which may have been deleted since.
+/// Archives jobs that ended since the last poll. `done` holds those already archived here, which may since
+/// have been deleted.
 async fn keep_ended(api: &Api, shelf: &Shelf, done: &mut BTreeSet<JobId>) -> Result<()> {
     let ended = |state: &ClusterState| {
         let ended = state.jobs().filter(|job| job.state().is_terminal());
         ended.filter_map(|job| Some((job.entered_ms(job.state())?, job.id()))).collect::<Vec<_>>()
     };
-    // A coordinator that ends answers nothing any more.
+    // A stopping coordinator no longer answers.
     let Ok(ended) = api.services.handle.read("ended jobs", ended).await else { return Ok(()) };
     let known: BTreeSet<JobId> = ended.iter().map(|(_, job)| *job).collect();
     done.retain(|job| known.contains(job));
@@ -121,7 +122,7 @@ async fn keep_ended(api: &Api, shelf: &Shelf, done: &mut BTreeSet<JobId>) -> Res
     Ok(())
 }
 
-/// All answers about a job that are kept.
+/// All responses to archive for a job.
 async fn parts(api: &Api, job: JobId) -> std::result::Result<Vec<Part>, ApiError> {
     let now_ms = (api.options.now_ms)();
     let known = move |state: &ClusterState| {
@@ -141,7 +142,7 @@ async fn parts(api: &Api, job: JobId) -> std::result::Result<Vec<Part>, ApiError
     for entry in ENTRIES.iter().filter(|entry| entry.is_kept) {
         for path in filled(entry.path, job, &vertices, &checkpoints) {
             let segments: Vec<&str> = path.split('/').skip(1).collect();
-            // What there is not of this job, as checkpoints, has no answer to keep.
+            // Skip what this job lacks, such as checkpoints.
             let Ok(answer) = kept_answer(api, &entry.read(&segments)?).await else { continue };
             bytes += answer.0.len();
             if bytes > JOB_BYTES_MAX {
@@ -154,7 +155,7 @@ async fn parts(api: &Api, job: JobId) -> std::result::Result<Vec<Part>, ApiError
     Ok(parts)
 }
 
-/// A path of the table for each vertex and checkpoint that it may name.
+/// Expands a path template for every vertex and checkpoint.
 fn filled(path: &str, job: JobId, vertices: &[String], checkpoints: &[String]) -> Vec<String> {
     let mut paths = vec![path.replace(":jobid", &job.to_string())];
     for (name, values) in [(":vertexid", vertices), (":checkpointid", checkpoints)] {
@@ -166,7 +167,7 @@ fn filled(path: &str, job: JobId, vertices: &[String], checkpoints: &[String]) -
     paths
 }
 
-/// The answer that was kept about a job that is not known any more; nothing, if the route is about none, or it was not kept.
+/// The archived response for an evicted job; `None` if the route names no job or was not archived.
 pub(super) async fn again(
     api: &Api,
     route: &Route,
@@ -178,7 +179,7 @@ pub(super) async fn again(
     if !shelf.has(job) {
         return None;
     }
-    // Who still knows the job has answered.
+    // If the job is still known, the live response stands.
     let is_known = move |state: &ClusterState| state.job(job).is_some();
     if api.services.handle.read("job", is_known).await.unwrap_or(true) {
         return None;

@@ -1,7 +1,8 @@
-//! The numbers behind the metric endpoints, by Flink's names.
+//! The values of the metric endpoints, under Flink's names.
 //!
-//! A metric is an id and a number. Without `get`, an endpoint lists the ids; with it, it gives the values as text; the
-//! aggregated endpoints give minimum, maximum, average, sum and skew over subtasks, jobs or workers as numbers.
+//! A metric is an id and a number. Without `get`, an endpoint lists the ids; with it, it returns the values
+//! as text. Aggregated endpoints return the minimum, maximum, average, sum and skew over subtasks, jobs or
+//! workers as numbers.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use super::error::ApiError;
 use super::path::Parameters;
 use crate::live::TaskSamples;
 
-/// A value.
+/// A metric value.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Number {
     Int(i64),
@@ -42,7 +43,7 @@ impl Number {
         }
     }
 
-    /// As a number to aggregate; flags are none.
+    /// As a number to aggregate; `None` for flags.
     fn float(self) -> Option<f64> {
         match self {
             Number::Int(number) => Some(number as f64),
@@ -61,7 +62,8 @@ impl From<u64> for Number {
 /// Metrics by id.
 pub(super) type Metrics = BTreeMap<String, Number>;
 
-/// The metrics of a task, with those of its operators as `<operator>.<metric>`, the name without what separates ids.
+/// A task's metrics, including its operators' as `<operator>.<metric>`, where the name is free of id
+/// separators.
 pub(super) fn of_task(vertex: &Vertex, samples: &TaskSamples) -> Metrics {
     let mut metrics = of_task_alone(samples);
     for (operator, of_operator) in of_operators(vertex, samples) {
@@ -117,12 +119,12 @@ pub(super) fn of_operators<'a>(
     })
 }
 
-/// The watermark, or what Flink gives before the first.
+/// The watermark, or Flink's value before the first one.
 pub(super) fn watermark(stats: &TaskStats) -> Number {
     Number::Int(stats.input_watermark_ms.unwrap_or(i64::MIN))
 }
 
-/// The name of an operator, by its id or its place in the chain.
+/// The name of an operator, by its id or its position in the chain.
 fn operator_name<'a>(vertex: &'a Vertex, stats: &OperatorStats, index: usize) -> &'a str {
     let by_id = stats.operator.and_then(|id| vertex.operators.iter().find(|operator| operator.id == id));
     by_id.or_else(|| vertex.operators.get(index)).map_or("operator", |operator| operator.name.as_str())
@@ -144,7 +146,7 @@ pub(super) fn of_worker(usage: &WorkerUsage, memory_bytes: u64) -> Metrics {
     metrics.into_iter().map(|(name, number)| (name.to_owned(), number)).collect()
 }
 
-/// What an endpoint of metrics answers: the ids, or the values that `get` names.
+/// A metric endpoint's response: the ids, or the values that `get` names.
 pub(super) fn listed(metrics: &Metrics, parameters: &Parameters) -> Body {
     match parameters.list("get") {
         None => Body::of(&metrics.keys().map(|id| json!({ "id": id })).collect::<Vec<_>>()),
@@ -158,7 +160,7 @@ pub(super) fn values<'a>(metrics: &Metrics, ids: impl Iterator<Item = &'a str>) 
     Body::of(&found.map(|(id, number)| json!({ "id": id, "value": number.text() })).collect::<Vec<_>>())
 }
 
-/// What an aggregated endpoint of metrics answers: the ids, or aggregates over `members` of those that `get` names.
+/// An aggregated endpoint's response: the ids, or aggregates over `members` of the metrics that `get` names.
 pub(super) fn aggregated(members: &[Metrics], parameters: &Parameters) -> Result<Body, ApiError> {
     let Some(wanted) = parameters.list("get") else {
         let mut ids: Vec<&String> = members.iter().flat_map(Metrics::keys).collect();
@@ -204,8 +206,7 @@ fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len() as f64
 }
 
-/// How far the values lie apart, in percent: the mean absolute deviation, as a share of the mean, and at most 100 (Flink's
-/// definition for its dashboard).
+/// Mean absolute deviation as a percentage of the mean, capped at 100 (Flink's definition for its dashboard).
 fn skew(values: &[f64]) -> f64 {
     let mean = mean(values);
     if values.len() < 2 || mean == 0.0 {
@@ -215,7 +216,7 @@ fn skew(values: &[f64]) -> f64 {
     (deviation / mean * 100.0).min(100.0)
 }
 
-/// The subtasks, jobs or other members that a range such as `0,2-4` selects.
+/// Whether a range list such as `0,2-4` selects this subtask, job or other member.
 pub(super) fn selected(ranges: Option<Vec<&str>>, member: u32) -> Result<bool, ApiError> {
     let Some(ranges) = ranges else { return Ok(true) };
     for range in ranges {

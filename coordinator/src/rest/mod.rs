@@ -1,23 +1,24 @@
-//! The REST API: Flink's REST API v1 over what the coordinator knows.
+//! Flink's REST API v1, served from the coordinator's state.
 //!
-//! [`Server::start`] opens the port on threads of its own; [`Options`], [`Services`], [`ServerHandle`] and [`StartError`] are
-//! what its users see. Who may call it: the `flott` binary. What must never happen here: a decision about a job, a change of
-//! the state other than through the service's [`crate::Handle`], an answer that is not JSON where Flink gives JSON, user code.
+//! [`Server::start`] serves the port on its own threads; [`Options`], [`Services`], [`ServerHandle`] and
+//! [`StartError`] are the public interface. Caller: the `flott` binary. Not allowed here: decisions about
+//! jobs, state changes other than through the service's [`crate::Handle`], non-JSON responses where Flink
+//! returns JSON, user code.
 //!
-//! * `table`: every path, made of what `entry` has; `route`: which path means what (pure); `path`: its parts
-//! * `openapi`: the description that is made of the table
-//! * `server`: threads, port, end; `gate`: what every request passes: token, origin, deadline, the way to the leader
-//! * `door`: how connections come in where they are encrypted; `audit`: who has changed what
-//! * `origin`: what web pages may ask for where there is no token (pure)
-//! * `answer`: a route and its body become an answer; `error`: the answers that are errors
-//! * `body`: the JSON of the answers, made from records (pure)
-//! * `metrics`: the numbers behind the metric endpoints, by Flink's names
-//! * `disposals`: savepoints that are being deleted on request
-//! * `keep`: what is told of jobs that have ended and are forgotten
-//! * `sampler`: how the numbers of jobs went
+//! * `table`: every path, built with `entry`; `route`: routing (pure); `path`: URL parsing
+//! * `openapi`: the API description, generated from the table
+//! * `server`: threads, port, shutdown; `gate`: middleware for token, origin, deadline and forwarding
+//! * `door`: accepting TLS connections; `audit`: the audit log
+//! * `origin`: cross-origin checks when there is no token (pure)
+//! * `answer`: request handlers; `error`: error responses
+//! * `body`: JSON response bodies, built from records (pure)
+//! * `metrics`: the values of the metric endpoints, under Flink's names
+//! * `disposals`: savepoint disposal requests
+//! * `keep`: archived responses for ended and evicted jobs
+//! * `sampler`: job metrics over time
 //! * `page`: the dashboard's files
-//! * `probe`: whether this process is well
-//! * `forward`: a follower hands a request on to the leader
+//! * `probe`: liveness and readiness probes
+//! * `forward`: a follower proxies requests to the leader
 
 mod answer;
 mod audit;

@@ -1,5 +1,5 @@
-//! The description of the API in OpenAPI's form, made of the table of paths. The shapes of the answers are those of the samples with which
-//! the answers are tested (`shapes.json`, which a test compares and writes).
+//! The OpenAPI description, generated from the route table. Response schemas are derived from the test
+//! samples (`shapes.json`, which a test checks and writes).
 
 use std::sync::LazyLock;
 
@@ -9,7 +9,7 @@ use super::body::Body;
 use super::entry::Entry;
 use super::table::ENTRIES;
 
-/// By method and path, as the table has them.
+/// Keyed by method and path, as in the route table.
 const SHAPES: &str = include_str!("shapes.json");
 
 static DOCUMENT: LazyLock<Body> = LazyLock::new(|| Body::of(&make()));

@@ -12,25 +12,24 @@ use thiserror::Error;
 use super::audit::Audit;
 use crate::archive::Shelf;
 
-/// Why the REST API does not start.
+/// Why the REST API failed to start.
 #[derive(Debug, Error)]
 pub enum StartError {
-    /// None of the ports is free, or the address is not one of this host.
+    /// No port is free, or the address does not belong to this host.
     #[error(
         "cannot open the REST API on {address}, ports {ports} (`rest.bind-address` and `rest.bind-port` name others)"
     )]
     Bind {
-        /// The address.
         address: String,
         /// The ports tried.
         ports: String,
-        /// Of the last try.
+        /// The error of the last attempt.
         source: std::io::Error,
     },
-    /// Others could reach it, and it has no secret.
+    /// The API would be reachable from other hosts without a secret.
     #[error("{0}")]
     Open(Error),
-    /// The thread of the server did not come up.
+    /// The server thread failed to start.
     #[error("cannot start the threads of the REST API: {0}")]
     Thread(std::io::Error),
 }
@@ -40,30 +39,30 @@ pub enum StartError {
 pub struct Options {
     /// Address to listen on.
     pub bind_address: String,
-    /// Ports of which the first free one is taken; 0: any.
+    /// The first free port is used; 0 means any.
     pub bind_ports: Vec<u16>,
-    /// What stands in front of every path: starts and ends with `/`.
+    /// Prefix of every path; starts and ends with `/`.
     pub url_prefix: String,
     /// Threads that answer requests.
     pub threads: usize,
-    /// Largest body of a request, other than of the upload of a program: the store has a bound of its own.
+    /// Maximum request body size, except for program uploads, which the store limits.
     pub content_length_max_bytes: u64,
-    /// How long an answer may take, waiting for a leader and for workers included.
+    /// Response deadline, including waits for a leader and for workers.
     pub request_deadline_ms: u64,
-    /// How long a client may leave a connection, or a body it is sending, silent.
+    /// How long a connection or a request body may stay idle.
     pub idleness_timeout_ms: u64,
-    /// How often a dashboard should ask.
+    /// The dashboard's poll interval.
     pub refresh_interval_ms: u64,
-    /// Value of `Access-Control-Allow-Origin`. Where there is no token, pages of this origin may also ask for changes, unless
-    /// it is `*`.
+    /// Value of `Access-Control-Allow-Origin`. Without a token, pages of this origin may also send mutating
+    /// requests, unless it is `*`.
     pub allow_origin: String,
-    /// The shared secret that clients must show as a bearer token.
+    /// The shared secret that clients must present as a bearer token.
     pub token: Token,
-    /// People with tokens and roles of their own.
+    /// Users with their own tokens and roles.
     pub people: Option<People>,
-    /// Where changes are noted.
+    /// The audit log.
     pub audit: Audit,
-    /// What connections are encrypted with, also those to the leader.
+    /// TLS settings, also for connections to the leader.
     pub tls: Option<Tls>,
     /// Whether programs can be uploaded and run.
     pub submit_enabled: bool,
@@ -71,17 +70,17 @@ pub struct Options {
     pub cancel_enabled: bool,
     /// Whether a dashboard offers to rescale jobs.
     pub rescale_enabled: bool,
-    /// Failures of a job that are told unless a request says otherwise.
+    /// Default number of exceptions returned for a job.
     pub exceptions_max: usize,
-    /// The coordinator's configuration as it may be shown, secrets masked.
+    /// The coordinator's configuration for display, secrets masked.
     pub configuration: Vec<(String, String)>,
-    /// Where this process writes its log files; nothing: nowhere.
+    /// This process's log folder, if any.
     pub log_folder: Option<PathBuf>,
-    /// The address that clients reach this server under, `host:port`; nothing: as it listens.
+    /// The `host:port` at which clients reach this server; defaults to the listen address.
     pub advertised_address: Option<String>,
-    /// Where jobs that have ended are kept; nothing: nowhere.
+    /// The archive of ended jobs, if any.
     pub shelf: Option<Shelf>,
-    /// Whether this only shows jobs that have ended.
+    /// Whether this is a history server, which shows only ended jobs.
     pub is_history: bool,
     /// Milliseconds since 1970.
     pub now_ms: fn() -> u64,
@@ -90,7 +89,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// The options of a configuration. Token and log folder are for the caller to add.
+    /// Reads the options from a configuration. The caller sets the token and log folder.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let masked = configuration.masked().map(|(key, value)| (key.to_owned(), value.into_owned()));

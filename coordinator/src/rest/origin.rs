@@ -1,10 +1,10 @@
-//! Whether a web page stands behind a request, and whether it is one that may change something.
+//! Checks whether a request comes from a web page, and whether that page may make changes.
 //!
-//! Without a shared secret, everything that reaches the port may run programs. The port is one of the loopback then, but a
-//! browser on this host reaches it too, on behalf of any page it shows: a form or a `fetch` without CORS is sent before
-//! anybody is asked, and a name of the page's own site may resolve to the loopback (DNS rebinding). A browser says what it
-//! does, though: which name it called (`Host`) and for whom (`Origin`, `Sec-Fetch-Site`). Clients that are no browsers
-//! send neither of the latter. Where there is a secret, no page knows it, and none of this is asked.
+//! Without a shared secret, anything that reaches the port may run programs. The port is then bound to
+//! loopback, but a local browser can reach it on behalf of any page: a form or a no-CORS `fetch` is sent
+//! without a preflight, and the page's own host name may resolve to loopback (DNS rebinding). Browsers do
+//! send the name they called (`Host`) and the initiator (`Origin`, `Sec-Fetch-Site`); other clients send
+//! neither of the latter. With a secret, which no page knows, these checks are skipped.
 
 use actix_web::http::header::{self, HeaderMap, HeaderName};
 use actix_web::http::{Method, StatusCode};
@@ -14,16 +14,16 @@ use super::error::ApiError;
 use super::options::Options;
 use super::route::Route;
 
-/// Sent by browsers: how the site of the page stands to the one that is called.
+/// Sent by browsers: how the page's site relates to the target's.
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// Whether a request may have an effect: what GET asks for has none, apart from two ways that Flink has.
+/// Whether a request may change something. GETs do not, except for two of Flink's routes.
 pub(super) fn changes(method: &Method, route: &Route) -> bool {
     let reads = *method == Method::GET || *method == Method::HEAD;
     !reads || matches!(route, Route::CancelJobByGet(_) | Route::PlanProgram(_))
 }
 
-/// Refuses a request for a change that a web page of another origin has caused, or may have.
+/// Refuses a mutating request that comes, or may come, from a page of another origin.
 pub(super) fn check_origin(headers: &HeaderMap, options: &Options) -> Result<(), ApiError> {
     if !options.token.is_none() || options.people.is_some() {
         return Ok(());
@@ -59,8 +59,8 @@ fn refused(why: String) -> ApiError {
     ApiError::new(StatusCode::FORBIDDEN, format!("{how}: {why}"))
 }
 
-/// Whether a `Host` names this coordinator: the loopback, or what the configuration calls it. One that serves the pages of
-/// an origin which the configuration names is such a name too: a proxy may stand there.
+/// Whether a `Host` names this coordinator: loopback or a configured name. The host of the configured origin
+/// counts too, since it may be a proxy.
 fn is_own_host(host: &str, options: &Options) -> bool {
     let name = without_port(host);
     let is = |other: &str| name.eq_ignore_ascii_case(without_port(other));
@@ -74,7 +74,7 @@ fn authority(origin: &str) -> Option<&str> {
     origin.split_once("://").map(|(_, authority)| authority)
 }
 
-/// The host of `host[:port]`; an address of IPv6 stands in brackets, or has no port.
+/// The host of `host[:port]`; an IPv6 address is bracketed or has no port.
 fn without_port(authority: &str) -> &str {
     match authority.rsplit_once(':') {
         Some((host, port))
@@ -111,7 +111,7 @@ mod tests {
         {
             assert_eq!(refusal(&options, &[("host", host)]), None, "{host}");
         }
-        // A follower names no host when it hands a request on.
+        // A follower sends no `Host` when it forwards a request.
         assert_eq!(refusal(&options, &[]), None);
     }
 
@@ -148,7 +148,7 @@ mod tests {
         }
         let named = Options { allow_origin: "https://dash.example".into(), ..Options::default() };
         assert_eq!(refusal(&named, &[host, ("origin", "https://dash.example")]), None);
-        // A proxy that tells what it was called.
+        // A proxy that preserves `Host`.
         let proxied = [("host", "dash.example"), ("origin", "https://dash.example")];
         assert_eq!(refusal(&named, &proxied), None);
         assert!(refusal(&named, &[host, ("origin", "https://dash.example.evil")]).is_some());

@@ -1,7 +1,7 @@
-//! The dashboard: files that are built into the program.
+//! The dashboard: files embedded in the binary.
 //!
-//! They are the same for everybody and hold nothing of the cluster, so they are served without a token and without a leader.
-//! What the page shows it asks the API for, as any client does. `web/` has the sources.
+//! The files are static and contain no cluster data, so they are served without a token or a leader. The page
+//! fetches its data from the API like any client. `web/` has the sources.
 
 use std::io::Write;
 use std::sync::LazyLock;
@@ -13,8 +13,8 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
 
-/// What the page may do: load its own files and ask its own coordinator; nothing inline, and in no frame, where another page
-/// could have its buttons pressed.
+/// The page may load its own files and call its own coordinator. No inline code, and no framing, which would
+/// allow clickjacking.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -43,7 +43,7 @@ const FILES: [File; 4] = [
     File { name: "icon.svg", kind: "image/svg+xml", text: include_bytes!("../../dashboard/icon.svg") },
 ];
 
-/// Each file compressed, with its tag.
+/// Each file compressed, with its ETag.
 static PACKED: LazyLock<Vec<(Vec<u8>, HeaderValue)>> = LazyLock::new(|| {
     let pack = |file: &File| {
         let mut packed = GzEncoder::new(Vec::new(), Compression::best());
@@ -55,7 +55,7 @@ static PACKED: LazyLock<Vec<(Vec<u8>, HeaderValue)>> = LazyLock::new(|| {
     FILES.iter().map(pack).collect()
 });
 
-/// The file that a request wants, if it is one of the page's. `parts` is its path.
+/// Serves the request if it is for a dashboard file. `parts` is its path.
 pub(super) fn page(request: &HttpRequest, parts: &[String]) -> Option<HttpResponse> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return None;
@@ -66,7 +66,7 @@ pub(super) fn page(request: &HttpRequest, parts: &[String]) -> Option<HttpRespon
         _ => return None,
     };
     let place = FILES.iter().position(|file| file.name == name)?;
-    // What the page asks for lies beside it.
+    // The page uses relative URLs.
     if parts.is_empty() && !request.path().ends_with('/') {
         let name = request.path().rsplit('/').next().unwrap_or_default();
         let below = (header::LOCATION, format!("{name}/"));
@@ -78,7 +78,7 @@ pub(super) fn page(request: &HttpRequest, parts: &[String]) -> Option<HttpRespon
     response
         .insert_header((header::CONTENT_SECURITY_POLICY, POLICY))
         .insert_header((header::REFERRER_POLICY, "no-referrer"))
-        // Asked for each time, so that the page is as old as its coordinator.
+        // Revalidate every time, so that the page matches the coordinator's version.
         .insert_header((header::CACHE_CONTROL, "no-cache"))
         .insert_header((header::VARY, "accept-encoding"))
         .insert_header((header::ETAG, tag.clone()));

@@ -1,11 +1,11 @@
-//! The parts of a request's address.
+//! Parsing of request URLs.
 
 use super::error::ApiError;
 
-/// Segments a path may have; the longest of the API has nine.
+/// Maximum path segments; the API's longest path has nine.
 const SEGMENTS_MAX: usize = 16;
 
-/// The decoded segments of a path below the prefix, without the version. Nothing if the path lies outside the prefix.
+/// The decoded segments after the prefix, without the version. `None` if the path is outside the prefix.
 pub(super) fn segments(path: &str, prefix: &str) -> Result<Option<Vec<String>>, ApiError> {
     let Some(rest) = path.strip_prefix(prefix).or_else(|| path.strip_prefix(prefix.trim_end_matches('/')))
     else {
@@ -44,12 +44,12 @@ fn decode(part: &str) -> Result<String, ApiError> {
     String::from_utf8(bytes).map_err(|_| wrong())
 }
 
-/// The parameters behind the question mark.
+/// Query parameters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Parameters(Vec<(String, String)>);
 
 impl Parameters {
-    /// Reads `a=1&b=2`; what is no text in UTF-8 becomes replacement characters.
+    /// Parses `a=1&b=2`; invalid UTF-8 becomes replacement characters.
     pub(super) fn parse(query: &str) -> Self {
         let pairs = actix_web::web::Query::<Vec<(String, String)>>::from_query(query);
         Parameters(pairs.map(|pairs| pairs.into_inner()).unwrap_or_default())

@@ -1,5 +1,5 @@
-//! What whoever keeps the process running asks of it, as Kubernetes does. Answered without a token and without a leader: it says nothing of
-//! the cluster.
+//! Health probes for process supervisors such as Kubernetes. They reveal no cluster data, and need neither a
+//! token nor a leader.
 
 use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse};
@@ -8,12 +8,12 @@ use super::error::ApiError;
 use super::services::Services;
 use crate::journal::Role;
 
-/// Whether this process works: its loop answers.
+/// Liveness: the event loop responds.
 const LIVE: &str = "livez";
-/// Whether it can do something for a caller: it leads, or knows who does.
+/// Readiness: this coordinator is the leader or knows it.
 const READY: &str = "readyz";
 
-/// The answer, if `request` is such a question. `parts` is its path.
+/// The response, if `request` is a probe. `parts` is its path.
 pub(super) async fn probe(
     request: &HttpRequest,
     parts: &[String],

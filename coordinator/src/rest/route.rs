@@ -1,4 +1,4 @@
-//! Which path means what.
+//! Maps paths to routes.
 
 use actix_web::http::Method;
 use flott_schema::ids::{JobId, VertexId};
@@ -15,7 +15,7 @@ pub(super) enum Route {
     Config,
     OpenApi,
     StopCluster,
-    /// Flott's own: the group of coordinators, and its changes.
+    /// Flott extension: the coordinator group and membership changes.
     Coordinators,
     AddCoordinator,
     RemoveCoordinator(String),
@@ -25,7 +25,7 @@ pub(super) enum Route {
     Jobs,
     JobsOverview,
     JobsMetrics,
-    /// Flott's own: what is wrong with which job.
+    /// Flott extension: job health.
     JobsHealth,
     /// `GET /jobs/trends`
     JobsTrends,
@@ -33,12 +33,12 @@ pub(super) enum Route {
     Job(JobId, JobPart),
     /// The snapshots of a job, and requests for them.
     Snapshots(JobId, SnapshotPart),
-    /// A savepoint is to be deleted.
+    /// Delete a savepoint.
     Dispose,
-    /// What came of that.
+    /// The status of a disposal.
     Disposal(OperationId),
     CancelJob(JobId),
-    /// A way of cancelling that passes proxies which let nothing but GET through.
+    /// Cancellation through proxies that allow only GET.
     CancelJobByGet(JobId),
     Vertex(JobId, VertexId, VertexPart),
     Workers,
@@ -52,7 +52,7 @@ pub(super) enum Route {
     PlanProgram(ProgramDigest),
 }
 
-/// What of a job.
+/// A job's sub-resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JobPart {
     Detail,
@@ -63,44 +63,44 @@ pub(super) enum JobPart {
     Result,
     Accumulators,
     Metrics,
-    /// Flott's own: what its vertices do.
+    /// Flott extension: vertex figures.
     Figures,
-    /// Flott's own: how its numbers went.
+    /// Flott extension: metrics over time.
     Trends,
     CoordinatorConfig,
     CoordinatorEnvironment,
     Heartbeat,
-    /// It as Flink's application of one job.
+    /// The job as a single-job Flink application.
     Application,
     ApplicationExceptions,
 }
 
-/// What of the snapshots of a job.
+/// A job's snapshot sub-resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SnapshotPart {
-    /// Flott's own: what a job can be started from again.
+    /// Flott extension: the snapshots that the job can be restored from.
     Retained,
     All,
     Config,
     Details(u64),
     SubtaskDetails(u64, VertexId),
-    /// One is to be taken.
+    /// Trigger a snapshot.
     Checkpoint,
     Savepoint,
-    /// One is to be taken with which the job ends.
+    /// Trigger a snapshot and stop the job.
     Stop,
     CheckpointStatus(OperationId),
     SavepointStatus(OperationId),
     /// The parallelism of the vertices.
     Requirements,
-    /// They are to have another.
+    /// Change the parallelism per vertex.
     Require,
-    /// All are to have the same.
+    /// Set one parallelism for all vertices.
     Rescale,
     RescaleStatus(OperationId),
 }
 
-/// What of a vertex.
+/// A vertex's sub-resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum VertexPart {
     Detail,
@@ -109,7 +109,7 @@ pub(super) enum VertexPart {
     Backpressure,
     Watermarks,
     Metrics,
-    /// Flott's own: what its subtasks do.
+    /// Flott extension: subtask figures.
     Figures,
     OperatorMetrics,
     Accumulators,
@@ -127,7 +127,7 @@ pub(super) enum VertexPart {
     SubtaskMetrics(u32),
 }
 
-/// What of a process.
+/// A process's sub-resources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ProcessPart {
     Detail,
@@ -136,15 +136,15 @@ pub(super) enum ProcessPart {
     Metrics,
     ThreadDump,
     Logs,
-    /// A log file by name; nothing: the main one.
+    /// A log file by name; `None` for the main one.
     Log(Option<String>),
     Stdout,
 }
 
-/// Reads method and segments. A method that a path does not know is not found, as in Flink.
+/// Resolves method and segments to a route. An unsupported method yields 404, as in Flink.
 pub(super) fn route(method: &Method, segments: &[String]) -> Result<Route, ApiError> {
     let parts: Vec<&str> = segments.iter().map(String::as_str).collect();
-    // A client that wants the head only gets what GET would answer.
+    // HEAD is routed like GET.
     let asked = if *method == Method::HEAD { "GET" } else { method.as_str() };
     if let Some(route) = find(asked, &parts) {
         return route;
@@ -153,7 +153,7 @@ pub(super) fn route(method: &Method, segments: &[String]) -> Result<Route, ApiEr
     let known = others.into_iter().filter(|other| matches!(find(other, &parts), Some(Ok(_))));
     let known: Vec<&str> = known.collect();
     Err(ApiError::not_found(match (asked, known.as_slice()) {
-        // As Flink, which looks for a page of its dashboard then.
+        // As in Flink, which falls back to looking for a dashboard file.
         ("GET", []) => format!("Unable to load requested file /{}.", parts.join("/")),
         (_, []) => format!("Not found: /{}", parts.join("/")),
         (_, known) => format!("Not found: /{} answers {} only", parts.join("/"), known.join(" and ")),
@@ -169,7 +169,7 @@ fn unresolved(parameter: &str, text: &str) -> ApiError {
     ApiError::parameters(format!("Cannot resolve path parameter ({parameter}) from value \"{text}\"."))
 }
 
-/// The id of a job.
+/// Parses a job id.
 pub(super) fn job_id(text: &str) -> Result<JobId, ApiError> {
     hex(text).map(JobId).ok_or_else(|| unresolved("jobid", text))
 }
@@ -178,7 +178,7 @@ pub(super) fn vertex_id(text: &str) -> Result<VertexId, ApiError> {
     hex(text).map(VertexId).ok_or_else(|| unresolved("vertexid", text))
 }
 
-/// The number of a request.
+/// Parses a trigger id.
 pub(super) fn operation_id(text: &str) -> Result<OperationId, ApiError> {
     hex(text).map(OperationId).ok_or_else(|| unresolved("triggerid", text))
 }

@@ -1,4 +1,4 @@
-//! Samples the numbers of running jobs once a second, while this coordinator leads; a follower copies the leader's.
+//! The leader samples the metrics of running jobs once a second; a follower copies the leader's samples.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::journal::Role;
 use crate::machine::{ClusterState, JobState};
 use crate::trends::Recent;
 
-/// Between two requests of a follower, and the deadline of each.
+/// A follower's poll interval, and the timeout of each poll.
 const COPY_SECONDS: u64 = 2;
 
-/// Goes on for as long as the server runs.
+/// Runs until the server stops.
 pub(super) async fn run(api: Data<Api>) {
     let mut seconds = interval(Duration::from_secs(1));
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -55,7 +55,7 @@ async fn copy(api: &Api, leader: &str) -> Option<()> {
     Some(())
 }
 
-/// None, if the coordinator is ending.
+/// Empty if the coordinator is stopping.
 async fn running(api: &Api) -> Vec<(JobId, Arc<JobGraph>)> {
     let running = |state: &ClusterState| {
         let running = state.jobs().filter(|job| job.state() == JobState::Running);

@@ -1,4 +1,4 @@
-//! The threads that answer requests, the port, and their end.
+//! The server's threads, port and shutdown.
 
 use std::net::{SocketAddr, TcpListener};
 use std::thread;
@@ -29,10 +29,10 @@ const CONNECTIONS_MAX: usize = 1_024;
 /// Deadline for the head of a request.
 const HEAD_DEADLINE: Duration = Duration::from_secs(10);
 
-/// How long requests in course may take when the server ends, seconds.
+/// Grace period for in-flight requests on shutdown.
 const SHUTDOWN_SECS: u64 = 2;
 
-/// Threads that read files for one that answers requests.
+/// File-reading threads per request thread.
 const BLOCKING_THREADS_MAX: usize = 4;
 
 /// The server of the REST API.
@@ -40,7 +40,7 @@ const BLOCKING_THREADS_MAX: usize = 4;
 pub struct Server;
 
 impl Server {
-    /// Opens the port and answers requests from now on, on threads of its own.
+    /// Opens the port and serves requests on dedicated threads.
     pub fn start(options: Options, services: Services) -> Result<ServerHandle, StartError> {
         let listener = bind(&options)?;
         let address = listener.local_addr().map_err(StartError::Thread)?;
@@ -138,7 +138,7 @@ fn bind(options: &Options) -> Result<TcpListener, StartError> {
     Err(StartError::Bind { address: options.bind_address.clone(), ports: ports.join(", "), source: last })
 }
 
-/// A running server. It ends when this is dropped.
+/// A running server, which stops when this is dropped.
 #[derive(Debug)]
 pub struct ServerHandle {
     address: SocketAddr,
@@ -147,12 +147,12 @@ pub struct ServerHandle {
 }
 
 impl ServerHandle {
-    /// Where it listens.
+    /// The listen address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Ends the server: requests in course get a moment. Returns when the port is closed.
+    /// Stops the server after a short grace period for in-flight requests. Returns when the port is closed.
     pub async fn stop(mut self) {
         let (ended, end) = oneshot::channel();
         drop(self.server.stop(true));
@@ -169,7 +169,7 @@ impl ServerHandle {
 
 impl Drop for ServerHandle {
     fn drop(&mut self) {
-        // The command is sent when the future is made; nobody waits for the end.
+        // Creating the future sends the command; shutdown is not awaited.
         drop(self.server.stop(false));
     }
 }

@@ -1,4 +1,4 @@
-//! What the REST API reads from and talks to.
+//! The REST API's dependencies.
 
 use std::sync::Arc;
 
@@ -7,27 +7,27 @@ use crate::live::{AskWorkers, ReadStats};
 use crate::programs::Programs;
 use crate::service::Handle;
 
-/// What a [`super::Server`] reads from and talks to. Cheap to clone.
+/// The dependencies of a [`super::Server`]. Cheap to clone.
 #[derive(Clone)]
 pub struct Services {
-    /// The service of jobs.
+    /// The job service.
     pub handle: Handle,
-    /// Statistics that came with heartbeats.
+    /// Statistics from heartbeats.
     pub stats: Arc<dyn ReadStats>,
-    /// The way to ask workers.
+    /// Sends requests to workers.
     pub workers: Arc<dyn AskWorkers>,
-    /// The store of programs; nothing: the cluster keeps none.
+    /// The program store, if the cluster has one.
     pub programs: Option<Programs>,
-    /// The group of coordinators; nothing: there is none to look at.
+    /// The coordinator group, if any.
     pub group: Option<Group>,
     /// Ends the cluster's processes, for `DELETE /cluster`.
     pub stop_cluster: Arc<dyn Fn() + Send + Sync>,
-    /// How many callers the control port has turned away, for metrics.
+    /// Number of callers that the control port rejected, for metrics.
     pub callers_refused: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
 impl Services {
-    /// Without a store of programs and a control port, and with an end of the cluster that is nobody's business.
+    /// Creates services without a program store or control port, and with a no-op `stop_cluster`.
     pub fn new(handle: Handle, stats: Arc<dyn ReadStats>, workers: Arc<dyn AskWorkers>) -> Self {
         Services {
             handle,

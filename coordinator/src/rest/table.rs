@@ -1,6 +1,6 @@
-//! Every path of the API, in one table: requests find their routes in it, and `/openapi.json` is made of it.
+//! The table of all API paths, used for routing and to generate `/openapi.json`.
 //!
-//! The first entry that fits a path counts, so `/jobs/overview` stands in front of `/jobs/:jobid`.
+//! The first matching entry wins, so `/jobs/overview` precedes `/jobs/:jobid`.
 
 use super::entry::{Entry, absent, delete, get, patch, post, put, text};
 use super::route::{JobPart, ProcessPart, Route, SnapshotPart, VertexPart};
@@ -16,10 +16,10 @@ const OPERATOR_COORDINATOR: &str =
 const APPLICATION_RUN: &str =
     "POST to /jars/:jarid/run instead: a worker runs the program, and its job is the application.";
 
-/// What a program is run with, as parameters of the address.
+/// Query parameters for running a program.
 const RUN: &[&str] = &["programArg", "entry-class", "parallelism", "savepointPath", "allowNonRestoredState"];
 
-/// What a program is run with, as a body.
+/// Body fields for running a program.
 const RUN_BODY: &[&str] = &[
     "entryClass",
     "programArgsList",
@@ -30,7 +30,7 @@ const RUN_BODY: &[&str] = &[
     "flinkConfiguration",
 ];
 
-/// The table.
+/// The route table.
 pub(super) const ENTRIES: &[Entry] = &[
     // The cluster.
     get("/overview", |_| Ok(Route::Overview), "Workers, slots and jobs, counted"),
@@ -294,7 +294,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     text("/taskmanagers/:taskmanagerid/log", |it| it.worker(ProcessPart::Log(None)), "Its main log"),
     text("/taskmanagers/:taskmanagerid/log/:filename", |it| it.worker(it.log()), "A log file"),
     text("/taskmanagers/:taskmanagerid/stdout", |it| it.worker(ProcessPart::Stdout), "What it prints"),
-    // The coordinator that leads.
+    // The leader.
     get(
         "/jobmanager/config",
         |_| Ok(Route::Coordinator(ProcessPart::Config)),
@@ -320,7 +320,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     absent("GET", "/jobmanager/profiler", PROFILER),
     absent("POST", "/jobmanager/profiler", PROFILER),
     absent("GET", "/jobmanager/profiler/:filename", PROFILER),
-    // Programs, in the place of jars.
+    // Programs, the equivalent of jars.
     get("/jars", |_| Ok(Route::Programs), "Uploaded programs"),
     post(
         "/jars/upload",
@@ -345,7 +345,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     post("/jars/:jarid/plan", |it| Ok(Route::PlanProgram(it.program()?)), "The same")
         .asks(RUN)
         .takes(RUN_BODY),
-    // Savepoints that nobody needs.
+    // Savepoint disposal.
     post("/savepoint-disposal", |_| Ok(Route::Dispose), "Deletes a savepoint")
         .takes(&["savepoint-path", "triggerId"]),
     get("/savepoint-disposal/:triggerid", |it| Ok(Route::Disposal(it.operation()?)), "What came of that"),

@@ -1,4 +1,4 @@
-//! What a caller may call: hello, and once it is let in, what belongs to members of the cluster.
+//! The RPC interfaces: hello and, once the caller is admitted, the calls for cluster members.
 
 use std::rc::Rc;
 
@@ -15,7 +15,7 @@ use super::connection::Caller;
 use super::server::Server;
 use super::session::{Admission, Application, admit};
 
-/// Most bytes of a program in one answer.
+/// Maximum program bytes per response.
 const PROGRAM_PART_BYTES_MAX: u32 = 4 << 20;
 
 /// The object that everyone who reaches the port may call.
@@ -89,7 +89,7 @@ impl cluster::Server for Member {
         if self.caller.registered.replace(true) {
             return Err(capnp::Error::failed("this connection has a worker already".into()));
         }
-        // Runs on when the caller hangs up, so that what was begun is taken back.
+        // Keeps running if the caller disconnects, so that partial work is rolled back.
         let admission = spawn_local(admit(self.server.clone(), self.caller.clone(), application)).await;
         let admission = match admission {
             Ok(Ok(admission)) => admission,
@@ -154,7 +154,8 @@ impl cluster::Server for Member {
         let part = match spawn_blocking(read.clone()).await.map_err(broken)? {
             Some(part) => part,
             None => {
-                // It came while this coordinator was away. The fetch goes on when the worker does not wait.
+                // The program was stored while this coordinator was offline. The fetch continues if the
+                // worker stops waiting.
                 let _ = spawn_local(self.server.programs.fetch(digest)).await;
                 let programs = self.server.programs.clone();
                 let read = move || programs.read(digest, offset, length_max);
@@ -169,7 +170,7 @@ impl cluster::Server for Member {
     }
 }
 
-/// An error as it goes back to the caller.
+/// Converts an error for the remote caller.
 pub(super) fn failed(error: Error) -> capnp::Error {
     capnp::Error::failed(error.to_string())
 }

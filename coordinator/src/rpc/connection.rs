@@ -1,4 +1,4 @@
-//! One caller, from its first byte to the end of its connection.
+//! The lifecycle of one caller's connection.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -20,18 +20,18 @@ use super::cluster::Bootstrap;
 use super::guard::Guarded;
 use super::server::Server;
 
-/// Words of the largest message that a member of the cluster may send: 8 Mi words are 64 MiB.
+/// Maximum message size for a cluster member: 8 Mi words are 64 MiB.
 const MESSAGE_WORDS_MAX: usize = 8 << 20;
 
-/// How long a caller that was turned away may take to read why.
+/// How long a rejected caller has to read the reason.
 const PARTING_MS: u64 = 1_000;
 
-/// What is known of a caller.
+/// Per-connection state.
 pub(super) struct Caller {
     pub peer: SocketAddr,
     /// Whether its hello was accepted.
     pub admitted: Rc<Cell<bool>>,
-    /// Whether it does not speak TLS where it should: it is told so in its own language, and nothing else.
+    /// Whether the caller uses plaintext where TLS is required. It gets only a plaintext error.
     pub is_plain: Cell<bool>,
     /// Whether it has registered a worker, which it may do once.
     pub registered: Cell<bool>,
@@ -41,9 +41,9 @@ pub(super) struct Caller {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
     Open,
-    /// To be closed once it has read its answer.
+    /// Close once the caller has read its response.
     Parting,
-    /// To be closed at once.
+    /// Close immediately.
     Closing,
     Ended,
 }
@@ -59,7 +59,7 @@ impl Caller {
         }
     }
 
-    /// Closes the connection once the caller has read the answer to its call, or had time to.
+    /// Closes the connection once the caller has read its response, or had time to.
     pub(super) fn part(&self) {
         self.advance(State::Parting);
     }
@@ -69,7 +69,7 @@ impl Caller {
         self.advance(State::Closing);
     }
 
-    /// Whether the connection is no more.
+    /// Whether the connection has closed.
     pub(super) fn has_ended(&self) -> bool {
         *self.state.borrow() == State::Ended
     }
@@ -93,7 +93,7 @@ impl Caller {
     }
 }
 
-/// Serves a caller until it hangs up or is turned away.
+/// Serves a caller until it disconnects or is rejected.
 pub(super) async fn serve(server: Rc<Server>, stream: TcpStream, caller: Rc<Caller>) {
     let reason = match open(&server, stream, &caller).await {
         Ok(stream) => converse(&server, stream, &caller).await,

@@ -1,7 +1,8 @@
-//! What a caller may send before it has been let in.
+//! Limits on what a caller may send before it is admitted.
 //!
-//! The library makes room for a message as large as its header says, and keeps every call until it is answered. Both is right for
-//! members of the cluster and too much for a stranger, so until the hello is accepted this looks at the bytes first.
+//! The RPC library allocates as much as a message header declares, and keeps every call until it is answered.
+//! That suits cluster members but not unauthenticated callers, so incoming bytes are checked until the hello
+//! is accepted.
 
 use std::cell::Cell;
 use std::io;
@@ -11,19 +12,18 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, ReadBuf};
 
-/// Bytes of one message.
 const MESSAGE_BYTES_MAX: u64 = 8 << 10;
 
-/// Bytes altogether.
+/// Limit across all messages.
 const BYTES_MAX: u64 = 64 << 10;
 
-/// What a TLS connection begins with, as a number of segments: a handshake, of version 3.
+/// The start of a TLS connection (handshake, version 3), read as a segment count.
 const TLS: u16 = 0x0316;
 
-/// Segments of one message.
+/// Maximum segments per message.
 const SEGMENTS_MAX: u32 = 64;
 
-/// Reads for a caller that is a stranger until `admitted` is set.
+/// A reader that enforces the limits until `admitted` is set.
 pub(super) struct Guarded<R> {
     inner: R,
     admitted: Rc<Cell<bool>>,
@@ -52,12 +52,12 @@ impl<R: AsyncRead + Unpin> AsyncRead for Guarded<R> {
     }
 }
 
-/// Follows the framing of Cap'n Proto's messages: number of segments less one, the length of each in words, padding to a whole
+/// Tracks Cap'n Proto framing: segment count minus one, each segment's length in words, padding to a whole
 /// word, then the segments.
 #[derive(Debug, Default)]
 struct Frames {
     part: Part,
-    /// Bytes of the number that is being read, and how many of them there are.
+    /// The partly read number, and how many of its bytes have arrived.
     number: [u8; 4],
     number_length: usize,
     bytes: u64,
@@ -68,9 +68,9 @@ enum Part {
     /// The number of segments is next.
     #[default]
     Count,
-    /// So many lengths are next, of which the last may be padding.
+    /// `left` lengths follow, of which the last may be padding.
     Lengths { left: u32, padded: bool, words: u64 },
-    /// So many bytes of segments are left.
+    /// Segment bytes remaining.
     Segments { bytes: u64 },
 }
 
@@ -173,7 +173,7 @@ mod tests {
         assert!(Frames::default().watch(&header(500, 1)).is_err());
         assert!(Frames::default().watch(b"GET / HTTP/1.1\r\n\r\n").is_err());
         assert!(Frames::default().watch(&[0xff; 64]).is_err());
-        // Many small segments are as large as one.
+        // Small segments add up toward the limit.
         let mut frames = Frames::default();
         let mut many = 7_u32.to_le_bytes().to_vec();
         many.extend([1_000_u32.to_le_bytes(); 8].concat());

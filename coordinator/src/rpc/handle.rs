@@ -1,4 +1,4 @@
-//! What the rest of the process says to the control port, and asks workers through it.
+//! The handle through which the process controls the control port and queries workers.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::server::{Server, not_connected};
 use super::stats::LiveStats;
 use crate::live::AskWorkers;
 
-/// Talks to the control port. Cheap to clone; when all clones are gone, the port is closed.
+/// A handle to the control port. Cheap to clone; dropping the last clone closes the port.
 #[derive(Clone, Debug)]
 pub struct RpcHandle {
     pub(super) address: SocketAddr,
@@ -40,24 +40,24 @@ impl RpcHandle {
         self.address
     }
 
-    /// The numbers that come with heartbeats.
+    /// Statistics from heartbeats.
     pub fn stats(&self) -> LiveStats {
         self.stats.clone()
     }
 
-    /// How many callers were turned away.
+    /// Number of rejected callers.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
 
-    /// Closes the port and all connections. Workers keep what they run and look for a coordinator.
+    /// Closes the port and all connections. Workers keep their tasks running and look for a coordinator.
     pub fn stop(&self) {
         self.stop.send_replace(true);
     }
 
     /// Waits until the port is closed.
     pub async fn ended(&self) {
-        // Nothing is ever sent; the other end goes with the thread.
+        // Nothing is ever sent; the sender is dropped with the thread.
         let _ = self.ended.clone().changed().await;
     }
 
@@ -127,7 +127,7 @@ impl AskWorkers for RpcHandle {
     }
 }
 
-/// A question to a worker.
+/// A request to a worker.
 pub(super) struct Ask {
     worker: WorkerId,
     question: Question,
@@ -156,7 +156,8 @@ enum Question {
 }
 
 impl Ask {
-    /// Asks the worker and answers, on the thread of the port. The call is given up when nobody waits for it any more.
+    /// Calls the worker and replies, on the port's thread. The call is cancelled if the requester stops
+    /// waiting.
     pub(super) async fn answer(self, server: &Server) {
         let session = server.sessions.borrow().get(&self.worker).cloned();
         let client = session.map(|session| session.client.clone()).ok_or_else(|| not_connected(self.worker));
@@ -237,7 +238,7 @@ async fn run_program(
     }
 }
 
-/// An error of a call as one of this process: what the worker said, without the words that the library puts in front.
+/// Converts an RPC error to a local one: the worker's message without the library's prefix.
 fn call_failed(error: capnp::Error) -> Error {
     let said = if error.extra.is_empty() { error.to_string() } else { error.extra };
     let said = said.strip_prefix("remote exception: ").map(str::to_string).unwrap_or(said);

@@ -1,4 +1,4 @@
-//! The way of orders to the workers that are registered at the control port.
+//! Delivers orders to the workers registered at the control port.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,11 +10,12 @@ use tokio::sync::{mpsc, watch};
 
 use crate::link::{LinkError, WorkerLink, is_behind};
 
-/// The link to workers in other processes: a bounded queue for each, which its session empties. Clones share the queues.
+/// The link to remote workers: one bounded queue each, drained by the worker's session. Clones share the
+/// queues.
 ///
-/// An order to a worker that is not connected is dropped: either its loss is on its way to the service, or it has not returned
-/// to a new leader yet. Then it says what it runs when it does, and what it missed is settled by that; if it does not, the service
-/// gives it up.
+/// Orders to a disconnected worker are dropped: either its loss is about to reach the service, or it has not
+/// yet reconnected to a new leader. On reconnecting it lists its tasks, which reconciles missed orders;
+/// otherwise the service declares it lost.
 #[derive(Clone, Debug, Default)]
 pub struct RpcLink {
     queues: Arc<Mutex<Queues>>,
@@ -22,10 +23,10 @@ pub struct RpcLink {
 
 #[derive(Debug, Default)]
 struct Queues {
-    /// Of this coordinator, while it leads.
+    /// This coordinator's term, while it leads.
     term: Option<u64>,
     of: BTreeMap<WorkerId, Queue>,
-    /// Counts the sessions, so that the end of an old one does no harm to a new one of the same worker.
+    /// Numbers the sessions, so that closing an old one cannot affect the same worker's new one.
     last_session: u64,
 }
 
@@ -33,31 +34,31 @@ struct Queues {
 struct Queue {
     session: u64,
     orders: mpsc::Sender<Order>,
-    /// Its return has not been applied: orders of before are void, since it has said already what it runs.
+    /// The worker's return is not yet applied. Earlier orders are void, since it has already listed its
+    /// tasks.
     returning: bool,
-    /// Dropped with the queue, which the session hears also while it waits for the worker to take an order.
+    /// Dropped with the queue, which wakes the session even while it waits for the worker to accept an order.
     _connected: watch::Sender<()>,
 }
 
 /// A worker's end of the link.
 #[derive(Debug)]
 pub(super) struct Attached {
-    /// Tells this session from others of the same worker.
+    /// Distinguishes sessions of the same worker.
     pub session: u64,
-    /// The orders.
     pub orders: mpsc::Receiver<Order>,
     connected: watch::Receiver<()>,
 }
 
 impl Attached {
-    /// Waits until the service has given the worker up, this coordinator leads no longer, or the worker has come by another
-    /// connection.
+    /// Waits until the service declares the worker lost, this coordinator loses leadership, or the worker
+    /// reconnects.
     pub(super) async fn disconnected(connected: &mut watch::Receiver<()>) {
         // Nothing is ever sent.
         let _ = connected.changed().await;
     }
 
-    /// The orders, and what [`Attached::disconnected`] wants.
+    /// The orders, and the argument for [`Attached::disconnected`].
     pub(super) fn split(self) -> (mpsc::Receiver<Order>, watch::Receiver<()>) {
         (self.orders, self.connected)
     }
@@ -69,8 +70,8 @@ impl RpcLink {
         Self::default()
     }
 
-    /// Connects a worker, before its registration or its return is committed. Nothing if this coordinator does not lead in that
-    /// term.
+    /// Connects a worker before its registration or return is committed. `None` if this coordinator does not
+    /// lead in that term.
     pub(super) fn attach(
         &self,
         worker: WorkerId,
@@ -90,7 +91,8 @@ impl RpcLink {
         Some(Attached { session, orders, connected })
     }
 
-    /// Disconnects a worker, unless it has come by another connection since. True: it was connected by this one.
+    /// Disconnects a worker unless it has reconnected since. Returns whether this session was the current
+    /// one.
     pub(super) fn detach(&self, worker: WorkerId, session: u64) -> bool {
         let mut queues = self.lock();
         match queues.of.get(&worker) {
@@ -105,7 +107,7 @@ impl RpcLink {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queues> {
-        // The queues are whole at every moment, also where a holder of the lock panicked.
+        // The queues are always consistent, even if a lock holder panicked.
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,14 +1,15 @@
 //! The control port: where workers and other coordinators call this coordinator.
 //!
-//! * [`start`] binds the port and serves it on a thread of its own, with [`Options`]; [`RpcHandle`] stops it and asks workers
-//! * [`RpcLink`]: the way of the service's orders to the workers that are registered here
-//! * [`LiveStats`]: the numbers that come with heartbeats
-//! * [`ReadProgram`]: where parts of stored programs come from
-//! * inside: `connection` is one caller until it hangs up, `guard` what it may send before it is let in, `cluster` what it may
-//!   call, `session` a registered worker, `refusals` who was turned away
+//! * [`start`] binds the port and serves it on its own thread, with [`Options`]; [`RpcHandle`] stops it and
+//!   queries workers
+//! * [`RpcLink`]: delivers the service's orders to registered workers
+//! * [`LiveStats`]: statistics from heartbeats
+//! * [`ReadProgram`]: reads parts of stored programs
+//! * internal: `connection` (one caller), `guard` (limits before admission), `cluster` (the RPC interfaces),
+//!   `session` (a registered worker), `refusals` (rejected callers)
 //!
-//! Who may call it: the process of a coordinator, which puts service and port together. What must never happen here: a decision
-//! about a job, a record of a job, a call that nothing ends.
+//! Caller: the coordinator process, which wires service and port together. Not allowed here: decisions about
+//! jobs, job records, calls that can hang forever.
 
 mod cluster;
 mod connection;

@@ -1,19 +1,19 @@
-//! Who was turned away at the port: counted, and put in the log once.
+//! Callers rejected at the port: counted, and logged once.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// Peers that are remembered; whoever tries from more addresses than that appears in the log again.
+/// Maximum peers remembered; beyond that, a peer may be logged again.
 const PEERS_MAX: usize = 1_024;
 
-/// Peers that were turned away, with the reason that the log holds already.
+/// Rejected peers, with the reason already logged.
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
     said: BTreeMap<IpAddr, String>,
 }
 
 impl Refusals {
-    /// Notes a refusal. True: it is news.
+    /// Records a refusal; returns whether it is new.
     pub(super) fn note(&mut self, peer: IpAddr, reason: &str) -> bool {
         if self.said.get(&peer).is_some_and(|said| said == reason) {
             return false;

@@ -31,46 +31,46 @@ use super::session::Session;
 use super::stats::LiveStats;
 use crate::service::Handle;
 
-/// Questions to workers that are under way or wait at the same time.
+/// Maximum in-flight or queued requests to workers.
 const ASKS_MAX: usize = 64;
 
-/// Pause after a connection that could not be accepted, for example because there are too many open files.
+/// Pause after a failed accept, for example with too many open files.
 const ACCEPT_PAUSE_MS: u64 = 100;
 
 /// Settings of the control port.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Host to bind to. One that is not of the loopback is refused without a token.
+    /// Host to bind to. A non-loopback host requires a token.
     pub bind_host: String,
-    /// Ports of which the first free one is taken; 0 takes any.
+    /// The first free port is used; 0 means any.
     pub ports: Vec<u16>,
     /// The secret of the cluster.
     pub token: Token,
-    /// What connections are encrypted with; callers that do not speak TLS are refused then.
+    /// TLS settings. If set, plaintext callers are refused.
     pub tls: Option<Tls>,
     /// Time between two heartbeats of a worker.
     pub heartbeat_interval_ms: u64,
-    /// Silence after which a worker is given up.
+    /// Silence after which a worker is declared lost.
     pub heartbeat_timeout_ms: u64,
-    /// Orders that a worker may leave unread before it is given up. No checkpoint begins on one that leaves a sixteenth of them
-    /// unread, so that checkpoints cost no worker its place.
+    /// Unread orders at which a worker is declared lost. No checkpoint starts on a worker with a sixteenth of
+    /// this unread, so that checkpoints never get a worker dropped.
     pub orders_capacity: usize,
-    /// How long a caller may take to say hello.
+    /// How long a caller may take to send its hello.
     pub hello_timeout_ms: u64,
-    /// Connections at the same time; further callers are turned away.
+    /// Maximum concurrent connections; further callers are rejected.
     pub connections_max: usize,
-    /// Deadline of a question to a worker.
+    /// Timeout for a request to a worker.
     pub ask_timeout_ms: u64,
-    /// Deadline of a program that a worker runs on request.
+    /// Timeout for a program that a worker runs on request.
     pub program_timeout_ms: u64,
-    /// The coordinators of the group, of which workers are told; nothing: they know.
+    /// The group members to advertise to workers; `None` if workers already know them.
     pub coordinators: Option<watch::Receiver<BTreeMap<u64, String>>>,
-    /// Milliseconds since 1970, for the time stamps of statistics.
+    /// Milliseconds since 1970, for timestamping statistics.
     pub now_ms: fn() -> u64,
 }
 
 impl Default for Options {
-    /// Flink's heartbeats; any port of the loopback.
+    /// Flink's heartbeat defaults; any loopback port.
     fn default() -> Self {
         Options {
             bind_host: "127.0.0.1".into(),
@@ -93,7 +93,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// What `config` says. `token` is the one that it names.
+    /// Reads the options from `config`. `token` is the token that it names.
     pub fn from_configuration(config: &Configuration, token: Token) -> Result<Self> {
         let interval = config.get(&options::HEARTBEAT_INTERVAL)?;
         let timeout = config.get(&options::HEARTBEAT_TIMEOUT)?;
@@ -123,23 +123,23 @@ pub trait ReadProgram: Send + Sync {
     /// Whether the program is stored here. May block.
     fn is_here(&self, digest: ProgramDigest) -> bool;
 
-    /// Gets a program that is not here from the other coordinators, if they have it.
+    /// Fetches a missing program from the other coordinators, if they have it.
     fn fetch(&self, digest: ProgramDigest) -> BoxFuture<'static, ()>;
 }
 
-/// What the control port gives access to.
+/// The components that the control port exposes.
 pub struct Parts {
     /// The service.
     pub handle: Handle,
-    /// The link that the service sends its orders by.
+    /// The link over which the service sends orders.
     pub link: RpcLink,
-    /// The stored programs.
     pub programs: Arc<dyn ReadProgram>,
-    /// Makes the object that other coordinators call, on the thread of the port. Nothing: this coordinator is alone.
+    /// Creates the object that other coordinators call, on the port's thread. `None` for a standalone
+    /// coordinator.
     pub peer: Option<Box<dyn FnOnce() -> raft_peer::Client + Send>>,
 }
 
-/// What the connections share, on the thread of the port.
+/// State shared by the connections, on the port's thread.
 pub(super) struct Server {
     pub options: Options,
     pub handle: Handle,
@@ -154,7 +154,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Notes that a caller is turned away.
+    /// Records a rejected caller.
     pub(super) fn refuse(&self, caller: &Caller, reason: &str) {
         self.refused.fetch_add(1, Ordering::Relaxed);
         if self.refusals.borrow_mut().note(caller.peer.ip(), reason) {
@@ -163,7 +163,8 @@ impl Server {
     }
 }
 
-/// Binds the control port and serves it on a thread of its own, until the handle says stop or its last clone is gone.
+/// Binds the control port and serves it on its own thread, until the handle stops it or its last clone is
+/// dropped.
 pub fn start(options: Options, parts: Parts) -> Result<RpcHandle> {
     check_binding(options::COORDINATOR_BIND_HOST.key(), &options.bind_host, &options.token)?;
     let listener = bind(&options)?;
@@ -212,7 +213,7 @@ pub fn start(options: Options, parts: Parts) -> Result<RpcHandle> {
             }
         };
         LocalSet::new().block_on(&runtime, serve);
-        // A program that is being read must not hold up the end.
+        // A program read must not delay shutdown.
         runtime.shutdown_background();
         drop(ending);
     };
@@ -261,7 +262,7 @@ async fn accept(
             // An error means that all handles are gone.
             _ = stopped.wait_for(|stop| *stop) => return,
             Some(ask) = questions.recv(), if answers.available_permits() > 0 => {
-                // There is room: only this loop takes it.
+                // A permit is available: only this loop acquires them.
                 let room = answers.clone().try_acquire_owned().ok();
                 let server = server.clone();
                 spawn_local(async move {
@@ -291,7 +292,7 @@ async fn accept(
                     sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
                 }
             },
-            // A free place for an answer wakes nobody; look for it before long.
+            // A released permit does not wake this loop, so poll for it.
             () = sleep(Duration::from_millis(ACCEPT_PAUSE_MS)), if answers.available_permits() == 0 => {}
         }
     }

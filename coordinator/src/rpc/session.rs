@@ -1,4 +1,4 @@
-//! A registered worker: its registration, the orders to it, its heartbeats and reports.
+//! A worker's session: registration, orders, heartbeats and reports.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -25,16 +25,16 @@ use crate::journal::{LeaderAddresses, Role};
 use crate::machine::ClusterState;
 use crate::service::CoordinatorError;
 
-/// How often a new worker is offered another id when two leaders have given the same one.
+/// How many ids a new worker is offered when two leaders have assigned the same one.
 const REGISTRATIONS_MAX: usize = 3;
 
-/// Pause before something is tried again for which the service had no time.
+/// Pause before a retry when the service is busy.
 const RETRY_PAUSE_MS: u64 = 50;
 
-/// How long after the deadline of its silence a worker may still be heard.
+/// Grace period after the heartbeat timeout.
 const LAST_CHANCE: Duration = Duration::from_secs(1);
 
-/// What a worker applies with.
+/// A worker's registration request.
 pub(super) struct Application {
     pub profile: WorkerProfile,
     pub previous: Option<WorkerId>,
@@ -42,7 +42,7 @@ pub(super) struct Application {
     pub client: worker::Client,
 }
 
-/// What comes of it.
+/// The result of a registration request.
 pub(super) enum Admission {
     Accepted { worker: WorkerId, term: u64, session: worker_session::Client },
     NotLeader(String),
@@ -55,16 +55,16 @@ pub(super) struct Session {
     worker: WorkerId,
     number: u64,
     term: u64,
-    /// The worker itself.
+    /// The RPC client for the worker.
     pub client: worker::Client,
-    /// When it was heard of last.
+    /// When the worker was last heard from.
     heard: Cell<Instant>,
     over: Cell<bool>,
-    /// Of a worker that is leaving; `None` while a step of draining it is under way.
+    /// Whether a leaving worker is drained; `None` while a drain step is in progress.
     drained: Cell<Option<bool>>,
 }
 
-/// Registers a worker, or takes it back under the id it had.
+/// Registers a worker, or readmits it under its previous id.
 pub(super) async fn admit(
     server: Rc<Server>,
     caller: Rc<Caller>,
@@ -75,7 +75,7 @@ pub(super) async fn admit(
         Role::Follower { leader } => return Ok(Admission::NotLeader(control_address(leader))),
     };
     let Application { profile, previous, tasks, client } = application;
-    // An id is given back to the worker that had it alone: a coordinator that has lost its memory gives the same ones again.
+    // Only the worker that held an id gets it back: a coordinator that lost its state reuses ids.
     let previous = match previous {
         Some(worker) if !had_id(&server, worker, &profile.name).await? => None,
         previous => previous,
@@ -86,10 +86,11 @@ pub(super) async fn admit(
         };
         match server.handle.worker_returned(worker, tasks).await {
             Ok(()) => return Ok(open(server, caller, worker, term, client, attached)),
-            // The cluster has given it up: it is as good as new.
+            // The worker was declared lost, so it registers as new.
             Err(CoordinatorError::RefusedWorker { .. }) => drop(server.link.detach(worker, attached.session)),
             Err(error) => {
-                // Its former session has ended without a word, and its return may be committed: somebody has to watch it.
+                // The old session ended silently and the return may be committed, so the worker must stay
+                // monitored.
                 if server.link.detach(worker, attached.session) {
                     expect(&server, worker, term).await;
                 }
@@ -113,7 +114,7 @@ pub(super) async fn admit(
                 refusal = reason;
             }
             Err(error) => {
-                // It may have been committed: nobody is there under this id.
+                // The registration may have been committed, with no worker behind this id.
                 if server.link.detach(worker, attached.session) {
                     give_up(&server, worker, term).await;
                 }
@@ -124,7 +125,7 @@ pub(super) async fn admit(
     Ok(Admission::Refused(refusal))
 }
 
-/// Whether the cluster knows a worker of this id, and by this name.
+/// Whether the cluster knows a worker with this id and name.
 async fn had_id(server: &Server, worker: WorkerId, name: &str) -> Result<bool, CoordinatorError> {
     let name = name.to_string();
     let question = move |state: &ClusterState| {
@@ -172,7 +173,7 @@ fn open(
     Admission::Accepted { worker, term, session: object }
 }
 
-/// Has the loss of a worker noted, for as long as this coordinator leads: who leads next finds out by itself.
+/// Reports a worker as lost, retrying while this coordinator leads. The next leader detects the loss itself.
 async fn give_up(server: &Server, worker: WorkerId, term: u64) {
     while server.link.term() == Some(term) {
         match server.handle.worker_lost(worker).await {
@@ -185,7 +186,7 @@ async fn give_up(server: &Server, worker: WorkerId, term: u64) {
     }
 }
 
-/// Has a worker that is not connected expected back, for as long as this coordinator leads.
+/// Makes the service await a disconnected worker's return, retrying while this coordinator leads.
 async fn expect(server: &Server, worker: WorkerId, term: u64) {
     while server.link.term() == Some(term) {
         match server.handle.expect_worker(worker).await {
@@ -197,12 +198,12 @@ async fn expect(server: &Server, worker: WorkerId, term: u64) {
 }
 
 impl Session {
-    /// Gives orders until the session is over, one after the other: the next one when the worker has taken the last.
+    /// Sends orders until the session ends, each after the worker has accepted the previous one.
     async fn run(self: Rc<Self>, caller: Rc<Caller>, attached: Attached) {
         let (mut orders, mut connected) = attached.split();
         let silence_max = Duration::from_millis(self.server.options.heartbeat_timeout_ms);
-        // Set when the worker was silent for too long: what it has said meanwhile may wait to be read, as after a pause of
-        // this process itself.
+        // Set on heartbeat timeout: the worker's messages may still be unread, e.g. after this process was
+        // paused.
         let mut last_chance: Option<Instant> = None;
         let lost = loop {
             tokio::select! {
@@ -237,7 +238,7 @@ impl Session {
     }
 
     async fn give(&self, order: Order, deadline: Duration) -> Result<(), String> {
-        // One that need not be taken: a worker of the version before does not know it.
+        // An optional order: workers of the previous version do not know it.
         let is_advice = matches!(order.message, ToWorker::Prepare(_));
         let mut request = self.client.order_request();
         order.write(request.get().init_order()).map_err(|error| error.to_string())?;
@@ -272,7 +273,7 @@ impl Session {
         }
     }
 
-    /// Leaves the table of sessions, unless a new one of the same worker has taken the place.
+    /// Removes this session from the table, unless a newer one of the same worker has replaced it.
     fn leave(&self) {
         let mut sessions = self.server.sessions.borrow_mut();
         if sessions.get(&self.worker).is_some_and(|current| current.number == self.number) {
@@ -281,7 +282,8 @@ impl Session {
         }
     }
 
-    /// Whether the worker may end. If not, takes the next step in the background: a heartbeat must not wait for the log.
+    /// Whether the worker may exit. If not, runs the next drain step in the background: a heartbeat must not
+    /// wait for the log.
     fn drain(self: &Rc<Self>) -> bool {
         if self.drained.get() == Some(false) {
             self.drained.set(None);
@@ -304,8 +306,8 @@ impl Session {
         Ok(())
     }
 
-    /// Returns when the service has taken the messages in, and committed those that are events. A service that is behind is waited
-    /// for; the worker has a deadline of its own.
+    /// Returns once the service has accepted the messages and committed those that are events. Waits for a
+    /// busy service; the worker has its own deadline.
     async fn deliver(&self, messages: Vec<ToCoordinator>) -> capnp::Result<()> {
         loop {
             match self.server.handle.worker_reports(messages.clone()).await {
@@ -334,7 +336,7 @@ impl worker_session::Server for Session {
         if let Some(coordinators) = &self.server.options.coordinators {
             let coordinators = coordinators.borrow();
             let host = |address: &str| address.rsplit_once(':').map_or("", |(host, _)| host).to_string();
-            // One that is alone may be known to others by another name than to itself.
+            // Others may know a standalone coordinator by a different name than it uses itself.
             if coordinators.len() > 1 || coordinators.values().any(|address| !is_loopback(&host(address))) {
                 let mut form = results.get().init_coordinators(coordinators.len() as u32);
                 for (index, address) in coordinators.values().enumerate() {

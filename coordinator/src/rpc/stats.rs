@@ -1,4 +1,4 @@
-//! The numbers that come with heartbeats, as long as they are of use.
+//! Statistics from heartbeats, kept while they are useful.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,11 +8,11 @@ use flott_schema::stats::{TaskStats, WorkerStats, WorkerUsage};
 
 use crate::live::{ReadStats, Sample, TaskSamples};
 
-/// Jobs whose numbers are kept; the one that was heard of longest ago goes first. Above the number of ended jobs that are
-/// remembered, with room for those that run.
+/// Maximum jobs with statistics; the least recently updated is evicted. Exceeds the number of retained ended
+/// jobs, to leave room for running ones.
 const JOBS_MAX: usize = 2_000;
 
-/// The latest numbers of workers and tasks, in memory. Clones share them.
+/// The latest worker and task statistics, in memory. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct LiveStats {
     tables: Arc<Mutex<Tables>>,
@@ -31,12 +31,12 @@ struct Job {
 }
 
 impl LiveStats {
-    /// No numbers.
+    /// Creates empty statistics.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// What a heartbeat brought.
+    /// Records the statistics of a heartbeat.
     pub(super) fn note(&self, worker: WorkerId, stats: WorkerStats, at_ms: u64) {
         let mut tables = self.lock();
         tables.workers.insert(worker, Sample { at_ms, value: stats.usage });
@@ -52,13 +52,13 @@ impl LiveStats {
         }
     }
 
-    /// A worker is gone. What is known of its tasks stays, since their jobs may have ended well.
+    /// Drops a worker's statistics. Those of its tasks stay, since their jobs may have finished.
     pub(super) fn forget(&self, worker: WorkerId) {
         self.lock().workers.remove(&worker);
     }
 
     fn lock(&self) -> MutexGuard<'_, Tables> {
-        // Whoever panicked with the lock left numbers that are whole one by one.
+        // Each entry is consistent, even if a lock holder panicked.
         self.tables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

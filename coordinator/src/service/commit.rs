@@ -1,4 +1,4 @@
-//! From a command to an applied event: what waits to be committed, what is being committed, and who is to be told.
+//! From a command to an applied event: pending events, the proposal in flight, and waiting callers.
 
 use std::collections::VecDeque;
 
@@ -12,19 +12,19 @@ use crate::journal::{Journal, Role};
 use crate::link::WorkerLink;
 use crate::machine::{ClusterState, Event, JobRecord, apply};
 
-/// Events in one proposal at most. More would make entries of the log that block those behind them.
+/// Maximum events per proposal. Larger log entries would block the following ones.
 const GROUP_EVENTS_MAX: usize = 4_096;
-/// Bytes at which a proposal is closed.
+/// Size at which a proposal is closed.
 const GROUP_BYTES_MAX: usize = 1 << 20;
-/// Bytes of one event at most: it has to reach the other members between two signs of life of the leader.
+/// Maximum event size: an event must reach the other members between two leader heartbeats.
 pub(crate) const EVENT_BYTES_MAX: usize = 4 << 20;
-/// Bytes of the events that may wait to be committed.
+/// Maximum total size of events waiting to be committed.
 const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
 
-/// Who waits for an event to be committed.
+/// Notifies a caller that waits for a commit.
 type Reply = oneshot::Sender<Result<(), CoordinatorError>>;
 
-/// Events on their way into the journal. One group is under way at a time; meanwhile the next one gathers.
+/// Group commit to the journal: one group is in flight while the next accumulates.
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     pending: VecDeque<Pending>,
@@ -41,7 +41,7 @@ struct Pending {
     reply: Option<Reply>,
 }
 
-/// A proposal, and who waits for which of its events.
+/// A proposal, and the callers waiting for its events.
 #[derive(Debug)]
 struct Group {
     proposal: u64,
@@ -49,7 +49,7 @@ struct Group {
 }
 
 impl Writes {
-    /// Everything that waited has lost its leader.
+    /// Fails all outstanding writes after leadership is lost.
     pub(super) fn abandon(&mut self, error: impl Fn() -> CoordinatorError) {
         let replies = self.under_way.take().into_iter().flat_map(|group| group.replies);
         let pending = self.pending.drain(..).filter_map(|pending| pending.reply);
@@ -59,7 +59,7 @@ impl Writes {
         }
     }
 
-    /// Whether nothing waits and nothing is under way.
+    /// Whether nothing is pending or in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.pending.is_empty() && self.under_way.is_none()
     }
@@ -69,7 +69,7 @@ impl Writes {
         self.pending.push_back(Pending { event, size_bytes, reply });
     }
 
-    /// How many of the events that wait go into the next group: at least one.
+    /// How many pending events go into the next group; at least one.
     fn group_len(&self) -> usize {
         let mut bytes = 0;
         let fits = |pending: &&Pending| {
@@ -79,7 +79,7 @@ impl Writes {
         self.pending.iter().take(GROUP_EVENTS_MAX).take_while(fits).count().max(1)
     }
 
-    /// The next group, unless one is under way or nothing waits.
+    /// The next group, unless one is in flight or nothing is pending.
     fn next_group(&mut self) -> Option<(u64, Vec<Event>)> {
         if self.under_way.is_some() || self.pending.is_empty() {
             return None;
@@ -97,7 +97,7 @@ impl Writes {
         Some((self.last_proposal, events))
     }
 
-    /// Ends the group under way, if it is the one meant, and gives who waits for it.
+    /// Ends the in-flight group if it matches `proposal`, and returns its waiters.
     fn end_group(&mut self, proposal: Option<u64>) -> Vec<(usize, Reply)> {
         match self.under_way.take_if(|group| Some(group.proposal) == proposal) {
             Some(group) => group.replies,
@@ -107,12 +107,12 @@ impl Writes {
 }
 
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
-    /// Has an event committed. Who asked is told once it is applied, or why it never will be.
+    /// Queues an event for commit. Replies once it is applied, or with the reason it never will be.
     pub(super) fn write(&mut self, event: Event, reply: Option<Reply>) {
         self.write_all(vec![event], reply);
     }
 
-    /// Has events committed, in order; who asked is told when the last one is applied.
+    /// Queues events for commit, in order. Replies when the last one is applied.
     pub(super) fn write_all(&mut self, mut events: Vec<Event>, reply: Option<Reply>) {
         let sizes = match self.refusal(&events).map_or_else(|| self.sizes(&events), Err) {
             Ok(sizes) => sizes,
@@ -135,7 +135,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         self.writes.push(last, sizes.last().copied().unwrap_or_default(), reply);
     }
 
-    /// Bytes of each event, none of which may be too large for the log.
+    /// The size of each event; fails if one is too large for the log.
     fn sizes(&self, events: &[Event]) -> Result<Vec<usize>, CoordinatorError> {
         let size = |event| match self.journal.size_of(event).map_err(CoordinatorError::Unstorable)? {
             size_bytes if size_bytes > EVENT_BYTES_MAX => {
@@ -146,11 +146,11 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         events.iter().map(size).collect()
     }
 
-    /// Has an event committed that the coordinator found out by itself. There is always room for it, since there are no
-    /// more of them than workers and waits of jobs; who does not lead leaves it to the leader.
+    /// Queues an event raised by the coordinator itself. Never refused, since such events are bounded by the
+    /// number of workers and job waits. Does nothing on a follower.
     pub(super) fn note(&mut self, event: Event) {
         if self.role.borrow().term().is_some() {
-            // They are small.
+            // These events are small.
             self.writes.push(event, 0, None);
         }
     }
@@ -164,7 +164,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         if waiting >= self.options.uncommitted_max || self.writes.pending_bytes >= UNCOMMITTED_BYTES_MAX {
             return Some(CoordinatorError::Busy { waiting });
         }
-        // Judged once more when it is applied: what is under way may change the answer.
+        // Validated again when applied: in-flight events may change the result.
         if let [Event::JobSubmitted { spec, .. }] = events
             && let Err(refusal) = self.check_demand(spec)
         {
@@ -176,7 +176,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// Proposes what waits. With a journal that commits at once, all of it is applied afterwards.
+    /// Proposes the pending events. If the journal commits immediately, all are applied on return.
     pub(super) fn flush(&mut self) {
         while let Some((proposal, events)) = self.writes.next_group() {
             let Some(events) = self.journal.propose(proposal, events) else { return };
@@ -184,18 +184,18 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// A group is committed.
+    /// Handles a committed group.
     pub(super) fn committed(&mut self, proposal: Option<u64>, events: Vec<Event>) {
         self.apply_group(proposal, events);
     }
 
-    /// A proposal was not taken: another coordinator leads, and this one will hear of it.
+    /// Handles a rejected proposal: another coordinator leads, as this one will learn.
     pub(super) fn refused(&mut self, proposal: u64) {
         let leader = match &*self.role.borrow() {
             Role::Leader { .. } => None,
             Role::Follower { leader } => leader.clone(),
         };
-        // The loss of a worker may have been among it: it comes up again, unless another coordinator leads.
+        // The proposal may have held a worker's loss: detect it again, unless another coordinator leads.
         for worker in std::mem::take(&mut self.losing) {
             if self.role.borrow().term().is_some() {
                 self.expect(worker);
@@ -204,7 +204,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         for (_, reply) in self.writes.end_group(Some(proposal)) {
             let _ = reply.send(Err(CoordinatorError::NotLeader { leader: leader.clone() }));
         }
-        // So may the beginning or the end of snapshots, and decisions on workers.
+        // It may also have held snapshot starts or ends, and worker demand decisions.
         self.decide_anew();
         if self.role.borrow().term().is_some() {
             let now = self.now();
@@ -212,7 +212,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// Applies committed events. Who leads performs what follows from its own proposals.
+    /// Applies committed events. The leader performs the effects of its own proposals.
     fn apply_group(&mut self, proposal: Option<u64>, events: Vec<Event>) {
         let leads = proposal.is_some() && self.role.borrow().term().is_some();
         let mut replies = self.writes.end_group(proposal).into_iter().peekable();
@@ -227,7 +227,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     fn apply_one(&mut self, event: Event, leads: bool) -> Result<(), CoordinatorError> {
         let ignored = self.state.ignored();
         let shown = tracing::enabled!(tracing::Level::DEBUG).then(|| event.clone());
-        // Every replica judges alike: it sees the same state and the same event.
+        // Every replica decides alike: it sees the same state and the same event.
         judge(&self.state, &event)?;
         self.note_demand(&event);
         let mut registering = None;
@@ -244,7 +244,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 if !leads || self.link.returned(worker) {
                     self.timers.returned(worker);
                 } else {
-                    // Its connection broke before its return was committed: nobody else watches it.
+                    // The worker disconnected before its return was committed, so nothing else monitors it.
                     self.expect(worker);
                 }
             }
@@ -276,7 +276,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     }
 }
 
-/// What the caller behind an event is to be told, seen from the state before it.
+/// The result for an event's caller, based on the state before the event.
 fn judge(state: &ClusterState, event: &Event) -> Result<(), CoordinatorError> {
     match event {
         Event::JobSubmitted { job, spec, .. } => match (state.job(*job), &spec.program) {

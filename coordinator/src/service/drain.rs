@@ -1,4 +1,4 @@
-//! Moves jobs off a worker that is about to end.
+//! Moves jobs off a worker that is about to shut down.
 //!
 //! A move is a rescale to the same parallelism: the job stops at a checkpoint and continues on other slots, without a restart and without
 //! processing a record twice. Batch tasks run to their end. Each heartbeat of the worker drives one step, so a new leader simply continues.
@@ -14,7 +14,7 @@ use super::snapshots::SnapshotRequest;
 use crate::machine::{ClusterState, Event, OperationId, Purpose};
 
 impl Handle {
-    /// Takes the next step in draining a worker. True: it may end.
+    /// Runs the next step of draining a worker. Returns whether it may exit.
     pub async fn drain_worker(&self, worker: WorkerId) -> Result<bool, CoordinatorError> {
         let takes_tasks = move |state: &ClusterState| {
             state.workers().get(&worker).is_some_and(|record| !record.is_draining())
@@ -42,7 +42,7 @@ fn next_move(state: &ClusterState, worker: WorkerId) -> Option<(JobId, SnapshotR
     let movable = jobs.into_iter().filter_map(|job| state.job(job)).filter(|job| {
         job.snapshot_obstacle().or_else(|| job.rescale_obstacle(&parallelism, state.slots())).is_none()
     });
-    // A job whose checkpoints fail must not keep the others from their turn.
+    // A job whose checkpoints fail must not starve the others.
     let job = movable.min_by_key(|job| {
         job.checkpoints().history().rfind(|one| one.purpose == Purpose::Rescale).map(|one| one.triggered_ms)
     })?;

@@ -1,4 +1,4 @@
-//! What the machine wants done.
+//! Performs the state machine's effects.
 
 use std::time::Duration;
 
@@ -14,12 +14,13 @@ use crate::link::WorkerLink;
 use crate::machine::{Effect, Event};
 
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
-    /// Performs an effect. Orders and timers are the leader's; who waits and who watches is told everywhere.
+    /// Performs an effect. Only the leader sends orders and sets timers; every replica notifies waiters and
+    /// watchers.
     pub(super) fn perform(&mut self, effect: Effect, leads: bool) {
         match effect {
             Effect::JobStateChanged { job, state, at_ms } => {
                 tracing::info!(%job, state = state.word(), "job state");
-                // Without subscribers it reaches nobody, which is fine.
+                // Having no subscribers is fine.
                 let _ = self.changes.send(JobStateChange { job, state, at_ms });
             }
             Effect::JobEnded { job, outcome } => {
@@ -70,7 +71,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         self.timers.set(due, Due::SlotWait { job, wait });
     }
 
-    /// Sends to a worker; one that cannot be reached is given up, unless it is being given up already.
+    /// Sends to a worker. An unreachable one is declared lost, unless that is already in progress.
     fn send(&mut self, worker: WorkerId, message: ToWorker) {
         if self.losing.contains(&worker) {
             return;
@@ -80,7 +81,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// Has the loss of a worker committed.
+    /// Queues a worker's loss for commit.
     pub(super) fn give_up(&mut self, worker: WorkerId, why: &str) {
         if self.losing.insert(worker) {
             tracing::warn!(worker = worker.0, why, "worker given up");
@@ -89,7 +90,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     }
 }
 
-/// A thousand years: longer than anybody waits, and short enough for the arithmetic of instants.
+/// A thousand years: effectively forever, yet safe for `Instant` arithmetic.
 const WAIT_MS_MAX: u64 = 1_000 * 365 * 24 * 3_600 * 1_000;
 
 fn in_ms(wait_ms: u64) -> Instant {

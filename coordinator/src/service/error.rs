@@ -1,4 +1,4 @@
-//! What a call of a handle may fail with.
+//! Errors returned by handle calls.
 
 use flott_schema::error::{Error, ErrorKind};
 use flott_schema::ids::{JobId, WorkerId};
@@ -7,106 +7,96 @@ use flott_schema::job::ProgramDigest;
 use crate::journal::LeaderAddresses;
 use crate::machine::JobState;
 
-/// Why the coordinator did not do what it was asked.
+/// Why a request to the coordinator failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CoordinatorError {
     /// The graph cannot run; nothing was submitted.
     #[error("{0}")]
     Graph(Error),
-    /// No such job, or one that ended so long ago that it is forgotten.
+    /// No such job, or it ended long ago and was evicted.
     #[error("there is no job {0}")]
     UnknownJob(JobId),
-    /// Job ids are given once.
+    /// The job id is already taken.
     #[error("there is a job {0} already; submit under a new id")]
     DuplicateJob(JobId),
-    /// A job names a program that nobody has stored, or that was removed.
+    /// A job names a program that was never stored, or was removed.
     #[error("there is no program {0}; upload it first")]
     UnknownProgram(ProgramDigest),
     /// A program that is still needed.
     #[error("program {digest} is needed by job {job}; cancel the job first")]
     ProgramInUse {
-        /// The program.
         digest: ProgramDigest,
-        /// A job that is not over.
+        /// An open job that uses the program.
         job: JobId,
     },
-    /// What was asked for makes no sense for a job that is over.
+    /// The request does not apply to an ended job.
     #[error("job {job} is over: it is {}", state.word())]
     JobEnded {
-        /// The job.
         job: JobId,
-        /// How it ended.
+        /// The job's terminal state.
         state: JobState,
     },
-    /// A worker that cannot be taken.
+    /// A worker cannot be accepted.
     #[error("worker {} cannot be taken: {reason}", .worker.0)]
     RefusedWorker {
-        /// The worker.
         worker: WorkerId,
-        /// What is wrong with it.
         reason: String,
     },
-    /// Another coordinator leads the group, or none at the moment. What was asked may have happened, if it was asked
-    /// while the leader changed.
+    /// Another coordinator leads the group, or none does. A request made during a leader change may still
+    /// have taken effect.
     #[error("this coordinator does not lead its group; {}", leader_hint(.leader))]
     NotLeader {
-        /// Who leads; nothing while that is being decided.
+        /// `None` during an election.
         leader: Option<LeaderAddresses>,
     },
-    /// More is waiting to be committed than there is room for; nothing was done.
+    /// The commit queue is full; nothing was done.
     #[error("the coordinators' log is behind: {waiting} events wait to be committed; try again")]
     Busy {
-        /// Events that wait.
+        /// Queued events.
         waiting: usize,
     },
-    /// More than the coordinators commit at once, most likely a job with a huge graph or settings; nothing was done.
+    /// Too large for one commit, most likely a job with a huge graph or settings; nothing was done.
     #[error(
         "{size_bytes} bytes are too many for an entry of the coordinators' log, which may have {max_bytes}; make the job \
          smaller: pass large settings in files, or split it into several jobs"
     )]
     TooLarge {
-        /// What it would take.
         size_bytes: usize,
-        /// What it may take.
         max_bytes: usize,
     },
     /// The job keeps its parallelism.
     #[error("job {job} cannot be rescaled: {reason}")]
     NotRescaled {
-        /// The job.
         job: JobId,
-        /// Why not.
         reason: String,
     },
-    /// A rescale needs workers that have been asked for; it is to be repeated.
+    /// A rescale is waiting for requested workers; retry it.
     #[error("job {job} waits for more workers before it is rescaled: {reason}")]
     AwaitsWorkers {
-        /// The job.
         job: JobId,
-        /// Why they are not there yet.
+        /// Why the workers have not arrived yet.
         reason: String,
     },
-    /// The storage of snapshots, or where they are to go.
+    /// An error in snapshot storage or in the target location.
     #[error("{0}")]
     Storage(Error),
-    /// It has no stored form; nothing was done.
+    /// The event cannot be serialized; nothing was done.
     #[error("it cannot be stored: {0}")]
     Unstorable(Error),
     /// The coordinator has stopped.
     #[error("the coordinator has stopped")]
     Stopped,
-    /// The coordinator did not answer; what was asked may still happen.
+    /// The coordinator did not respond; the request may still take effect.
     #[error("the coordinator did not answer '{call}' within {timeout_ms} ms; it may still act on it")]
     Timeout {
-        /// What was asked.
+        /// The name of the call.
         call: &'static str,
-        /// How long was waited.
         timeout_ms: u64,
     },
 }
 
 impl CoordinatorError {
-    /// Who may act.
+    /// The error kind, which indicates who can act on it.
     pub fn kind(&self) -> ErrorKind {
         match self {
             CoordinatorError::Graph(error) | CoordinatorError::Storage(error) => error.kind(),
@@ -127,7 +117,7 @@ impl CoordinatorError {
         }
     }
 
-    /// The error in the form that crosses rooms.
+    /// Converts to the error type shared between crates.
     pub fn into_error(self) -> Error {
         match self {
             CoordinatorError::Graph(error) | CoordinatorError::Storage(error) => error,

@@ -20,9 +20,9 @@ use crate::machine::{Event, JobOutcome, JobRecord, JobState, check_graph};
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, CoordinatorError>>;
 
-/// What the loop is asked to do.
+/// A request to the event loop.
 pub(super) enum Command {
-    /// Have the event committed that is made with the time at which it is noted.
+    /// Build an event from its timestamp and commit it.
     Write {
         event: Box<dyn FnOnce(u64) -> Event + Send>,
         reply: Reply<()>,
@@ -54,10 +54,10 @@ pub(super) enum Command {
     Stop(Ending),
 }
 
-/// Talks to a running [`super::Coordinator`]. Cheap to clone. Every call but [`Handle::wait`] has a deadline
-/// (`request_timeout_ms`). A future that is dropped while it waits for the answer takes nothing back. What changes
-/// something is the leader's business; a follower refuses it with [`CoordinatorError::NotLeader`] and answers
-/// questions from its own copy of the state, which may be a moment behind.
+/// A handle to a running [`super::Coordinator`]. Cheap to clone. Every call but [`Handle::wait`] has a
+/// deadline (`request_timeout_ms`). Dropping a future that awaits its reply does not cancel the request. Only
+/// the leader accepts writes; a follower refuses them with [`CoordinatorError::NotLeader`] and serves reads
+/// from its own, possibly slightly stale, state.
 #[derive(Clone, Debug)]
 pub struct Handle {
     pub(super) commands: mpsc::Sender<Command>,
@@ -68,8 +68,8 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Submits a job under an id that nobody has used. Returns when its submission is committed; whether it runs or
-    /// waits for slots, [`Handle::status`] tells. A graph that cannot run is refused here.
+    /// Submits a job under an unused id. Returns once the submission is committed; [`Handle::status`] shows
+    /// whether the job runs or waits for slots. Refuses a graph that cannot run.
     pub async fn submit(&self, job: JobId, spec: impl Into<Arc<JobSpec>>) -> Result<(), CoordinatorError> {
         let spec = spec.into();
         check_graph(&spec.graph).map_err(CoordinatorError::Graph)?;
@@ -77,31 +77,31 @@ impl Handle {
         self.write("submit", move |at_ms| Event::JobSubmitted { job, spec, at_ms }).await
     }
 
-    /// Asks a job to end. Returns when its tasks are being stopped, [`Handle::wait`] when they have. To cancel again is
-    /// no error while the job goes down.
+    /// Cancels a job. Returns when its tasks are being stopped; [`Handle::wait`] returns when they have
+    /// stopped. Cancelling again meanwhile is not an error.
     pub async fn cancel(&self, job: JobId) -> Result<(), CoordinatorError> {
         self.write("cancel", move |at_ms| Event::CancelRequested { job, at_ms }).await
     }
 
-    /// Waits for the end of a job, for as long as it runs.
+    /// Waits for a job to end, without a timeout.
     pub async fn wait(&self, job: JobId) -> Result<JobOutcome, CoordinatorError> {
         let (reply, answer) = oneshot::channel();
         self.send("wait", Command::Wait { job, reply }).await?;
         answer.await.map_err(|_| CoordinatorError::Stopped)?
     }
 
-    /// What is known about a job at this moment: its state, its tasks, their time stamps.
+    /// A job's current record: its state, tasks and their timestamps.
     pub async fn status(&self, job: JobId) -> Result<JobRecord, CoordinatorError> {
         self.ask("status", |reply| Command::Status { job, reply }).await
     }
 
-    /// An id for a worker that is about to register: open the way to the worker under this id first, since orders may
-    /// follow at once, then call [`Handle::register_worker`].
+    /// Allocates an id for a registering worker. Attach the worker's link under this id first, since orders
+    /// may follow immediately, then call [`Handle::register_worker`].
     pub async fn new_worker_id(&self) -> Result<WorkerId, CoordinatorError> {
         self.ask("new worker id", |reply| Command::NewWorker { reply }).await
     }
 
-    /// Registers a worker under an id of [`Handle::new_worker_id`]. Returns when it is committed.
+    /// Registers a worker under an id from [`Handle::new_worker_id`]. Returns once committed.
     pub async fn register_worker(
         &self,
         worker: WorkerId,
@@ -110,9 +110,9 @@ impl Handle {
         self.worker_reports(vec![ToCoordinator::Register { worker, profile }]).await
     }
 
-    /// A worker is back, after the connection or the leader was lost, under the id it had. `tasks` is what it has of jobs
-    /// that it was not told to release. Open the way to it first, as with [`Handle::register_worker`]: what it runs is
-    /// compared with what it should run, and orders follow. Fails if the cluster has given it up.
+    /// Readmits a worker under its old id after a lost connection or leader. `tasks` lists its tasks of
+    /// unreleased jobs. Attach its link first, as for [`Handle::register_worker`]: its tasks are reconciled
+    /// and orders follow. Fails if the worker was declared lost.
     pub async fn worker_returned(
         &self,
         worker: WorkerId,
@@ -121,7 +121,7 @@ impl Handle {
         self.write("worker returned", move |at_ms| Event::WorkerReturned { worker, tasks, at_ms }).await
     }
 
-    /// A program is stored, by this coordinator and by a majority of the group: jobs may name it.
+    /// Records that this coordinator and a majority of the group store a program, so jobs may use it.
     pub async fn program_stored(
         &self,
         digest: ProgramDigest,
@@ -131,41 +131,41 @@ impl Handle {
         self.write("program stored", move |at_ms| Event::ProgramStored { digest, name, size, at_ms }).await
     }
 
-    /// Jobs may no longer name the program. Refused while a job that is not over does. The files go when
-    /// [`Programs::sweep`](crate::programs::Programs::sweep) runs.
+    /// Unlists a program, so jobs can no longer use it. Refused while an open job does.
+    /// [`Programs::sweep`](crate::programs::Programs::sweep) deletes the files.
     pub async fn remove_program(&self, digest: ProgramDigest) -> Result<(), CoordinatorError> {
         self.write("remove program", move |at_ms| Event::ProgramRemoved { digest, at_ms }).await
     }
 
-    /// Delivers messages of a worker and returns when they are committed. The messages of a worker must be delivered
-    /// one after the other; what was not taken (an error) must be delivered again, or the worker be given up.
+    /// Delivers a worker's messages and returns once they are committed. Calls for one worker must be
+    /// sequential. After an error, redeliver the messages or declare the worker lost.
     pub async fn worker_reports(&self, messages: Vec<ToCoordinator>) -> Result<(), CoordinatorError> {
         self.ask("worker reports", |reply| Command::FromWorker { messages, reply: Some(reply) }).await
     }
 
-    /// Delivers a message of a worker without waiting until it is committed: for workers in the same process, which
-    /// end with their coordinator.
+    /// Delivers a worker's message without waiting for the commit. For in-process workers, which end with
+    /// their coordinator.
     pub async fn worker_message(&self, message: ToCoordinator) -> Result<(), CoordinatorError> {
         self.send("worker message", Command::FromWorker { messages: vec![message], reply: None }).await
     }
 
-    /// Tells that a worker is gone: its process ended, its connection broke.
+    /// Reports a lost worker: its process ended or its connection broke.
     pub async fn worker_lost(&self, worker: WorkerId) -> Result<(), CoordinatorError> {
         self.send("worker lost", Command::WorkerLost(worker)).await
     }
 
-    /// Tells that a worker whose return was not answered is not connected: it may come again, and is given up unless it
-    /// does in time.
+    /// Reports that a worker disconnected before its return was answered. It is declared lost unless it
+    /// reconnects in time.
     pub async fn expect_worker(&self, worker: WorkerId) -> Result<(), CoordinatorError> {
         self.send("expect worker", Command::Expect(worker)).await
     }
 
-    /// What this coordinator is in its group at this moment.
+    /// This coordinator's current role in its group.
     pub fn role(&self) -> Role {
         self.role.borrow().clone()
     }
 
-    /// The role and its changes. It ends when the coordinator has stopped.
+    /// Watches the role. The channel closes when the coordinator stops.
     pub fn watch_role(&self) -> watch::Receiver<Role> {
         self.role.clone()
     }
@@ -176,12 +176,12 @@ impl Handle {
         Ok(JobStateChanges { receiver: changes.subscribe() })
     }
 
-    /// Ends the coordinator, not the jobs: workers keep what they run.
+    /// Stops the coordinator but not the jobs: workers keep their tasks running.
     pub async fn stop(&self) -> Result<(), CoordinatorError> {
         self.send("stop", Command::Stop(Ending::Coordinator)).await
     }
 
-    /// Ends the coordinator, and with it all workers that were started on demand.
+    /// Stops the coordinator and all on-demand workers.
     pub async fn stop_cluster(&self) -> Result<(), CoordinatorError> {
         self.send("stop", Command::Stop(Ending::Cluster)).await
     }
@@ -225,20 +225,19 @@ impl Handle {
 /// A job entered a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JobStateChange {
-    /// The job.
     pub job: JobId,
     /// The new state.
     pub state: JobState,
-    /// When (milliseconds since 1970).
+    /// Milliseconds since 1970.
     pub at_ms: u64,
 }
 
-/// What a subscriber gets to read.
+/// An item received by a subscriber.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A job entered a state.
     State(JobStateChange),
-    /// The subscriber was too slow, and so many changes are gone: look jobs up with [`Handle::status`].
+    /// The subscriber lagged and missed this many changes: look jobs up with [`Handle::status`].
     Missed(u64),
 }
 
@@ -249,8 +248,7 @@ pub struct JobStateChanges {
 }
 
 impl JobStateChanges {
-    /// The next change; nothing when the coordinator has stopped. Waits until there is one; a dropped future loses
-    /// none.
+    /// Waits for the next change; `None` once the coordinator has stopped. Cancel-safe.
     pub async fn next(&mut self) -> Option<Change> {
         match self.receiver.recv().await {
             Ok(change) => Some(Change::State(change)),

@@ -1,4 +1,4 @@
-//! What begins and what ends with leadership.
+//! Gaining and losing leadership.
 
 use std::time::Duration;
 
@@ -12,18 +12,18 @@ use crate::journal::{Journal, Role};
 use crate::link::WorkerLink;
 use crate::machine::{ClusterState, Limits, Timer};
 
-/// A clock that is so far behind that somebody should know.
+/// Clock lag that warrants a warning.
 const BEHIND_MS: u64 = 10_000;
 
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
-    /// The role at the start.
+    /// Enters the initial role.
     pub(super) fn begin(&mut self) {
         let role = self.journal.role();
         self.enter(role);
     }
 
-    /// The role has changed. Who begins to lead does what the state says is under way: timers run anew, and workers are
-    /// expected back. Who ceases to lead promises nothing any more.
+    /// Handles a role change. A new leader resumes from the state: it restarts timers and expects workers to
+    /// reconnect. A deposed leader acknowledges nothing further.
     pub(super) fn enter(&mut self, role: Role) {
         let now = role.term();
         let before = self.role.borrow().term();
@@ -36,7 +36,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         self.losing.clear();
         self.ledger.clear();
         self.changed.clear();
-        // Also between two terms of its own: what was under way between them was given up by the journal.
+        // Also between two of its own terms: the journal dropped whatever was in flight.
         if before != now {
             self.writes.abandon(|| CoordinatorError::NotLeader { leader: leader.clone() });
         }
@@ -60,7 +60,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         for timer in self.state.timers() {
             match timer {
                 Timer::SlotWait { job, wait, .. } => self.start_slot_wait(job, wait),
-                // By the stamps that the delay was counted with, so that it is no longer than it was to be.
+                // Use the event timestamps that the delay was computed from, so that it is not extended.
                 Timer::RestartDelay { job, number, due_ms } => {
                     self.start_restart_delay(job, number, due_ms.saturating_sub(self.now_ms()));
                 }
@@ -75,16 +75,16 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         self.ledger.take_over(&self.state, now);
     }
 
-    /// A worker that is not connected has to return in time, or is given up.
+    /// A disconnected worker must return in time or is declared lost.
     pub(super) fn expect(&mut self, worker: WorkerId) {
         let late = Instant::now() + Duration::from_millis(self.options.worker_return_ms);
         self.timers.set(late, Due::Return(worker));
     }
 
-    /// The state of a snapshot takes the place of the state so far. Who waits for a job that ended meanwhile is told.
+    /// Replaces the state with a snapshot's, and notifies waiters of jobs that ended meanwhile.
     pub(super) fn restore(&mut self, state: ClusterState) {
         self.state = state;
-        // A snapshot brings the limits of who took it; this coordinator may be configured anew.
+        // A snapshot carries its creator's limits; this coordinator may have been reconfigured.
         let limits = Limits { ended_jobs_max: self.options.ended_jobs_max, ..self.state.limits() };
         self.state.set_limits(limits);
         for (job, waiters) in std::mem::take(&mut self.waiters) {
@@ -102,7 +102,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// An id that no worker had before. Two leaders may give the same one; the registration of one of them fails then.
+    /// An unused worker id. Two leaders may assign the same one; one of the registrations then fails.
     pub(super) fn new_worker(&mut self) -> Result<WorkerId, CoordinatorError> {
         match &*self.role.borrow() {
             Role::Follower { leader } => Err(CoordinatorError::NotLeader { leader: leader.clone() }),

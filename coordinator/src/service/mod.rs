@@ -1,14 +1,15 @@
 //! The coordinator as a service: one task that owns the state of the machine, and handles that talk to it.
 //!
-//! [`Coordinator::new`] gives the service and its [`Handle`]; [`Coordinator::run`] is the loop, to be spawned on any tokio
-//! runtime. Every event passes through one bounded queue and is committed by the [journal](crate::journal), in order; the
-//! machine decides, the loop of the leader performs the effects.
-//! Who may call it: the `flott` binary and the embedded cluster. What must never happen here: a decision about a job
-//! (that is the machine's), a wait inside the loop for one worker, user, subscriber or disk.
+//! [`Coordinator::new`] returns the service and its [`Handle`]; [`Coordinator::run`] is the loop, to be
+//! spawned on any tokio runtime. Every event passes through one bounded queue and is committed in order by
+//! the [journal](crate::journal); the machine decides, and the leader's loop performs the effects. Callers:
+//! the `flott` binary and the embedded cluster. Not allowed here: decisions about jobs (the machine makes
+//! them), or blocking the loop on a worker, user, subscriber or disk.
 //!
 //! * [`Options`], [`Handle`], [`CoordinatorError`]; `run`: [`Coordinator`] and its loop
-//! * `commit`: from a command to an applied event; `effects`: what the machine wants done; `timers`: what comes due;
-//!   `workers`: those that are started on demand; `lead`: what begins and ends with leadership; `settle`: the end; `stamps`: time stamps; `view`: questions to the state; `snapshots`: those of the jobs
+//! * `commit`: from a command to an applied event; `effects`: performing effects; `timers`: timeouts and
+//!   delays; `workers`: on-demand workers; `lead`: leadership changes; `settle`: shutdown; `stamps`:
+//!   timestamps; `view`: state queries; `snapshots`: job snapshots
 
 mod commit;
 mod drain;

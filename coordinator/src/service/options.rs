@@ -8,39 +8,39 @@ use flott_schema::error::Result;
 use crate::copies::Fence;
 use crate::machine::Limits;
 
-/// With less, a configuration would keep a coordinator from answering at all.
+/// A shorter timeout would keep a coordinator from answering at all.
 const REQUEST_TIMEOUT_MIN_MS: u64 = 1_000;
 
 /// Settings of a coordinator.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Commands that may wait for the loop; further callers wait for room.
+    /// Capacity of the command queue; callers wait when it is full.
     pub queue_capacity: usize,
-    /// Events that may wait to be committed; further commands that change something are refused.
+    /// Maximum events waiting to be committed; further writes are refused.
     pub uncommitted_max: usize,
-    /// How long a job may wait for slots while nothing of it runs.
+    /// How long a job with no running tasks may wait for slots.
     pub slot_wait_ms: u64,
-    /// How long the workers of a coordinator that begins to lead may take to return, before they are given up.
+    /// How long workers have to reconnect to a new leader before they are declared lost.
     pub worker_return_ms: u64,
-    /// How long a call of a handle may take.
+    /// Timeout for handle calls.
     pub request_timeout_ms: u64,
     /// Job state changes kept for a slow subscriber.
     pub changes_kept: usize,
-    /// Ended jobs that are remembered; every coordinator of a group has to be given the same number.
+    /// Ended jobs to retain; must be the same on every coordinator of a group.
     pub ended_jobs_max: usize,
-    /// Exceptions of a job that are remembered; every coordinator of a group has to be given the same number.
+    /// Exceptions to retain per job; must be the same on every coordinator of a group.
     pub exceptions_max: usize,
-    /// Path or URI of the folder for the checkpoints of jobs that name none. Where workers run on several hosts, all of them and the
-    /// coordinators have to reach it.
+    /// Path or URI of the default checkpoint folder. With workers on several hosts, all workers and
+    /// coordinators must be able to reach it.
     pub checkpoint_directory: String,
-    /// Whether it may still decide.
+    /// Whether this coordinator may still make decisions.
     pub fence: Fence,
-    /// Milliseconds since 1970, for the time stamps of events.
+    /// Milliseconds since 1970, for event timestamps.
     pub now_ms: fn() -> u64,
 }
 
 impl Options {
-    /// What `configuration` says; the rest as by default.
+    /// Reads the options from `configuration`, with defaults for the rest.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Ok(Options {
@@ -54,7 +54,7 @@ impl Options {
 }
 
 impl Default for Options {
-    /// Flink's five minutes for slots, its heartbeat timeout for workers; the clock of the system.
+    /// Flink's five-minute slot wait and heartbeat timeout, and the system clock.
     fn default() -> Self {
         Options {
             queue_capacity: 1_024,

@@ -1,4 +1,4 @@
-//! The loop: commands, notices of the journal and due timers in; proposals and effects out.
+//! The event loop: turns commands, journal notices and due timers into proposals and effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ use crate::launch::Ending;
 use crate::link::WorkerLink;
 use crate::machine::{ClusterState, Event, JobOutcome, Limits};
 
-/// Commands taken at once before what they want is proposed, so that many reports are committed together.
+/// Commands drained before proposing, so that many reports are committed together.
 const COMMANDS_AT_ONCE: usize = 1_024;
 
 /// The service. It owns the state of the cluster and the receiving end of every queue.
@@ -33,41 +33,41 @@ pub struct Coordinator<L, J = MemoryJournal> {
     pub(super) role: watch::Sender<Role>,
     commands: mpsc::Receiver<Command>,
     pub(super) changes: broadcast::Sender<JobStateChange>,
-    /// Who waits for the end of a job.
+    /// Callers waiting for a job to end.
     pub(super) waiters: BTreeMap<JobId, Vec<oneshot::Sender<Result<JobOutcome, CoordinatorError>>>>,
     pub(super) writes: Writes,
     pub(super) timers: Timers,
-    /// Workers that are being given up: the event is under way.
+    /// Workers whose loss is not yet committed.
     pub(super) losing: BTreeSet<WorkerId>,
-    /// The highest worker id given in this process.
+    /// The highest worker id assigned by this process.
     pub(super) last_worker: u64,
     pub(super) options: Options,
-    /// Snapshots under way, while this coordinator leads.
+    /// Pending snapshots, while this coordinator leads.
     pub(super) ledger: Ledger,
     pub(super) keeper: Keeper,
     pub(super) kept: mpsc::Receiver<Done>,
-    /// Jobs at which the ledger has to look.
+    /// Jobs that the ledger must re-examine.
     pub(super) changed: BTreeSet<JobId>,
-    /// The zero of the ledger's clock.
+    /// The origin of the ledger's clock.
     pub(super) began: Instant,
     stamps: Stamps,
-    /// What starts workers, if something does.
+    /// The launcher of on-demand workers, if any.
     pub(super) workers: Option<Workers>,
-    /// What ends with this coordinator.
+    /// What shuts down along with this coordinator.
     ending: Ending,
 }
 
 impl<L: WorkerLink> Coordinator<L> {
-    /// A coordinator that is alone and keeps nothing, without workers and jobs, and the handle to it. Nothing happens
-    /// until [`Coordinator::run`].
+    /// Creates an empty, standalone, non-persistent coordinator and its handle. Nothing happens until
+    /// [`Coordinator::run`].
     pub fn new(options: Options, link: L) -> (Self, Handle) {
         Coordinator::with_journal(options, link, MemoryJournal)
     }
 }
 
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
-    /// A coordinator that commits through `journal`, and the handle to it. Its state is what the journal tells once
-    /// [`Coordinator::run`] is called; nothing happens before.
+    /// Creates a coordinator that commits through `journal`, and its handle. Nothing happens until
+    /// [`Coordinator::run`], which loads the state from the journal.
     pub fn with_journal(options: Options, link: L, journal: J) -> (Self, Handle) {
         let (sender, commands) = mpsc::channel(options.queue_capacity.max(1));
         let (changes, _) = broadcast::channel(options.changes_kept.max(1));
@@ -118,7 +118,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             self.expire_due();
             let due = [self.timers.next_due(), self.snapshots_due(), self.workers_due()];
             let due = due.into_iter().flatten().min();
-            // The branch of the timer is disabled without one; the instant only fills its place.
+            // Without a timer this branch is disabled, and the instant is a placeholder.
             let timer = sleep_until(due.unwrap_or_else(Instant::now));
             tokio::select! {
                 biased;
@@ -142,7 +142,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 self.flush();
             }
         }
-        // Nobody is heard any more: what was asked gets its answer at once.
+        // Stop accepting commands and fail the queued ones immediately.
         self.commands.close();
         while self.commands.try_recv().is_ok() {}
         let workers = Workers::end(self.workers.take(), self.ending);
@@ -150,7 +150,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         self.journal.close().await;
     }
 
-    /// What waits in the queue already, up to a bound.
+    /// Handles already queued commands, up to a limit.
     fn obey_waiting(&mut self) -> std::ops::ControlFlow<()> {
         for _ in 1..COMMANDS_AT_ONCE {
             let Ok(command) = self.commands.try_recv() else { break };
@@ -164,7 +164,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             Notice::Committed { proposal, events } => self.committed(proposal, events),
             Notice::Refused { proposal } => self.refused(proposal),
             Notice::Role(role) => self.enter(role),
-            // Who wants a snapshot may be gone; then it is not needed.
+            // If the requester is gone, the snapshot is not needed.
             Notice::Capture(reply) => drop(reply.send(self.state.clone())),
             Notice::Restore(state, done) => {
                 self.restore(*state);
@@ -184,7 +184,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
 
     fn obey(&mut self, command: Command) -> std::ops::ControlFlow<()> {
         let at_ms = self.now_ms();
-        // Who asked may be gone; the answer is dropped then.
+        // If the caller is gone, the reply is dropped.
         match command {
             Command::Write { event, reply } => self.write(event(at_ms), Some(reply)),
             Command::NewWorker { reply } => {
@@ -206,7 +206,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 return std::ops::ControlFlow::Break(());
             }
             question => {
-                // What was asked for before is to be seen in the answer, if it is committed at once.
+                // Make earlier writes visible to this read if they commit immediately.
                 self.flush();
                 self.answer(question);
             }
@@ -214,7 +214,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         std::ops::ControlFlow::Continue(())
     }
 
-    /// Answers a question, which changes nothing.
+    /// Answers a read-only command.
     fn answer(&mut self, question: Command) {
         match question {
             Command::Wait { job, reply } => match self.state.job(job).map(|record| record.outcome()) {
@@ -252,12 +252,12 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 let failure = failure.map(TaskFailure::cut);
                 Event::TaskStateChanged { job, attempt, state, failure, at_ms }
             }
-            // They go to the ledger.
+            // These go to the ledger.
             ToCoordinator::Snapshot(_) | ToCoordinator::SnapshotWanted { .. } => return None,
         })
     }
 
-    /// The time stamp of an event.
+    /// The timestamp for a new event.
     pub(super) fn now_ms(&self) -> u64 {
         self.stamps.now_ms(Instant::now(), (self.options.now_ms)(), self.state.latest_ms())
     }

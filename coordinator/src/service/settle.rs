@@ -1,4 +1,4 @@
-//! The end of the service: manifests and deletions under way come to theirs first, so that no half of a checkpoint stays behind.
+//! Shutdown: in-flight manifest writes and deletions finish first, so that no partial checkpoint remains.
 
 use std::time::Duration;
 
@@ -8,13 +8,14 @@ use super::run::Coordinator;
 use crate::journal::Journal;
 use crate::link::WorkerLink;
 
-/// How long storage may hold up the end. What is left then is found by the next leader.
+/// How long storage may delay shutdown. The next leader finds any leftovers.
 const SETTLING_MAX: Duration = Duration::from_secs(10);
-/// How often it is looked whether the threads are done.
+/// Poll interval while waiting for the threads.
 const PAUSE: Duration = Duration::from_millis(2);
 
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
-    /// Waits for the threads of the keeper, and follows what they have done: a stored checkpoint subsumes an older one, whose files go too.
+    /// Waits for the keeper's threads and handles their results: a stored checkpoint subsumes an older one,
+    /// whose files are deleted too.
     pub(super) async fn settle(&mut self) {
         let deadline = Instant::now() + SETTLING_MAX;
         while !(self.keeper.is_idle() && self.kept.is_empty() && self.writes.is_idle()) {

@@ -1,4 +1,4 @@
-//! Snapshots through the whole service: a worker that hands in, manifests on a disk, requests of users.
+//! Snapshots through the whole service: worker acknowledgements, manifests on disk, user requests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,7 +25,7 @@ use crate::machine::{JobOutcome, JobRecord, OperationId, Purpose};
 const JOB: JobId = JobId(7);
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// A worker whose tasks run until they are told to stop, and hand in an empty part of every snapshot.
+/// A worker whose tasks run until stopped and acknowledge every snapshot with empty state.
 async fn work(handle: Handle, mut inbox: mpsc::Receiver<ToWorker>) {
     let mut suspended: BTreeMap<u64, Vec<AttemptId>> = BTreeMap::new();
     let report = async |job, attempt, state| {
@@ -79,7 +79,7 @@ async fn start_with(folder: &Path, interval_ms: Option<u64>, backend: StateBacke
     start_service(folder, interval_ms, backend).await.0
 }
 
-/// The service also as a task, to wait for its end.
+/// Also returns the service's task, so that a test can await its end.
 async fn start_service(
     folder: &Path,
     interval_ms: Option<u64>,
@@ -107,7 +107,7 @@ async fn start_service(
     (handle, service)
 }
 
-/// Waits until the job is as it should be.
+/// Waits until the job satisfies `is_so`.
 async fn until(handle: &Handle, is_so: impl Fn(&JobRecord) -> bool) -> JobRecord {
     timeout(DEADLINE, async {
         loop {
@@ -132,7 +132,7 @@ fn savepoint(purpose: Purpose, operation: u128) -> SnapshotRequest {
     }
 }
 
-/// What came of a request.
+/// Waits for the result of a request.
 async fn result_of(handle: &Handle, operation: u128) -> Result<String, String> {
     let find = |job: &JobRecord| job.checkpoints().operation(OperationId(operation)).unwrap().result.clone();
     let job = until(handle, |job| find(job).is_some()).await;
@@ -164,7 +164,7 @@ async fn checkpoints_of_an_interval_have_manifests_and_older_ones_go() {
     let kept = job.checkpoints().retained().last().unwrap();
     let first = Storage::open(&kept.folder).unwrap();
     assert!(kept.folder.starts_with(folder.path().to_str().unwrap()), "{}", kept.folder);
-    // It may have gone meanwhile; a newer one is there then.
+    // A newer checkpoint may have replaced this one meanwhile.
     if let Ok(manifest) = manifest::read(&first) {
         assert_eq!((manifest.job, manifest.checkpoint, manifest.tasks.len()), (JOB, kept.id, 3));
         assert_eq!(manifest.vertices[1].parallelism, 2);
@@ -187,7 +187,7 @@ async fn a_savepoint_stays_and_is_disposed_of_by_its_owner() {
     let handle = start(folder.path(), None).await;
     handle.request_snapshot(JOB, savepoint(Purpose::GoOn, 1)).await.unwrap();
     let place = result_of(&handle, 1).await.unwrap();
-    // Asked for once more, it is the same.
+    // Repeating the request returns the same savepoint.
     handle.request_snapshot(JOB, savepoint(Purpose::GoOn, 1)).await.unwrap();
     assert_eq!(result_of(&handle, 1).await.unwrap(), place);
     let read = manifest::read(&Storage::open(&place).unwrap()).unwrap();
@@ -301,7 +301,7 @@ async fn a_last_part_that_its_tasks_end_has_overtaken_is_kept_and_checkpoints_go
     });
     let report = SnapshotReport { job: JOB, attempt, checkpoint: LAST_SNAPSHOT, handed_in: 0, result };
     handle.worker_message(ToCoordinator::Snapshot(Box::new(report))).await.unwrap();
-    // One may have been under way; the others were begun after it.
+    // One may have been pending already; the others started afterwards.
     until(&handle, |job| job.checkpoints().completed() >= before + 3).await;
 }
 
@@ -314,6 +314,6 @@ async fn a_storage_that_cannot_be_written_fails_the_snapshot_with_the_reason() {
     handle.request_snapshot(JOB, SnapshotRequest { target, ..savepoint(Purpose::GoOn, 1) }).await.unwrap();
     let reason = result_of(&handle, 1).await.unwrap_err();
     assert!(reason.starts_with("its manifest: ") && reason.contains("/file"), "{reason}");
-    // The job does not mind.
+    // The job is unaffected.
     assert_eq!(handle.status(JOB).await.unwrap().state(), crate::machine::JobState::Running);
 }

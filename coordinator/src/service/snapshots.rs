@@ -1,4 +1,4 @@
-//! Snapshots in the loop of the service: what the [ledger](crate::checkpoints) is told, and what it wants done.
+//! Snapshots in the event loop: feeds the [ledger](crate::checkpoints) and performs its actions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::journal::Journal;
 use crate::link::WorkerLink;
 use crate::machine::{CheckpointRequest, ClusterState, Event, OperationId, Purpose};
 
-/// A question to the state and to the ledger, see [`Handle::read_with_ledger`].
+/// A query on the state and the ledger, see [`Handle::read_with_ledger`].
 pub(super) type LedgerQuestion = Box<dyn FnOnce(&ClusterState, &Ledger) + Send>;
 
 /// What an event means to the ledger, once it is applied.
@@ -31,11 +31,11 @@ pub(super) enum Told {
     Nothing,
     /// A request was answered.
     Requested(JobId),
-    /// A task has handed in its last part.
+    /// A task reported its final snapshot.
     Last(JobId, AttemptId),
     /// A job may have changed.
     Changed(JobId),
-    /// Any of the open jobs may.
+    /// Any open job may have changed.
     All,
 }
 
@@ -50,7 +50,7 @@ pub(super) fn told(event: &Event) -> Told {
         | Event::RestartDelayExpired { job, .. }
         | Event::CheckpointCompleted { job, .. }
         | Event::CheckpointFailed { job, .. } => Told::Changed(*job),
-        // Jobs may fail for which no worker can be started.
+        // Jobs may fail if no worker can be started for them.
         Event::WorkerLost { .. } | Event::WorkerReturned { .. } | Event::LaunchReported { .. } => Told::All,
         Event::WorkerRegistered { .. }
         | Event::WorkerDraining { .. }
@@ -63,25 +63,25 @@ pub(super) fn told(event: &Event) -> Told {
     }
 }
 
-/// What a user wants of a job's snapshots.
+/// A user's request for a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotRequest {
-    /// Whose it is to be.
+    /// Determines who owns the snapshot.
     pub kind: SnapshotKind,
-    /// What follows it.
+    /// What happens after the snapshot.
     pub purpose: Purpose,
-    /// Of a savepoint: the folder in which it gets its own; nothing: as the job is configured.
+    /// A savepoint's parent folder; `None` uses the job's configuration.
     pub target: Option<String>,
-    /// With [`Purpose::Rescale`]: vertices and the parallelism they are to have.
+    /// With [`Purpose::Rescale`]: the new parallelism by vertex.
     pub parallelism: BTreeMap<VertexId, u32>,
-    /// The number of the request. One that is known is not followed again.
+    /// The request id. A request with a known id is not executed again.
     pub operation: OperationId,
 }
 
 impl Handle {
-    /// Has a snapshot begun, once those under way leave room for it. Returns when the request is committed; what comes of it is told by
-    /// [`JobCheckpoints::operation`](crate::machine::JobCheckpoints::operation). A change of parallelism that cannot be is refused
-    /// at once.
+    /// Triggers a snapshot as soon as the pending ones allow. Returns when the request is committed;
+    /// [`JobCheckpoints::operation`](crate::machine::JobCheckpoints::operation) reports the result. An
+    /// impossible rescale is refused immediately.
     pub async fn request_snapshot(
         &self,
         job: JobId,
@@ -90,10 +90,10 @@ impl Handle {
         self.ask("request snapshot", |reply| Command::Snapshot { job, request, reply }).await
     }
 
-    /// Deletes a savepoint: no job goes back to it any more.
+    /// Deletes a savepoint; no job restores from it afterwards.
     pub async fn dispose_savepoint(&self, folder: String) -> Result<(), CoordinatorError> {
         let disposed = manifest::folder_of(&folder).map_err(CoordinatorError::Storage)?;
-        // The first word: a job that fails meanwhile must not look for what is half gone.
+        // Record the disposal first: a job that fails meanwhile must not restore from half-deleted files.
         let uri = disposed.uri().to_string();
         let named = self
             .read("savepoints", move |state| {
@@ -109,7 +109,7 @@ impl Handle {
         self.keeper.dispose(folder).await.map_err(CoordinatorError::Storage)
     }
 
-    /// The same as [`Handle::read`], with what the leader knows of snapshots under way; a follower knows nothing of them.
+    /// Like [`Handle::read`], with the leader's ledger of pending snapshots. A follower's ledger is empty.
     pub async fn read_with_ledger<T: Send + 'static>(
         &self,
         call: &'static str,
@@ -117,7 +117,7 @@ impl Handle {
     ) -> Result<T, CoordinatorError> {
         self.ask(call, |reply| {
             Command::ReadLedger(Box::new(move |state, ledger| {
-                // Who asked may be gone; the answer is dropped then.
+                // If the caller is gone, the reply is dropped.
                 let _ = reply.send(Ok(question(state, ledger)));
             }))
         })
@@ -131,7 +131,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         Now { clock_ms, wall_ms: self.now_ms() }
     }
 
-    /// A user's request: what it needs is settled here, and the machine decides.
+    /// Resolves the parameters of a user's request; the machine then decides.
     pub(super) fn request_snapshot(&mut self, job: JobId, request: SnapshotRequest, reply: Reply<()>) {
         match self.events_of_request(job, request) {
             Ok(events) => self.write_all(events, Some(reply)),
@@ -171,7 +171,8 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             return Err(CoordinatorError::NotRescaled { job, reason: obstacle });
         }
         let at_ms = self.now_ms();
-        // One in front of it, while tasks process: what is left for the one for which they stand still is what changes until then.
+        // Take a checkpoint first while tasks still run, so that the one that pauses them stores only the
+        // changes since.
         let settings = &record.spec().settings;
         let stores_changes = settings.checkpoints.interval_ms.is_some()
             && settings.state.backend == StateBackend::RocksDb
@@ -184,7 +185,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         Ok(requests.map(|request| Event::CheckpointRequested { job, request, at_ms }).collect())
     }
 
-    /// A task's part of a snapshot: the last one is a fact, any other is the leader's business.
+    /// Handles a task's part of a snapshot: a final one becomes an event, others concern only the leader.
     pub(super) fn take_part(&mut self, report: SnapshotReport) -> Option<Event> {
         if !report.is_last() {
             if self.role.borrow().term().is_some() {
@@ -207,8 +208,8 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// A task has finished and leaves no part. In a job that takes checkpoints none could follow, and sinks would wait for their commit
-    /// for ever: it has failed.
+    /// Fails a task that finished without a final snapshot in a checkpointing job: no checkpoint could
+    /// follow, and sinks would wait forever to commit.
     fn without_last(&self, job: JobId, attempt: AttemptId, reason: String) -> Option<Event> {
         let settings = &self.state.job(job)?.spec().settings;
         if settings.checkpoints.interval_ms.is_none() {
@@ -221,7 +222,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         Some(self.failed(job, attempt, ErrorKind::Internal, message))
     }
 
-    /// A task whose last part cannot be kept has failed: it would never be told otherwise.
+    /// Fails a task whose final snapshot is too large to keep; otherwise it would never be notified.
     fn too_large(&self, job: JobId, attempt: AttemptId, size_bytes: usize) -> Event {
         let message = format!(
             "the state that is left when the task finishes has {size_bytes} bytes, and the coordinators keep \
@@ -253,7 +254,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// Messages of workers become events; parts of snapshots that are none go to the ledger.
+    /// Converts worker messages to events; snapshot parts that are not events go to the ledger.
     pub(super) fn events_of(&mut self, messages: Vec<ToCoordinator>, at_ms: u64) -> Vec<Event> {
         let mut events = Vec::with_capacity(messages.len());
         for message in messages {
@@ -266,7 +267,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         events
     }
 
-    /// An event was applied that says something of snapshots, or of jobs that take them.
+    /// Notifies the ledger of an applied event that affects snapshots or their jobs.
     pub(super) fn tell_ledger(&mut self, told: Told) {
         match told {
             Told::Nothing => {}
@@ -282,7 +283,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                     let now = self.now();
                     self.ledger.last(job, attempt, &last, now);
                 }
-                // It may have been what stood in the way of the next.
+                // This may unblock the next snapshot.
                 self.changed.insert(job);
             }
             Told::Changed(job) => {
@@ -292,7 +293,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// What the thread of snapshots has done.
+    /// Handles a result from the snapshot thread.
     pub(super) fn kept(&mut self, done: Done) {
         let now = self.now();
         match done {
@@ -310,7 +311,8 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// Lets the ledger see what has changed and what has come due, and does what it wants. True: events are to be proposed.
+    /// Passes changes and due timers to the ledger and performs its actions. Returns whether there are events
+    /// to propose.
     pub(super) fn keep_snapshots(&mut self) -> bool {
         let changed = std::mem::take(&mut self.changed);
         if self.role.borrow().term().is_none() {
@@ -353,14 +355,14 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 if !self.keeper.survey(survey)
                     && let Some(record) = self.state.job(job)
                 {
-                    // Nothing shared is deleted until it is tried again.
+                    // No shared file is deleted until the retry.
                     self.ledger.surveyed(record, crate::checkpoints::action::Surveyed::default(), now);
                 }
             }
         }
     }
 
-    /// When the ledger has something to do.
+    /// The ledger's next deadline.
     pub(super) fn snapshots_due(&self) -> Option<Instant> {
         let due_ms = self.ledger.next_due_ms()?;
         self.began.checked_add(Duration::from_millis(due_ms))

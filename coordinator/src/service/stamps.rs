@@ -1,21 +1,23 @@
-//! Time stamps of events, which never stand still: clocks of coordinators differ, and are set.
+//! Event timestamps that keep advancing although coordinator clocks differ and get adjusted.
 //!
-//! The machine takes the latest stamp that it has seen for the time, so that it never goes back. Where the clock is behind that, because another leader's
-//! was ahead or somebody has set it back, stamps go on from there at half the speed until the clock has caught up. So a delay that
-//! began before is never longer than it was to be, and failures do not seem to happen all at once.
+//! The machine's time is the latest timestamp it has seen, so it never goes back. If the clock is behind
+//! that, because another leader's was ahead or it was set back, timestamps advance from there at half speed
+//! until the clock catches up. So an earlier delay is never extended, and failures do not appear
+//! simultaneous.
 
 use std::cell::Cell;
 
 use tokio::time::Instant;
 
-/// Where stamps go on from while the clock is behind.
+/// The point from which timestamps advance while the clock is behind.
 #[derive(Debug, Default)]
 pub(super) struct Stamps {
     from: Cell<Option<(Instant, u64)>>,
 }
 
 impl Stamps {
-    /// The stamp of an event at `now`. `clock_ms` is what the clock says, `latest_ms` the latest stamp that the machine has seen.
+    /// The timestamp of an event at `now`. `clock_ms` is the wall clock, `latest_ms` the latest timestamp
+    /// that the machine has seen.
     pub(super) fn now_ms(&self, now: Instant, clock_ms: u64, latest_ms: u64) -> u64 {
         if clock_ms >= latest_ms {
             self.from.set(None);

@@ -29,7 +29,7 @@ fn offering(slots: u32) -> WorkerProfile {
     WorkerProfile { slots, ..WorkerProfile::default() }
 }
 
-/// A worker whose tasks do what the name of their vertex says: `endless` runs until cancelled, `broken` fails, any other
+/// A worker whose tasks act on their vertex name: `endless` runs until cancelled, `broken` fails, any other
 /// finishes.
 async fn worker(handle: &Handle, link: &InMemoryLink, id: u64, slots: u32) {
     let worker = WorkerId(id);
@@ -80,7 +80,7 @@ async fn report(handle: &Handle, job: JobId, task: Placement, state: TaskState) 
     handle.worker_message(ToCoordinator::TaskState(message)).await.unwrap();
 }
 
-/// The end of the job, which must come soon.
+/// Waits for the job's outcome, with a timeout.
 async fn end(handle: &Handle, job: JobId) -> JobOutcome {
     timeout(Duration::from_secs(10), handle.wait(job)).await.expect("the job ends").unwrap()
 }
@@ -108,7 +108,7 @@ async fn a_job_runs_to_its_end_and_who_watches_is_told() {
     assert_eq!(status.counts().of(TaskState::Finished), 5);
     assert!(status.entered_ms(JobState::Finished) >= status.entered_ms(JobState::Created));
     assert!(status.entered_ms(JobState::Created) > Some(0));
-    // The end of a job can also be asked for afterwards.
+    // The outcome is still available after the job has ended.
     assert_eq!(end(&handle, JOB).await, JobOutcome::Finished);
 }
 
@@ -184,7 +184,7 @@ async fn a_worker_that_hangs_up_or_reads_nothing_is_given_up_and_its_jobs_fail()
     assert!(matches!(end(&handle, JobId(9)).await, JobOutcome::Failed(_)));
 }
 
-/// A journal that brings the state of a group, and then the lead.
+/// A journal that delivers a group's state and then leadership.
 #[derive(Debug)]
 struct Elected(Vec<Notice>);
 

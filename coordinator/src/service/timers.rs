@@ -1,4 +1,4 @@
-//! What comes due: waits of jobs for slots, delays before restarts, and the return of workers to a new leader.
+//! Timers for slot waits, restart delays, and workers reconnecting to a new leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,20 +11,20 @@ use crate::journal::Journal;
 use crate::link::WorkerLink;
 use crate::machine::Event;
 
-/// How long the end of a delay may take to be committed before it is said again.
+/// How long a delay's expiry may take to commit before it is proposed again.
 const RESTART_REPEAT: Duration = Duration::from_secs(1);
 
-/// What a timer stands for.
+/// The kind of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Due {
-    /// A job has waited for slots for as long as it may.
+    /// A job's wait for slots timed out.
     SlotWait {
         /// The job; one wait at a time.
         job: JobId,
         /// The number of the wait.
         wait: u32,
     },
-    /// The delay before a restart is over.
+    /// A restart delay expired.
     RestartDelay {
         /// The job; one delay at a time.
         job: JobId,
@@ -35,14 +35,14 @@ pub(super) enum Due {
     Return(WorkerId),
 }
 
-/// Timers in course, by when they are due. They are not replicated: who begins to lead sets them anew from the state.
+/// Active timers, by deadline. Not replicated: a new leader recreates them from the state.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     due: BTreeSet<(Instant, Due)>,
 }
 
 impl Timers {
-    /// Sets a timer, in place of one that stands for the same job's wait or the same worker.
+    /// Sets a timer, replacing any for the same job's wait or the same worker.
     pub(super) fn set(&mut self, at: Instant, due: Due) {
         self.due.retain(|(_, other)| match (due, *other) {
             (Due::SlotWait { job, .. }, Due::SlotWait { job: other, .. }) => job != other,
@@ -71,7 +71,7 @@ impl Timers {
         });
     }
 
-    /// The worker is back, or lost: nothing is expected of it any more.
+    /// Cancels the timer of a worker that returned or was lost.
     pub(super) fn returned(&mut self, returned: WorkerId) {
         self.due.retain(|(_, due)| !matches!(due, Due::Return(worker) if *worker == returned));
     }
@@ -87,13 +87,13 @@ impl Timers {
 }
 
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
-    /// Says what has come due.
+    /// Fires the due timers.
     pub(super) fn expire_due(&mut self) {
         let now = Instant::now();
         while let Some(due) = self.timers.pop_due(now) {
             match due {
                 Due::SlotWait { job, wait } => {
-                    // Most waits end because slots came.
+                    // Most waits end because slots became available.
                     let current = self.state.job(job).and_then(|record| record.slot_wait());
                     if current.is_some_and(|current| current.number == wait) {
                         self.note(Event::SlotWaitExpired { job, wait, at_ms: self.now_ms() });
@@ -102,13 +102,13 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 Due::RestartDelay { job, number } => {
                     let restart = self.state.job(job).and_then(|record| record.pending_restart());
                     if restart.is_some_and(|restart| restart.number == number && !restart.delay_is_over()) {
-                        // Said again until it is committed: nothing else would start the job.
+                        // Repeat until committed: nothing else would restart the job.
                         self.timers.set(now + RESTART_REPEAT, Due::RestartDelay { job, number });
                         self.note(Event::RestartDelayExpired { job, number, at_ms: self.now_ms() });
                     }
                 }
                 Due::Return(worker) => {
-                    // One that is connected is just being registered: its session gives it up if need be.
+                    // A connected worker is mid-registration; its session declares it lost if necessary.
                     if self.state.workers().contains_key(&worker) && !self.link.is_connected(worker) {
                         self.give_up(worker, "it has not returned to the coordinator that leads now");
                     }

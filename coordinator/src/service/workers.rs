@@ -15,26 +15,27 @@ use crate::launch::{Ending, LaunchReport, Launcher};
 use crate::link::WorkerLink;
 use crate::machine::{ClusterState, Demand, DemandPolicy, Effect, Event, JobRecord};
 
-/// Bytes of what a launcher says that are kept: it is replicated, and shown to people.
+/// Limit on a launcher's reason text, which is replicated and shown to users.
 const REASON_BYTES_MAX: usize = 1_024;
-/// Bytes of the id that it gives to a worker.
+/// Limit on a launcher's worker id.
 const ID_BYTES_MAX: usize = 256;
 
-/// What decides on workers, and what starts them.
+/// The demand policy and the launcher.
 #[derive(Debug)]
 pub(super) struct Workers {
     launcher: Box<dyn Launcher>,
     demand: Demand,
-    /// Where they find this coordinator.
+    /// The address at which workers reach this coordinator.
     control_address: String,
-    /// Decisions that are not applied yet: until they are, nothing new is decided.
+    /// Decisions not yet applied; no new ones are made until they are.
     under_way: usize,
-    /// Whether something has happened that may call for another decision.
+    /// Whether demand needs re-evaluating.
     changed: bool,
 }
 
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
-    /// Has workers started by `launcher` when jobs want them. They find this coordinator at `control_address`, `host:port`.
+    /// Makes `launcher` start workers when jobs need them. They reach this coordinator at `control_address`
+    /// (`host:port`).
     pub fn with_launcher(
         mut self,
         launcher: Box<dyn Launcher>,
@@ -46,7 +47,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         self
     }
 
-    /// The role has changed; the state is that at which the new term begins.
+    /// Handles a role change, with the state as of the start of the new term.
     pub(super) fn lead_workers(&mut self, leads: bool) {
         let Some(workers) = &mut self.workers else { return };
         workers.demand.clear();
@@ -59,7 +60,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         launches.to_release().for_each(|name| workers.launcher.release(&name));
     }
 
-    /// Events of this kind may call for more workers, or fewer.
+    /// Tracks events that may change the demand for workers.
     pub(super) fn note_demand(&mut self, event: &Event) {
         let Some(workers) = &mut self.workers else { return };
         match event {
@@ -78,14 +79,14 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         workers.changed = true;
     }
 
-    /// What was decided may be lost with a proposal that was not taken.
+    /// Decisions may have been lost with a rejected proposal.
     pub(super) fn decide_anew(&mut self) {
         if let Some(workers) = &mut self.workers {
             (workers.under_way, workers.changed) = (0, true);
         }
     }
 
-    /// Decides on workers, if something has changed or come due. True: events are to be committed.
+    /// Re-evaluates demand after a change or deadline. Returns whether there are events to commit.
     pub(super) fn keep_workers(&mut self) -> bool {
         let (leads, now_ms) = (self.role.borrow().term().is_some(), self.now_ms());
         let Some(workers) = self.workers.as_mut().filter(|workers| leads && workers.under_way == 0) else {
@@ -102,16 +103,16 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         decided
     }
 
-    /// When it has to be decided again though nothing has happened.
+    /// When demand must be re-evaluated even without a change.
     pub(super) fn workers_due(&self) -> Option<Instant> {
         let workers = self.workers.as_ref().filter(|workers| workers.under_way == 0)?;
         let due_ms = workers.demand.due_ms().filter(|_| self.role.borrow().term().is_some())?;
         Some(Instant::now() + Duration::from_millis(due_ms.saturating_sub(self.now_ms()).max(1)))
     }
 
-    /// What the machine wants of the launcher.
+    /// Passes an effect to the launcher.
     pub(super) fn order_workers(&mut self, order: Effect) {
-        // A leader without a launcher leaves it to one that has one.
+        // A leader without a launcher leaves this to a leader with one.
         let Some(workers) = &mut self.workers else { return };
         match order {
             Effect::StartWorkers { workers: wanted } => {
@@ -127,7 +128,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    /// A launcher has said something.
+    /// Handles a launcher's report.
     pub(super) fn launcher_reports(&mut self, mut report: LaunchReport) {
         match &mut report {
             LaunchReport::Started { id, .. } => cut(id, ID_BYTES_MAX),
@@ -142,7 +143,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             LaunchReport::Lost { name, reason } => {
                 cut(reason, REASON_BYTES_MAX);
                 tracing::info!(name, reason, "a worker that was asked for has ended");
-                // Its connection may take longer to say so.
+                // The connection may take longer to detect the loss.
                 let launches = self.state.launches();
                 let gone = launches.open().find(|launch| launch.request().name == *name);
                 if let Some(worker) = gone.and_then(|launch| launch.worker()) {
@@ -177,7 +178,7 @@ impl Workers {
         self.demand.reserve(state, job, parallelism, now_ms)
     }
 
-    /// The next report of the launcher; never, where there is none. To drop the future loses nothing.
+    /// The launcher's next report; never resolves without a launcher. Cancel-safe.
     pub(super) async fn next(workers: &mut Option<Workers>) -> LaunchReport {
         match workers {
             Some(workers) => workers.launcher.next().await,
@@ -185,7 +186,7 @@ impl Workers {
         }
     }
 
-    /// Ends the launcher.
+    /// Shuts down the launcher.
     pub(super) async fn end(workers: Option<Workers>, ending: Ending) {
         if let Some(workers) = workers {
             workers.launcher.end(ending).await;

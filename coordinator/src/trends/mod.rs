@@ -1,10 +1,10 @@
-//! How the numbers of running jobs went: an hour in seconds and a day in minutes, in memory.
+//! In-memory metric history of running jobs: an hour by the second and a day by the minute.
 //!
-//! * `ring`: rows of numbers by time (pure)
-//! * `sample`: a row, made of what the tasks of a job told last (pure)
-//! * [`Trends`]: those of all jobs, within a budget
+//! * `ring`: a ring buffer of metric rows (pure)
+//! * `sample`: builds a row from a job's latest task statistics (pure)
+//! * [`Trends`]: the history of all jobs, within a budget
 //!
-//! Who may call it: the REST API, which samples while its coordinator leads, and shows them. What must never happen here: a wait.
+//! Caller: the REST API, which samples while its coordinator leads and serves the history. Must never block.
 //! Followers copy the leader's rows, so the history survives an election.
 
 mod ring;

@@ -1,34 +1,34 @@
-//! Rows of numbers, one a second, of which minutes are kept longer.
+//! One row of metrics per second, with per-minute rows kept longer.
 
 use std::collections::VecDeque;
 
-/// Seconds that are kept.
+/// Per-second rows to keep.
 pub const SECONDS: usize = 3_600;
-/// Minutes that are kept.
+/// Per-minute rows to keep.
 pub const MINUTES: usize = 1_440;
-/// Most that a column takes, bytes.
+/// Maximum size of a column.
 pub const COLUMN_BYTES: usize = (SECONDS + MINUTES) * size_of::<f32>() + size_of::<(f64, u32)>();
 
-/// A column over some time: the mean of each piece, the latest last.
+/// A column over a time span: the mean of each bucket, oldest first.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Line {
-    /// When it ends (seconds since 1970).
+    /// End time (seconds since 1970).
     pub end: u64,
-    /// Length of a piece, seconds.
+    /// Bucket length, seconds.
     pub step: u64,
-    /// Nothing, where nothing was known.
+    /// `None` where there is no data.
     pub points: Vec<Option<f32>>,
 }
 
-/// Rows of the same width. What was not known is no number.
+/// Rows of equal width. Unknown values are NaN.
 #[derive(Debug)]
 pub struct Ring {
     width: usize,
-    /// The second of the last row; nothing before the first.
+    /// The second of the last row; `None` before the first.
     last: Option<u64>,
     seconds: VecDeque<f32>,
     minutes: VecDeque<f32>,
-    /// Sum and count of the minute in course.
+    /// Sum and count for the current minute.
     minute: Vec<(f64, u32)>,
 }
 
@@ -43,13 +43,14 @@ impl Ring {
         }
     }
 
-    /// The row of a second (since 1970). Seconds without a row are unknown; one that has a later row already is left as it is.
+    /// Adds the row for a second (since 1970). Skipped seconds are unknown; a row no newer than the last is
+    /// ignored.
     pub fn push(&mut self, second: u64, row: &[f32]) {
         debug_assert_eq!(row.len(), self.width);
         if self.last.is_some_and(|last| last >= second) {
             return;
         }
-        // After a longer silence nothing of before is left anyway.
+        // After a longer gap, no earlier data remains anyway.
         let first =
             self.last.map_or(second, |last| (last + 1).max(second.saturating_sub((MINUTES * 60) as u64)));
         for at in first..=second {
@@ -91,7 +92,7 @@ impl Ring {
         self.minutes.drain(..self.minutes.len().saturating_sub(MINUTES * self.width));
     }
 
-    /// The last `span` seconds of a column, in `points` pieces at most.
+    /// The last `span` seconds of a column, in at most `points` buckets.
     pub fn line(&self, column: usize, span: u64, points: usize) -> Line {
         let (rows, row_secs, end) = match self.last {
             Some(last) if span <= SECONDS as u64 => (&self.seconds, 1, last + 1),
@@ -101,7 +102,7 @@ impl Ring {
         let known = rows.len() / self.width;
         let wanted = usize::try_from(span / row_secs).unwrap_or(usize::MAX).clamp(1, known.max(1)).min(known);
         let piece = wanted.div_ceil(points.max(1)).max(1);
-        // Pieces begin at the same seconds whenever it is asked, so that what was drawn moves and does not flicker.
+        // Keep bucket boundaries fixed across queries, so that charts scroll without flicker.
         let over = (end / row_secs) as usize % piece;
         let mut points = Vec::new();
         let (mut sum, mut count) = (0.0, 0);
@@ -113,7 +114,7 @@ impl Ring {
             }
             let left = known - over - row - 1;
             if left.is_multiple_of(piece) {
-                // The first piece may be cut.
+                // The first bucket may be partial.
                 points.push((count > 0).then(|| (sum / f64::from(count)) as f32));
                 (sum, count) = (0.0, 0);
             }
@@ -126,7 +127,7 @@ impl Ring {
 mod tests {
     use super::*;
 
-    /// A ring of one column that has counted the seconds from `first` on.
+    /// A one-column ring whose values are the seconds from `first` on.
     fn counted(first: u64, count: u64) -> Ring {
         let mut ring = Ring::new(1);
         (first..first + count).for_each(|second| ring.push(second, &[second as f32]));

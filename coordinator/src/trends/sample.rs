@@ -1,4 +1,4 @@
-//! A row of numbers, made of what the tasks of a job told last.
+//! Builds a row of metrics from a job's latest task statistics.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use flott_schema::graph::JobGraph;
 use flott_schema::ids::TaskId;
 use flott_schema::samples::TaskSamples;
 
-/// What is kept of a job.
+/// Columns per job.
 pub const OF_JOB: [&str; 4] = ["records-per-second", "pending-records", "held-up", "watermark-lag"];
 
-/// What is kept of each vertex. Sources give the records that they pass on.
+/// Columns per vertex. Sources count the records they emit.
 pub const OF_VERTEX: [&str; 3] = ["records-per-second", "busy", "held-up"];
 
-/// A task that has told nothing for so much longer than others is gone.
+/// A task whose last report lags the others by this much is considered gone.
 const SILENCE_MAX_MS: u64 = 60_000;
 
-/// The numbers of a job, then those of its vertices in the order of the graph.
+/// The job's metrics, then those of its vertices in graph order.
 pub fn row(graph: &JobGraph, tasks: &BTreeMap<TaskId, TaskSamples>, now_ms: u64) -> Vec<f32> {
     let latest_ms = tasks.values().map(|task| task.latest.at_ms).max().unwrap_or(0);
     let lives = |task: &&TaskSamples| latest_ms - task.latest.at_ms <= SILENCE_MAX_MS;
@@ -30,7 +30,7 @@ pub fn row(graph: &JobGraph, tasks: &BTreeMap<TaskId, TaskSamples>, now_ms: u64)
             let count = |it: &flott_schema::stats::TaskStats| {
                 if vertex.is_source { it.records_out } else { it.records_in }
             };
-            // The first number takes the place of none.
+            // The first value replaces NaN.
             records = records.max(0.0) + task.per_second(count) as f32;
             busy = busy.max((task.per_second(|it| it.busy_ms) / 1_000.0).min(1.0) as f32);
             held_up = held_up.max((task.per_second(|it| it.backpressured_ms) / 1_000.0).min(1.0) as f32);
@@ -45,7 +45,7 @@ pub fn row(graph: &JobGraph, tasks: &BTreeMap<TaskId, TaskSamples>, now_ms: u64)
         row.extend([records, busy, held_up]);
     }
     row[1] = pending.map_or(f32::NAN, |pending| pending as f32);
-    // The last watermark of a stream that ends says nothing of time.
+    // A stream's final watermark is not a real time.
     let lag_ms = watermark_ms.filter(|at| *at < i64::MAX).map(|at| (now_ms as i64).saturating_sub(at).max(0));
     row[3] = lag_ms.map_or(f32::NAN, |lag| lag as f32);
     row

@@ -11,19 +11,19 @@ use serde::{Deserialize, Serialize};
 use super::ring::{COLUMN_BYTES, Line, Ring};
 use super::sample::{OF_JOB, OF_VERTEX, row};
 
-/// What all together may take, bytes.
+/// Memory budget for all jobs.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Numbers of a job or of one of its vertices over time, by name.
+/// Time series of a job or one of its vertices, by name.
 pub type Trend = Vec<(&'static str, Line)>;
 
-/// Seconds that a follower gets at once: more than lie between two of its requests.
+/// Seconds sent to a follower per poll; more than its poll interval.
 const RECENT_SECONDS: usize = 5;
 
 /// The last rows of a job, as followers get them.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Recent {
-    /// The job.
+    /// The job id.
     pub jid: String,
     seconds: Vec<u64>,
     rows: Vec<Vec<Option<f32>>>,
@@ -35,7 +35,7 @@ pub struct Trends(Arc<Mutex<BTreeMap<JobId, Known>>>);
 
 #[derive(Debug)]
 struct Known {
-    /// In the order of the graph; none where there was room for the job alone.
+    /// In graph order; empty if only the job's own columns fit the budget.
     vertices: Vec<VertexId>,
     ring: Ring,
     columns: usize,
@@ -44,16 +44,16 @@ struct Known {
 
 impl Trends {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<JobId, Known>> {
-        // It is whole at every moment, also where a holder of the lock panicked.
+        // The map is always consistent, even if a lock holder panicked.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes in what the tasks of a running job have told.
+    /// Records the task statistics of a running job.
     pub fn note(&self, job: JobId, graph: &JobGraph, tasks: &BTreeMap<TaskId, TaskSamples>, now_ms: u64) {
         self.push(job, graph, now_ms / 1_000, &row(graph, tasks, now_ms));
     }
 
-    /// The last rows of the jobs that were sampled lately.
+    /// The last rows of recently sampled jobs.
     pub fn recent(&self, now_ms: u64) -> Vec<Recent> {
         let jobs = self.lock();
         let sampled = jobs.iter().filter(|(_, known)| known.last + RECENT_SECONDS as u64 >= now_ms / 1_000);
@@ -65,7 +65,7 @@ impl Trends {
             .collect()
     }
 
-    /// Takes in rows of the leader.
+    /// Adds rows copied from the leader.
     pub fn copy(&self, job: JobId, graph: &JobGraph, recent: &Recent) {
         for (second, row) in recent.seconds.iter().zip(&recent.rows) {
             let columns = 0..OF_JOB.len() + graph.vertices.len() * OF_VERTEX.len();
@@ -77,7 +77,7 @@ impl Trends {
 
     fn push(&self, job: JobId, graph: &JobGraph, second: u64, numbers: &[f32]) {
         let mut jobs = self.lock();
-        // A job that is made into another graph begins anew.
+        // A job whose graph changes starts a new history.
         let is_same = |known: &Known| {
             known.vertices.is_empty()
                 || known.vertices.iter().copied().eq(graph.vertices.iter().map(|vertex| vertex.id))
@@ -98,7 +98,7 @@ impl Trends {
         }
     }
 
-    /// The last `span` seconds of a job, or of one of its vertices, in `points` pieces at most; nothing, if nothing is known.
+    /// The last `span` seconds of a job or vertex, in at most `points` buckets; `None` without data.
     pub fn of(&self, job: JobId, vertex: Option<VertexId>, span: u64, points: usize) -> Option<Trend> {
         let jobs = self.lock();
         let known = jobs.get(&job)?;
@@ -119,7 +119,7 @@ impl Trends {
     }
 }
 
-/// The columns that a new job may have: all, or without its vertices, or none. Jobs that have ended make room.
+/// The columns that fit for a new job: all, only the job's own, or none. Evicts ended jobs to make room.
 fn make_room(jobs: &mut BTreeMap<JobId, Known>, columns: usize, now: u64) -> Option<usize> {
     loop {
         let taken: usize = jobs.values().map(|known| known.columns * COLUMN_BYTES).sum();

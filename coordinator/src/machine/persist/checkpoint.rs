@@ -1,4 +1,4 @@
-//! The forms of snapshots as a job remembers them.
+//! Serialization of a job's snapshot records.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The form of an event.
+//! Serialization of events.
 
 use std::sync::Arc;
 
@@ -211,7 +211,7 @@ impl Wire for Event {
     }
 }
 
-/// A stored program, but for the time.
+/// Writes a stored program without its timestamp.
 pub(super) fn write_program(
     digest: &ProgramDigest,
     name: &str,

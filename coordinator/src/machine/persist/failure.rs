@@ -1,4 +1,4 @@
-//! The forms of failures and of exceptions.
+//! Serialization of failures and exceptions.
 
 use flott_schema::error::Result;
 use flott_schema::ids::WorkerId;

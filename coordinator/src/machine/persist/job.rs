@@ -1,4 +1,4 @@
-//! The form of a job.
+//! Serialization of jobs.
 
 use std::sync::Arc;
 
@@ -90,7 +90,7 @@ impl Wire for PendingRestart {
     }
 }
 
-/// A list of numbers: lists of primitives have no helper of their own.
+/// Writes a list of numbers; there is no helper for lists of primitives.
 macro_rules! write_numbers {
     ($form:ident.$init:ident, $name:literal, $values:expr) => {{
         let mut list = $form.reborrow().$init(fields::list_length($name, $values.len())?);

@@ -1,4 +1,4 @@
-//! The forms of workers that were asked for.
+//! Serialization of requested workers.
 
 use flott_schema::error::Result;
 use flott_schema::ids::WorkerId;
@@ -139,7 +139,7 @@ fn read_launch(form: launch::Reader<'_>) -> Result<Launch> {
     })
 }
 
-/// A text that may be left out.
+/// Reads an optional text field.
 pub(super) fn text_if(
     field: &'static str,
     is_there: bool,

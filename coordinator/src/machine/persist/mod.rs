@@ -1,8 +1,9 @@
-//! The stored forms of the machine: an event for the log, the whole state for a snapshot (`schema/capnp/machine.capnp`).
+//! Serialization of the machine: events for the log, the whole state for a snapshot
+//! (`schema/capnp/machine.capnp`).
 //!
-//! * `event`: events; `state`: the state; `job`, `task`, `failure`, `checkpoint`, `launches`: what it is made of
+//! * `event`: events; `state`: the state; `job`, `task`, `failure`, `checkpoint`, `launches`: its parts
 //!
-//! Who may call it: the journal. What must never happen here: a panic, whatever the bytes; a state that breaks an invariant.
+//! Caller: the journal. Must never panic, whatever the input, or return a state that violates an invariant.
 
 mod checkpoint;
 mod event;
@@ -18,29 +19,29 @@ use flott_schema::wire::{from_bytes, to_bytes};
 use super::event::Event;
 use super::state::ClusterState;
 
-/// An event as bytes. Fails if a text in it is too long for a message.
+/// Encodes an event. Fails if a string is too long for a message.
 pub fn encode_event(event: &Event) -> Result<Vec<u8>> {
     to_bytes(event)
 }
 
-/// The event in bytes made by [`encode_event`], in this version of Flott or another.
+/// Decodes the output of [`encode_event`], from this or another version of Flott.
 pub fn decode_event(bytes: &[u8]) -> Result<Event> {
     from_bytes(bytes)
 }
 
-/// The state as bytes.
+/// Encodes the state.
 pub fn encode_state(state: &ClusterState) -> Result<Vec<u8>> {
     to_bytes(state)
 }
 
-/// The state in bytes made by [`encode_state`]. It passes [`super::check_invariants`].
+/// Decodes the output of [`encode_state`]. The result passes [`super::check_invariants`].
 pub fn decode_state(bytes: &[u8]) -> Result<ClusterState> {
     let state: ClusterState = from_bytes(bytes)?;
     super::check_invariants(&state).map_err(wrong)?;
     Ok(state)
 }
 
-/// The error for what can be read and cannot be.
+/// The error for data that parses but is inconsistent.
 fn wrong(what: impl std::fmt::Display) -> Error {
     Error::new(ErrorKind::Io, format!("the stored state contradicts itself: {what}"))
 }

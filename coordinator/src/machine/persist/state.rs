@@ -1,4 +1,4 @@
-//! The form of the whole state.
+//! Serialization of the whole state.
 
 use flott_schema::error::Result;
 use flott_schema::ids::{JobId, WorkerId};
@@ -85,7 +85,7 @@ impl Wire for ClusterState {
                 return Err(wrong(format!("job {id} is stored twice")));
             }
         }
-        // Jobs may hold slots of theirs.
+        // Jobs may hold slots on draining workers.
         draining.into_iter().for_each(|worker| state.slots.drain(worker));
         state.launches =
             fields::optional("launches", form.has_launches(), form.get_launches())?.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The form of a task. A job may have a hundred thousand, so it has no lists and no structs of its own.
+//! Serialization of tasks. A job may have a hundred thousand, so the format has no nested lists or structs.
 
 use flott_schema::control::TaskState;
 use flott_schema::error::Result;
@@ -8,7 +8,8 @@ use flott_schema::wire::generated::machine_capnp::task;
 
 use crate::machine::task::{StateTimes, TaskRecord};
 
-/// A time stamp that may be missing: one more, so that 0 is left for none. The machine's time never reaches the end.
+/// Encodes an optional timestamp as its value plus one, or 0 for `None`. The machine's time never reaches
+/// `u64::MAX`.
 pub(super) fn stamp(at_ms: Option<u64>) -> u64 {
     at_ms.map_or(0, |at_ms| at_ms.saturating_add(1))
 }

@@ -1,4 +1,4 @@
-//! Round trips, frozen samples, broken bytes. Round trips of states that many events led to are in the simulation.
+//! Round trips, frozen samples and corrupt input. The simulation round-trips states with long histories.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -77,7 +77,8 @@ fn last(vertex: &str) -> Arc<TaskSnapshot> {
     })
 }
 
-/// A job with snapshots of every kind and fate: complete, failed, under way; with requests that are answered and open.
+/// A job with snapshots of every kind and status (complete, failed, in progress), and answered and open
+/// requests.
 fn snapshot_state() -> ClusterState {
     let mut state = ClusterState::new(Limits::default());
     let mut at_ms = 0;
@@ -130,7 +131,7 @@ fn snapshot_state() -> ClusterState {
     state
 }
 
-/// An event of each kind, in an order that makes sense.
+/// An event of each kind, in a valid order.
 fn events() -> Vec<(&'static str, Event)> {
     let profile = |slots| WorkerProfile {
         name: "worker-a".to_string(),
@@ -245,12 +246,12 @@ fn events() -> Vec<(&'static str, Event)> {
     ]
 }
 
-/// What is said of the worker that was asked for as number N, in the second of these events.
+/// A report on the Nth requested worker, whose name carries the second in which these events occur.
 fn launch(number: u64, report: impl FnOnce(String) -> LaunchReport) -> Event {
     Event::LaunchReported { report: report(format!("launched-{number}-1")), at_ms: 1_017 + number }
 }
 
-/// Workers that were asked for: one waits, one runs tasks, one is drained and may go; another one has failed.
+/// Requested workers: one waiting, one running tasks, one drained and released, and one failed.
 fn launched_state() -> ClusterState {
     let mut state = ClusterState::new(Limits::default());
     let size = WorkerSize { slots: 2, memory_bytes: 1 << 30 };
@@ -277,7 +278,7 @@ fn launched_state() -> ClusterState {
     state
 }
 
-/// The state that the events up to the failure lead to: a job that waits for its restart.
+/// The state after the events up to the failure: a job waiting to restart.
 fn waiting_state() -> ClusterState {
     let mut state = ClusterState::new(Limits { ended_jobs_max: 7, exceptions_max: 16 });
     for (_, event) in events().into_iter().take(6) {
@@ -306,13 +307,14 @@ fn a_restored_state_goes_on_as_the_original() {
     assert_eq!(restored, original);
 }
 
-/// The message in the form that does not show fields which are as if they were not there.
+/// The canonical form of a message, in which default and absent fields look the same.
 fn canonical(mut bytes: &[u8]) -> Vec<capnp::Word> {
     let message = capnp::serialize::read_message(&mut bytes, capnp::message::ReaderOptions::new()).unwrap();
     message.canonicalize().unwrap()
 }
 
-/// What one version has stored, later ones read and would write again. `UPDATE=1` adds a sample and changes none.
+/// Later versions must read stored data and write it identically. `UPDATE=1` adds samples but never changes
+/// one.
 #[test]
 fn stored_forms_are_frozen() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples");
@@ -369,7 +371,7 @@ fn broken_bytes_are_errors_or_sound_states_and_never_a_panic() {
         for index in 0..sound.len() {
             let mut bytes = sound.clone();
             bytes[index] ^= 0xff;
-            // Whatever it is read as, the machine takes it.
+            // The machine must accept any event that decodes.
             if let Ok(event) = decode_event(&bytes) {
                 apply(&mut waiting_state(), event);
             }

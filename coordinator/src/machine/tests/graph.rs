@@ -1,4 +1,4 @@
-//! Small graphs from short texts.
+//! Builds small graphs from a compact notation.
 
 use flott_schema::graph::{Edge, Exchange, ExecutionMode, JobGraph, OperatorSpec, Partitioning, Vertex};
 use flott_schema::ids::OperatorId;

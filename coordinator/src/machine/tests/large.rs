@@ -1,4 +1,4 @@
-//! The size the scheduler is built for, in one event.
+//! Placement at the scheduler's design size, in one event.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use super::graph::streaming;
 use super::offering;
 use crate::machine::{ClusterState, Effect, Event, JobState, Limits, apply};
 
-/// What this thread has computed so far: a busy machine does not change it.
+/// This thread's CPU time, which system load does not affect.
 fn computed() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: the call writes to the place it is given, and nowhere else.
+    // SAFETY: the call writes only through the pointer passed to it.
     let code = unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &mut time) };
     assert_eq!(code, 0);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
@@ -33,7 +33,7 @@ fn a_hundred_thousand_subtasks_on_a_thousand_workers_place_below_two_seconds() {
     // Four groups: each subtask has a slot of its own.
     let vertices = [("a@1", 25_000), ("b@2", 25_000), ("c@3", 25_000), ("d@4", 25_000)];
     let graph = Arc::new(streaming("large", &vertices, &["a > b", "b > c", "c > d"]));
-    // The best of three: caches are shared with what else runs.
+    // Best of three: caches are shared with other processes.
     let mut best = Duration::MAX;
     let (mut state, mut effects) = (cluster.clone(), Vec::new());
     for _ in 0..3 {

@@ -1,4 +1,4 @@
-//! The machine as a whole: scripts of events, random lives of a cluster, and a large placement.
+//! Tests of the whole machine: event scripts, randomized simulations and a large placement.
 
 pub(crate) mod graph;
 mod large;
@@ -7,7 +7,7 @@ mod simulation;
 
 use flott_schema::stats::WorkerProfile;
 
-/// A worker with so many slots.
+/// A worker with `slots` slots.
 fn offering(slots: u32) -> WorkerProfile {
     WorkerProfile { slots, data_address: "host:1".into(), ..WorkerProfile::default() }
 }

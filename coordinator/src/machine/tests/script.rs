@@ -1,19 +1,22 @@
-//! Runs the scripts in `testdata/`: after each event the effects and the state it led to. `UPDATE=1` rewrites them.
+//! Runs the scripts in `testdata/`, which list each event's effects and resulting state. `UPDATE=1` rewrites
+//! them.
 //!
-//! Above the first event, `graph NAME streaming|batch: VERTEX PARALLELISM, ...; EDGE, ...` names graphs, and
-//! `restart NAME none | fixed ATTEMPTS DELAY | rate MAX INTERVAL DELAY | exponential INITIAL MAX MULTIPLIER RESET ATTEMPTS [all] [overlap]`
-//! restart strategies; with `overlap` two snapshots may be taken at once. Events: `> register w1 SLOTS`, `> lost w1`, `> submit j1 GRAPH [STRATEGY]`,
-//! `> task j1 VERTEX/SUBTASK[#ATTEMPT] STATE [CAUSE]` (the current attempt where none is given;
-//! a cause that begins with `configuration:`, `graph:` or `resources:` is of that kind, with `damaged:` one of the snapshot that the task starts from),
-//! `> all j1 VERTEX STATE` (one report for each subtask), `> cancel j1`, `> expire j1 [NUMBER]`, `> delay j1 [NUMBER]`. Time is ten milliseconds an event;
-//! `> returned w1 [j1 VERTEX/SUBTASK[#ATTEMPT] STATE, ...]` is a worker that is back with these tasks;
-//! `> checkpoint j1`, `> savepoint j1 FOLDER`, `> stop j1 FOLDER`, `> drain j1 FOLDER`, `> save_and_cancel j1 FOLDER`,
-//! `> rescale j1 VERTEX=N ...` ask for snapshots, each with an operation of a number of its own; `> complete j1 ID`,
-//! `> fail j1 ID [counts] REASON`, `> last j1 VERTEX/SUBTASK`, `> dispose FOLDER`; `> snapshots j1` is a question.
-//! `workers SLOTS [max N] [min N] [spare N]` above the first event has workers started on demand: after each event it is decided how many.
-//! `> launch N started | waiting | refused | hopeless | lost REASON` is what the launcher says of the Nth that was asked for,
-//! `> arrive N w1` its registration, and `> look` is no event.
-//! `> pass MS` lets more go by. `> times j1` is a question and no event. Lines below an event, and only these, are output.
+//! Before the first event, `graph NAME streaming|batch: VERTEX PARALLELISM, ...; EDGE, ...` defines graphs,
+//! and `restart NAME none | fixed ATTEMPTS DELAY | rate MAX INTERVAL DELAY | exponential INITIAL MAX
+//! MULTIPLIER RESET ATTEMPTS [all]
+//! [overlap]` restart strategies; `overlap` allows two concurrent snapshots. Events: `> register w1
+//! SLOTS`, `> lost w1`, `> submit j1 GRAPH [STRATEGY]`, `> task j1 VERTEX/SUBTASK[#ATTEMPT] STATE
+//! [CAUSE]` (the current attempt by default; a cause prefix of `configuration:`, `graph:` or `resources:` sets the error kind, and `damaged:` blames the restored snapshot), `>
+//! all j1 VERTEX STATE` (one report per subtask), `> cancel j1`, `> expire j1 [NUMBER]`, `> delay j1
+//! [NUMBER]`. Each event takes 10 ms. `> returned w1 [j1 VERTEX/SUBTASK[#ATTEMPT] STATE,
+//! ...]` reconnects a worker with these tasks; `> checkpoint j1`, `> savepoint j1 FOLDER`, `> stop j1
+//! FOLDER`, `> drain j1 FOLDER`, `> save_and_cancel j1 FOLDER`, `> rescale j1 VERTEX=N
+//! ...` request snapshots, each with its own operation number; `> complete j1 ID`, `> fail j1 ID [counts]
+//! REASON`, `> last j1 VERTEX/SUBTASK`, `> dispose FOLDER`. `workers SLOTS [max N] [min N] [spare N]` before
+//! the first event starts workers on demand, evaluated after each event.
+//! `> launch N started | waiting | refused | hopeless | lost REASON` is the launcher's report on the Nth
+//! requested worker, `> arrive N w1` its registration, and `> look` applies no event. `> pass MS` advances
+//! time. `> snapshots j1` and `> times j1` are queries, not events. Only the lines below an event are output.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -146,7 +149,7 @@ impl Player {
         played
     }
 
-    /// Applies what is decided on workers, until it is enough.
+    /// Applies worker demand decisions until none is left.
     fn decide(&mut self, played: &mut String) {
         let Some(mut demand) = self.demand.take() else { return };
         for round in 0.. {
@@ -332,7 +335,7 @@ impl Player {
         vec![one]
     }
 
-    /// The Nth worker that was asked for.
+    /// The Nth requested worker.
     fn asked(&self, number: &str) -> &Launch {
         let name = format!("launched-{number}-");
         let mut open = self.state.launches().open();
@@ -372,7 +375,7 @@ impl Player {
             .find(|known| known.word() == state)
             .unwrap_or_else(|| panic!("no task state: {state}"));
         let failure = TaskFailure {
-            // The first word may be the kind: what only somebody can put right is not tried again.
+            // The first word may set the kind: errors that need a manual fix are not retried.
             kind: match cause.first().copied() {
                 Some("damaged:") => ErrorKind::Snapshot,
                 Some("configuration:") => ErrorKind::Configuration,
@@ -408,7 +411,7 @@ impl Player {
         }
     }
 
-    /// Jobs that are not over or have just ended, and all slots.
+    /// Prints open and just-ended jobs, and all slots.
     fn print_state(&self, before: &ClusterState, out: &mut String) {
         for forgotten in before.jobs().filter(|job| self.state.job(job.id()).is_none()) {
             writeln!(out, "  j{} forgotten", forgotten.id().0).unwrap();
@@ -565,7 +568,7 @@ fn print_snapshots(job: &JobRecord, out: &mut String) {
     }
 }
 
-/// The counters that rose, from the derived debug text of both.
+/// The counters that increased, found by comparing `Debug` output.
 fn difference(before: crate::machine::Ignored, after: crate::machine::Ignored) -> String {
     let (before, after) = (format!("{before:?}"), format!("{after:?}"));
     let changed = before.split(", ").zip(after.split(", ")).filter(|(before, after)| before != after);

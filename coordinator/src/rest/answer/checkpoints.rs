@@ -1,5 +1,5 @@
-//! Checkpoints and savepoints: what is told of them, and requests for them. A request is answered with its number, by which what
-//! came of it is asked for.
+//! Queries and triggers for checkpoints and savepoints. A trigger returns an id with which to poll for the
+//! result.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -26,10 +26,10 @@ use crate::rest::path::Parameters;
 use crate::rest::route::SnapshotPart;
 use crate::service::{CoordinatorError, SnapshotRequest};
 
-/// How long a look at the storage of snapshots may take.
+/// Timeout for checking snapshot storage.
 const STORAGE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Answers what is asked of the snapshots of a job.
+/// Handles requests about a job's snapshots.
 pub(super) async fn snapshots(
     api: &Api,
     job: JobId,
@@ -53,7 +53,7 @@ pub(super) async fn snapshots(
     }
 }
 
-/// What is told of the checkpoints of a job.
+/// The response body for a checkpoint query.
 pub(super) async fn told(api: &Api, job: JobId, part: SnapshotPart) -> Result<Body, ApiError> {
     let now_ms = (api.options.now_ms)();
     match part {
@@ -92,8 +92,8 @@ pub(super) async fn told(api: &Api, job: JobId, part: SnapshotPart) -> Result<Bo
     }
 }
 
-/// The complete snapshots that the job remembers, the newest first, and whether they are there: a job that has ended may have deleted its own, and
-/// savepoints are the user's.
+/// The job's known complete snapshots, newest first, and whether each still exists: an ended job may have
+/// deleted its own, and savepoints belong to the user.
 async fn retained(api: &Api, job: JobId) -> Result<HttpResponse, ApiError> {
     let known = |_: &ClusterState, record: &JobRecord| {
         let checkpoints = record.checkpoints();
@@ -104,7 +104,7 @@ async fn retained(api: &Api, job: JobId) -> Result<HttpResponse, ApiError> {
     };
     let known = of_job(api, job, known).await?;
     let folders: Vec<String> = known.iter().map(|one| one.folder.clone()).collect();
-    // Storage may be slow, or away: then it is not known.
+    // If storage is slow or unavailable, existence is unknown.
     let look = move || {
         let is_there = |folder: &String| Storage::open(folder)?.exists(MANIFEST_FILE);
         folders.iter().map(|folder| is_there(folder).ok()).collect::<Vec<Option<bool>>>()
@@ -128,9 +128,9 @@ fn no_checkpoint(id: u64) -> ApiError {
     ApiError::not_found(format!("Could not find checkpointing statistics for checkpoint {id}."))
 }
 
-/// A number that nobody has.
+/// A fresh random id.
 fn random() -> OperationId {
-    // Each has keys of its own, which the operating system's chance began.
+    // Each `RandomState` has its own keys, seeded by the OS.
     let half = || u128::from(RandomState::new().build_hasher().finish());
     OperationId(half() << 64 | half())
 }
@@ -142,7 +142,7 @@ fn operation_id(given: Option<String>) -> Result<OperationId, ApiError> {
     }
 }
 
-/// The words of Flink.
+/// Parses Flink's format names.
 fn format_of(given: Option<&str>) -> Result<SavepointFormat, ApiError> {
     match given.map(str::to_ascii_uppercase).as_deref() {
         None | Some("CANONICAL") => Ok(SavepointFormat::Canonical),
@@ -159,7 +159,7 @@ async fn request(api: &Api, job: JobId, request: SnapshotRequest) -> Result<Http
     Ok(begun(operation, StatusCode::ACCEPTED))
 }
 
-/// A rescale waits some seconds for workers that are started for it; after that the client has to repeat it.
+/// A rescale waits a few seconds for workers launched for it; after that the client must retry.
 async fn begin(api: &Api, job: JobId, request: SnapshotRequest) -> Result<(), CoordinatorError> {
     const PAUSE: Duration = Duration::from_millis(100);
     const ATTEMPTS: u32 = 50;
@@ -172,7 +172,7 @@ async fn begin(api: &Api, job: JobId, request: SnapshotRequest) -> Result<(), Co
     api.services.handle.request_snapshot(job, request).await
 }
 
-/// The number by which what came of a request is asked for.
+/// Responds with the id for polling the result.
 fn begun(operation: OperationId, status: StatusCode) -> HttpResponse {
     with_status(status, Body::of(&json!({ "request-id": format!("{:032x}", operation.0) })))
 }
@@ -263,7 +263,7 @@ async fn status(
     Ok(body(bodies::operation(&find(api, job, operation, what).await?, of_checkpoint)))
 }
 
-/// A request that the job remembers.
+/// Looks up one of the job's recorded operations.
 async fn find(api: &Api, job: JobId, operation: OperationId, what: &str) -> Result<Operation, ApiError> {
     let found: Option<Operation> =
         of_job(api, job, move |_, record| record.checkpoints().operation(operation).cloned()).await?;
@@ -285,7 +285,7 @@ struct Bounds {
     upper_bound: u32,
 }
 
-/// `triggerId`, beside the vertices.
+/// `triggerId` alongside the vertices.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Requirements {
@@ -295,7 +295,7 @@ struct Requirements {
     vertices: BTreeMap<String, Requirement>,
 }
 
-/// `PUT /jobs/:jobid/resource-requirements`: the job is to have as many tasks as the upper bounds say.
+/// `PUT /jobs/:jobid/resource-requirements`: rescales the job to the upper bounds.
 async fn require(api: &Api, job: JobId, mut asked: Asked<'_>) -> Result<HttpResponse, ApiError> {
     let Requirements { trigger, vertices: given } = json_body(api, &mut asked.payload).await?;
     let operation = operation_id(trigger)?;
@@ -319,7 +319,7 @@ async fn require(api: &Api, job: JobId, mut asked: Asked<'_>) -> Result<HttpResp
     }
     wanted.retain(|vertex, parallelism| now.get(vertex) != Some(parallelism));
     if wanted.is_empty() {
-        // Nothing to follow, unless the request is repeated.
+        // No operation to poll, unless this is a retry.
         let is_known =
             move |_: &ClusterState, record: &JobRecord| record.checkpoints().operation(operation).is_some();
         return Ok(match of_job(api, job, is_known).await? {
@@ -341,7 +341,8 @@ fn rescaling(parallelism: BTreeMap<VertexId, u32>, operation: OperationId) -> Sn
     }
 }
 
-/// `PATCH /jobs/:jobid/rescaling`: so many tasks for each vertex that may have several. Flink knows the path, and refuses it.
+/// `PATCH /jobs/:jobid/rescaling`: sets the parallelism of every vertex that may have several tasks. Flink
+/// has this path but refuses it.
 async fn rescale(api: &Api, job: JobId, parameters: &Parameters) -> Result<HttpResponse, ApiError> {
     let wanted: u32 = parameters
         .number("parallelism")?

@@ -23,7 +23,7 @@ use crate::rest::metrics::{self, Metrics};
 use crate::rest::path::Parameters;
 use crate::rest::route::ProcessPart;
 
-/// Answers what is asked of the coordinator.
+/// Handles requests about the coordinator.
 pub(super) async fn coordinator(
     api: &Api,
     part: &ProcessPart,
@@ -59,7 +59,7 @@ pub(super) fn configuration(api: &Api) -> Body {
     Body::of(&entries.collect::<Vec<_>>())
 }
 
-/// What stands in the place of a Java virtual machine.
+/// A substitute for Flink's JVM description.
 pub(super) fn environment() -> Body {
     Body::of(&json!({
         "jvm": {
@@ -71,7 +71,7 @@ pub(super) fn environment() -> Body {
     }))
 }
 
-/// The threads of this process, as `/proc` tells.
+/// The threads of this process, from `/proc`.
 fn own_threads() -> Vec<ThreadInfo> {
     let process = std::process::id();
     flott_host::thread_states(process)
@@ -79,7 +79,7 @@ fn own_threads() -> Vec<ThreadInfo> {
         .collect()
 }
 
-/// The metrics of the coordinator by Flink's names.
+/// The coordinator's metrics under Flink's names.
 async fn own_metrics(api: &Api) -> Result<Metrics, ApiError> {
     let cluster = api.services.handle.read("metrics", ClusterNumbers::of).await?;
     let process = ProcessNumbers::read();
@@ -97,8 +97,8 @@ async fn own_metrics(api: &Api) -> Result<Metrics, ApiError> {
     Ok(metrics.into_iter().map(|(name, number)| (name.to_owned(), number.into())).collect())
 }
 
-/// `/metrics`, in Prometheus' text: this process, and what the leader knows of the tasks that run on workers without metrics of
-/// their own.
+/// `/metrics` in the Prometheus text format: this process, and the leader's view of tasks on workers that
+/// export no metrics themselves.
 pub(super) async fn prometheus(api: &Api) -> Result<HttpResponse, ApiError> {
     let question = |state: &ClusterState, ledger: &Ledger| {
         (ClusterNumbers::of(state), places(state), ledger.deletions_failed())
@@ -113,7 +113,7 @@ pub(super) async fn prometheus(api: &Api) -> Result<HttpResponse, ApiError> {
     Ok(HttpResponse::Ok().insert_header(kind).body(text))
 }
 
-/// The running tasks of a job that no worker gives itself: its graph, and for each task the name of its worker.
+/// A job's graph and its running tasks whose metrics no worker exports, each with its worker's name.
 type Places = (JobId, Arc<JobGraph>, Vec<(AttemptId, String)>);
 
 fn places(state: &ClusterState) -> Vec<Places> {
@@ -122,7 +122,7 @@ fn places(state: &ClusterState) -> Vec<Places> {
         let hosts = Hosts::of_job(state, job);
         let tasks = job.vertices().iter().flat_map(|vertex| vertex.tasks());
         let has_port = |worker| state.workers().get(&worker).is_some_and(|it| it.profile().metrics_port != 0);
-        // A number that two processes give would be summed twice.
+        // A metric exported by two processes would be counted twice.
         let given = |task: &&TaskRecord| task.slot().is_some_and(|slot| has_port(slot.worker));
         let running = tasks.filter(|task| task.state() == TaskState::Running && !given(task));
         (job.id(), job.graph().clone(), running.map(|task| (task.attempt(), hosts.of(task).name)).collect())

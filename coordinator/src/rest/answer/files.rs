@@ -1,4 +1,4 @@
-//! Log files of a process: their list, and their text in pieces.
+//! Lists the log files of a process and streams them in chunks.
 
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
@@ -22,15 +22,15 @@ use super::json;
 use crate::live::AskWorkers;
 use crate::rest::error::ApiError;
 
-/// Bytes that are fetched at once.
+/// Bytes fetched per chunk.
 const PIECE_BYTES: u32 = 256 << 10;
 
-/// Whose files.
+/// The source of log files.
 #[derive(Clone)]
 pub(super) enum Files {
-    /// This process's, in a folder.
+    /// A folder of this process.
     Own(PathBuf),
-    /// A worker's.
+    /// A worker.
     Worker(Arc<dyn AskWorkers>, WorkerId),
 }
 
@@ -68,7 +68,7 @@ fn overloaded(error: actix_error::BlockingError) -> ApiError {
     ApiError::unavailable(format!("Files cannot be read at the moment: {error}"))
 }
 
-/// The files of a folder; folders in it and files that vanish meanwhile are left out.
+/// Lists a folder's files, skipping subfolders and files that vanish meanwhile.
 fn list_folder(folder: &Path) -> SchemaResult<Vec<LogFile>> {
     let entries = fs::read_dir(folder).map_err(|error| Error::io(folder.display(), error))?;
     let file = |entry: fs::DirEntry| {
@@ -98,8 +98,8 @@ pub(super) async fn list(files: &Files) -> Result<HttpResponse, ApiError> {
     Ok(json(&json!({ "logs": files.collect::<Vec<_>>() })))
 }
 
-/// The part of a file of `size` bytes that a `Range` names: `bytes=FROM-`, `bytes=FROM-TO` or `bytes=-LAST`. Nothing if it names none, or
-/// several: the whole is an answer to that too.
+/// Resolves a `Range` against a file of `size` bytes: `bytes=FROM-`, `bytes=FROM-TO` or `bytes=-LAST`. `None`
+/// for no range or several: the whole file is a valid response to those.
 fn part_of(range: &str, size: u64) -> Option<Range<u64>> {
     let (from, to) = range.trim().strip_prefix("bytes=")?.split_once('-')?;
     let part = match (from, to) {
@@ -110,9 +110,9 @@ fn part_of(range: &str, size: u64) -> Option<Range<u64>> {
     (part.start < part.end).then_some(part)
 }
 
-/// `/…/logs/:name`, or without a name the latest file of the process itself with this extension; of it what a `Range` names.
-/// Only names that the list has are read, so no path leads out of the folder. The text is that of the moment the request
-/// came: what is appended meanwhile is left for the next one.
+/// `/…/logs/:name` or, without a name, the process's own latest file with this extension. Honours `Range`.
+/// Only listed names are read, which prevents path traversal. Data appended after the request arrived is not
+/// included.
 pub(super) async fn read(
     files: Files,
     name: Option<&str>,
@@ -136,7 +136,7 @@ pub(super) async fn read(
     };
     let part = range.and_then(|range| part_of(range, file.size));
     let start = part.as_ref().map_or(0, |part| part.start);
-    // The first piece decides whether there is an answer; later trouble cuts it short.
+    // The first chunk determines the status; later errors truncate the response.
     let first = files.part(&file.name, start).await?;
     let size = first.size;
     let end = part.as_ref().map_or(size, |part| part.end.min(size)).max(start);

@@ -14,7 +14,7 @@ use crate::rest::error::ApiError;
 use crate::rest::gate::Api;
 use crate::service::Handle;
 
-/// What is posted to have a coordinator added.
+/// Request body for adding a coordinator.
 #[derive(Debug, Deserialize)]
 struct Addition {
     /// `host:port` of its control port.
@@ -25,13 +25,13 @@ fn group(api: &Api) -> Result<&Group, ApiError> {
     api.services.group.as_ref().ok_or_else(|| ApiError::not_found("This coordinator belongs to no group."))
 }
 
-/// Every member answers this by itself, also while there is no leader.
+/// Every member answers this locally, even without a leader.
 pub(super) async fn show(api: &Api) -> Result<HttpResponse, ApiError> {
     let group = group(api)?;
     Ok(json(&Coordinators::of(&group.own(), &group.members().await, group.change())))
 }
 
-/// Adds a coordinator. Goes on when the client has gone.
+/// Adds a coordinator. Continues if the client disconnects.
 pub(super) async fn add(api: &Api, mut asked: Asked<'_>) -> Result<HttpResponse, ApiError> {
     let Addition { address } = json_body(api, &mut asked.payload).await?;
     if !address
@@ -48,7 +48,7 @@ pub(super) async fn add(api: &Api, mut asked: Asked<'_>) -> Result<HttpResponse,
         if let Some(programs) = &services.programs {
             for digest in listed(&services.handle).await {
                 if let Err(reason) = programs.send_to(joining.address(), digest).await {
-                    // It fetches what it lacks when that is wanted.
+                    // The new member fetches missing programs on demand.
                     tracing::warn!(%digest, reason, "a program was not brought to the new coordinator");
                 }
             }

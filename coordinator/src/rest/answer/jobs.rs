@@ -1,4 +1,4 @@
-//! Jobs: what is told of them, and their end.
+//! Job queries and termination.
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
@@ -16,13 +16,13 @@ use crate::rest::path::Parameters;
 use crate::rest::route::JobPart;
 use crate::service::CoordinatorError;
 
-/// Time over which trends are told, and in how many pieces: unless a request says, and at most.
+/// Default and maximum time span and point count of trends.
 const SPAN_SECS: u64 = 600;
 const SPAN_SECS_MAX: u64 = 86_400;
 const POINTS: usize = 120;
 const POINTS_MAX: usize = 3_600;
 
-/// Asks the state about a job.
+/// Queries the state about a job.
 pub(super) async fn of_job<T: Send + 'static>(
     api: &Api,
     job: JobId,
@@ -38,7 +38,7 @@ pub(super) fn numbers(api: &Api, job: JobId) -> Numbers {
     Numbers(api.services.stats.tasks(job))
 }
 
-/// Answers what is asked of a job.
+/// Handles requests about a job.
 pub(super) async fn job(
     api: &Api,
     job: JobId,
@@ -52,7 +52,7 @@ pub(super) async fn job(
     })
 }
 
-/// What is told of a job.
+/// The response body for a job query.
 pub(super) async fn told(
     api: &Api,
     job: JobId,
@@ -103,7 +103,7 @@ pub(super) async fn told(
             }
         }
         JobPart::Heartbeat => {
-            // Jobs do not end with their clients here, so nothing is to be noted.
+            // Jobs outlive their clients here, so there is nothing to record.
             of_job(api, job, |_, _| ()).await?;
             Body::of(&json!({}))
         }
@@ -123,7 +123,7 @@ pub(super) async fn told(
     })
 }
 
-/// Ends a job in the way that `mode` says.
+/// Ends a job according to `mode`.
 pub(super) async fn terminate(
     api: &Api,
     job: JobId,
@@ -145,7 +145,7 @@ pub(super) async fn terminate(
 /// Cancels a job.
 pub(super) async fn cancel(api: &Api, job: JobId) -> Result<HttpResponse, ApiError> {
     match api.services.handle.cancel(job).await {
-        // To cancel what is cancelled already succeeds, so that the call can be repeated.
+        // Cancelling a cancelled job succeeds, so the call is idempotent.
         Ok(()) | Err(CoordinatorError::JobEnded { state: JobState::Canceled, .. }) => {
             Ok(accepted(StatusCode::ACCEPTED))
         }
@@ -182,7 +182,7 @@ fn of_record(record: &JobRecord, now_ms: u64) -> Metrics {
     metrics
 }
 
-/// The jobs that a request names; nothing: it is about all.
+/// The jobs that a request names; `None` means all.
 fn named(parameters: &Parameters) -> Result<Option<Vec<JobId>>, ApiError> {
     let ids = parameters.list("jobs");
     ids.map(|ids| ids.into_iter().map(super::super::route::job_id).collect()).transpose()

@@ -1,7 +1,7 @@
-//! A route and its body become an answer.
+//! Request handlers: turn a route and its body into a response.
 //!
-//! Here is the dispatch; beside it a file a subject. What is asked of the state is taken out of it in one go, so that the
-//! parts of an answer fit together.
+//! This file dispatches to one file per subject. State is read in a single query, so that a response is
+//! consistent.
 
 mod checkpoints;
 mod coordinator;
@@ -31,14 +31,14 @@ use super::path::Parameters;
 use super::route::Route;
 use crate::machine::ClusterState;
 
-/// What a request brings beside its route.
+/// The parts of a request other than its route.
 pub(super) struct Asked<'a> {
     pub(super) request: &'a HttpRequest,
     pub(super) parameters: Parameters,
     pub(super) payload: Payload,
 }
 
-/// Answers a request. What is asked of a job that has been forgotten may have been kept.
+/// Handles a request. Queries about an evicted job may be served from the archive.
 pub(super) async fn answer(
     route: &Route,
     request: &HttpRequest,
@@ -56,7 +56,7 @@ pub(super) async fn answer(
     answered
 }
 
-/// What is told of a job by a path whose answer is kept.
+/// The response body for a job path that gets archived.
 pub(super) async fn kept_answer(api: &Api, route: &Route) -> Result<Body, ApiError> {
     let parameters = Parameters::default();
     match route {
@@ -67,7 +67,7 @@ pub(super) async fn kept_answer(api: &Api, route: &Route) -> Result<Body, ApiErr
     }
 }
 
-/// Answers from what is known now.
+/// Responds from the current state.
 async fn now(
     route: &Route,
     request: &HttpRequest,
@@ -142,13 +142,13 @@ fn json(value: &impl serde::Serialize) -> HttpResponse {
     body(Body::of(value))
 }
 
-/// 200 with JSON that is made already.
+/// 200 with already serialized JSON.
 pub(super) fn body(body: Body) -> HttpResponse {
     with_status(StatusCode::OK, body)
 }
 
 fn with_status(status: StatusCode, body: Body) -> HttpResponse {
-    // As Flink spells it; its clients compare nothing but the front.
+    // Flink's spelling; its clients compare only the prefix.
     let kind = (header::CONTENT_TYPE, "application/json; charset=UTF-8");
     HttpResponse::build(status).insert_header(kind).body(body.0)
 }
@@ -158,7 +158,7 @@ fn accepted(status: StatusCode) -> HttpResponse {
     with_status(status, Body::of(&serde_json::json!({})))
 }
 
-/// The whole body of a request. A body that is too large, or silent for too long, is refused.
+/// Reads the whole request body. Fails if it is too large or stalls for too long.
 async fn whole_body(api: &Api, payload: &mut Payload) -> Result<Bytes, ApiError> {
     let silence = Duration::from_millis(api.options.idleness_timeout_ms);
     let mut read = Vec::new();

@@ -1,4 +1,4 @@
-//! Stored programs, in the place of Flink's jars.
+//! Stored programs, the equivalent of Flink's jars.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ use crate::service::CoordinatorError;
 /// Field of the upload that holds the program, as Flink's clients name it.
 const FIELD: &str = "jarfile";
 
-/// The stored programs by digest; refused where programs are switched off.
+/// The stored programs by digest; fails if programs are disabled.
 async fn stored(api: &Api) -> Result<BTreeMap<ProgramDigest, StoredProgram>, ApiError> {
     if !api.options.submit_enabled {
         return Err(ApiError::unavailable(
@@ -94,8 +94,8 @@ pub(super) async fn upload(api: &Api, asked: Asked<'_>) -> Result<HttpResponse, 
     Ok(json(&json!({ "filename": filename, "status": "success" })))
 }
 
-/// Writes a field into the store, which bounds its size (`coordinator.programs.max-size`). What broke off is dropped with the
-/// upload.
+/// Writes a field into the store, which limits its size (`coordinator.programs.max-size`). Partial data is
+/// dropped with the upload.
 async fn receive(api: &Api, mut field: Field, mut upload: Upload) -> Result<Upload, ApiError> {
     let silence = Duration::from_millis(api.options.idleness_timeout_ms);
     while let Some(piece) = timeout(silence, field.next()).await.map_err(|_| silent())? {
@@ -105,7 +105,7 @@ async fn receive(api: &Api, mut field: Field, mut upload: Upload) -> Result<Uplo
     Ok(upload)
 }
 
-/// The last part of a file name; it becomes part of ids and paths of the API.
+/// The last component of a file name; used in API ids and paths.
 fn safe_name(name: &str) -> Result<String, ApiError> {
     let last = name.rsplit(['/', '\\']).next().unwrap_or_default();
     let safe = !last.is_empty()
@@ -119,11 +119,11 @@ fn safe_name(name: &str) -> Result<String, ApiError> {
     }
 }
 
-/// `DELETE /jars/:jarid`. The file goes once no job needs it.
+/// `DELETE /jars/:jarid`. The file is deleted once no job needs it.
 pub(super) async fn remove(api: &Api, digest: ProgramDigest) -> Result<HttpResponse, ApiError> {
     match api.services.handle.remove_program(digest).await {
         Ok(()) => Ok(accepted(StatusCode::OK)),
-        // Flink's status for this call; others say 404.
+        // Flink's status for this call; other calls return 404.
         Err(CoordinatorError::UnknownProgram(_)) => Err(ApiError::bad_request(no_program(digest).message)),
         Err(other) => Err(other.into()),
     }
@@ -133,7 +133,7 @@ fn no_program(digest: ProgramDigest) -> ApiError {
     ApiError::not_found(format!("File {digest} does not exist in the store of programs."))
 }
 
-/// Body of a request to run a program; parameters of the address say the same.
+/// Body of a request to run a program; query parameters are equivalent.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct RunRequest {
@@ -191,7 +191,7 @@ pub(super) async fn run(
     let Some(worker) = workers.iter().max_by_key(|held| held.record.free_slots()) else {
         return Err(ApiError::unavailable("No worker is registered that could run the program"));
     };
-    // Workers of before know an address without its scheme.
+    // Older workers expect an address without a scheme.
     let called = if api.options.tls.is_some() { api.url() } else { api.address.clone() };
     let ran = api.services.workers.run_program(worker.id, reference, called, plan_only).await?;
     match ran {

@@ -22,16 +22,16 @@ use crate::service::{CoordinatorError, EVENT_BYTES_MAX};
 /// The media type of a Cap'n Proto `Submission`.
 const SUBMISSION: &str = "application/x-flott-submission";
 
-/// How long the snapshot that a job starts from may take to be looked at.
+/// Timeout for inspecting the snapshot that a job restores from.
 const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(30);
 
-/// Refuses a job that starts from a snapshot which is not there, or does not fit its graph: the client may not have seen it. Completes
-/// what the job says of it.
+/// Refuses a job whose restore snapshot is missing or does not fit its graph: the client may not have seen
+/// it. Fills in the spec's restore details.
 async fn restorable(spec: JobSpec) -> Result<JobSpec, ApiError> {
     if spec.restore.is_none() {
         return Ok(spec);
     }
-    // It stands in the file system, or behind a network: nothing for the thread of the API.
+    // File system or network I/O must not block the API thread.
     let looked = tokio::task::spawn_blocking(move || look(spec));
     match tokio::time::timeout(SNAPSHOT_DEADLINE, looked).await {
         Ok(Ok(looked)) => looked.map_err(|error| ApiError::bad_request(error.to_string())),
@@ -82,7 +82,7 @@ pub(super) async fn submit(api: &Api, mut asked: Asked<'_>) -> Result<HttpRespon
     }
     let body = whole_body(api, &mut asked.payload).await?;
     if body.len() > EVENT_BYTES_MAX {
-        // Before anybody works on it.
+        // Reject before doing any work.
         return Err(CoordinatorError::TooLarge { size_bytes: body.len(), max_bytes: EVENT_BYTES_MAX }.into());
     }
     let Submission { job, spec } = wire::from_bytes(&body)
@@ -94,7 +94,7 @@ pub(super) async fn submit(api: &Api, mut asked: Asked<'_>) -> Result<HttpRespon
     let spec = Arc::new(restorable(spec).await?);
     match api.services.handle.submit(job, spec.clone()).await {
         Ok(()) => {}
-        // A client that did not get the first answer asks again.
+        // A retry by a client that missed the first response.
         Err(CoordinatorError::DuplicateJob(_))
             if of_job(api, job, move |_, record| is_repeated(record.spec(), &spec)).await? => {}
         Err(other) => return Err(other.into()),

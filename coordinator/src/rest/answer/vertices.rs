@@ -16,7 +16,7 @@ use crate::rest::metrics::{self, Metrics};
 use crate::rest::path::Parameters;
 use crate::rest::route::VertexPart;
 
-/// Answers what is asked of a vertex.
+/// Handles requests about a vertex.
 pub(super) async fn vertex(
     api: &Api,
     job: JobId,
@@ -27,7 +27,7 @@ pub(super) async fn vertex(
     told(api, job, vertex, part, parameters).await.map(body)
 }
 
-/// What is told of a vertex.
+/// The response body for a vertex query.
 pub(super) async fn told(
     api: &Api,
     job: JobId,
@@ -113,7 +113,7 @@ fn task(record: &VertexRecord, subtask: u32) -> Result<&crate::machine::TaskReco
     record.tasks().get(subtask as usize).ok_or_else(missing)
 }
 
-/// Only the current attempt of a task is remembered.
+/// Only a task's current attempt is kept.
 fn check_attempt(current: u32, wanted: Option<u32>) -> Result<(), ApiError> {
     match wanted {
         Some(wanted) if wanted != current => Err(ApiError::not_found(format!(
@@ -123,7 +123,7 @@ fn check_attempt(current: u32, wanted: Option<u32>) -> Result<(), ApiError> {
     }
 }
 
-/// `<subtask>.currentInputWatermark` of each; sources have none.
+/// `<subtask>.currentInputWatermark` for each subtask; sources have none.
 fn watermarks(vertex: &Vertex, numbers: &Numbers) -> Body {
     let tasks = numbers.of_vertex(vertex.id).filter(|_| !vertex.is_source);
     let metrics: Metrics = tasks
@@ -135,7 +135,7 @@ fn watermarks(vertex: &Vertex, numbers: &Numbers) -> Body {
     metrics::values(&metrics, ids.iter().map(String::as_str))
 }
 
-/// The metrics of all subtasks, `<subtask>.` in front.
+/// The metrics of all subtasks, prefixed with `<subtask>.`.
 fn of_subtasks(vertex: &Vertex, numbers: &Numbers) -> Metrics {
     let tasks = numbers.of_vertex(vertex.id);
     tasks

@@ -29,7 +29,7 @@ pub(super) async fn metrics_of_all(api: &Api, parameters: &Parameters) -> Result
     Ok(body(metrics::aggregated(&members, parameters)?))
 }
 
-/// Answers what is asked of a worker.
+/// Handles requests about a worker.
 pub(super) async fn worker(
     api: &Api,
     name: &str,

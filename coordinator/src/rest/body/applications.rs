@@ -1,4 +1,4 @@
-//! Applications, as Flink 2.3 has them: each job is one of its own.
+//! Applications as in Flink 2.3: one per job.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ pub(in crate::rest) fn application(job: &JobRecord, now_ms: u64) -> Body {
     Body::of(&Detail { application, timestamps: Timestamps(job) })
 }
 
-/// `/applications/:applicationid/exceptions`: what has ended it.
+/// `/applications/:applicationid/exceptions`: the failure that ended the application.
 pub(in crate::rest) fn application_exceptions(job: &JobRecord) -> Body {
     let latest = job.exceptions().latest().next_back().filter(|_| job.state() == JobState::Failed);
     let entries = latest.into_iter().map(|exception| {

@@ -15,7 +15,7 @@ use crate::machine::{
     CheckpointOutcome, CheckpointRecord, CheckpointStats, JobCheckpoints, JobRecord, Operation, Purpose,
 };
 
-/// Flink's summary of numbers. Percentiles are those of the nearest rank.
+/// Flink's summary statistics, with nearest-rank percentiles.
 fn summary(values: impl Iterator<Item = u64>) -> Value {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable();
@@ -46,7 +46,7 @@ fn status_of(one: &CheckpointRecord) -> (&'static str, &'static str) {
     }
 }
 
-/// Flink's numbers of a snapshot, or of a vertex's part of it.
+/// Flink's statistics for a snapshot, or for a vertex's part of it.
 fn numbers(stats: &CheckpointStats, duration_ms: u64, tasks: u32) -> Value {
     json!({
         "latest_ack_timestamp": match stats.last_ack_ms { 0 => json!(-1), at_ms => json!(at_ms) },
@@ -67,7 +67,7 @@ fn merge(into: &mut Value, from: Value) {
     }
 }
 
-/// A snapshot. `stats`: how far it is, where it is under way.
+/// A snapshot. `stats` is its progress, if pending.
 fn one(job: &JobRecord, one: &CheckpointRecord, stats: Option<CheckpointStats>, now_ms: u64) -> Value {
     let (class, status) = status_of(one);
     let stats = stats.unwrap_or(one.stats);
@@ -113,7 +113,7 @@ fn one(job: &JobRecord, one: &CheckpointRecord, stats: Option<CheckpointStats>, 
     found
 }
 
-/// `/jobs/:jobid/checkpoints`. `pending`: how far those under way are.
+/// `/jobs/:jobid/checkpoints`. `pending` is the progress of pending snapshots.
 pub(in crate::rest) fn checkpoints(
     job: &JobRecord,
     pending: &BTreeMap<u64, CheckpointStats>,
@@ -156,7 +156,7 @@ pub(in crate::rest) fn checkpoints(
     }))
 }
 
-/// `/jobs/:jobid/checkpoints/retained`, Flott's own. `exists`: of each whether it is there, if that is known.
+/// `/jobs/:jobid/checkpoints/retained`, a Flott extension. `exists`: whether each still exists, if known.
 pub(in crate::rest) fn retained(known: &[CheckpointRecord], exists: &[Option<bool>]) -> Body {
     let shown = known.iter().zip(exists).map(|(one, exists)| {
         json!({
@@ -279,7 +279,7 @@ pub(in crate::rest) fn subtask_details(
     Body::of(&found)
 }
 
-/// `/jobs/:jobid/checkpoints/config`; nothing for a job that takes none by itself.
+/// `/jobs/:jobid/checkpoints/config`; `None` without periodic checkpoints.
 pub(in crate::rest) fn checkpoint_config(settings: &JobSettings) -> Option<Body> {
     let JobSettings { checkpoints, state, .. } = settings;
     let interval_ms = checkpoints.interval_ms?;
@@ -311,7 +311,7 @@ pub(in crate::rest) fn checkpoint_config(settings: &JobSettings) -> Option<Body>
     })))
 }
 
-/// What came of a user's request; `of_checkpoint`: whether for a checkpoint rather than a savepoint.
+/// The result of a user's request; `of_checkpoint` is false for a savepoint.
 pub(in crate::rest) fn operation(operation: &Operation, of_checkpoint: bool) -> Body {
     let result = operation.result.as_ref().map(|result| match (result, of_checkpoint) {
         (Ok(_), true) => json!({ "checkpointId": operation.checkpoint, "failureCause": null }),
@@ -322,13 +322,13 @@ pub(in crate::rest) fn operation(operation: &Operation, of_checkpoint: bool) -> 
     status(result)
 }
 
-/// An operation that may be under way.
+/// The status of an operation that may still be in progress.
 pub(in crate::rest) fn status(result: Option<Value>) -> Body {
     let word = if result.is_some() { "COMPLETED" } else { "IN_PROGRESS" };
     Body::of(&json!({ "status": { "id": word }, "operation": result }))
 }
 
-/// A reason in the place of an exception.
+/// Presents a failure reason as an exception.
 pub(in crate::rest) fn failure(reason: &str) -> Value {
     let class = "flott.SnapshotFailed";
     throwable(class, &format!("{class}: {reason}"))
@@ -345,7 +345,7 @@ pub(in crate::rest) fn requirements(job: &JobRecord) -> Body {
     Body::of(&vertices.collect::<Map<String, Value>>())
 }
 
-/// Flink's metrics of the checkpoints of a job; -1 stands for what has not been yet.
+/// Flink's checkpoint metrics for a job; -1 means no value yet.
 pub(crate) fn metrics(checkpoints: &JobCheckpoints) -> [(&'static str, i64); 13] {
     let int = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let [completed, savepoint, _] = checkpoints.latest();

@@ -6,10 +6,10 @@ use crate::archive::Shelf;
 use crate::machine::{ClusterState, Launches};
 use crate::rest::options::Options;
 
-/// The version of Flink whose API this is; clients look at it.
+/// The Flink version whose API this implements; clients check it.
 const FLINK_VERSION: &str = "2.3.0";
 
-/// Counts of everything.
+/// Cluster-wide counts.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(in crate::rest) struct Overview {
@@ -27,7 +27,7 @@ pub(in crate::rest) struct Overview {
     workers_on_demand: Option<OnDemand>,
 }
 
-/// Flott's own: workers that were asked for and are not there.
+/// Flott extension: requested workers that have not registered.
 #[derive(Debug, Serialize)]
 pub(super) struct OnDemand {
     pending: u32,
@@ -36,7 +36,7 @@ pub(super) struct OnDemand {
 }
 
 impl OnDemand {
-    /// Nothing, where nobody waits for any.
+    /// `None` if no workers are awaited.
     pub(super) fn of(launches: &Launches) -> Option<Self> {
         let (pending, obstacle) = (launches.pending(), launches.obstacle());
         (pending > 0 || obstacle.is_some()).then_some(OnDemand { pending, obstacle })
@@ -58,7 +58,7 @@ pub(in crate::rest) fn overview(state: &ClusterState, shelf: Option<&Shelf>) -> 
         flott_version: env!("CARGO_PKG_VERSION"),
         workers_on_demand: None,
     };
-    // Old trouble is of no interest once nobody waits.
+    // Past launch failures are irrelevant once nothing is waiting.
     if state.launches().pending() > 0 || state.jobs().any(|job| job.slot_wait().is_some()) {
         overview.workers_on_demand = OnDemand::of(state.launches());
     }
@@ -69,14 +69,14 @@ pub(in crate::rest) fn overview(state: &ClusterState, shelf: Option<&Shelf>) -> 
             "FINISHED" => overview.jobs_finished += 1,
             "CANCELED" => overview.jobs_cancelled += 1,
             "FAILED" => overview.jobs_failed += 1,
-            // Everything that is not over counts as running, as in Flink.
+            // Every non-terminal state counts as running, as in Flink.
             _ => overview.jobs_running += 1,
         }
     }
     overview
 }
 
-/// What a dashboard wants to know first.
+/// The settings that a dashboard loads first.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(in crate::rest) struct Config {

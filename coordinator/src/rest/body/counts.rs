@@ -1,4 +1,4 @@
-//! Numbers of tasks by state.
+//! Task counts by state.
 
 use flott_schema::control::TaskState;
 use serde::Serialize;
@@ -6,7 +6,7 @@ use serde::ser::{SerializeMap, Serializer};
 
 use crate::machine::TaskCounts;
 
-/// Flink's states of a task, in its order.
+/// Flink's task states, in Flink's order.
 const STATES: [(&str, &str, Option<TaskState>); 10] = [
     ("CREATED", "created", Some(TaskState::Created)),
     ("SCHEDULED", "scheduled", Some(TaskState::Scheduled)),
@@ -16,7 +16,7 @@ const STATES: [(&str, &str, Option<TaskState>); 10] = [
     ("CANCELING", "canceling", Some(TaskState::Canceling)),
     ("CANCELED", "canceled", Some(TaskState::Canceled)),
     ("FAILED", "failed", Some(TaskState::Failed)),
-    // A task whose state a new leader does not know; ours knows it always.
+    // A task whose state a new leader does not know, which never happens in Flott.
     ("RECONCILING", "reconciling", None),
     ("INITIALIZING", "initializing", Some(TaskState::Initializing)),
 ];
@@ -50,12 +50,12 @@ impl Serialize for LowerCounts {
     }
 }
 
-/// Numbers of vertices by state: `{"CREATED": 0, ..}`.
+/// Vertex counts by state: `{"CREATED": 0, ..}`.
 #[derive(Clone, Copy)]
 pub(super) struct VertexCounts([u32; STATES.len()]);
 
 impl VertexCounts {
-    /// Counts words.
+    /// Counts state names.
     pub(super) fn of(words: impl Iterator<Item = &'static str>) -> Self {
         let mut counts = [0; STATES.len()];
         for word in words {

@@ -1,4 +1,4 @@
-//! What went wrong with a job.
+//! A job's exception history.
 
 use std::collections::BTreeMap;
 
@@ -102,7 +102,7 @@ pub(super) fn name_of(failure: &TaskFailure) -> String {
     format!("{} ({}/{})", failure.vertex, failure.subtask + 1, failure.parallelism)
 }
 
-/// An error as readers of stack traces expect it: the class, the message, and a backtrace where there is one.
+/// Formats an error like a stack trace: class, message, and backtrace if any.
 pub(super) fn trace(error: &Error) -> String {
     let mut text = format!("{}: {error}", class_of(error.kind()));
     if let Some(backtrace) = error.backtrace() {

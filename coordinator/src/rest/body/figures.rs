@@ -1,4 +1,5 @@
-//! Flott's own: what somebody on duty looks at first, in few answers, however many jobs and tasks there are.
+//! Flott extension: the key figures for on-call engineers, in a few responses regardless of job and task
+//! count.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +17,17 @@ use super::subtask::Hosts;
 use crate::live::TaskSamples;
 use crate::machine::{CheckpointOutcome, JobFailure, JobRecord, JobState, TaskRecord, VertexRecord};
 
-/// Bytes of a failure's message in a list of jobs; the job itself has the whole.
+/// Limit on a failure message in a job list; the job itself has the full text.
 const MESSAGE_BYTES_MAX: usize = 1 << 10;
 
-/// Share of the time that a task must wait for room in its outputs to count as held up: Flink's lowest level.
+/// Fraction of time blocked on output at which a task counts as backpressured: Flink's lowest level.
 const HELD_UP_FROM: f64 = 0.10;
 
-/// A number over the running tasks of a vertex.
+/// A metric aggregated over the running tasks of a vertex.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 struct Spread {
     sum: f64,
-    /// Of the task with the highest.
+    /// The maximum over the tasks.
     most: f64,
 }
 
@@ -38,31 +39,31 @@ impl Spread {
     }
 }
 
-/// What the running tasks of a vertex do.
+/// Metrics of a vertex's running tasks.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 struct VertexFigures {
     id: String,
-    /// Running tasks whose numbers have come: the others are in none of the sums.
+    /// Running tasks that have reported statistics; the sums exclude the others.
     tasks: usize,
     records_in_per_second: Spread,
     records_out_per_second: Spread,
     bytes_out_per_second: Spread,
-    /// Shares of the time.
+    /// Fractions of time.
     busy: Spread,
     idle: Spread,
     backpressured: Spread,
-    /// The lowest; null: there is none yet.
+    /// The lowest watermark; null if there is none yet.
     watermark: Option<i64>,
-    /// Of sources that know it: what is there and not read yet.
+    /// The unread backlog, for sources that know it.
     pending_records: Option<u64>,
     late_records_dropped: u64,
     undecodable_records: u64,
-    /// Time that a task works on one batch; null: none was read lately.
+    /// Processing time per batch; null if none was read recently.
     batch_ms: Option<f64>,
 }
 
-/// The queues of an edge, over the tasks that read it.
+/// The queues of an edge, aggregated over the tasks that read it.
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
 struct EdgeFigures {
@@ -70,7 +71,7 @@ struct EdgeFigures {
     target: String,
     tasks: usize,
     wait_ms: Spread,
-    /// Share of the credit that the fullest channel of a task uses.
+    /// Fraction of credit used by a task's fullest channel.
     fill: Spread,
 }
 
@@ -102,7 +103,7 @@ fn running<'a>(record: &VertexRecord, numbers: &'a Numbers) -> Vec<&'a TaskSampl
         .collect()
 }
 
-/// The part of the time that a number in milliseconds grows by.
+/// The growth of a millisecond counter as a fraction of elapsed time.
 fn share(samples: &TaskSamples, of: fn(&TaskStats) -> u64) -> f64 {
     (samples.per_second(of) / 1_000.0).clamp(0.0, 1.0)
 }
@@ -142,7 +143,7 @@ fn of_vertices(job: &JobRecord, numbers: &Numbers) -> Vec<VertexFigures> {
     vertices.map(|(vertex, record)| VertexFigures::of(vertex.id.to_string(), record, numbers)).collect()
 }
 
-/// The edges of a graph, by the places of their vertices.
+/// The edges of a graph as vertex positions.
 fn edges(graph: &JobGraph) -> Vec<(usize, usize)> {
     let places: BTreeMap<VertexId, usize> =
         graph.vertices.iter().enumerate().map(|(place, vertex)| (vertex.id, place)).collect();
@@ -150,8 +151,8 @@ fn edges(graph: &JobGraph) -> Vec<(usize, usize)> {
     graph.edges.iter().filter_map(edge).collect()
 }
 
-/// The place of the vertex that holds up the others: its senders wait for room, and it does not, or less. Of several the one
-/// that is busier.
+/// The position of the bottleneck vertex: its senders are backpressured, and it is not, or less so. Busier
+/// candidates are preferred.
 fn bottleneck(edges: &[(usize, usize)], figures: &[VertexFigures]) -> Option<usize> {
     let held_up = |&(source, target): &(usize, usize)| {
         let waits = |place: usize| figures[place].backpressured.sum / figures[place].tasks.max(1) as f64;
@@ -176,7 +177,7 @@ pub(in crate::rest) fn figures(job: &JobRecord, numbers: &Numbers, now_ms: u64) 
     }))
 }
 
-/// What the rows of [`subtask_figures`] hold.
+/// The columns of [`subtask_figures`].
 const COLUMNS: [&str; 11] = [
     "subtask",
     "status",
@@ -220,20 +221,20 @@ pub(in crate::rest) fn subtask_figures(
     Body::of(&json!({ "now": now_ms, "columns": COLUMNS, "subtasks": rows }))
 }
 
-/// What may be wrong with a job.
+/// A job's health indicators.
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
 struct JobHealth<'a> {
     jid: String,
     restarts: u32,
     slot_wait: Option<SlotWait>,
-    /// The latest.
+    /// The latest failure.
     failure: Option<Failure<'a>>,
     checkpoints: CheckpointHealth<'a>,
     bottleneck: Option<Bottleneck<'a>>,
-    /// Running tasks whose numbers have come.
+    /// Running tasks that have reported statistics.
     tasks_heard: usize,
-    /// What sources read and pass on.
+    /// The output rate of the sources.
     records_per_second: f64,
     pending_records: Option<u64>,
 }
@@ -241,7 +242,7 @@ struct JobHealth<'a> {
 #[derive(Serialize)]
 struct Failure<'a> {
     timestamp: u64,
-    /// `Map (1/4)`; null: no task is to blame.
+    /// `Map (1/4)`; null if no task caused the failure.
     task: Option<String>,
     message: &'a str,
 }
@@ -249,7 +250,7 @@ struct Failure<'a> {
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
 struct CheckpointHealth<'a> {
-    /// Null: the job takes none by itself.
+    /// Null without periodic checkpoints.
     interval: Option<u64>,
     completed: u64,
     last_completed: Option<u64>,
@@ -262,11 +263,11 @@ struct CheckpointHealth<'a> {
 struct Bottleneck<'a> {
     id: String,
     name: &'a str,
-    /// Share of the time for which those in front of it wait.
+    /// Fraction of time that upstream tasks are backpressured.
     held_up: f64,
 }
 
-/// `/jobs/health`: of the jobs that are not over, and of those that have failed. `numbers` gives those of a job.
+/// `/jobs/health`, for open and failed jobs. `numbers` returns a job's statistics.
 pub(in crate::rest) fn health<'a>(
     jobs: impl Iterator<Item = &'a JobRecord>,
     numbers: impl Fn(&JobRecord) -> Numbers,
@@ -343,7 +344,7 @@ fn shortened(text: &str) -> &str {
 mod tests {
     use super::*;
 
-    /// The bottleneck of vertices with these shares of waiting and working.
+    /// The bottleneck among vertices with these backpressured and busy fractions.
     fn found(edges: &[(usize, usize)], shares: &[(f64, f64)]) -> Option<usize> {
         let spread = |most| Spread { sum: most, most };
         let vertex = |&(waits, works): &(f64, f64)| VertexFigures {

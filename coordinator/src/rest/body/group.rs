@@ -8,11 +8,11 @@ use crate::journal::raft::{MemberView, PeerRole, PeerStatus};
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(in crate::rest) struct Coordinators {
-    /// Id of the one that leads; null: none is known.
+    /// The leader's id; null if unknown.
     leader: Option<String>,
-    /// The highest term that anybody has heard of.
+    /// The highest term that any member has seen.
     term: u64,
-    /// What is being changed of the group, if the leader was asked; else null.
+    /// The membership change in progress, if the leader is responding; otherwise null.
     change: Option<String>,
     coordinators: Vec<Coordinator>,
 }
@@ -25,21 +25,21 @@ struct Coordinator {
     rest_address: String,
     role: &'static str,
     term: u64,
-    /// Entries of the log that it has, and those that are in its state.
+    /// Log entries that the member has stored, and has applied.
     entries: u64,
     applied: u64,
-    /// Entries of the leader that are not in its state; null: nobody can say.
+    /// Leader entries that the member has not applied; null if unknown.
     lag: Option<u64>,
     version: String,
-    /// Why it does not answer; null: it does.
+    /// Why the member does not respond; null if it does.
     failure: Option<String>,
 }
 
 impl Coordinators {
-    /// `own` is the one that answers, which may belong to no group yet.
+    /// `own` is the responding coordinator, which may not belong to a group yet.
     pub(in crate::rest) fn of(own: &PeerStatus, members: &[MemberView], change: Option<String>) -> Self {
         let known = || members.iter().filter_map(|member| member.status.as_ref().ok());
-        // One that was cut off may still take itself for the leader of an older term.
+        // A partitioned member may still consider itself leader of an older term.
         let leader =
             known().filter(|status| status.role == PeerRole::Leader).max_by_key(|status| status.term);
         let coordinator = |member: &MemberView| {

@@ -1,4 +1,4 @@
-//! Numbers of tasks: records, bytes, and what their time went to.
+//! Task statistics: records, bytes and time breakdown.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use crate::machine::TaskRecord;
 pub(in crate::rest) struct Numbers(pub(in crate::rest) BTreeMap<TaskId, TaskSamples>);
 
 impl Numbers {
-    /// Those of the current attempt of a task; an older attempt's would be somebody else's.
+    /// The samples of a task's current attempt; those of older attempts are ignored.
     pub(in crate::rest) fn of(&self, task: &TaskRecord) -> Option<&TaskSamples> {
         let samples = self.0.get(&task.attempt().task)?;
         (samples.latest.value.attempt == task.attempt()).then_some(samples)
     }
 
-    /// Those of a vertex's tasks as far as there are any, by subtask.
+    /// The available samples of a vertex's tasks, by subtask.
     pub(in crate::rest) fn of_vertex(&self, vertex: VertexId) -> impl Iterator<Item = (u32, &TaskSamples)> {
         let from = TaskId { vertex, subtask: 0 };
         let to = TaskId { vertex, subtask: u32::MAX };
@@ -45,7 +45,7 @@ pub(super) struct Io {
 }
 
 impl Io {
-    /// Of some tasks together; complete if the numbers of each are known.
+    /// Sums over tasks; complete if every task's statistics are known.
     pub(super) fn sum<'a>(numbers: &Numbers, tasks: impl Iterator<Item = &'a TaskRecord>) -> Self {
         let mut sum = Io::default();
         let mut complete = true;
@@ -70,7 +70,7 @@ impl Io {
         sum
     }
 
-    /// The numbers by name, for aggregates over subtasks.
+    /// The metrics by name, for aggregates over subtasks.
     pub(super) fn named(&self) -> [(&'static str, f64); 7] {
         [
             ("read-bytes", self.read_bytes as f64),

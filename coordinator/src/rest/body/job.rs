@@ -18,7 +18,7 @@ use super::throwable::throwable;
 use super::times::{Span, Timestamps};
 use crate::machine::{JobOutcome, JobRecord, Launches};
 
-/// Flink's name of a scheduler that places a job at the parallelism it asks for.
+/// Flink's name for a scheduler that places a job at its requested parallelism.
 pub(super) const SCHEDULER: &str = "Default";
 
 #[derive(Serialize)]
@@ -66,7 +66,7 @@ struct VertexSummary<'a> {
     metrics: Io,
 }
 
-/// Flott's own: what a job waits for.
+/// Flott extension: what a job is waiting for.
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct SlotWait {
@@ -123,7 +123,7 @@ pub(in crate::rest) fn job_config(job: &JobRecord) -> Body {
     let configuration = spec.program.iter().flat_map(|program| &program.configuration);
     let masked = |key: &str, value: &str| flott_schema::config::masked_value(key, value).into_owned();
     let set = configuration.clone().map(|(key, value)| (key.clone(), masked(key, value)));
-    // As Flink shows them: under their own names. What cannot be read is shown as it was set.
+    // As in Flink, show job parameters under their own names. Unparsable values are shown verbatim.
     let pairs = configuration.map(|(key, value)| format!("{key}={value}"));
     let parameters =
         Configuration::from_pairs(pairs).and_then(|all| all.get(&PIPELINE_GLOBAL_JOB_PARAMETERS));
@@ -144,7 +144,7 @@ pub(in crate::rest) fn job_config(job: &JobRecord) -> Body {
     }))
 }
 
-/// A restart strategy for people.
+/// A human-readable description of a restart strategy.
 fn restart_words(strategy: &RestartStrategy) -> String {
     let factor = |milli: u32| f64::from(milli) / 1_000.0;
     match strategy {
@@ -173,7 +173,7 @@ fn restart_words(strategy: &RestartStrategy) -> String {
     }
 }
 
-/// `/jobs/:jobid/execution-result`: the result once the job is over, until then that it is not.
+/// `/jobs/:jobid/execution-result`: the result once the job has ended, `IN_PROGRESS` until then.
 pub(in crate::rest) fn result(job: &JobRecord, now_ms: u64) -> Body {
     let Some(outcome) = job.outcome() else {
         return Body::of(&json!({ "status": { "id": "IN_PROGRESS" }, "job-execution-result": null }));
@@ -200,7 +200,7 @@ pub(in crate::rest) fn result(job: &JobRecord, now_ms: u64) -> Body {
     Body::of(&json!({ "status": { "id": "COMPLETED" }, "job-execution-result": result }))
 }
 
-/// What stands in the place of the class of an exception.
+/// A substitute for a Java exception class name.
 pub(super) fn class_of(kind: ErrorKind) -> String {
     let words = kind.word().split([' ', '/']);
     let parts = words.map(|word| {

@@ -35,7 +35,7 @@ pub(in crate::rest) struct JobsOverview {
 #[serde(untagged)]
 enum Shown {
     Known(JobSummary),
-    /// One that only the archive knows.
+    /// A job found only in the archive.
     Kept(Value),
 }
 
@@ -67,12 +67,12 @@ pub(in crate::rest) fn jobs_list(state: &ClusterState, shelf: Option<&Shelf>) ->
     JobsList { jobs: known.chain(kept).collect() }
 }
 
-/// The jobs that have ended and are forgotten, as far as they were kept.
+/// Archived jobs that were evicted from the state.
 pub(super) fn forgotten(state: &ClusterState, shelf: Option<&Shelf>) -> Vec<(JobId, Listed)> {
     shelf.map(|shelf| shelf.listed(|job| state.job(job).is_none())).unwrap_or_default()
 }
 
-/// All jobs, in short.
+/// A summary of every job.
 pub(in crate::rest) fn jobs_overview(
     state: &ClusterState,
     shelf: Option<&Shelf>,
@@ -83,7 +83,7 @@ pub(in crate::rest) fn jobs_overview(
     JobsOverview { jobs: known.chain(kept).collect() }
 }
 
-/// The same for one job alone.
+/// The overview of a single job.
 pub(in crate::rest) fn overview_of(job: &JobRecord, now_ms: u64) -> Body {
     Body::of(&JobsOverview { jobs: vec![Shown::Known(JobSummary::of(job, now_ms))] })
 }
@@ -104,7 +104,7 @@ impl JobSummary {
     }
 }
 
-/// In an order that does not change while nothing happens.
+/// The order is stable between calls.
 pub(super) fn newest_first(state: &ClusterState) -> Vec<&JobRecord> {
     let mut jobs: Vec<_> = state.jobs().collect();
     jobs.sort_by_key(|job| (Reverse(Span::of_job(job, 0).start_time), job.id()));

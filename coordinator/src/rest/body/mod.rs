@@ -1,6 +1,6 @@
-//! The JSON of the answers, with Flink's field names.
+//! JSON response bodies, with Flink's field names.
 //!
-//! Every file makes bodies out of records and numbers: pure functions, called by `answer` alone.
+//! Pure functions that build bodies from records and statistics. Only `answer` calls them.
 
 mod applications;
 mod checkpoints;

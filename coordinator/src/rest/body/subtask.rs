@@ -12,10 +12,9 @@ use super::io::{Io, Numbers};
 use super::times::{LIVE_STATES, Span, time_in};
 use crate::machine::{ClusterState, JobRecord, TaskRecord, VertexRecord};
 
-/// A worker as answers name it.
+/// A worker as identified in responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::rest) struct Host {
-    /// Its name.
     pub(in crate::rest) name: String,
     /// `host:port`.
     pub(in crate::rest) endpoint: String,
@@ -27,11 +26,11 @@ pub(in crate::rest) struct Hosts {
     known: BTreeMap<WorkerId, Host>,
 }
 
-/// What stands for the place of a task that has none, as in Flink.
+/// The location of an unplaced task, as in Flink.
 const UNASSIGNED: &str = "(unassigned)";
 
 impl Hosts {
-    /// Of the workers that the tasks of a job run or ran on.
+    /// The workers on which a job's tasks run or ran.
     pub(in crate::rest) fn of_job(state: &ClusterState, job: &JobRecord) -> Self {
         let slots = job.vertices().iter().flat_map(VertexRecord::tasks).filter_map(TaskRecord::slot);
         let failed = job.exceptions().latest().flat_map(|exception| {
@@ -49,7 +48,7 @@ impl Hosts {
         Hosts { known }
     }
 
-    /// A worker; one that is gone has no address any more.
+    /// Looks up a worker; a lost one has no address.
     pub(in crate::rest) fn of_worker(&self, worker: WorkerId) -> Host {
         let gone = || Host { name: worker_name(worker, ""), endpoint: "(lost)".into() };
         self.known.get(&worker).cloned().unwrap_or_else(gone)
@@ -64,12 +63,12 @@ impl Hosts {
     }
 }
 
-/// The name of a worker; one is made of its number where it has none.
+/// A worker's name, derived from its id if it has none.
 pub(in crate::rest) fn worker_name(worker: WorkerId, name: &str) -> String {
     if name.is_empty() { format!("worker-{}", worker.0) } else { name.to_owned() }
 }
 
-/// The host that people know, with the port of the data address.
+/// The user-facing host name with the port of the data address.
 fn endpoint(host: &str, data_address: &str) -> String {
     match (host, data_address.rsplit_once(':')) {
         ("", _) => data_address.to_owned(),
@@ -78,7 +77,7 @@ fn endpoint(host: &str, data_address: &str) -> String {
     }
 }
 
-/// Flink's object of a subtask.
+/// Flink's subtask object.
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Subtask {
@@ -113,7 +112,7 @@ impl Subtask {
     }
 }
 
-/// How long a task was in each state before its end.
+/// How long a task was in each non-terminal state.
 pub(super) fn durations(task: &TaskRecord, now_ms: u64) -> BTreeMap<&'static str, i64> {
     LIVE_STATES.into_iter().map(|state| (state.word(), time_in(task, state, now_ms))).collect()
 }

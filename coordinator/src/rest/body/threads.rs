@@ -1,11 +1,11 @@
-//! What the threads of a process do.
+//! Thread dumps.
 
 use flott_schema::stats::ThreadInfo;
 use serde_json::json;
 
 use super::Body;
 
-/// `/.../thread-dump`: a line a thread, in the place of Java's many.
+/// `/.../thread-dump`: one line per thread, where Java prints many.
 pub(in crate::rest) fn threads(threads: &[ThreadInfo]) -> Body {
     let line = |thread: &ThreadInfo| {
         let ThreadInfo { process, job, id, name, state, cpu_ms, waits_in } = thread;

@@ -1,20 +1,20 @@
-//! An exception in the form in which Flink's Java clients read one: an object of theirs, serialised by Java, in Base64.
+//! Exceptions as Flink's Java clients read them: a Java-serialised object in Base64.
 //!
-//! The form is that of Java's *Object Serialization Stream Protocol*, version 5. The object is Flink's `SerializedThrowable`,
-//! which stands for exceptions whose class a client need not have. Clients that are not written in Java read `class` and
-//! `stack-trace` beside it.
+//! The format is Java's *Object Serialization Stream Protocol*, version 5. The object is Flink's
+//! `SerializedThrowable`, which represents exceptions whose class a client may lack. Non-Java clients read
+//! the adjacent `class` and `stack-trace` fields.
 
 use serde_json::{Value, json};
 
-/// The class, and the versions of it and of the classes that it extends, which are a part of their form.
+/// The class and its superclasses, with the serial versions that the format includes.
 const THROWABLE: (&str, i64) = ("org.apache.flink.util.SerializedThrowable", 7_284_183_123_441_947_635);
 const EXCEPTION: (&str, i64) = ("java.lang.Exception", -3_387_516_993_124_229_948);
 const ROOT: (&str, i64) = ("java.lang.Throwable", -3_042_686_055_658_047_285);
 
-/// Bytes of a text; its length has 16 bits.
+/// Maximum string size; the length prefix has 16 bits.
 const TEXT_BYTES_MAX: usize = 60_000;
 
-// The marks of the protocol.
+// Protocol tags.
 const HEADER: [u8; 4] = [0xac, 0xed, 0x00, 0x05];
 const NULL: u8 = 0x70;
 const CLASS: u8 = 0x72;
@@ -27,7 +27,7 @@ const WRITES_MORE: u8 = 0x01;
 /// `{class, stack-trace, serialized-throwable}`. `trace` begins with the class and the message.
 pub(super) fn throwable(class: &str, trace: &str) -> Value {
     let first = trace.lines().next().unwrap_or_default();
-    // Java puts the class in front again.
+    // Java prepends the class again.
     let message = first.strip_prefix(class).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(first);
     json!({
         "class": class,
@@ -43,7 +43,7 @@ fn serialized(class: &str, message: &str, trace: &str) -> Vec<u8> {
     describe(&mut out, EXCEPTION, SERIALIZABLE, &[]);
     describe(&mut out, ROOT, SERIALIZABLE | WRITES_MORE, &["detailMessage"]);
     out.push(NULL);
-    // The fields, of the class that is extended first.
+    // The fields, superclass first.
     string(&mut out, message);
     out.push(END);
     string(&mut out, trace);
@@ -51,7 +51,7 @@ fn serialized(class: &str, message: &str, trace: &str) -> Vec<u8> {
     out
 }
 
-/// A class whose fields are texts; fields that it does not name are null.
+/// Describes a class with string fields; unlisted fields are null.
 fn describe(out: &mut Vec<u8>, (name, version): (&str, i64), flags: u8, fields: &[&str]) {
     out.push(CLASS);
     text(out, name);
@@ -71,7 +71,7 @@ fn string(out: &mut Vec<u8>, value: &str) {
     text(out, value);
 }
 
-/// A text with its length in front. Java writes zeros and what lies beyond 16 bits in ways of its own: here they become
+/// Writes a length-prefixed string. Java encodes NUL and characters beyond 16 bits specially, so they become
 /// question marks.
 fn text(out: &mut Vec<u8>, value: &str) {
     let plain = |letter: char| if letter == '\0' || letter > '\u{ffff}' { '?' } else { letter };

@@ -6,7 +6,7 @@ use serde::ser::{SerializeMap, Serializer};
 
 use crate::machine::{JobRecord, JobState, TaskRecord};
 
-/// Start, end and duration; -1 for what has not come.
+/// Start, end and duration; -1 if not yet reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Span {
@@ -26,20 +26,20 @@ impl Span {
         }
     }
 
-    /// Of a job: from its submission.
+    /// A job's span, from its submission.
     pub(super) fn of_job(job: &JobRecord, now: u64) -> Self {
         let ended = job.state().is_terminal().then(|| job.entered_ms(job.state())).flatten();
         Span::new(job.entered_ms(JobState::Created), ended, now)
     }
 
-    /// Of the current attempt of a task: from its deployment.
+    /// The span of a task's current attempt, from its deployment.
     pub(super) fn of_task(task: &TaskRecord, now: u64) -> Self {
         let ended = task.state().is_terminal().then(|| task.entered_ms(task.state())).flatten();
         let started = task.entered_ms(TaskState::Deploying);
         Span::new(started, ended.filter(|_| started.is_some()), now)
     }
 
-    /// Of some tasks together: from the first deployment to the last end, if all have ended.
+    /// The span of several tasks: from the first deployment to the last end, if all have ended.
     pub(super) fn of_tasks<'a>(tasks: impl Iterator<Item = &'a TaskRecord> + Clone, now: u64) -> Self {
         let start = tasks.clone().filter_map(|task| task.entered_ms(TaskState::Deploying)).min();
         let ended = tasks.clone().all(|task| task.state().is_terminal());
@@ -53,7 +53,7 @@ pub(super) fn last_modification(job: &JobRecord) -> i64 {
     signed(JobState::ALL.into_iter().filter_map(|state| job.entered_ms(state)).max().unwrap_or(0))
 }
 
-/// Flink's states of a job, in its order.
+/// Flink's job states, in Flink's order.
 const JOB_STATES: [&str; 11] = [
     "INITIALIZING",
     "CREATED",
@@ -75,7 +75,7 @@ impl Serialize for Timestamps<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(JOB_STATES.len()))?;
         for word in JOB_STATES {
-            // A submission is initialised when it is taken.
+            // A job is initialised as soon as its submission is accepted.
             let known = if word == "INITIALIZING" { "CREATED" } else { word };
             let state = JobState::ALL.into_iter().find(|state| state.word() == known);
             map.serialize_entry(word, &state.and_then(|state| self.0.entered_ms(state)).unwrap_or(0))?;
@@ -84,7 +84,7 @@ impl Serialize for Timestamps<'_> {
     }
 }
 
-/// States of a task that come before it ends, in the order of its life.
+/// Non-terminal task states, in lifecycle order.
 pub(super) const LIVE_STATES: [TaskState; 5] = [
     TaskState::Created,
     TaskState::Scheduled,
@@ -101,7 +101,7 @@ pub(super) fn time_in(task: &TaskRecord, state: TaskState, now: u64) -> i64 {
     signed(left.unwrap_or(now).saturating_sub(entered))
 }
 
-/// As JSON's readers in Java take it.
+/// Clamps to the range that Java's JSON parsers accept.
 pub(super) fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -1,11 +1,11 @@
-//! How the numbers of a job went.
+//! A job's metrics over time.
 
 use serde_json::{Map, Value, json};
 
 use super::Body;
 use crate::trends::Trend;
 
-/// `/jobs/:jobid/trends`: the means of pieces of time, the latest last; null where nothing was known.
+/// `/jobs/:jobid/trends`: the mean per time bucket, oldest first; null where there is no data.
 pub(in crate::rest) fn trends(trend: &Trend) -> Body {
     let (end, step) = trend.first().map_or((0, 1), |(_, line)| (line.end, line.step));
     // Three digits are more than a chart shows.

@@ -13,12 +13,12 @@ use crate::live::{ReadStats, Sample};
 use crate::machine::ClusterState;
 use crate::machine::slots::WorkerRecord;
 
-/// A worker and what is held of it.
+/// A worker and its slot usage.
 #[derive(Clone, Debug)]
 pub(in crate::rest) struct WorkerSlots {
     pub(in crate::rest) id: WorkerId,
     pub(in crate::rest) record: WorkerRecord,
-    /// Tasks that live in its slots, by job and slot index.
+    /// Live tasks in the worker's slots, by job and slot index.
     pub(in crate::rest) tasks: BTreeMap<(JobId, u32), u32>,
 }
 
@@ -40,7 +40,7 @@ impl WorkerSlots {
         state.workers().iter().map(held).collect()
     }
 
-    /// The name that addresses it.
+    /// The name that identifies the worker in the API.
     pub(in crate::rest) fn name(&self) -> String {
         worker_name(self.id, &self.record.profile().name)
     }
@@ -81,7 +81,7 @@ struct Resource {
 struct Empty {}
 
 impl Resource {
-    /// So many slots of so much memory each, a core a slot.
+    /// The resources of `slots` slots, with one core each.
     fn of(slots: u32, slot_memory_bytes: u64) -> Self {
         Resource {
             cpu_cores: f64::from(slots),
@@ -104,7 +104,7 @@ impl Worker {
             path: format!("flott://{}/worker/{}", profile.data_address, held.id.0),
             data_port: port.unwrap_or(0),
             jmx_port: -1,
-            // A time stamp, in spite of its name: so gives Flink it, and so its dashboard reads it.
+            // A timestamp despite the name, as Flink returns it and its dashboard expects.
             time_since_last_heartbeat: usage.map_or(record.registered_ms(), |usage| usage.at_ms),
             slots_number: record.slots(),
             free_slots: record.free_slots(),

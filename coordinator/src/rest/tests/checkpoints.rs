@@ -1,4 +1,4 @@
-//! Checkpoints, savepoints, stops and rescaling over REST, in Flink's shapes.
+//! Checkpoints, savepoints, stops and rescaling over REST, in Flink's formats.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +23,7 @@ struct Played {
 }
 
 impl Played {
-    /// A job that runs and takes checkpoints when it is asked to.
+    /// Starts a job that takes checkpoints on request.
     async fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let mut cluster = Cluster::start(options()).await;
@@ -51,11 +51,11 @@ impl Played {
         self.cluster.send(method, path, &headers, body.to_string().as_bytes()).await
     }
 
-    /// The answer without what is different each time.
+    /// The response without the parts that vary between runs.
     fn plain(&self, answer: &Answer) -> Value {
         let folder = self.folder.path().to_str().unwrap();
         let mut plain: Value = serde_json::from_str(&answer.body.replace(folder, "/FOLDER")).unwrap();
-        // The folder stands in it, too.
+        // The serialized exception contains the folder too.
         if let Some(cause) = plain.pointer_mut("/operation/failure-cause/serialized-throwable") {
             assert!(cause.as_str().is_some_and(|text| text.starts_with("rO0ABXNy")), "{cause}");
             *cause = json!("SERIALIZED");
@@ -68,7 +68,7 @@ impl Played {
         check(name, &format!("GET {path}"), answer.status, self.plain(&answer));
     }
 
-    /// Tasks hand in their parts, all or the first so many.
+    /// Acknowledges the checkpoint for up to `count` tasks.
     async fn hand_in(&self, checkpoint: u64, count: usize) {
         let job = JobId(NUMBER);
         let record = self.cluster.handle.status(job).await.unwrap();
@@ -99,7 +99,7 @@ impl Played {
         }
     }
 
-    /// The status of a request once it is over.
+    /// Polls a request until it completes.
     async fn outcome(&self, path: &str) -> Answer {
         timeout(DEADLINE, async {
             loop {
@@ -119,7 +119,7 @@ async fn checkpoints_and_savepoints_have_the_shapes_of_flink() {
     let played = Played::start().await;
     let count = graph(2).vertices[1].id;
     played.golden("checkpoints_config", &played.path("checkpoints/config")).await;
-    // Flink's client chooses the number.
+    // Flink's client chooses the trigger id.
     let trigger = format!("{:032x}", 0xabc);
     let body = json!({ "checkpointType": "CONFIGURED", "triggerId": trigger });
     for _ in 0..2 {
@@ -145,7 +145,7 @@ async fn checkpoints_and_savepoints_have_the_shapes_of_flink() {
     assert!(Path::new(location.as_str().unwrap()).join("_metadata").exists());
     played.golden("savepoint_completed", &status).await;
 
-    // One that fails.
+    // A savepoint that fails.
     let trigger = format!("{:032x}", 0xbad);
     std::fs::write(played.folder.path().join("file"), b"").unwrap();
     let target = played.folder.path().join("file").display().to_string();
@@ -194,7 +194,7 @@ async fn a_stop_ends_the_job_behind_its_savepoint() {
     let begun = played.call("POST", &played.path("stop"), json!({ "drain": true })).await;
     assert_eq!(begun.status, 202, "{begun:?}");
     let status = played.path(&format!("savepoints/{}", begun.json()["request-id"].as_str().unwrap()));
-    // Nothing else meanwhile; that, too, is an answer to ask for.
+    // Other snapshots are refused meanwhile; the refusal is polled like any result.
     let refused = played.call("POST", &played.path("savepoints"), json!({})).await;
     let refused = played.path(&format!("savepoints/{}", refused.json()["request-id"].as_str().unwrap()));
     let refused = played.outcome(&refused).await;
@@ -262,7 +262,7 @@ async fn requirements_name_every_vertex_and_change_the_parallelism() {
     assert_eq!(of_count(&played.cluster.call("GET", &path).await), 4);
     let job = JobId(NUMBER);
     assert_eq!(played.cluster.handle.status(job).await.unwrap().graph().vertices[1].parallelism, 2);
-    // One goes in front of the one with which tasks stop.
+    // One checkpoint precedes the one that stops the tasks.
     played.hand_in(1, 99).await;
     timeout(DEADLINE, async {
         while played.cluster.handle.status(job).await.unwrap().checkpoints().completed() < 1 {
@@ -289,6 +289,6 @@ async fn requirements_name_every_vertex_and_change_the_parallelism() {
         (&json!("COMPLETED"), &Value::Null)
     );
     played.golden("rescaling_completed", &played.path(&format!("rescaling/{trigger}"))).await;
-    // Whoever repeats the request is told the same.
+    // A repeated request gets the same response.
     assert_eq!(put(numbered).await.json()["request-id"], json!(trigger));
 }

@@ -1,4 +1,4 @@
-//! A cluster for the tests: a coordinator whose workers the test plays, and a client of the server.
+//! A test cluster: a coordinator with fake workers, and an HTTP client.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ use crate::{Coordinator, Handle, InMemoryLink};
 /// When the scripts begin (milliseconds since 1970).
 pub(super) const START_MS: u64 = 1_700_000_000_000;
 
-/// What the server takes for now.
+/// The server's fixed current time.
 pub(super) const NOW_MS: u64 = START_MS + 60_000;
 
 thread_local! {
@@ -36,16 +36,16 @@ thread_local! {
     static CLOCK: Cell<u64> = const { Cell::new(START_MS) };
 }
 
-/// The digest of the program that the jobs of the tests name.
+/// The digest of the test jobs' program.
 pub(super) const PROGRAM: ProgramDigest = ProgramDigest([0xab; 32]);
 
-/// Size of the largest program that the store of the tests takes, bytes.
+/// The test store's program size limit.
 pub(super) const PROGRAM_BYTES_MAX: u64 = 1 << 20;
 
-/// Statistics and answers of the workers that the test plays.
+/// Statistics and responses of the fake workers.
 struct Played;
 
-/// Text of the log that every worker keeps; longer than what is fetched at once.
+/// Every worker's log text; longer than one chunk.
 pub(super) fn log_text() -> String {
     (0..30_000).map(|line| format!("line {line}\n")).collect()
 }
@@ -187,7 +187,7 @@ pub(super) fn graph(parallelism: u32) -> JobGraph {
     JobGraph { name: "word count".into(), mode: ExecutionMode::Streaming, vertices, edges }
 }
 
-/// The job of a program that the store of the tests has.
+/// A job whose program is in the test store.
 pub(super) fn spec(parallelism: u32, restart: RestartStrategy) -> JobSpec {
     let program = ProgramRef {
         digest: PROGRAM,
@@ -244,7 +244,7 @@ impl Cluster {
         Cluster { handle, server, programs, link, orders: Vec::new(), _folder: folder }
     }
 
-    /// Lets time pass for the coordinator.
+    /// Advances the coordinator's clock.
     pub(super) fn wait_ms(&self, ms: u64) {
         CLOCK.set(CLOCK.get() + ms);
     }
@@ -261,19 +261,19 @@ impl Cluster {
             cores: 8,
             memory_bytes: 16 << 30,
             slot_memory_bytes: 512 << 20,
-            // The first gives no metrics of its own.
+            // The first worker exports no metrics itself.
             metrics_port: if number == 1 { 0 } else { 9_249 },
             version: "0.1.0".into(),
         };
         self.handle.register_worker(worker, profile).await.unwrap();
     }
 
-    /// Submits a job under this number.
+    /// Submits a job with this id.
     pub(super) async fn submit(&self, number: u128, parallelism: u32, restart: RestartStrategy) {
         self.handle.submit(JobId(number), spec(parallelism, restart)).await.unwrap();
     }
 
-    /// Reports this state of all tasks of a job, or of those of one vertex.
+    /// Reports this state for all tasks of a job, or of one vertex.
     pub(super) async fn report(&self, number: u128, state: TaskState, vertex: Option<usize>) {
         let job = JobId(number);
         let record = self.handle.status(job).await.unwrap();
@@ -321,7 +321,7 @@ impl Cluster {
     }
 }
 
-/// What a server answered.
+/// An HTTP response.
 #[derive(Clone, Debug)]
 pub(super) struct Answer {
     pub(super) status: u16,

@@ -1,4 +1,4 @@
-//! A follower hands requests on to its leader.
+//! A follower forwards requests to its leader.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::machine::Event;
 use crate::rest::{Options, Server, ServerHandle, Services};
 use crate::{Coordinator, InMemoryLink};
 
-/// Of a coordinator that follows for ever.
+/// The journal of a permanent follower.
 #[derive(Debug)]
 struct Following(Option<LeaderAddresses>);
 
@@ -86,13 +86,13 @@ async fn without_a_leader_the_cluster_is_unavailable() {
     assert_eq!(answer.status, 503, "{answer:?}");
     assert!(answer.error().contains("leader election"), "{}", answer.error());
 
-    // A port that was just given back: nobody listens there.
+    // A just-released port with no listener.
     let gone = flott_ports::address().to_string();
     let answer = send(follower(Some(gone), impatient()).address(), "GET", "/jobs", &[], b"").await;
     assert_eq!(answer.status, 503, "{answer:?}");
     assert!(answer.error().contains("cannot be reached"), "{}", answer.error());
 
-    // Two that take each other for the leader.
+    // A follower whose supposed leader is itself a follower.
     let first = follower(Some(nobody.address().to_string()), impatient());
     let answer = send(first.address(), "GET", "/jobs", &[], b"").await;
     assert_eq!(answer.status, 503, "{answer:?}");

@@ -180,7 +180,7 @@ async fn answers_have_the_shapes_of_flink() {
     ];
     for (name, path) in requests {
         let answer = cluster.call("GET", &path).await;
-        // Where the server listens is different each time.
+        // The port varies between runs.
         let port = cluster.server.address().port().to_string();
         let body = serde_json::from_str(&answer.body.replace(&port, "PORT")).unwrap();
         check(name, &format!("GET {path}"), answer.status, body);
@@ -217,7 +217,7 @@ async fn prometheus_reads_flinks_names() {
         found.filter(|line| line.contains(&format!("task_name=\"{vertex}\""))).count()
     };
     let task = |name: &str, rest: &str| of("Count", name, rest);
-    // The other task of the vertex runs on a worker that gives the numbers of its tasks itself.
+    // The vertex's other task runs on a worker that exports its own task metrics.
     assert_eq!(task("flink_taskmanager_job_task_numRecordsIn", "} 20000"), 1, "{}", answer.body);
     assert_eq!(task("flink_taskmanager_job_task_busyTimeMsPerSecond", "} 700"), 1, "{}", answer.body);
     assert_eq!(
@@ -229,7 +229,7 @@ async fn prometheus_reads_flinks_names() {
     assert!(!answer.body.contains("tm_id=\"host2"), "{}", answer.body);
 }
 
-/// Names of metrics that workers alone give; a test of theirs has them.
+/// Metrics that only workers export; a worker test covers them.
 const OF_WORKERS: [&str; 4] = [
     "flink_taskmanager_Status_JVM_CPU_Time",
     "flink_taskmanager_Status_JVM_Memory_Heap_Used",
@@ -303,7 +303,7 @@ async fn logs_of_workers_are_read_in_pieces() {
         let named = format!("content-range: bytes {from}-{}/{}", to - 1, text.len());
         assert!(part.head.contains(&named), "{named}: {}", part.head);
     }
-    // What names no part of the file gets the whole.
+    // An unusable range returns the whole file.
     for range in ["bytes=9-3", "bytes=999999999-", "bytes=1-2,5-6", "lines=1-2", "bytes=-"] {
         let path = "/taskmanagers/host1:9100-abc/log";
         assert_eq!(cluster.send("GET", path, &[("range", range)], b"").await.body, text, "{range}");

@@ -1,4 +1,4 @@
-//! Jobs that have ended are told of after they are forgotten.
+//! Ended jobs are served from the archive after eviction.
 
 use std::path::Path;
 use std::time::Duration;
@@ -47,7 +47,7 @@ async fn a_job_that_has_ended_is_told_of_by_a_coordinator_that_never_knew_it() {
     cluster.report(1, TaskState::Canceled, None).await;
     let file = folder.path().join(JobId(1).to_string());
     until("the job is kept", async || file.exists()).await;
-    // Whoever knows Flink's archives can read it.
+    // The file is in Flink's archive format.
     let archive: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
     assert_eq!(archive["archive"][0]["path"], "/jobs/overview");
 

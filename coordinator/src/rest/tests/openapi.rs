@@ -1,5 +1,5 @@
-//! The description of the API is true: its shapes are those of all samples in `testdata/rest`, which other tests compare with real answers.
-//! `UPDATE=1` writes them anew; run it once more then.
+//! Checks the OpenAPI schemas against all samples in `testdata/rest`, which other tests compare with real
+//! responses. `UPDATE=1` rewrites the schemas; run the test again afterwards.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use crate::rest::openapi;
 use crate::rest::path::segments;
 use crate::rest::table::ENTRIES;
 
-/// The entry that a request such as `GET /jobs/overview?a=b` finds.
+/// The entry that matches a request such as `GET /jobs/overview?a=b`.
 fn entry_of(request: &str) -> Option<&'static Entry> {
     let (method, path) = request.split_once(' ')?;
     let parts = segments(path.split('?').next()?, "/").ok()??;
@@ -19,7 +19,7 @@ fn entry_of(request: &str) -> Option<&'static Entry> {
     ENTRIES.iter().find(|entry| entry.method == method && entry.fits(&parts))
 }
 
-/// The samples of answers that are no errors, by entry.
+/// Samples of successful responses, by entry.
 fn samples() -> BTreeMap<String, Vec<Value>> {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata/rest");
     let mut samples: BTreeMap<String, Vec<Value>> = BTreeMap::new();
@@ -85,7 +85,7 @@ fn shape(values: &[&Value]) -> Value {
     Value::Object(schema)
 }
 
-/// What of a value a schema does not describe.
+/// Describes where a value violates a schema.
 fn unfit(schema: &Value, value: &Value, place: &str) -> Option<String> {
     let is_kind = |known: &Value| known == kind(value) || (known == "number" && value.is_number());
     let fits = match &schema["type"] {
@@ -112,7 +112,7 @@ fn unfit(schema: &Value, value: &Value, place: &str) -> Option<String> {
     }
 }
 
-/// Checks an answer against the description that is served.
+/// Checks a response against the served description.
 pub(super) fn conforms(request: &str, answer: &Value) {
     let document: Value = serde_json::from_slice(&openapi::document().0).unwrap();
     let Some(entry) = entry_of(request) else { panic!("{request} is in no table") };

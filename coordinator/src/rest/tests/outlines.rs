@@ -1,4 +1,4 @@
-//! Samples of answers that differ each time, or change something: the outline of the first, and the second in an order of their own.
+//! Samples of varying responses, compared in outline, and of mutating requests, run in their own order.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::golden::check;
 use crate::journal::raft::{MemberView, PeerRole, PeerStatus};
 use crate::rest::body::Coordinators;
 
-/// The same without what is different each time: the first element of lists, and no texts and numbers.
+/// Strips what varies: keeps the first element of lists, and drops string and number values.
 fn outline(value: &Value) -> Value {
     match value {
         Value::Array(items) => items.iter().take(1).map(outline).collect(),

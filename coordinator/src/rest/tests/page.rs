@@ -1,4 +1,4 @@
-//! The dashboard is served beside the API.
+//! The dashboard is served alongside the API.
 
 use flott_schema::security::Token;
 
@@ -15,7 +15,7 @@ async fn the_page_is_there_for_everybody_and_runs_nothing_inline() {
     assert!(page.head.contains("content-type: text/html"), "{}", page.head);
     let policy = page.head.lines().find(|line| line.starts_with("content-security-policy:")).unwrap();
     assert!(policy.contains("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
-    // Each script has an address, and each address lies beside the page.
+    // Every script has a URL, and every URL is relative to the page.
     assert!(
         page.body.matches("<script").count()
             == page.body.matches("<script type=\"module\" crossorigin src=").count()

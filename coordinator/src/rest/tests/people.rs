@@ -1,4 +1,4 @@
-//! Who may do what, what is noted of it, and encrypted connections.
+//! Authorization, the audit log and TLS.
 
 use std::sync::{Arc, Mutex};
 
@@ -56,7 +56,7 @@ async fn each_role_may_do_its_share_and_changes_are_noted() {
         refused.error()
     );
     assert_eq!(ask(&operate, "POST", "/jobs", &body).await.status, 202);
-    // A change that is asked for by GET is one.
+    // A mutating GET counts as a change.
     let cancel = format!("/jobs/{job}/yarn-cancel?token=not-for-the-log");
     assert_eq!(ask(&see, "GET", &cancel, b"").await.status, 403);
     assert_eq!(ask(&operate, "DELETE", "/cluster", b"").await.status, 403);

@@ -109,7 +109,7 @@ async fn without_the_token_nothing_is_told() {
     assert_eq!(with("Bearer correct-horse").await, 200);
     assert_eq!(with("bearer correct-horse").await, 200);
     assert_eq!(cluster.call("GET", "/metrics").await.status, 401);
-    // But for a page that asks for it, and holds nothing of the cluster.
+    // Except for the page that prompts for the token, which contains no cluster data.
     let browser = [("accept", "text/html,application/xhtml+xml")];
     let page = cluster.send("GET", "/", &browser, b"").await;
     assert_eq!(page.status, 200);

@@ -1,4 +1,4 @@
-//! Whatever is asked, the answer is JSON.
+//! Arbitrary requests get JSON responses.
 
 use actix_web::http::Method;
 use proptest::prelude::*;
@@ -8,7 +8,7 @@ use super::cluster::{Cluster, options};
 use crate::rest::path::{Parameters, segments};
 use crate::rest::route::route;
 
-/// Words of the API and what may stand between them.
+/// API path segments and filler values.
 const WORDS: [&str; 33] = [
     "jobs",
     "overview",
@@ -72,7 +72,7 @@ async fn any_request_is_answered_with_json_or_text() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     for round in 0..300 {
         let path = path().new_tree(&mut runner).unwrap().current();
-        // What HTTP does not allow in a request line never reaches the router.
+        // Characters that HTTP forbids in a request line never reach the router.
         let path: String =
             path.chars().filter(|sign| sign.is_ascii_graphic() && !"<>\"{}|\\^`#".contains(*sign)).collect();
         let method = ["GET", "POST", "PATCH", "DELETE", "PUT"][round % 5];
@@ -81,7 +81,7 @@ async fn any_request_is_answered_with_json_or_text() {
         }
         let answer = cluster.call(method, &path).await;
         if answer.body.is_empty() {
-            // HTTP itself was broken, and says so without a body.
+            // Malformed HTTP is rejected without a body.
             assert_eq!(answer.status, 400, "{method} {path}: {answer:?}");
             continue;
         }

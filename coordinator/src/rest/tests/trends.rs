@@ -1,4 +1,4 @@
-//! Numbers are sampled and told.
+//! Metrics are sampled and served.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Questions to workers, and what workers ask.
+//! Requests to and from workers.
 
 use flott_schema::answer::{FilePart, ProgramRun};
 use flott_schema::ids::WorkerId;

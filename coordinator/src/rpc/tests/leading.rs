@@ -1,4 +1,4 @@
-//! Coordinators that do not lead, or no longer.
+//! Followers and deposed leaders.
 
 use std::future::ready;
 
@@ -15,7 +15,7 @@ use crate::machine::{Event, JobState};
 use crate::rpc::{RpcHandle, RpcLink};
 use crate::service::{self, Coordinator, Handle};
 
-/// A journal that commits at once while a test says that its coordinator leads.
+/// A journal that commits immediately while the test makes its coordinator the leader.
 #[derive(Debug)]
 struct Elected {
     role: Role,
@@ -109,7 +109,7 @@ fn a_coordinator_that_ceases_to_lead_closes_its_sessions_and_loses_no_worker() {
             Outcome::Accepted(_) | Outcome::Refused(_) => panic!("it does not lead"),
         }
 
-        // It leads again: the worker returns with its task, and orders are of the new term.
+        // Leader again: the worker returns with its task, and orders carry the new term.
         member.become_(Role::Leader { term: 5 }).await;
         let tasks = [running(attempt, TaskState::Running)];
         let mut back = accepted(apply(&member.address(), 1, worker.id.0, &tasks, Manner::Obedient).await);
@@ -136,7 +136,7 @@ fn orders_to_workers_that_have_not_returned_yet_do_not_make_them_be_given_up() {
         let tasks = [running(attempt, TaskState::Running)];
         let mut back = accepted(apply(&member.address(), 1, worker.id.0, &tasks, Manner::Obedient).await);
         assert_eq!(back.id, worker.id);
-        // What it missed is said again.
+        // The missed order is resent.
         assert_eq!(back.order().await.message, ToWorker::Cancel { job: JOB, attempts: vec![attempt] });
         back.report(attempt, TaskState::Canceled).await.unwrap();
         assert_eq!(member.handle.status(JOB).await.unwrap().state(), JobState::Canceled);
@@ -165,7 +165,8 @@ fn a_worker_whose_return_is_committed_after_its_connection_broke_is_given_up() {
             let is_known = handle.read("workers", move |state| state.workers().contains_key(&worker));
             assert!(!soon("the answer", is_known).await.unwrap() || is_committed);
             if is_committed {
-                // Its task was not among what it runs: that ended the job. The worker goes when its time is over.
+                // The worker did not list its task, which ended the job. The worker is dropped after its
+                // timeout.
                 while handle.read("workers", move |it| it.workers().contains_key(&worker)).await.unwrap() {
                     tokio::time::sleep(std::time::Duration::from_millis(5)).await;
                 }

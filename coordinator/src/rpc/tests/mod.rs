@@ -1,4 +1,4 @@
-//! The control port over real connections of the loopback, with a worker and a service that are driven step by step.
+//! The control port over real loopback connections, with a worker and a service driven step by step.
 
 mod asking;
 mod leading;
@@ -27,7 +27,7 @@ const JOB: JobId = JobId(7);
 /// Long enough that no test comes near it unless something hangs.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Runs a test on a thread of its own kind: calls over connections are bound to a thread.
+/// Runs a test on a single-threaded runtime: RPC calls are bound to a thread.
 fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     LocalSet::new().block_on(&runtime, async { soon("the test", test).await });
@@ -58,7 +58,7 @@ impl ReadProgram for Zeros {
     }
 }
 
-/// A coordinator that is alone, and its control port.
+/// A standalone coordinator and its control port.
 struct Cluster {
     handle: Handle,
     link: RpcLink,
@@ -88,12 +88,12 @@ impl Cluster {
         self.handle.status(JOB).await.unwrap().state()
     }
 
-    /// The end of the job, which must come soon.
+    /// Waits for the job's outcome, with a timeout.
     async fn end(&self) -> JobOutcome {
         soon("the end of the job", self.handle.wait(JOB)).await.unwrap()
     }
 
-    /// Why the job failed, which must come soon.
+    /// Waits for the job's failure, with a timeout.
     async fn failure(&self) -> String {
         match self.end().await {
             JobOutcome::Failed(failure) => format!("{failure:?}"),

@@ -1,4 +1,4 @@
-//! A worker's end of a control connection, every step of which a test decides.
+//! A worker's end of a control connection, driven step by step by a test.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -26,7 +26,7 @@ use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
 use super::{JOB, soon};
 
-/// What a peer says first.
+/// The contents of a peer's hello.
 pub struct Greeting {
     pub protocol: u32,
     pub token: &'static str,
@@ -38,7 +38,7 @@ impl Default for Greeting {
     }
 }
 
-/// A connection. It breaks when this is dropped.
+/// A connection, closed on drop.
 pub struct Line {
     task: JoinHandle<capnp::Result<()>>,
 }
@@ -56,7 +56,7 @@ impl Drop for Line {
     }
 }
 
-/// Connects and says hello.
+/// Connects and sends a hello.
 pub async fn connect(address: &str, greeting: Greeting) -> (Line, capnp::Result<cluster::Client>) {
     let stream = TcpStream::connect(address).await.unwrap();
     let (reader, writer) = stream.into_split();
@@ -74,11 +74,11 @@ pub async fn connect(address: &str, greeting: Greeting) -> (Line, capnp::Result<
     (line, answer.and_then(|answer| answer.get()?.get_cluster()))
 }
 
-/// How a test worker behaves where it is asked.
+/// How a test worker responds to calls.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
     Obedient,
-    /// Never answers an order or a question.
+    /// Never answers an order or a request.
     Deaf,
     /// Refuses every order.
     Stubborn,
@@ -157,7 +157,7 @@ impl worker::Server for Object {
     }
 }
 
-/// What came of a registration.
+/// The result of a registration.
 pub enum Outcome {
     Accepted(TestWorker),
     NotLeader(String),
@@ -216,7 +216,7 @@ pub async fn apply(
     }
 }
 
-/// A worker that must be accepted.
+/// Registers a worker and expects it to be accepted.
 pub async fn registered(address: &str, slots: u32) -> TestWorker {
     accepted(apply(address, slots, 0, &[], Manner::Obedient).await)
 }
@@ -245,7 +245,7 @@ impl TestWorker {
         soon("the answer to a report", request.send().promise).await.map(drop)
     }
 
-    /// Reports of tasks with last snapshots among them.
+    /// Sends task reports, which may include final snapshots.
     pub async fn report_all(&self, reports: &[Report]) -> capnp::Result<()> {
         let mut request = self.session.report_request();
         let form = request.get();
@@ -271,7 +271,7 @@ impl TestWorker {
         soon("an order", self.orders.recv()).await.expect("the worker is still there")
     }
 
-    /// The tasks of the next order, which must be to deploy.
+    /// The tasks of the next order, which must be a deploy.
     pub async fn deployed(&mut self) -> Vec<Placement> {
         match self.order().await.message {
             ToWorker::Deploy { tasks, .. } => tasks,
@@ -300,10 +300,10 @@ impl TestWorker {
     }
 }
 
-/// A task that runs.
+/// A running task.
 pub fn running(attempt: AttemptId, state: TaskState) -> RunningTask {
     RunningTask { job: JOB, attempt, state }
 }
 
-/// A time that does not come in a test.
+/// A timeout that no test reaches.
 pub const NEVER_MS: u64 = Duration::from_secs(3_600).as_millis() as u64;

@@ -1,4 +1,4 @@
-//! Registered workers: orders, reports, heartbeats, and the ways in which they are lost.
+//! Registered workers: orders, reports, heartbeats and worker loss.
 
 use flott_schema::control::{LAST_SNAPSHOT, Report, SnapshotReport, TaskReport, TaskState, ToWorker};
 use flott_schema::ids::{JobId, WorkerId};
@@ -12,7 +12,7 @@ use crate::live::ReadStats;
 use crate::machine::tests::graph::streaming;
 use crate::machine::{JobOutcome, JobState};
 
-/// Only what a test does can make a worker be lost.
+/// No heartbeat timeout: only the test can cause a worker's loss.
 fn patient() -> Options {
     Options { heartbeat_timeout_ms: NEVER_MS, ..Options::default() }
 }
@@ -64,7 +64,7 @@ fn parts_of_snapshots_are_taken_in_and_last_ones_with_the_end_of_their_task() {
             handed_in: 0,
             result: Ok(snapshot.clone()),
         };
-        // Of no snapshot that is under way: that is the service's to know.
+        // No such snapshot is pending, but checking that is up to the service.
         worker.hand_in(&[part(7)]).await.unwrap();
         worker.want_snapshot(attempt).await.unwrap();
         let finished = TaskReport { job: JOB, attempt, state: TaskState::Finished, failure: None };
@@ -110,7 +110,7 @@ fn a_silent_worker_is_given_up_after_the_timeout() {
         worker.deployed().await;
         let failure = cluster.failure().await;
         assert!(failure.contains("worker"), "{failure}");
-        // So that it notices, and can come back as a new one.
+        // Closed so that the worker notices and can register as new.
         worker.line.closed().await;
         assert!(worker.heartbeat(&WorkerStats::default()).await.is_err());
     });
@@ -133,7 +133,7 @@ fn a_worker_that_leaves_its_orders_unread_is_given_up() {
     run(async {
         let cluster = Cluster::start(Options { orders_capacity: 1, ..patient() });
         let mut deaf = accepted(apply(&cluster.address(), 3, 0, &[], Manner::Deaf).await);
-        // The first order is on its way, the second may wait, and there is no room for the third.
+        // The first order is in flight, the second is queued, and the third overflows the queue.
         for job in 1..=3 {
             let graph = streaming("job", &[("map", 1)], &[]);
             cluster.handle.submit(JobId(job), JobSpec::embedded(graph)).await.unwrap();

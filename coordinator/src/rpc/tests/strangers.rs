@@ -1,4 +1,4 @@
-//! Who does not belong here.
+//! Unauthorized and malformed callers.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ fn who_speaks_another_protocol_is_turned_away_with_the_reason() {
 /// Sends bytes and waits until the other side closes the connection.
 async fn send(address: &str, bytes: &[u8]) {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    // The other side may close while this still writes.
+    // The other side may close during the write.
     let _ = stream.write_all(bytes).await;
     let mut rest = Vec::new();
     let _ = soon("the end of the connection", stream.read_to_end(&mut rest)).await;
@@ -75,14 +75,14 @@ fn garbage_and_oversized_messages_end_their_connection_and_nothing_else() {
             // A message of one segment of zeros: a null root.
             [vec![0; 4], 4_u32.to_le_bytes().to_vec(), vec![0; 32]].concat().repeat(10_000),
         ];
-        // A generator of Lehmer's: the same bytes in every run.
+        // A Lehmer generator: the same bytes in every run.
         let mut number: u64 = 1;
         for _ in 0..100 {
             let noise = (0..256).map(|_| {
                 number = number * 48_271 % 0x7fff_ffff;
                 number as u8
             });
-            // A header that is right, so that the noise is read as a call.
+            // A valid header, so that the noise is parsed as a call.
             messages.push(
                 [vec![0; 4], 32_u32.to_le_bytes().to_vec()].concat().into_iter().chain(noise).collect(),
             );
@@ -119,7 +119,7 @@ fn who_says_nothing_is_cut_off() {
         let cluster = Cluster::start(Options { hello_timeout_ms: 100, ..Options::default() });
         send(&cluster.address(), b"").await;
         assert_eq!(cluster.rpc.refused(), 1);
-        // A member may be quiet for longer.
+        // A member may stay idle for longer.
         let worker = registered(&cluster.address(), 1).await;
         send(&cluster.address(), b"").await;
         worker.heartbeat(&Default::default()).await.unwrap();

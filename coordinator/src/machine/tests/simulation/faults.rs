@@ -1,4 +1,4 @@
-//! What goes wrong from outside: workers, executors, connections and leaders that are lost, and links that repeat.
+//! Injected faults: lost workers, executors, connections and leaders, and duplicated messages.
 
 use flott_schema::ids::{JobId, WorkerId};
 
@@ -14,7 +14,7 @@ impl World {
     pub(super) fn give_up(&mut self, worker: WorkerId) {
         self.note_disconnected(worker);
         let gone = self.workers.remove(&worker).unwrap();
-        // Its last words may come late.
+        // The worker's last reports may arrive late.
         self.said.extend(gone.outbox);
         let held = self.state.jobs().filter(|job| job.placements().any(|place| place.slot.worker == worker));
         for job in held.map(|job| job.id()).collect::<Vec<_>>() {
@@ -27,7 +27,7 @@ impl World {
         self.jobs.get_mut(&job).unwrap().harmed = true;
     }
 
-    /// The process of a job on a worker is gone, with its tasks and results; the worker says so.
+    /// Kills an executor with its tasks and results; the worker reports the loss.
     pub(super) fn kill_executor(&mut self) {
         let Some(id) = self.random.pick(self.workers.keys().copied()) else { return };
         let worker = self.workers.get_mut(&id).unwrap();
@@ -36,8 +36,8 @@ impl World {
         self.harm(job);
     }
 
-    /// The connection of a worker is lost, with the orders on it, and made again. Processes may die meanwhile, and their
-    /// tasks are missed.
+    /// Drops a worker's connection and its in-flight orders, then reconnects. Processes may die meanwhile,
+    /// leaving their tasks missing.
     pub(super) fn reconnect(&mut self) {
         let Some(worker) = self.random.pick(self.workers.keys().copied()) else { return };
         self.come_back(worker);
@@ -62,8 +62,8 @@ impl World {
         self.apply(Event::WorkerReturned { worker: id, tasks, at_ms: self.now_ms });
     }
 
-    /// A leader falls silent: events are committed, and nobody performs what follows. The next one sets the timers, and
-    /// workers come back to it, or do not.
+    /// The leader stalls: events are committed but their effects are not performed. The next leader sets the
+    /// timers, and workers may reconnect to it.
     pub(super) fn change_leader(&mut self) {
         self.leads = false;
         for _ in 0..self.random.below(8) {
@@ -89,7 +89,7 @@ impl World {
         }
     }
 
-    /// A report comes twice, late, or of a deployment that never was.
+    /// Delivers a report twice, late, or for an attempt that never existed.
     pub(super) fn repeat_something(&mut self) {
         if self.said.is_empty() {
             return;

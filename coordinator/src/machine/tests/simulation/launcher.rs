@@ -1,4 +1,5 @@
-//! A simulated launcher, and the workers that it starts: what the leader decides on meets processes that come late, never, or go.
+//! A simulated launcher and its workers: tests the leader's decisions against processes that start late,
+//! never start, or die.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,16 +14,16 @@ use crate::machine::{Demand, DemandPolicy, Event, LaunchReport, WorkerRequest, W
 const SLOTS: u32 = 2;
 const IDLE_MS: u64 = 300;
 
-/// What the launcher of the leader knows, and what there really is.
+/// The launcher's view, and the processes that actually exist.
 pub(super) struct SimLauncher {
     demand: Demand,
     asked: BTreeSet<String>,
     to_release: Vec<String>,
-    /// Processes that live, with the worker as which each is registered. They outlive leaders.
+    /// Live processes and their registered worker ids. They outlive leaders.
     processes: BTreeMap<String, Option<WorkerId>>,
-    /// Names that were started.
+    /// Every name ever started.
     ever: BTreeSet<String>,
-    /// Workers started, refused, released while idle, and ended by themselves.
+    /// Workers started, refused, released while idle, and ended on their own.
     pub(super) counts: [u32; 4],
 }
 
@@ -70,7 +71,7 @@ impl World {
         self.apply(Event::LaunchReported { report, at_ms: self.now_ms });
     }
 
-    /// The leader looks whether workers are missing, or idle.
+    /// The leader checks for missing or idle workers.
     fn decide(&mut self) -> bool {
         let now_ms = self.now_ms;
         let events = self.launcher.as_mut().map_or(Vec::new(), |one| one.demand.decide(&self.state, now_ms));
@@ -100,7 +101,7 @@ impl World {
                 assert!(launcher.ever.insert(name.clone()), "{name} is started twice");
                 launcher.processes.insert(name.clone(), None);
                 launcher.counts[0] += 1;
-                // The leader may fall silent before it has heard of it.
+                // The leader may stall before it receives the report.
                 if self.leads {
                     self.say(LaunchReport::Started { id: format!("process of {name}"), name });
                 }
@@ -130,7 +131,7 @@ impl World {
         true
     }
 
-    /// A worker that may go ends, and its launcher and its connection say so.
+    /// A released worker exits; both its launcher and its connection report this.
     fn release_one(&mut self) -> bool {
         if !self.leads {
             return false;
@@ -139,7 +140,7 @@ impl World {
         self.launcher().asked.remove(&name);
         if let Some(Some(worker)) = self.launcher().processes.remove(&name) {
             self.launcher().counts[2] += 1;
-            // No job may miss it.
+            // No job may be affected.
             self.workers.remove(&worker);
             self.apply(Event::WorkerLost { worker, at_ms: self.now_ms });
         }
@@ -163,13 +164,13 @@ impl World {
         true
     }
 
-    /// The connection of a worker is gone; its process registers anew.
+    /// A worker's connection is lost; its process registers again.
     pub(super) fn note_disconnected(&mut self, worker: WorkerId) {
         let processes = self.launcher.iter_mut().flat_map(|launcher| launcher.processes.values_mut());
         processes.filter(|known| **known == Some(worker)).for_each(|known| *known = None);
     }
 
-    /// The launcher of a new leader is told what is open, and looks for it.
+    /// A new leader's launcher receives the open launches and looks for their processes.
     pub(super) fn take_over_launches(&mut self) {
         let Some(launcher) = &mut self.launcher else { return };
         launcher.demand.clear();
@@ -194,20 +195,20 @@ impl World {
         }
     }
 
-    /// Does what the launcher has to do when nothing else happens; false: nothing.
+    /// Runs one launcher step without faults; false if there is nothing to do.
     pub(super) fn launch_in_peace(&mut self) -> bool {
         self.launcher.is_some()
             && (self.decide() || self.start_one() || self.register_one() || self.release_one())
     }
 
-    /// Time passes until the leader has to look again.
+    /// Advances time to the leader's next demand check.
     pub(super) fn wait_for_launches(&mut self) -> bool {
         let due_ms = self.launcher.as_ref().and_then(|launcher| launcher.demand.due_ms());
         self.now_ms = due_ms.map_or(self.now_ms, |due_ms| due_ms.max(self.now_ms));
         due_ms.is_some()
     }
 
-    /// All jobs have ended: so have the workers that were started for them.
+    /// Once all jobs have ended, so must the workers started for them.
     pub(super) fn assert_nobody_is_left(&self) {
         let Some(launcher) = &self.launcher else { return };
         assert_eq!(self.state.launches().open().count(), 0, "{:?}", self.state.launches());

@@ -1,9 +1,11 @@
-//! Random lives of a cluster: simulated workers deploy, run, finish, fail, get lost and come back, executors die, leaders
-//! change, links repeat, users cancel, snapshots are taken and given up, jobs are stopped and rescaled. After each event the invariants are checked; in the end faults stop, and every job
-//! must end and every slot be free. `SEED=n` plays one seed, `SEEDS=n` so many.
+//! Randomized cluster simulation: workers deploy, run, finish, fail, get lost and reconnect, executors die,
+//! leaders change, messages are duplicated, users cancel, snapshots are taken and aborted, jobs are stopped
+//! and rescaled. Invariants are checked after each event. Finally faults stop, and every job must end and
+//! every slot be free. `SEED=n` runs one seed, `SEEDS=n` runs n seeds.
 //!
-//! * `worker`: a simulated worker; `launcher`: one that starts them; `faults`: what goes wrong from outside; `snapshots`: those of the jobs
-//! * `random`: chance, and what is chosen by it; `seen`: what happened over all seeds
+//! * `worker`: a simulated worker; `launcher`: starts workers; `faults`: injected faults; `snapshots`: job
+//!   snapshots
+//! * `random`: random choices; `seen`: coverage across all seeds
 
 mod faults;
 mod launcher;
@@ -85,7 +87,7 @@ fn play(seed: u64) -> World {
     world
 }
 
-/// What the test knows about a job from outside.
+/// A job as the test observes it.
 struct Life {
     state: JobState,
     cancelled: bool,
@@ -98,23 +100,23 @@ struct World {
     state: ClusterState,
     now_ms: u64,
     faults: bool,
-    /// Whether all comes to its end.
+    /// Whether the simulation is winding down.
     healing: bool,
     workers: BTreeMap<WorkerId, SimWorker>,
     workers_ever: u64,
     jobs: BTreeMap<JobId, Life>,
     waits: Vec<(JobId, u32)>,
     delays: Vec<(JobId, u32)>,
-    /// Whether jobs may restart without end. In the end a large worker comes then, so that they find slots.
+    /// Whether jobs may restart indefinitely. If so, a large worker joins at the end so that they find slots.
     endless: bool,
-    /// Whether somebody performs effects.
+    /// Whether a leader is performing effects.
     leads: bool,
     /// Leaders so far.
     leaders: u32,
-    /// Reports that a link may repeat, also of workers that are gone.
+    /// Reports that may be delivered again, including those of lost workers.
     said: Vec<Event>,
     snapshots: Snapshots,
-    /// In every fifth world workers come on demand.
+    /// Every fifth simulation starts workers on demand.
     launcher: Option<SimLauncher>,
 }
 
@@ -168,7 +170,8 @@ impl World {
     }
 
     fn apply(&mut self, event: Event) {
-        // Now and then beside a replica that was restored from a snapshot and reads the event from its log.
+        // Occasionally compare with a replica that was restored from a snapshot and reads the event from its
+        // log.
         let replica = self.random.percent(2).then(|| {
             let replica = decode_state(&encode_state(&self.state).unwrap()).unwrap();
             assert_eq!(replica, self.state);
@@ -199,7 +202,7 @@ impl World {
                 let life = self.jobs.get_mut(&job).unwrap();
                 assert_eq!(life.outcome.replace(outcome), None, "a job ends once");
             }
-            // Orders and timers are the leader's.
+            // Only the leader sends orders and sets timers.
             _ if !self.leads => {}
             Effect::Checkpoint { worker, order } => {
                 self.note_order(&order);
@@ -294,7 +297,7 @@ impl World {
         self.apply(Event::RestartDelayExpired { job, number, at_ms: self.now_ms });
     }
 
-    /// For a while nothing goes wrong.
+    /// Runs for a while without faults.
     fn work_in_peace(&mut self) {
         self.faults = false;
         for _ in 0..200 {
@@ -311,7 +314,7 @@ impl World {
         self.faults = true;
     }
 
-    /// The worker reads a message, moves a task, or gets a report through.
+    /// The worker reads a message, advances a task, or delivers a report.
     fn run_worker(&mut self, id: WorkerId) {
         let worker = self.workers.get_mut(&id).unwrap();
         match self.random.below(4) {
@@ -353,7 +356,7 @@ impl World {
         }
     }
 
-    /// No more faults, and work until nothing is left to do; who waits for slots in vain gives up.
+    /// Stops faults and runs until idle; slot waits that cannot be satisfied time out.
     fn heal(&mut self) {
         (self.faults, self.healing) = (false, true);
         if self.endless && self.launcher.is_none() {

@@ -1,4 +1,4 @@
-//! Chance from a seed, and what is chosen by it.
+//! A seeded random generator and random choices.
 
 use flott_schema::graph::{ExecutionMode, JobGraph};
 use flott_schema::job::RestartStrategy;

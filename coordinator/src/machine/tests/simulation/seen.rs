@@ -1,4 +1,4 @@
-//! What happened over all seeds.
+//! Coverage across all seeds.
 
 use flott_schema::error::ErrorKind;
 
@@ -17,7 +17,7 @@ pub(super) fn is_legal(before: JobState, after: JobState) -> bool {
     )
 }
 
-/// What happened over all seeds: a simulation in which something never happens proves nothing about it.
+/// Coverage across all seeds: a simulation proves nothing about a case it never reaches.
 #[derive(Default)]
 pub(super) struct Seen {
     pub(super) finished: u32,
@@ -29,10 +29,11 @@ pub(super) struct Seen {
     pub(super) concurrent_failures: usize,
     /// Restarts of jobs that finished afterwards.
     pub(super) survived: u32,
-    /// Restarts that left tasks of their job alone.
+    /// Restarts of only some of a job's tasks.
     pub(super) partial: u32,
     pub(super) ignored: Vec<Ignored>,
-    /// Snapshots that were completed and failed; deployments from one; requests to stop and to rescale that succeeded, and any that did not.
+    /// Completed snapshots, failed snapshots, restores, successful stops, successful rescales, and failed
+    /// requests.
     pub(super) snapshots: [u32; 6],
     /// Workers on demand: started, refused, released, killed.
     pub(super) launches: [u32; 4],

@@ -1,4 +1,4 @@
-//! Snapshots in a simulated cluster: a leader's ledger of them, and what a test can see of them from outside.
+//! Snapshots in a simulated cluster: the leader's ledger and the test's observations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,16 +12,16 @@ use flott_schema::snapshot::{
 use super::World;
 use crate::machine::{CheckpointRequest, CheckpointStats, Event, OperationId, Purpose};
 
-/// What the test knows of snapshots.
+/// Snapshots as the test observes them.
 #[derive(Default)]
 pub(super) struct Snapshots {
-    /// The ledger of the leader: who has yet to hand in.
+    /// The leader's ledger: attempts that have yet to acknowledge.
     open: BTreeMap<(JobId, u64), BTreeSet<AttemptId>>,
-    /// The highest id that was ever ordered.
+    /// The highest id ever triggered.
     last: BTreeMap<JobId, u64>,
-    /// Those that are complete, by folder.
+    /// Complete snapshots and their folders.
     complete: BTreeMap<JobId, BTreeMap<u64, String>>,
-    /// Those that a job may go back to: not the savepoints beside which it goes on.
+    /// Snapshots that a job may restore from. Excludes savepoints after which the job keeps running.
     restorable: BTreeMap<JobId, BTreeMap<u64, String>>,
     requests: u128,
     pub(super) completed: u32,
@@ -33,7 +33,7 @@ pub(super) struct Snapshots {
 }
 
 impl World {
-    /// Somebody wants a snapshot, or the interval is over.
+    /// A user requests a snapshot, or the interval expires.
     pub(super) fn request_snapshot(&mut self) {
         let ready = self.state.jobs().filter(|job| job.snapshot_obstacle().is_none()).map(|job| job.id());
         let ready: Vec<JobId> = ready.collect();
@@ -57,7 +57,7 @@ impl World {
         let mut parallelism: BTreeMap<VertexId, u32> = BTreeMap::new();
         if purpose == Purpose::Rescale {
             for vertex in record.graph().vertices.iter().map(|vertex| vertex.id).collect::<Vec<_>>() {
-                // Sometimes too many, so that slots are short.
+                // Sometimes more than the slots allow.
                 parallelism.insert(vertex, 1 + self.random.below(5) as u32);
             }
         }
@@ -81,7 +81,7 @@ impl World {
         self.apply(event);
     }
 
-    /// An order of the leader: it notes who has to hand in.
+    /// Records which attempts must acknowledge the leader's order.
     pub(super) fn note_order(&mut self, order: &CheckpointOrder) {
         let CheckpointOrder { job, barrier, attempts, .. } = order;
         let last = self.snapshots.last.entry(*job).or_default();
@@ -92,7 +92,7 @@ impl World {
         self.snapshots.open.entry((*job, barrier.checkpoint)).or_default().extend(attempts);
     }
 
-    /// A task has handed in, or has finished.
+    /// A task has acknowledged or finished.
     pub(super) fn acknowledge(&mut self, job: JobId, checkpoint: Option<u64>, attempt: AttemptId) {
         let mut whole = Vec::new();
         for ((of, id), waiting) in &mut self.snapshots.open {
@@ -126,7 +126,7 @@ impl World {
         self.apply(event);
     }
 
-    /// One takes too long, or a part of it fails.
+    /// A snapshot times out, or a part of it fails.
     pub(super) fn fail_snapshot(&mut self) {
         let pending =
             self.state.jobs().flat_map(|job| job.checkpoints().pending().map(|one| (job.id(), one.id)));
@@ -138,7 +138,7 @@ impl World {
     fn give_up_snapshot(&mut self, job: JobId, checkpoint: u64, counts: bool) {
         self.snapshots.failed += 1;
         self.snapshots.open.remove(&(job, checkpoint));
-        // It may be one too many, or one behind which the job cannot go on.
+        // This may exceed the failure limit, or the job may be unable to continue past this snapshot.
         self.harm(job);
         self.apply(Event::CheckpointFailed {
             job,
@@ -150,7 +150,7 @@ impl World {
         });
     }
 
-    /// The next leader gives up what was under way.
+    /// The next leader aborts pending snapshots.
     pub(super) fn take_over_snapshots(&mut self) {
         self.snapshots.open.clear();
         let pending =
@@ -160,7 +160,7 @@ impl World {
         }
     }
 
-    /// Tasks start from the newest complete snapshot of their job, and from nothing else.
+    /// Tasks must restore from their job's newest complete snapshot.
     pub(super) fn check_restore(&mut self, job: JobId, restore: Option<&Arc<RestoreFrom>>) {
         let newest = self.snapshots.restorable.get(&job).and_then(|complete| complete.last_key_value());
         let expected = newest.map(|(id, folder)| (*id, folder.as_str()));
@@ -174,7 +174,7 @@ impl World {
         assert_eq!(known, completed, "what workers are told of snapshot {checkpoint} of job {job}");
     }
 
-    /// Nothing is left open, and every request has an answer.
+    /// No snapshot is pending, and every request has a result.
     pub(super) fn assert_snapshots_at_rest(&mut self) {
         for job in self.state.jobs() {
             let checkpoints = job.checkpoints();
@@ -193,7 +193,7 @@ impl World {
     }
 }
 
-/// A last snapshot.
+/// A task's final snapshot.
 pub(in crate::machine::tests) fn last_of(attempt: AttemptId) -> Arc<TaskSnapshot> {
     Arc::new(TaskSnapshot {
         task: attempt.task,

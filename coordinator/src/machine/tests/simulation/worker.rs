@@ -11,19 +11,19 @@ use super::random::Random;
 use super::snapshots::last_of;
 use crate::machine::{Effect, Event};
 
-/// A worker as it really is, not as the machine believes.
+/// A worker's actual state, as opposed to the machine's view.
 pub(super) struct SimWorker {
     slots: u32,
     pub(super) inbox: VecDeque<Effect>,
     pub(super) outbox: VecDeque<Event>,
     pub(super) tasks: BTreeMap<(JobId, AttemptId), (SlotId, TaskState)>,
     pub(super) keeps: BTreeSet<JobId>,
-    /// Parts of snapshots on their way to the leader.
+    /// Snapshot acknowledgements in flight to the leader.
     pub(super) parts: VecDeque<(JobId, u64, AttemptId)>,
-    /// Tasks that do nothing more until the snapshot has ended.
+    /// Tasks paused until the snapshot ends.
     suspended: BTreeMap<(JobId, AttemptId), u64>,
     streams: BTreeSet<JobId>,
-    /// Whether streams end, too.
+    /// Whether streaming tasks finish too.
     pub(super) ending: bool,
 }
 
@@ -56,7 +56,7 @@ impl SimWorker {
                 }
                 self.keeps.insert(job);
                 for task in &tasks {
-                    // An order may come twice.
+                    // An order may arrive twice.
                     if !self.tasks.contains_key(&(job, task.attempt)) {
                         self.assert_may_start(job, task, &peers, &graph);
                         self.tasks.insert((job, task.attempt), (task.slot, TaskState::Deploying));
@@ -65,7 +65,7 @@ impl SimWorker {
             }
             Effect::Cancel { job, attempts, .. } => {
                 for attempt in attempts {
-                    // The order to start it may have been lost.
+                    // The deploy order may have been lost.
                     if let Some((_, state)) = self.tasks.get_mut(&(job, attempt))
                         && !state.is_terminal()
                     {
@@ -73,7 +73,7 @@ impl SimWorker {
                     }
                 }
             }
-            // An executor is started, which stays until the job lets go of it.
+            // Starts an executor, which stays until the job is released.
             Effect::Prepare { order, .. } => drop(self.keeps.insert(order.job)),
             Effect::Release { job, .. } => {
                 let live = self.tasks.iter().any(|((of, _), (_, state))| *of == job && !state.is_terminal());
@@ -115,7 +115,7 @@ impl SimWorker {
         }
     }
 
-    /// The slot exists and is not over-used, and what the task reads is placed.
+    /// The slot exists and is not oversubscribed, and the task's inputs are placed.
     fn assert_may_start(&self, job: JobId, task: &Placement, peers: &[Placement], graph: &JobGraph) {
         assert!(task.slot.index < self.slots);
         assert!(peers.contains(task));
@@ -159,7 +159,7 @@ impl SimWorker {
             TaskState::Deploying => TaskState::Initializing,
             TaskState::Initializing => TaskState::Running,
             TaskState::Canceling if random.percent(80) => TaskState::Canceled,
-            // Streams have no end of their own as long as anything happens.
+            // Streaming tasks rarely finish before the simulation winds down.
             TaskState::Running if !self.ending && self.streams.contains(&job) && random.percent(97) => {
                 return None;
             }
@@ -173,8 +173,8 @@ impl SimWorker {
         Some(Event::TaskStateChanged { job, attempt, state: *state, failure, at_ms })
     }
 
-    /// What it says of its tasks when it comes back: the whole truth, or no more than it must, namely those whose end is not
-    /// acknowledged, and nothing of what reports are yet to tell.
+    /// The tasks listed on reconnect: all of them if `whole`, otherwise only those whose end is
+    /// unacknowledged, without the changes that queued reports will deliver.
     pub(super) fn running(&self, whole: bool) -> Vec<RunningTask> {
         let waits = |task: &(JobId, AttemptId)| {
             self.outbox.iter().any(|event| match event {
@@ -196,7 +196,7 @@ impl SimWorker {
         running
     }
 
-    /// The process of a job is gone: its tasks have failed, and its results are lost.
+    /// An executor dies: its tasks fail and its results are lost.
     pub(super) fn lose_executor(&mut self, job: JobId, at_ms: u64) {
         for ((of, attempt), (_, state)) in &mut self.tasks {
             if *of == job && !matches!(state, TaskState::Failed | TaskState::Canceled) {
@@ -213,7 +213,7 @@ impl SimWorker {
         }
     }
 
-    /// A task is gone without a word.
+    /// A task disappears without a report.
     pub(super) fn forget(&mut self, job: JobId, attempt: AttemptId) {
         self.tasks.remove(&(job, attempt));
         if !self.tasks.keys().any(|(of, _)| *of == job) {
