@@ -1,6 +1,6 @@
-//! What snapshots cost a rolling reduce and a function with keyed state: CPU nanoseconds a record without them, with them at hand but none
-//! taken, and with one taken again and again; how long a barrier holds an operator up; and the slowest batch, where what else runs on the
-//! machine counts too. Linux only.
+//! Measures snapshot overhead for a rolling reduce and a function with keyed state: CPU nanoseconds per
+//! record with snapshots disabled, enabled but never taken, and taken repeatedly; how long a barrier stalls
+//! an operator; and the slowest batch, which other load on the machine also affects. Linux only.
 //!
 //! ```text
 //! cargo run --release -p flott-dataflow --example snapshot_cost
@@ -27,10 +27,10 @@ use flott_dataflow::state::ValueState;
 use flott_schema::Result;
 use flott_schema::ids::OperatorId;
 
-/// Key, count, and a text or none.
+/// Key, count, and an optional string.
 type Counted<T> = (u64, u64, T);
 
-/// Hands rows to a thread that drops them: what they cost the task itself is what is measured.
+/// Sends rows to a thread that drops them, so that only the task's own cost is measured.
 struct Elsewhere {
     changes: bool,
     rows: SyncSender<Box<dyn FrozenRows>>,
@@ -135,7 +135,7 @@ impl KeyedProcessFunction<u64, Counted<()>, u64> for Count {
 
 const BATCH: u64 = 1024;
 
-/// What this thread has computed for, by the kernel's account.
+/// This thread's CPU time, as reported by the kernel.
 fn cpu_ns() -> f64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("the kernel keeps account");
     let ns = stat.split(' ').next().and_then(|ns| ns.parse().ok());
@@ -172,7 +172,7 @@ fn measure<I: Clone + 'static, Op: Operator<In = I> + 'static>(
         OperatorStage::new(operator, Collector::new(ctx, Box::new(Nowhere), SideOutputs::default()));
     stage.open()?;
     let batch_of = |first: u64| {
-        // Scattered, and each key as often as any other.
+        // Keys are scattered and uniformly distributed.
         let numbers = (first..first + BATCH).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20);
         Batch::of(numbers.map(|n| record(n % keys)).collect())
     };

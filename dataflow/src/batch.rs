@@ -13,7 +13,7 @@ use crate::operators::bounded::size::mean_owned_bytes;
 /// The timestamp of a record that has none.
 pub const NO_TIMESTAMP: i64 = i64::MIN;
 
-/// What a record of a stream must be. Implemented for every type that fits.
+/// The bounds on a stream's record type. Implemented for every type that meets them.
 pub trait Record: Clone + Send + Serialize + DeserializeOwned + 'static {}
 
 impl<T: Clone + Send + Serialize + DeserializeOwned + 'static> Record for T {}
@@ -21,7 +21,7 @@ impl<T: Clone + Send + Serialize + DeserializeOwned + 'static> Record for T {}
 /// Event timestamps of a batch, epoch milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Timestamps {
-    /// Every record has this one ([`NO_TIMESTAMP`] if none was assigned).
+    /// Shared by all records ([`NO_TIMESTAMP`] if none was assigned).
     Same(i64),
     /// One for each record.
     Each(Vec<i64>),
@@ -37,7 +37,7 @@ impl Timestamps {
         }
     }
 
-    /// Appends a timestamp behind `len` others.
+    /// Appends a timestamp after `len` existing ones.
     #[inline]
     pub fn push(&mut self, len: usize, timestamp: i64) {
         match self {
@@ -53,7 +53,7 @@ impl Timestamps {
         }
     }
 
-    /// Takes those from this index on.
+    /// Splits off the timestamps from index `at` on.
     pub fn split_off(&mut self, at: usize) -> Self {
         match self {
             Timestamps::Same(same) => Timestamps::Same(*same),
@@ -125,7 +125,7 @@ impl<T> Batch<T> {
         self.records.iter().enumerate().map(|(index, record)| (record, self.timestamps.get(index)))
     }
 
-    /// Drops the records, keeping their room.
+    /// Drops the records, keeping the capacity.
     pub fn clear(&mut self) {
         self.records.clear();
         self.timestamps = Timestamps::default();
@@ -169,19 +169,20 @@ impl<T> Iterator for BatchIntoIter<T> {
     }
 }
 
-/// What a kind of batch (typed rows, Arrow columns) can do for the parts of the engine that move it.
+/// The operations that the engine needs to move a kind of batch (typed rows, Arrow columns).
 pub trait DataBatch: Sized + Send + 'static {
     /// Number of records.
     fn record_count(&self) -> usize;
-    /// Rough size in memory, bytes, with what the records own; may look at a few of them, so ask once a batch.
+    /// Approximate size in memory, including data that the records own. May sample records, so call it once
+    /// per batch.
     fn weight_bytes(&self) -> usize;
     /// A copy for another consumer.
     fn duplicate(&self) -> Self;
-    /// Takes the records from this index on, which is not beyond the end, into another batch.
+    /// Splits off the records from `at` on; `at` must not exceed the length.
     fn split_off(&mut self, at: usize) -> Self;
-    /// Appends the wire form.
+    /// Appends the batch in its wire format.
     fn encode(&self, bytes: &mut Vec<u8>) -> Result<()>;
-    /// Reads the wire form.
+    /// Decodes the wire format.
     fn decode(bytes: &[u8]) -> Result<Self>;
 }
 
@@ -211,15 +212,15 @@ impl<T: Record> DataBatch for Batch<T> {
     }
 }
 
-/// A batch whose type the mover does not know: one box and one downcast per batch.
+/// A type-erased batch: one box and one downcast per batch.
 pub trait ErasedBatch: Send {
     /// Number of records.
     fn record_count(&self) -> usize;
     /// Rough size in memory, bytes.
     fn weight_bytes(&self) -> usize;
-    /// Appends the wire form.
+    /// Appends the batch in its wire format.
     fn encode(&self, bytes: &mut Vec<u8>) -> Result<()>;
-    /// Takes the records from this index on, which is not beyond the end, into another batch.
+    /// Splits off the records from `at` on; `at` must not exceed the length.
     fn split_off(&mut self, at: usize) -> Box<dyn ErasedBatch>;
     /// For the downcast at the receiver.
     fn into_any(self: Box<Self>) -> Box<dyn Any>;
@@ -247,7 +248,7 @@ impl<B: DataBatch> ErasedBatch for B {
     }
 }
 
-/// Reads the wire form of one edge's batches.
+/// Decodes the batches of one edge.
 pub type BatchDecoder = fn(&[u8]) -> Result<Box<dyn ErasedBatch>>;
 
 /// The decoder of `B`.

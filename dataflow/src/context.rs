@@ -1,4 +1,4 @@
-//! What a task and its operators know about where they run.
+//! The runtime context of a task and its operators.
 
 use std::cell::Cell;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ use crate::time::alignment::AlignmentRegistry;
 /// Settings of a job that its tasks read.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Records a full batch holds.
+    /// Records per full batch.
     pub batch_size: usize,
     /// How long a partial batch may wait: 0 sends at once, -1 waits until it is full or the task goes idle.
     pub buffer_timeout_ms: i64,
@@ -48,11 +48,12 @@ impl Default for Settings {
     }
 }
 
-/// Whether a task may go on, and who to wake when it may again.
+/// Backpressure state: whether a task may proceed, and the waker for when it may again.
 ///
-/// Two things are told apart. *Outputs* out of credit hold back everything: records and the signals behind them. A
-/// blocked *input* holds back the next element only: an operator inside the task (a sink waiting for an outside
-/// system, calls in flight, a source ahead of its alignment group) takes no more for now, but what it emits passes.
+/// There are two cases. *Outputs* out of credit block everything: records and the signals behind them. A
+/// blocked *input* blocks only the next element: an operator in the task (a sink waiting for an external
+/// system, calls in flight, a source ahead of its alignment group) accepts no more for now, but its output
+/// still flows.
 #[derive(Default)]
 pub struct Congestion {
     outputs: AtomicUsize,
@@ -77,25 +78,24 @@ impl Congestion {
         self.outputs.load(Ordering::Acquire) > 0
     }
 
-    /// One more operator takes no further input; each call is to be balanced by one of [`Self::unblock_input`].
+    /// One more operator stops accepting input. Pair each call with [`Self::unblock_input`].
     pub fn block_input(&self) {
         self.input.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// One operator takes input again; wakes the task when it was the last one blocking.
+    /// One operator accepts input again; wakes the task if it was the last one blocking.
     pub fn unblock_input(&self) {
         self.release(&self.input);
     }
 
-    /// Whether the task must take no further element from its input: an output is out of credit, or an operator
-    /// takes no more.
+    /// Whether the task must stop reading input: an output is out of credit, or an operator is blocking.
     #[inline]
     pub fn is_input_blocked(&self) -> bool {
         self.is_congested() || self.input.load(Ordering::Acquire) > 0
     }
 
-    /// Like [`Self::is_input_blocked`], and has `waker` woken when the outputs have room again, and when the
-    /// operators take input again; one may be over while the other goes on.
+    /// Like [`Self::is_input_blocked`], and wakes `waker` when the outputs regain credit and when the
+    /// operators accept input again. Either may clear while the other persists.
     pub fn register(&self, waker: &Waker) -> bool {
         if !self.is_input_blocked() {
             return false;
@@ -104,7 +104,7 @@ impl Congestion {
         self.is_input_blocked()
     }
 
-    /// Has `waker` woken at the next return of credit, whether or not anything is blocked now.
+    /// Wakes `waker` when credit is next returned, even if nothing is blocked now.
     pub fn watch(&self, waker: &Waker) {
         self.waker.register(waker);
     }
@@ -131,9 +131,9 @@ pub struct OperatorMetrics {
     pub undecodable_records: AtomicU64,
     /// The last watermark seen; `i64::MIN` before the first.
     pub watermark_ms: AtomicI64Min,
-    /// Of a sink.
+    /// For sinks.
     pub commits: CommitMetrics,
-    /// Of a source: records that are there and not read yet; `i64::MIN` where that is not known.
+    /// A source's unread backlog; `i64::MIN` if unknown.
     pub pending_records: AtomicI64Min,
 }
 
@@ -141,17 +141,17 @@ pub struct OperatorMetrics {
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct CommitMetrics {
-    /// All that were prepared, or came out of a snapshot.
+    /// Prepared, or restored from a snapshot.
     pub total: AtomicU64,
     /// Committed.
     pub successful: AtomicU64,
-    /// Found to be committed.
+    /// Found to be committed already.
     pub already_committed: AtomicU64,
-    /// Attempts that are repeated.
+    /// Retried commit attempts.
     pub retried: AtomicU64,
-    /// Given up.
+    /// Abandoned.
     pub failed: AtomicU64,
-    /// Those that are open now.
+    /// Currently outstanding.
     pub pending: AtomicU64,
 }
 
@@ -173,7 +173,7 @@ pub fn count(counter: &AtomicU64, n: usize) {
 
 /// Where a task runs, and what it shares with its operators.
 pub struct TaskContext {
-    /// The job; nil where there is none, as under a test's control.
+    /// Nil if there is no job, as in a test harness.
     pub job: JobId,
     /// Job name.
     pub job_name: String,
@@ -189,18 +189,18 @@ pub struct TaskContext {
     pub attempt: u32,
     /// Settings of the job.
     pub settings: Settings,
-    /// Whether the task may go on.
+    /// Backpressure state.
     pub congestion: Arc<Congestion>,
     /// Watermark alignment groups of the job.
     pub alignment: Arc<AlignmentRegistry>,
-    /// What a source and the watermarks behind it tell each other about splits.
+    /// Split information shared between a source and its watermark operator.
     #[doc(hidden)]
     pub splits: Splits,
     /// Records sent to other tasks, over all edges.
     pub records_sent: Arc<AtomicU64>,
-    /// State, and who acts when a snapshot is complete.
+    /// State, and listeners for snapshot completion.
     pub snapshots: Snapshots,
-    /// How patiently sinks commit.
+    /// Retry limits and timeouts for sink commits.
     pub commits: CommitSettings,
     now_ms: Cell<i64>,
 }
@@ -234,13 +234,13 @@ impl TaskContext {
         }
     }
 
-    /// Processing time, epoch milliseconds: read from the clock by whoever runs the task, once per batch or so.
+    /// Processing time, epoch milliseconds. The task's driver reads the clock about once per batch.
     #[inline]
     pub fn now_ms(&self) -> i64 {
         self.now_ms.get()
     }
 
-    /// Sets processing time; only whoever runs the task calls this.
+    /// Sets processing time; only the task's driver calls this.
     pub fn set_now_ms(&self, now_ms: i64) {
         self.now_ms.set(now_ms);
     }
@@ -250,24 +250,24 @@ impl TaskContext {
         KeyGroupRange::of_subtask(self.subtask, self.max_parallelism, self.parallelism)
     }
 
-    /// Whether results are final and given once.
+    /// Whether this is batch execution, where results are final and emitted once.
     pub fn is_batch(&self) -> bool {
         self.settings.mode == ExecutionMode::Batch
     }
 }
 
-/// What one operator knows about itself.
+/// The context of one operator.
 #[derive(Clone)]
 pub struct OperatorContext {
     /// The task.
     pub task: Rc<TaskContext>,
-    /// Name for people.
+    /// The display name.
     pub name: Arc<str>,
     /// Unique in the job.
     pub uid: Arc<str>,
-    /// Its counters.
+    /// The operator's counters.
     pub metrics: Arc<OperatorMetrics>,
-    /// Its state in snapshots; none if the job takes none.
+    /// The operator's state backend; `None` if the job takes no snapshots.
     pub state: Option<Rc<dyn StateBackend>>,
 }
 

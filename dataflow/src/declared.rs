@@ -1,10 +1,11 @@
-//! Which states the operators of a program have, found without running it.
+//! Discovers the states that a program's operators declare, without running it.
 //!
-//! What lives here: a backend of state that notes what is registered with it, and holds nothing. Who may call it: whoever compares a program with
-//! a snapshot before anything is started. What must never happen here: a source that reads, a sink that writes, a record.
+//! Contains a state backend that records registrations and stores nothing. Callers: code that compares a
+//! program with a snapshot before starting it. Must never read a source, write to a sink or process a record.
 //!
-//! States are registered in `open`, by operators and by the functions in them, so each operator is opened on its own, with nothing behind it, and
-//! closed again. Sources and sinks are not opened: their states are known without it (`NodeFactory::declare`).
+//! Operators and their functions register states in `open`, so each operator is opened in isolation and
+//! closed again. Sources and sinks are not opened: they declare their states directly
+//! (`NodeFactory::declare`).
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ use crate::snapshot::{
 pub struct ListSpec {
     /// Unique in the operator.
     pub name: String,
-    /// Text of the type of its items; empty if not known.
+    /// The name of the item type; empty if unknown.
     pub item_type: String,
 }
 
@@ -35,18 +36,18 @@ pub struct ListSpec {
 pub struct DeclaredOperator {
     /// The operator.
     pub operator: OperatorSpec,
-    /// Its tables of keyed state, in the order they were registered.
+    /// Keyed state tables, in registration order.
     pub tables: Vec<TableSpec>,
-    /// Its list states.
+    /// List states.
     pub lists: Vec<ListSpec>,
-    /// Whether a split enumerator keeps state beside it.
+    /// Whether a split enumerator also keeps state for the operator.
     pub has_enumerator: bool,
-    /// Why it could not be opened here: then it may have more states than these.
+    /// Why the operator could not be opened here; it may then have more states than listed.
     pub unknown: Option<String>,
 }
 
-/// The states of all operators, in the order of the graph. An operator whose `open` fails or panics here is no error of the program: it may need what
-/// only the hosts have that it runs on.
+/// The states of all operators, in graph order. An `open` that fails or panics here is not a program error:
+/// it may need resources that only the target hosts have.
 pub fn states_of(program: &Program) -> Vec<DeclaredOperator> {
     let operators = |vertex: &Vertex| {
         let recorder = Rc::new(Recorder::default());
@@ -78,7 +79,7 @@ pub fn states_of(program: &Program) -> Vec<DeclaredOperator> {
     program.graph.vertices.iter().flat_map(operators).collect()
 }
 
-/// Notes the states of the operators of a task.
+/// Records the states of a task's operators.
 #[derive(Default)]
 struct Recorder(RefCell<BTreeMap<OperatorId, Rc<Noted>>>);
 
@@ -94,7 +95,7 @@ impl TaskState for Recorder {
     }
 }
 
-/// What one operator has registered. It starts from nothing.
+/// One operator's registrations. Starts empty.
 #[derive(Default)]
 struct Noted {
     tables: RefCell<Vec<TableSpec>>,
@@ -146,7 +147,7 @@ impl StateBackend for Noted {
     }
 }
 
-/// Takes no rows: there are none.
+/// A no-op writer: there are no rows.
 struct Nowhere;
 
 impl FrozenSink for Nowhere {

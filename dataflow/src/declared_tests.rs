@@ -85,7 +85,7 @@ impl KeyedProcessFunction<u64, u64, u64> for Keeper {
     }
 }
 
-/// Needs what is not here.
+/// Needs a resource that is unavailable here.
 #[derive(Clone)]
 struct Elsewhere {
     panics: bool,

@@ -1,4 +1,4 @@
-//! What flows on a channel.
+//! Channel elements: batches and signals.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The sending side of an edge between tasks: spreads records over channels and fills batches.
+//! The sending side of an edge between tasks: partitions records over channels and fills batches.
 
 use std::borrow::Borrow;
 use std::rc::Rc;
@@ -15,14 +15,14 @@ use crate::function::Prototype;
 use crate::key::{KeySelector, stable_hash};
 use crate::stage::{Flow, Stage, StageBox};
 
-/// One channel to one task. `send` never waits: a channel beyond its credit blocks the task's
-/// [`Congestion`](crate::context::Congestion), and the task takes no further input until it is over.
+/// A channel to one task. `send` never waits: a channel over its credit blocks the task's
+/// [`Congestion`](crate::context::Congestion), and the task takes no further input until that clears.
 pub trait ChannelWriter: Send {
     /// Appends an element.
     fn send(&mut self, element: Element) -> Result<()>;
 }
 
-/// Spreads the records of a batch over channels.
+/// Partitions the records of a batch over channels.
 pub trait Partitioner<T> {
     /// Puts each record into its channel.
     fn spread(&mut self, batch: Batch<T>, channels: &mut Channels<T>) -> Result<()>;
@@ -60,7 +60,8 @@ impl<T: Record> Channels<T> {
         Ok(())
     }
 
-    /// Sends a batch as it is if it is well filled and nothing waits in front of it, else adds its records.
+    /// Sends a batch as is if it is well filled and nothing is buffered ahead of it; otherwise appends its
+    /// records.
     pub fn push_batch(&mut self, channel: usize, mut batch: Batch<T>) -> Result<()> {
         let partial = &mut self.channels[channel].partial;
         if partial.is_empty() && batch.len() * 2 > self.limit {
@@ -85,7 +86,7 @@ impl<T: Record> Channels<T> {
 
     fn send_partial(&mut self, channel: usize) -> Result<()> {
         let channel = &mut self.channels[channel];
-        // Sized by what this channel got last: a channel that is flushed early does not pay for full batches.
+        // Sized by the channel's last batch, so that a channel flushed early does not allocate full batches.
         let capacity = channel.partial.len().next_power_of_two().min(self.limit);
         let batch = channel.partial.take(capacity);
         self.held -= 1;
@@ -111,7 +112,7 @@ pub trait EdgeBuffers {
     type Batch: DataBatch;
     /// Adds each record to its channel, and sends the batches that are full.
     fn spread(&mut self, batch: Self::Batch) -> Result<()>;
-    /// Whether no partial batch waits.
+    /// Whether no partial batch is buffered.
     fn is_empty(&self) -> bool;
     /// Sends the partial batches.
     fn flush(&mut self) -> Result<()>;
@@ -173,7 +174,7 @@ pub struct EdgeStage<B> {
 }
 
 impl<B: EdgeBuffers> EdgeStage<B> {
-    /// Without a buffer timeout of its own it has the job's.
+    /// The buffer timeout defaults to the job's.
     pub fn over(buffers: B, task: Rc<TaskContext>, buffer_timeout_ms: Option<i64>) -> Self {
         let timeout_ms = buffer_timeout_ms.unwrap_or(task.settings.buffer_timeout_ms);
         EdgeStage { buffers, task, timeout_ms, due_ms: i64::MAX }
@@ -232,7 +233,7 @@ impl<B: EdgeBuffers> Stage<B::Batch> for EdgeStage<B> {
     }
 }
 
-/// One target: forward, global, or any partitioning with a single task behind it.
+/// One target: forward, global, or any partitioning with a single downstream task.
 pub struct ToFirst;
 
 impl<T: Record> Partitioner<T> for ToFirst {
@@ -241,7 +242,7 @@ impl<T: Record> Partitioner<T> for ToFirst {
     }
 }
 
-/// By the key group of the record's key.
+/// Partitions by the key group of the record's key.
 pub struct ByKeyGroup<S> {
     selector: S,
     max_parallelism: u32,
@@ -272,7 +273,7 @@ impl<T: Record, S: KeySelector<T>> Partitioner<T> for ByKeyGroup<S> {
     }
 }
 
-/// Equal shares of each batch, beginning one channel further every time.
+/// Splits each batch evenly, starting one channel further each time.
 pub struct RoundRobin {
     next: usize,
 }
@@ -298,7 +299,7 @@ impl<T: Record> Partitioner<T> for RoundRobin {
     }
 }
 
-/// Each record to a random channel.
+/// Sends each record to a random channel.
 pub struct AtRandom {
     state: u64,
 }
@@ -330,7 +331,7 @@ impl<T: Record> Partitioner<T> for AtRandom {
     }
 }
 
-/// Every record to every channel.
+/// Sends every record to every channel.
 pub struct ToAll;
 
 impl<T: Record> Partitioner<T> for ToAll {
@@ -342,7 +343,7 @@ impl<T: Record> Partitioner<T> for ToAll {
     }
 }
 
-/// By a function of the job: `(record, number of targets) -> target`.
+/// Partitions by a user function: `(record, number of targets) -> target`.
 pub struct ByFunction<F>(pub F);
 
 impl<T: Record, F: FnMut(&T, usize) -> usize> Partitioner<T> for ByFunction<F> {
@@ -364,8 +365,8 @@ impl<T: Record, F: FnMut(&T, usize) -> usize> Partitioner<T> for ByFunction<F> {
 
 /// Builds the output of one edge inside each sending task.
 pub trait OutputFactory: Send + Sync {
-    /// The output over `writers`; `targets` is the parallelism of the receiving vertex, of which pointwise edges
-    /// see a part only.
+    /// Builds the output over `writers`. `targets` is the receiving vertex's parallelism; pointwise edges
+    /// reach only some of its tasks.
     fn build(
         &self,
         task: Rc<TaskContext>,
@@ -382,7 +383,8 @@ pub struct PlainOutput<T> {
 }
 
 impl<T> PlainOutput<T> {
-    /// An output with this partitioning; key group and custom need a function and have factories of their own.
+    /// An output with this partitioning. Key-group and custom partitioning need a function and have their own
+    /// factories.
     pub fn new(partitioning: Partitioning) -> Self {
         PlainOutput { partitioning, record: std::marker::PhantomData }
     }
@@ -418,14 +420,14 @@ impl<T: Record> OutputFactory for PlainOutput<T> {
     }
 }
 
-/// Outputs by key group.
+/// Outputs partitioned by key group.
 pub struct KeyedOutput<T, S> {
     selector: Prototype<S>,
     record: std::marker::PhantomData<fn() -> T>,
 }
 
 impl<T, S: Clone> KeyedOutput<T, S> {
-    /// An output that spreads by the key that `selector` finds.
+    /// An output that partitions by the key that `selector` extracts.
     pub fn new(selector: S) -> Self {
         KeyedOutput { selector: Prototype::new(selector), record: std::marker::PhantomData }
     }
@@ -444,14 +446,14 @@ impl<T: Record, S: KeySelector<T>> OutputFactory for KeyedOutput<T, S> {
     }
 }
 
-/// Outputs by a function of the job.
+/// Outputs partitioned by a user function.
 pub struct CustomOutput<T, F> {
     function: Prototype<F>,
     record: std::marker::PhantomData<fn() -> T>,
 }
 
 impl<T, F: Clone> CustomOutput<T, F> {
-    /// An output that asks `function` for the target of each record.
+    /// An output that calls `function` for each record's target.
     pub fn new(function: F) -> Self {
         CustomOutput { function: Prototype::new(function), record: std::marker::PhantomData }
     }

@@ -10,8 +10,8 @@ use crate::function::{Function, Prototype};
 use crate::operators::async_io::{AsyncFunction, AsyncMap, AsyncOptions, AsyncWait};
 
 impl<T: Record> DataStream<T> {
-    /// Calls a service for each record and emits what it gives, with the timestamp of the record. At most as many calls
-    /// as the options say are in flight in each task.
+    /// Calls a service for each record and emits the results with the record's timestamp. The options limit
+    /// the calls in flight per task.
     pub fn async_wait<O: Record>(
         &self,
         options: AsyncOptions<O>,
@@ -24,7 +24,7 @@ impl<T: Record> DataStream<T> {
         self.transform("Async Wait", move |ctx| Ok(AsyncWait::new(function.get(), options.clone(), ctx)))
     }
 
-    /// One result for each record, from a call of its own, in the order of the records:
+    /// Makes one call per record and emits the results in input order:
     /// `async_map_ordered(Duration::from_secs(5), 100, |id| async move { lookup(id).await })`.
     pub fn async_map_ordered<O, F, Fut>(&self, timeout: Duration, capacity: usize, f: F) -> DataStream<O>
     where
@@ -35,7 +35,8 @@ impl<T: Record> DataStream<T> {
         self.async_wait(AsyncOptions::ordered(timeout, capacity), AsyncMap::new(f))
     }
 
-    /// Like [`Self::async_map_ordered`], but results come when they are there; between two watermarks in any order.
+    /// Like [`Self::async_map_ordered`], but emits results as they complete, in any order between two
+    /// watermarks.
     pub fn async_map_unordered<O, F, Fut>(&self, timeout: Duration, capacity: usize, f: F) -> DataStream<O>
     where
         O: Record,

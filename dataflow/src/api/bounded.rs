@@ -1,5 +1,5 @@
-//! The DataSet vocabulary on one stream. What is emitted at the end of the input is meaningful on bounded streams
-//! only, and the same in streaming and in batch execution.
+//! DataSet operations on one stream. Results emitted at the end of input are meaningful only on bounded
+//! streams, and are the same in streaming and batch execution.
 
 use std::cmp::Ordering;
 use std::ops::AddAssign;
@@ -22,8 +22,8 @@ use crate::operators::reducers;
 use crate::time::AggregateFunction;
 
 impl<T: Record> DataStream<T> {
-    /// Gives the operator behind this stream the parallelism of the one before it, so that both share a task: work
-    /// that is done to send less must not be sent elsewhere first.
+    /// Gives the next operator its upstream's parallelism so that they chain: pre-aggregation must happen
+    /// before any exchange.
     fn in_place<O: Record>(&self, stream: DataStream<O>) -> DataStream<O> {
         let [upstream] = self.upstreams() else { return stream };
         let (mut parallelism, mut single) = (None, false);
@@ -39,7 +39,7 @@ impl<T: Record> DataStream<T> {
         }
     }
 
-    /// Each record once. Emitted when first seen.
+    /// Removes duplicates. Emits each record when first seen.
     pub fn distinct(&self) -> DataStream<T>
     where
         T: Key,
@@ -61,7 +61,7 @@ impl<T: Record> DataStream<T> {
             .transform(name, move |ctx| Ok(FirstOfKey::new(behind.get(), n, ctx)))
     }
 
-    /// `n` records of the stream, those that arrive first. Runs in one task; emitted at once.
+    /// The first `n` records to arrive, emitted immediately. Runs in one task.
     pub fn first_n(&self, n: usize) -> DataStream<T> {
         let cut = self.transform("Pre-First", move |_| Ok(FirstN::new(n)));
         self.in_place(cut).global().transform("First", move |_| Ok(FirstN::new(n))).force_single()
@@ -72,8 +72,8 @@ impl<T: Record> DataStream<T> {
         self.aggregate_all_named("Count", CountRecords::default())
     }
 
-    /// One aggregate over all records, at the end; that of an empty accumulator for an empty stream. `merge` must be
-    /// associative: each task aggregates its share first.
+    /// Aggregates all records, at the end; an empty stream yields the result of an empty accumulator. `merge`
+    /// must be associative: each task pre-aggregates its share.
     pub fn aggregate_all<A: AggregateFunction<In = T>>(&self, function: A) -> DataStream<A::Out>
     where
         A::Out: Record,
@@ -105,23 +105,23 @@ impl<T: Record> DataStream<T> {
         self.in_place(parts).global().transform(name, move |_| Ok(ReduceAll::new(whole.get()))).force_single()
     }
 
-    /// Adds `field` up over all records: `sum_all(|record| &mut record.amount)`. Other fields are those of one of the
-    /// records. A sum that does not fit its integer type fails the job, and names the field.
+    /// Sums `field` over all records: `sum_all(|record| &mut record.amount)`. Other fields come from an
+    /// arbitrary record. Integer overflow fails the job with an error that names the field.
     pub fn sum_all<N: AddAssign + Copy>(&self, field: impl Fn(&mut T) -> &mut N + Function) -> DataStream<T> {
         self.reduce_all_named("Sum", reducers::sum_of_records(field, |_| None))
     }
 
-    /// The record with the smallest `value`; of equal ones any. NaN is above every number.
+    /// The record with the smallest `value`; ties are broken arbitrarily. NaN sorts above every number.
     pub fn min_by_all<N: PartialOrd>(&self, value: impl Fn(&T) -> N + Function) -> DataStream<T> {
         self.reduce_all_named("MinBy", reducers::min_by(value))
     }
 
-    /// The record with the largest `value`; of equal ones any. NaN is above every number.
+    /// The record with the largest `value`; ties are broken arbitrarily. NaN sorts above every number.
     pub fn max_by_all<N: PartialOrd>(&self, value: impl Fn(&T) -> N + Function) -> DataStream<T> {
         self.reduce_all_named("MaxBy", reducers::max_by(value))
     }
 
-    /// Calls `f` once in each task, with all records that the task has read, also if there are none:
+    /// Calls `f` once per task with all records that the task has read, even if there are none:
     /// `|records, out| out.collect(records.count())`.
     pub fn map_partition<O: Record>(
         &self,
@@ -131,7 +131,7 @@ impl<T: Record> DataStream<T> {
         self.transform("Map Partition", move |ctx| Ok(MapPartition::new(f.get(), ctx)))
     }
 
-    /// Sorts the records of each task by `key`; equal ones stay in order of arrival. Several keys are a tuple. A total
+    /// Sorts each task's records by `key`; ties keep arrival order. Use a tuple for several keys. A total
     /// order of the stream needs parallelism 1.
     pub fn sort_partition<N: Ord + 'static>(
         &self,
@@ -141,7 +141,7 @@ impl<T: Record> DataStream<T> {
         self.sorted(ByValueOf::new(key, order))
     }
 
-    /// Sorts the records of each task by `compare`, which must be a total order; equal ones stay in order of arrival.
+    /// Sorts each task's records by `compare`, which must be a total order; ties keep arrival order.
     pub fn sort_partition_by(&self, compare: impl Fn(&T, &T) -> Ordering + Function) -> DataStream<T> {
         self.sorted(ByFunction(compare))
     }
@@ -153,7 +153,7 @@ impl<T: Record> DataStream<T> {
 }
 
 impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
-    /// `n` records of each key, those that arrive first. Emitted at once.
+    /// The first `n` records to arrive for each key, emitted immediately.
     pub fn first_n(&self, n: usize) -> DataStream<T> {
         self.stream().first_of_key("First", self.selector(), n)
     }
@@ -163,8 +163,8 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         self.aggregate_named("Count", CountRecords::default())
     }
 
-    /// One aggregate for each key, at the end. `merge` must be associative: each task aggregates its share before it
-    /// sends it on, so that a key crosses the exchange once a task instead of once a record.
+    /// One aggregate per key, at the end. `merge` must be associative: each task pre-aggregates its share, so
+    /// that a key crosses the exchange once per task instead of once per record.
     pub fn aggregate<A: AggregateFunction<In = T>>(&self, function: A) -> DataStream<(S::Key, A::Out)>
     where
         A::Out: Record,
@@ -212,7 +212,7 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         })
     }
 
-    /// Orders the records of each key by `value`; equal ones stay in order of arrival. Several values are a tuple.
+    /// Sorts each key's records by `value`; ties keep arrival order. Use a tuple for several values.
     pub fn sort_group<N: Ord + 'static, F: Fn(&T) -> N + Function>(
         &self,
         value: F,
@@ -221,7 +221,7 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         SortedGroups { stream: self, within: ByValueOf::new(value, order) }
     }
 
-    /// Orders the records of each key by `compare`, which must be a total order; equal ones stay in order of arrival.
+    /// Sorts each key's records by `compare`, which must be a total order; ties keep arrival order.
     pub fn sort_group_by<F: Fn(&T, &T) -> Ordering + Function>(
         &self,
         compare: F,

@@ -1,4 +1,4 @@
-//! The DataSet vocabulary on two streams: joins, co-groups and cross products of bounded streams, at their end.
+//! DataSet operations on two bounded streams: joins, co-groups and cross products, at the end of input.
 
 use std::marker::PhantomData;
 
@@ -16,8 +16,8 @@ use crate::operators::bounded::records::Records;
 use crate::operators::bounded::results::Results;
 
 impl<T: Record> DataStream<T> {
-    /// `f` of each record with each record of `other`, at the end. `other` is sent to every task, so it should be the
-    /// smaller one.
+    /// Applies `f` to the cross product with `other`, at the end. `other` is broadcast to every task, so it
+    /// should be the smaller stream.
     pub fn cross<R: Record, O: Record>(
         &self,
         other: &DataStream<R>,
@@ -46,7 +46,7 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         }
     }
 
-    /// Pairs of records of the same key, at the end: `left.join(&right).with(|left, right| ..)`.
+    /// Joins records with equal keys, at the end: `left.join(&right).with(|left, right| ..)`.
     pub fn join<R: Record, SR: KeySelector<R, Key = S::Key>>(
         &self,
         right: &KeyedStream<R, SR>,
@@ -54,7 +54,7 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         self.joined(right)
     }
 
-    /// Like [`Self::join`], and left records without a partner: `.with(|left, right: Option<_>| ..)`.
+    /// Like [`Self::join`], plus unmatched left records: `.with(|left, right: Option<_>| ..)`.
     pub fn left_outer_join<R: Record, SR: KeySelector<R, Key = S::Key>>(
         &self,
         right: &KeyedStream<R, SR>,
@@ -62,7 +62,7 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         self.joined(right)
     }
 
-    /// Like [`Self::join`], and right records without a partner: `.with(|left: Option<_>, right| ..)`.
+    /// Like [`Self::join`], plus unmatched right records: `.with(|left: Option<_>, right| ..)`.
     pub fn right_outer_join<R: Record, SR: KeySelector<R, Key = S::Key>>(
         &self,
         right: &KeyedStream<R, SR>,
@@ -70,7 +70,7 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         self.joined(right)
     }
 
-    /// Like [`Self::join`], and all records without a partner: `.with(|left: Option<_>, right: Option<_>| ..)`.
+    /// Like [`Self::join`], plus all unmatched records: `.with(|left: Option<_>, right: Option<_>| ..)`.
     pub fn full_outer_join<R: Record, SR: KeySelector<R, Key = S::Key>>(
         &self,
         right: &KeyedStream<R, SR>,
@@ -78,8 +78,8 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         self.joined(right)
     }
 
-    /// Calls `f` once for each key that one of the streams has, at the end, with all records of both in order of
-    /// arrival: `|key, lefts, rights, out| ..`.
+    /// Calls `f` once per key in either stream, at the end, with both sides' records in arrival order:
+    /// `|key, lefts, rights, out| ..`.
     pub fn co_group<R: Record, SR: KeySelector<R, Key = S::Key>, O: Record>(
         &self,
         right: &KeyedStream<R, SR>,
@@ -103,16 +103,16 @@ pub trait JoinKind: 'static {
     type Right<'a, R: 'a>;
     /// The operator's name.
     const NAME: &'static str;
-    /// Which records without a partner are emitted.
+    /// Which unmatched records are emitted.
     const UNMATCHED: Unmatched;
-    /// What the function gets; `None` if it is not called.
+    /// The function's arguments; `None` if it is not called.
     fn sides<'a, L, R>(
         left: Option<&'a L>,
         right: Option<&'a R>,
     ) -> Option<(Self::Left<'a, L>, Self::Right<'a, R>)>;
 }
 
-/// Pairs only.
+/// Matching pairs only.
 pub struct Inner;
 
 impl JoinKind for Inner {
@@ -127,7 +127,7 @@ impl JoinKind for Inner {
     }
 }
 
-/// Pairs, and left records without a partner.
+/// Matching pairs and unmatched left records.
 pub struct LeftOuter;
 
 impl JoinKind for LeftOuter {
@@ -142,7 +142,7 @@ impl JoinKind for LeftOuter {
     }
 }
 
-/// Pairs, and right records without a partner.
+/// Matching pairs and unmatched right records.
 pub struct RightOuter;
 
 impl JoinKind for RightOuter {
@@ -157,7 +157,7 @@ impl JoinKind for RightOuter {
     }
 }
 
-/// Pairs, and all records without a partner.
+/// Matching pairs and all unmatched records.
 pub struct FullOuter;
 
 impl JoinKind for FullOuter {
@@ -172,7 +172,7 @@ impl JoinKind for FullOuter {
     }
 }
 
-/// Two keyed streams about to be joined; what is left to say is what to do with each pair.
+/// A join of two keyed streams that still needs its join function.
 #[must_use = "say the results with `with`"]
 pub struct JoinedByKey<L, R, SL, SR, Kind> {
     left: DataStream<L>,

@@ -1,4 +1,4 @@
-//! A stream that every task sees whole, and that leaves maps there for the records of another stream.
+//! Broadcast state: a stream sent to every task, where it updates maps used to process another stream.
 
 use flott_schema::Error;
 
@@ -14,7 +14,7 @@ use crate::operators::broadcast::{
 };
 use crate::types::check_key_type;
 
-/// A stream broadcast to all tasks of the operator to come, with the maps it may write there.
+/// A stream broadcast to all tasks of the next operator, with the state maps it may write.
 #[must_use = "connect it to a stream with `connect_broadcast`"]
 pub struct BroadcastStream<B> {
     stream: DataStream<B>,
@@ -22,7 +22,7 @@ pub struct BroadcastStream<B> {
 }
 
 impl<B: Record> BroadcastStream<B> {
-    /// One more map.
+    /// Adds another state map.
     pub fn with_state<K: Key, V: Record>(mut self, state: &BroadcastState<K, V>) -> Self {
         let env = self.stream.env();
         let place = format!("broadcast state '{}'", state.name());
@@ -37,7 +37,7 @@ impl<B: Record> BroadcastStream<B> {
     }
 }
 
-/// A stream beside a broadcast one.
+/// A stream connected to a broadcast stream.
 #[must_use = "call `process`"]
 pub struct BroadcastConnectedStream<T, B> {
     inputs: TwoInputs<T, B>,
@@ -45,7 +45,7 @@ pub struct BroadcastConnectedStream<T, B> {
 }
 
 impl<T: Record, B: Record> BroadcastConnectedStream<T, B> {
-    /// Processes records by what the broadcast stream has said.
+    /// Processes records using the broadcast state.
     pub fn process<O: Record>(&self, function: impl BroadcastProcessFunction<T, B, O>) -> DataStream<O> {
         let (function, states) = (Prototype::new(function), self.states.clone());
         self.inputs.transform("Broadcast Process", move |ctx| {
@@ -54,7 +54,7 @@ impl<T: Record, B: Record> BroadcastConnectedStream<T, B> {
     }
 }
 
-/// A keyed stream beside a broadcast one.
+/// A keyed stream connected to a broadcast stream.
 #[must_use = "call `process`"]
 pub struct KeyedBroadcastConnectedStream<T, S, B> {
     inputs: TwoInputs<T, B>,
@@ -63,7 +63,7 @@ pub struct KeyedBroadcastConnectedStream<T, S, B> {
 }
 
 impl<T: Record, S: KeySelector<T>, B: Record> KeyedBroadcastConnectedStream<T, S, B> {
-    /// Processes records by what the broadcast stream has said, with state and timers of their key.
+    /// Processes records using the broadcast state, keyed state and timers.
     pub fn process<O: Record>(
         &self,
         function: impl KeyedBroadcastProcessFunction<S::Key, T, B, O>,
@@ -84,8 +84,8 @@ impl<T: Record> DataStream<T> {
         BroadcastStream { stream: self.broadcast(), states: Vec::new() }.with_state(state)
     }
 
-    /// Reads this stream beside a broadcast one. In streaming execution nothing is said about the order between them;
-    /// in batch execution all of the broadcast stream comes first.
+    /// Connects this stream to a broadcast stream. In streaming execution their relative order is
+    /// unspecified; in batch execution the whole broadcast stream comes first.
     pub fn connect_broadcast<B: Record>(
         &self,
         broadcast: &BroadcastStream<B>,
@@ -98,8 +98,8 @@ impl<T: Record> DataStream<T> {
 }
 
 impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
-    /// Reads this stream beside a broadcast one. In streaming execution nothing is said about the order between them;
-    /// in batch execution all of the broadcast stream comes first.
+    /// Connects this stream to a broadcast stream. In streaming execution their relative order is
+    /// unspecified; in batch execution the whole broadcast stream comes first.
     pub fn connect_broadcast<B: Record>(
         &self,
         broadcast: &BroadcastStream<B>,

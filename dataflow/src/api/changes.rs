@@ -22,10 +22,10 @@ use crate::sink::Sink;
 use crate::source::Source;
 use crate::time::WatermarkStrategy;
 
-/// Inputs of one operator, at most.
+/// Maximum inputs per operator.
 const INPUTS_MAX: usize = 64;
 
-/// Changes to a table, in [`ChangeBatch`]es. Partitioning and metrics go by rows.
+/// Changes to a table, in [`ChangeBatch`]es. Partitioning and metrics are per row.
 #[derive(Clone)]
 pub struct ChangeStream(DataStream<ChangeBatch>);
 
@@ -48,7 +48,7 @@ impl StreamEnv {
 }
 
 impl<T: Record> DataStream<T> {
-    /// Turns each batch of records into columns. The rows have the timestamps that `convert` gives them.
+    /// Converts each batch of records to columns. `convert` sets the row timestamps.
     pub fn to_changes(
         &self,
         convert: impl FnMut(Batch<T>) -> Result<ChangeBatch> + Function,
@@ -108,7 +108,7 @@ impl ChangeStream {
         ChangeStream::of(DataStream::of(env.clone(), node), Sides::Both)
     }
 
-    /// The rows of both streams, which have the same types of columns.
+    /// The rows of both streams, which must have the same column types.
     #[must_use]
     pub fn union(&self, other: &ChangeStream) -> ChangeStream {
         ChangeStream(self.0.union(&[&other.0]))
@@ -120,7 +120,7 @@ impl ChangeStream {
         self.partitioned(Partitioning::KeyGroup, key)
     }
 
-    /// Sends batches to the tasks in turn.
+    /// Distributes batches round-robin.
     #[must_use]
     pub fn rebalance(&self) -> ChangeStream {
         self.partitioned(Partitioning::Rebalance, &[])
@@ -142,7 +142,7 @@ impl ChangeStream {
         ChangeStream(self.0.partitioned(partitioning, output(partitioning, key)))
     }
 
-    /// Turns each batch into records, with the timestamps that `convert` gives them.
+    /// Converts each batch to records. `convert` sets their timestamps.
     pub fn to_records<T: Record>(
         &self,
         convert: impl FnMut(ChangeBatch) -> Result<Batch<T>> + Function,

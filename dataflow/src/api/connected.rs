@@ -20,7 +20,7 @@ use crate::operators::factory::TwoInputFactory;
 use crate::program::Upstream;
 use crate::two_input::TwoInputOperator;
 
-/// Both inputs of an operator to come.
+/// The two inputs of the next operator.
 pub(super) struct TwoInputs<L, R> {
     env: StreamEnv,
     inputs: Vec<Upstream>,
@@ -34,7 +34,8 @@ impl<L, R> Clone for TwoInputs<L, R> {
 }
 
 impl<L: Record, R: Record> TwoInputs<L, R> {
-    /// The records of `left` as first input, those of `right` as second. `what` is named if they cannot meet.
+    /// `left` is the first input, `right` the second. `what` is named in the error if they cannot be
+    /// connected.
     pub fn new(what: &str, left: &DataStream<L>, right: &DataStream<R>) -> Self {
         let env = left.env().clone();
         let mut inputs = left.upstreams().to_vec();
@@ -47,7 +48,7 @@ impl<L: Record, R: Record> TwoInputs<L, R> {
         TwoInputs { env, inputs, records: PhantomData }
     }
 
-    /// Adds the operator that `make` makes in each task.
+    /// Adds an operator, created by `make` in each task.
     pub fn transform<Op>(
         &self,
         name: &str,
@@ -81,7 +82,7 @@ impl<L: Record, R: Record> TwoInputs<L, R> {
     }
 }
 
-/// Two streams whose records go to one operator, each to a function of its own.
+/// Two streams that feed one operator, with one function per stream.
 #[must_use = "call `map`, `flat_map` or `process`"]
 pub struct ConnectedStreams<L, R> {
     left: DataStream<L>,
@@ -93,7 +94,7 @@ impl<L: Record, R: Record> ConnectedStreams<L, R> {
         TwoInputs::new("connect", &self.left, &self.right)
     }
 
-    /// One record out for each one in, by the function of its stream.
+    /// Maps each record with its stream's function.
     pub fn map<O: Record>(
         &self,
         left: impl FnMut(L) -> O + Function,
@@ -102,7 +103,7 @@ impl<L: Record, R: Record> ConnectedStreams<L, R> {
         self.inputs().map(left, right)
     }
 
-    /// Any number of records out for each one in, by the function of its stream.
+    /// Maps each record to any number of records with its stream's function.
     pub fn flat_map<O: Record>(
         &self,
         left: impl FnMut(L, &mut Collector<O>) + Function,
@@ -111,13 +112,15 @@ impl<L: Record, R: Record> ConnectedStreams<L, R> {
         self.inputs().flat_map(left, right)
     }
 
-    /// Any number of records out for each one in, with side outputs; one function object sees both streams.
+    /// Emits any number of records per input record, with side outputs; one function object sees both
+    /// streams.
     pub fn process<O: Record>(&self, function: impl CoProcessFunction<L, R, O>) -> DataStream<O> {
         let function = Prototype::new(function);
         self.inputs().transform("Co-Process", move |ctx| Ok(CoProcess::new(function.get(), ctx)))
     }
 
-    /// Partitions both streams by a key of the same type: records of equal keys meet in one task, and share state.
+    /// Partitions both streams by keys of the same type: records with equal keys reach the same task and
+    /// share state.
     pub fn key_by<K, F, G>(
         &self,
         left: F,
@@ -131,7 +134,7 @@ impl<L: Record, R: Record> ConnectedStreams<L, R> {
         self.left.key_by(left).connect(&self.right.key_by(right))
     }
 
-    /// Like [`Self::key_by`] for keys that the records hold.
+    /// Like [`Self::key_by`], for keys borrowed from the records.
     pub fn key_by_ref<K, F, G>(
         &self,
         left: F,
@@ -187,7 +190,7 @@ where
         self.inputs.transform(name, move |ctx| make(left.get(), right.get(), ctx))
     }
 
-    /// One record out for each one in, by the function of its stream.
+    /// Maps each record with its stream's function.
     pub fn map<O: Record>(
         &self,
         left: impl FnMut(L) -> O + Function,
@@ -196,7 +199,7 @@ where
         self.inputs.map(left, right)
     }
 
-    /// Any number of records out for each one in, by the function of its stream.
+    /// Maps each record to any number of records with its stream's function.
     pub fn flat_map<O: Record>(
         &self,
         left: impl FnMut(L, &mut Collector<O>) + Function,
@@ -205,7 +208,7 @@ where
         self.inputs.flat_map(left, right)
     }
 
-    /// Any number of records out for each one in, with state and timers of the key, shared by both streams.
+    /// Emits any number of records per input record, with keyed state and timers shared by both streams.
     pub fn process<O: Record>(
         &self,
         function: impl KeyedCoProcessFunction<SL::Key, L, R, O>,
@@ -218,15 +221,15 @@ where
 }
 
 impl<L: Record> DataStream<L> {
-    /// Reads this stream and another one by one operator, each by a function of its own. Nothing is said about the
-    /// order between them.
+    /// Feeds this stream and another into one operator, with one function each. Their relative order is
+    /// unspecified.
     pub fn connect<R: Record>(&self, other: &DataStream<R>) -> ConnectedStreams<L, R> {
         ConnectedStreams { left: self.clone(), right: other.clone() }
     }
 }
 
 impl<L: Record, SL: KeySelector<L>> KeyedStream<L, SL> {
-    /// Reads this stream and another one with the same type of key by one operator, with state shared by both.
+    /// Feeds this stream and another with the same key type into one operator, with shared state.
     pub fn connect<R, SR>(&self, other: &KeyedStream<R, SR>) -> KeyedConnectedStreams<L, SL, R, SR>
     where
         R: Record,

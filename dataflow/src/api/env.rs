@@ -1,4 +1,4 @@
-//! The environment of a program: where its streams begin.
+//! The execution environment, in which a program creates its streams.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use crate::program::{Chaining, GraphBuilder, JobOptions, Node, NodeFactory, Prog
 use crate::source::Source;
 use crate::time::WatermarkStrategy;
 
-/// Gathers the operators of one job. Cheap to clone: clones share the graph.
+/// Collects the operators of one job. Cheap to clone: clones share the graph.
 #[derive(Clone)]
 pub struct StreamEnv {
     shared: Rc<RefCell<Shared>>,
@@ -25,8 +25,8 @@ pub struct StreamEnv {
 struct Shared {
     builder: GraphBuilder,
     options: JobOptions,
-    /// Nodes of jobs that were compiled before. Numbers of nodes are never used twice, so a stream of a job that is gone
-    /// cannot be taken for one of the next.
+    /// Number of nodes in previously compiled jobs. Node ids are never reused, so an old job's stream cannot
+    /// be mistaken for one of the next job.
     gone: usize,
 }
 
@@ -49,7 +49,7 @@ impl StreamEnv {
         }
     }
 
-    /// The options of the job, for reading.
+    /// A copy of the job's options.
     pub fn options(&self) -> JobOptions {
         self.shared.borrow().options.clone()
     }
@@ -60,12 +60,12 @@ impl StreamEnv {
         self
     }
 
-    /// Parallelism of operators that do not say.
+    /// Sets the default parallelism of operators.
     pub fn set_parallelism(&self, parallelism: u32) -> &Self {
         self.configure(|options| options.parallelism = parallelism)
     }
 
-    /// Number of key groups of operators that do not say.
+    /// Sets the default number of key groups of operators.
     pub fn set_max_parallelism(&self, max_parallelism: u32) -> &Self {
         self.configure(|options| options.max_parallelism = Some(max_parallelism))
     }
@@ -75,24 +75,25 @@ impl StreamEnv {
         self.configure(|options| options.mode = mode)
     }
 
-    /// How long a partial batch may wait: milliseconds, or a [`BufferTimeout`](super::BufferTimeout). Whatever this says, a task sends what it
-    /// holds when it goes idle.
+    /// How long a partial batch may wait: milliseconds, or a [`BufferTimeout`](super::BufferTimeout). A task
+    /// always flushes when it goes idle.
     pub fn set_buffer_timeout(&self, timeout_ms: i64) -> &Self {
         self.configure(|options| options.settings.buffer_timeout_ms = timeout_ms)
     }
 
-    /// Interval of periodic watermarks under load, milliseconds; 0 gives none before the end.
+    /// Interval of periodic watermarks under load, milliseconds; 0 emits none before the end of input.
     pub fn set_auto_watermark_interval(&self, interval_ms: i64) -> &Self {
         self.configure(|options| options.settings.watermark_interval_ms = interval_ms)
     }
 
-    /// Takes a checkpoint of the job at this interval, so that after a failure it goes on from there.
+    /// Checkpoints the job at this interval, so that it can resume from there after a failure.
     pub fn enable_checkpointing(&self, interval: Duration) -> &Self {
         self.set(CHECKPOINTING_INTERVAL.key(), &Some(interval).render())
     }
 
-    /// Sets a configuration key of how the job runs: restarts, checkpoints, state. It goes over what the process is configured with;
-    /// a mistake is reported when the job is executed. What describes the graph has calls of its own, and is not read from here.
+    /// Sets a runtime configuration key of the job: restarts, checkpoints, state. Overrides the process
+    /// configuration; errors are reported when the job is executed. Graph settings have their own methods and
+    /// are not read from here.
     pub fn set(&self, key: &str, value: &str) -> &Self {
         let set = self.shared.borrow_mut().options.configuration.set(key, value);
         if let Err(error) = set {
@@ -101,14 +102,14 @@ impl StreamEnv {
         self
     }
 
-    /// Runs every operator as a task of its own.
+    /// Runs every operator as a separate task.
     pub fn disable_operator_chaining(&self) -> &Self {
         self.configure(|options| options.chaining = false)
     }
 
-    /// A stream of what `source` reads, with timestamps and watermarks by `strategy`; for each split by itself if the source
-    /// [names them](crate::source::SourceReader::split_id). Name, uid and the other settings of this stream are
-    /// those of the source.
+    /// Creates a stream from `source`, with timestamps and watermarks from `strategy`, tracked per split if
+    /// the source [names them](crate::source::SourceReader::split_id). This stream's name, uid and other
+    /// settings apply to the source.
     pub fn from_source<S: Source>(
         &self,
         source: S,
@@ -122,14 +123,14 @@ impl StreamEnv {
         stream.set("from_source", |node| node.of_source = true)
     }
 
-    /// A stream of what `source` reads, as the source gives it: without watermarks before the end.
+    /// Creates a stream from `source` as is, with no watermarks before the end of input.
     pub fn add_source<S: Source>(&self, source: S, name: &str) -> DataStream<S::Record> {
         let name = format!("Source: {name}");
         let node = self.add_node(&name, Vec::new(), Arc::new(SourceFactory::new(source)));
         DataStream::of(self.clone(), node)
     }
 
-    /// Adds an operator that `factory` builds, for crates with nodes of their own. Gives its number.
+    /// Adds an operator that `factory` builds, for crates with custom nodes. Returns the node id.
     pub fn add_node(&self, name: &str, inputs: Vec<Upstream>, factory: Arc<dyn NodeFactory>) -> usize {
         let shared = &mut *self.shared.borrow_mut();
         if inputs.iter().any(|upstream| upstream.node < shared.gone) {
@@ -173,7 +174,7 @@ impl StreamEnv {
         }
     }
 
-    /// Notes a mistake of the program; it is reported when the job is executed.
+    /// Records a program error, reported when the job is executed.
     pub(crate) fn add_error(&self, error: Error) {
         self.shared.borrow_mut().builder.errors.push(error);
     }
@@ -182,7 +183,7 @@ impl StreamEnv {
         Rc::ptr_eq(&self.shared, &other.shared)
     }
 
-    /// Takes what was gathered and compiles it; the environment is empty afterwards, and can gather the next job.
+    /// Compiles the collected operators and leaves the environment empty for the next job.
     pub fn compile(&self, job_name: &str) -> Result<Program> {
         let (mut builder, options, gone) = {
             let shared = &mut *self.shared.borrow_mut();
@@ -192,7 +193,7 @@ impl StreamEnv {
             (builder, shared.options.clone(), gone)
         };
         for upstream in builder.nodes.iter_mut().flat_map(|node| &mut node.inputs) {
-            // A stream that is gone has been noted as a mistake; compiling will report it.
+            // Use of an old job's stream was already recorded as an error, which compiling reports.
             upstream.node = upstream.node.saturating_sub(gone);
         }
         Program::compile(builder, job_name, options)

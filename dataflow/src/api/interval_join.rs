@@ -1,4 +1,4 @@
-//! Pairs of records of two keyed streams whose timestamps are close enough.
+//! Interval join: pairs records of two keyed streams whose timestamps are close enough.
 
 use super::connected::KeyedConnectedStreams;
 use super::keyed::KeyedStream;
@@ -22,8 +22,8 @@ where
     R: Record,
     SR: KeySelector<R, Key = SL::Key>,
 {
-    /// Joins a left record with the right ones of its key whose timestamps lie between its own plus `lower_ms` and its
-    /// own plus `upper_ms`. Bounds may be negative, and belong to the interval unless said otherwise.
+    /// Joins a left record at time `t` with the right records of its key between `t + lower_ms` and
+    /// `t + upper_ms`. Bounds may be negative and are inclusive by default.
     pub fn between(self, lower_ms: i64, upper_ms: i64) -> IntervalJoined<L, SL, R, SR> {
         IntervalJoined {
             inputs: self.inputs,
@@ -52,13 +52,13 @@ where
     R: Record,
     SR: KeySelector<R, Key = SL::Key>,
 {
-    /// The lower bound does not belong to the interval.
+    /// Excludes the lower bound.
     pub fn lower_bound_exclusive(mut self) -> Self {
         self.exclusive.0 = true;
         self
     }
 
-    /// The upper bound does not belong to the interval.
+    /// Excludes the upper bound.
     pub fn upper_bound_exclusive(mut self) -> Self {
         self.exclusive.1 = true;
         self
@@ -88,7 +88,7 @@ where
         JoinOptions { interval, left_late, right_late }
     }
 
-    /// Any number of records out for each pair; their timestamp is the larger one of the pair.
+    /// Emits any number of records per pair, with the pair's larger timestamp.
     pub fn process<O: Record>(self, function: impl ProcessJoinFunction<L, R, O>) -> DataStream<O> {
         let (options, function) = (self.options(), Prototype::new(function));
         if let Err(error) = options.interval.check() {
@@ -99,7 +99,7 @@ where
         })
     }
 
-    /// One record out for each pair; its timestamp is the larger one of the pair.
+    /// Emits one record per pair, with the pair's larger timestamp.
     pub fn join<O: Record>(self, f: impl FnMut(&L, &R) -> O + Function) -> DataStream<O> {
         self.process(JoinWith::new(f))
     }

@@ -18,7 +18,7 @@ use crate::operators::reducers;
 use crate::types::check_key_type;
 use crate::window::{CountEvictor, CountTrigger, GlobalWindows, PurgingTrigger, WindowAssigner};
 
-/// Records of type `T` partitioned by the key that `S` finds: all records of a key meet in one task.
+/// Records of type `T` partitioned by the key that `S` extracts: all records of a key reach the same task.
 #[must_use = "a key alone gives no results"]
 pub struct KeyedStream<T, S> {
     stream: DataStream<T>,
@@ -37,7 +37,7 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         self.selector.get()
     }
 
-    /// The stream spread by key group.
+    /// The stream partitioned by key group.
     pub(crate) fn keyed(&self, stream: &DataStream<T>) -> DataStream<T> {
         stream.partitioned(Partitioning::KeyGroup, Arc::new(KeyedOutput::<T, S>::new(self.selector.get())))
     }
@@ -47,17 +47,17 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         &self.stream
     }
 
-    /// Processes records with state and timers of their key.
+    /// Processes records with keyed state and timers.
     pub fn process<O: Record>(&self, function: impl KeyedProcessFunction<S::Key, T, O>) -> DataStream<O> {
         let (selector, function) = (Prototype::new(self.selector()), Prototype::new(function));
         self.keyed(&self.stream)
             .transform("KeyedProcess", move |ctx| Ok(KeyedProcess::new(selector.get(), function.get(), ctx)))
     }
 
-    /// Reduces the records of each key into one with `f(so_far, next)`; `next` is of no further use, so it may be taken
-    /// apart or swapped with what there is so far. In streaming execution every record emits the
-    /// value so far; in batch execution each key emits its final value once, and records are reduced in front of the
-    /// exchange as well, so `f` must be associative.
+    /// Reduces the records of each key into one with `f(so_far, next)`. `next` is discarded afterwards, so
+    /// `f` may take from it or swap it with `so_far`. In streaming execution every record emits the running
+    /// value. In batch execution each key emits its final value once, and records are also reduced before the
+    /// exchange, so `f` must be associative.
     pub fn reduce(&self, f: impl FnMut(&mut T, &mut T) + Function) -> DataStream<T> {
         self.reduce_named("Reduce", f)
     }
@@ -73,45 +73,43 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
         })
     }
 
-    /// Adds `field` up over the records of each key: `sum(|record| &mut record.amount)`. Other fields are those of
-    /// the first record. A sum that does not fit its integer type fails the job, and names the key and the field.
+    /// Sums `field` per key: `sum(|record| &mut record.amount)`. Other fields come from the first record.
+    /// Integer overflow fails the job with an error that names the key and the field.
     pub fn sum<N: AddAssign + Copy>(&self, field: impl Fn(&mut T) -> &mut N + Function) -> DataStream<T> {
         self.reduce_named("Sum", reducers::sum_of_records(field, reducers::key_text(self.selector())))
     }
 
-    /// The smallest `field` over the records of each key; other fields are those of the first record. NaN is above every
-    /// number.
+    /// The minimum of `field` per key; other fields come from the first record. NaN sorts above every number.
     pub fn min<N: PartialOrd + Copy>(&self, field: impl Fn(&mut T) -> &mut N + Function) -> DataStream<T> {
         self.reduce_named("Min", reducers::min(field))
     }
 
-    /// The largest `field` over the records of each key; other fields are those of the first record. NaN is above every
-    /// number.
+    /// The maximum of `field` per key; other fields come from the first record. NaN sorts above every number.
     pub fn max<N: PartialOrd + Copy>(&self, field: impl Fn(&mut T) -> &mut N + Function) -> DataStream<T> {
         self.reduce_named("Max", reducers::max(field))
     }
 
-    /// The record with the smallest `value` of each key; of equal ones the first. NaN is above every number.
+    /// The record with the smallest `value` per key; the first wins ties. NaN sorts above every number.
     pub fn min_by<N: PartialOrd>(&self, value: impl Fn(&T) -> N + Function) -> DataStream<T> {
         self.reduce_named("MinBy", reducers::min_by(value))
     }
 
-    /// The record with the largest `value` of each key; of equal ones the first. NaN is above every number.
+    /// The record with the largest `value` per key; the first wins ties. NaN sorts above every number.
     pub fn max_by<N: PartialOrd>(&self, value: impl Fn(&T) -> N + Function) -> DataStream<T> {
         self.reduce_named("MaxBy", reducers::max_by(value))
     }
 
-    /// Gathers the records of each key in windows.
+    /// Groups the records of each key into windows.
     pub fn window<A: WindowAssigner<T>>(&self, assigner: A) -> WindowedStream<T, S, A> {
         WindowedStream::keyed(self, assigner)
     }
 
-    /// Gathers every `size` records of a key in a window. Records left over at the end give nothing.
+    /// Groups every `size` records of a key into a window. Records left over at the end produce no result.
     pub fn count_window(&self, size: u64) -> CountWindows<T, S> {
         self.window(GlobalWindows::create()).trigger(PurgingTrigger::of(CountTrigger::of(size)))
     }
 
-    /// The last `size` records of a key, whenever `slide` more have come.
+    /// A window of a key's last `size` records, fired every `slide` records.
     pub fn count_window_sliding(&self, size: usize, slide: u64) -> SlidingCountWindows<T, S> {
         self.window(GlobalWindows::create()).trigger(CountTrigger::of(slide)).evictor(CountEvictor::of(size))
     }

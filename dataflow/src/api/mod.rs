@@ -1,7 +1,7 @@
-//! The DataStream API: names operators, and gathers them in a graph.
+//! The DataStream API: declares operators and collects them in a graph.
 //!
-//! What lives here: one file a kind of stream. Who may call it: job authors, through the facade. What must never
-//! happen here: running anything; a program only describes.
+//! One file per kind of stream. Callers: job authors, through the facade. Must never run anything: a program
+//! only describes a job.
 
 mod async_io;
 mod bounded;

@@ -1,4 +1,4 @@
-//! What operators over two streams, and asynchronous ones, become in the graph, and what is refused.
+//! How two-input and asynchronous operators compile to the graph, and what is refused.
 
 use std::collections::HashMap;
 use std::task::{Context, Poll};
@@ -23,7 +23,7 @@ use crate::sink::{CommitId, GlobalCommitter, NothingToCommit, Sink, SinkWriter};
 use crate::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
 use crate::time::WatermarkStrategy;
 
-/// A source of nothing.
+/// An empty source.
 #[derive(Clone)]
 struct Nothing;
 
@@ -83,7 +83,7 @@ fn refused(env: &StreamEnv) -> String {
     env.compile("test").err().expect("the program is refused").to_string()
 }
 
-/// Input and partitioning of the edges into the operator called `name`, by the name of where they come from.
+/// Input index and partitioning of the edges into the operator called `name`, by upstream name.
 fn inputs(graph: &JobGraph, name: &str) -> HashMap<String, (u16, Partitioning)> {
     let target =
         graph.vertices.iter().find(|vertex| vertex.name.starts_with(name)).expect("it heads a chain");
@@ -360,7 +360,7 @@ fn a_global_committer_is_one_task_behind_its_sink_with_a_uid_of_its_own() {
     }
 }
 
-/// A rescale gives every vertex another parallelism, up to its max parallelism.
+/// A rescale changes every vertex's parallelism, up to its max parallelism.
 #[test]
 fn what_works_on_the_whole_stream_stays_one_task_and_does_not_hold_back_what_is_in_front() {
     let env = StreamEnv::new();

@@ -1,6 +1,7 @@
-//! What can be said of the operator that a stream comes from.
+//! Settings of the operator that produces a stream.
 
-/// Buffer timeouts that are no time: how long a partial batch may wait for more records is said in milliseconds.
+/// Special values of the buffer timeout, which is otherwise how many milliseconds a partial batch may wait
+/// for more records.
 ///
 /// ```
 /// use flott_dataflow::api::{BufferTimeout, StreamEnv};
@@ -9,21 +10,21 @@
 pub enum BufferTimeout {}
 
 impl BufferTimeout {
-    /// A batch goes on when the records at hand are processed: the lowest latency.
+    /// Send a batch as soon as the current records are processed: the lowest latency.
     pub const IMMEDIATELY: i64 = 0;
-    /// A batch waits until it is full, or its task has nothing to do: the highest throughput.
+    /// Send a batch when it is full or its task goes idle: the highest throughput.
     pub const WHEN_FULL: i64 = -1;
 }
 
 /// Adds the methods that set name, uid, parallelism and so on to a stream type.
 macro_rules! operator_settings {
     () => {
-        /// Name shown to people.
+        /// The display name.
         pub fn name(self, name: &str) -> Self {
             self.set("name", |node| node.name = name.to_string())
         }
 
-        /// Unique name that state is addressed by; keep it through upgrades.
+        /// Unique name that identifies the operator's state; keep it stable across upgrades.
         pub fn uid(self, uid: &str) -> Self {
             self.set("uid", |node| node.uid = Some(uid.to_string()))
         }
@@ -43,12 +44,12 @@ macro_rules! operator_settings {
             self.set("slot_sharing_group", |node| node.slot_sharing_group = Some(group.to_string()))
         }
 
-        /// Runs the operator as a task of its own.
+        /// Runs the operator as a separate task.
         pub fn disable_chaining(self) -> Self {
             self.set("disable_chaining", |node| node.chaining = $crate::program::Chaining::Never)
         }
 
-        /// Does not chain the operator to what it reads.
+        /// Does not chain the operator to its input.
         pub fn start_new_chain(self) -> Self {
             self.set("start_new_chain", |node| node.chaining = $crate::program::Chaining::Head)
         }

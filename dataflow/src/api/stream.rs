@@ -59,7 +59,7 @@ impl<T: Record> DataStream<T> {
         &self.env
     }
 
-    /// Where its records come from: the inputs of a node behind it ([`StreamEnv::add_node`]).
+    /// The stream's producers, to use as inputs of a downstream node ([`StreamEnv::add_node`]).
     pub fn upstreams(&self) -> &[Upstream] {
         &self.upstreams
     }
@@ -79,7 +79,7 @@ impl<T: Record> DataStream<T> {
         self.set("force_single", |node| node.force_single = true)
     }
 
-    /// Adds an operator behind this stream.
+    /// Adds an operator downstream of this stream.
     pub(crate) fn add<O: Record>(&self, name: &str, factory: impl NodeFactory + 'static) -> DataStream<O> {
         let node = self.env.add_node(name, self.upstreams.clone(), Arc::new(factory));
         DataStream::of(self.env.clone(), node)
@@ -98,7 +98,7 @@ impl<T: Record> DataStream<T> {
         self.add(name, OperatorFactory::new(make))
     }
 
-    /// One record out for each one in.
+    /// Maps each record to one record.
     pub fn map<O: Record>(&self, f: impl FnMut(T) -> O + Function) -> DataStream<O> {
         let f = Prototype::new(f);
         self.transform("Map", move |_| Ok(Map::new(f.get())))
@@ -110,25 +110,25 @@ impl<T: Record> DataStream<T> {
         self.transform("Map", move |_| Ok(TryMap::new(f.get())))
     }
 
-    /// Keeps the records that `f` holds for.
+    /// Keeps the records for which `f` returns true.
     pub fn filter(&self, f: impl FnMut(&T) -> bool + Function) -> DataStream<T> {
         let f = Prototype::new(f);
         self.transform("Filter", move |_| Ok(Filter::new(f.get())))
     }
 
-    /// Any number of records out for each one in: `|record, out| out.collect(..)`.
+    /// Maps each record to any number of records: `|record, out| out.collect(..)`.
     pub fn flat_map<O: Record>(&self, f: impl FnMut(T, &mut Collector<O>) + Function) -> DataStream<O> {
         let f = Prototype::new(f);
         self.transform("Flat Map", move |_| Ok(FlatMap::new(f.get())))
     }
 
-    /// Any number of records out for each one in, with side outputs.
+    /// Emits any number of records per input record, with side outputs.
     pub fn process<O: Record>(&self, function: impl ProcessFunction<T, O>) -> DataStream<O> {
         let function = Prototype::new(function);
         self.transform("Process", move |ctx| Ok(Process::new(function.get(), ctx)))
     }
 
-    /// Gives records timestamps, and the stream watermarks.
+    /// Assigns timestamps to records and generates watermarks.
     pub fn assign_timestamps_and_watermarks(&self, strategy: WatermarkStrategy<T>) -> DataStream<T> {
         self.transform("Timestamps/Watermarks", move |ctx| Ok(AssignWatermarks::new(&strategy, ctx)))
     }
@@ -138,41 +138,43 @@ impl<T: Record> DataStream<T> {
         KeyedStream::new(self, ByValue::new(key))
     }
 
-    /// Partitions the stream by a key that each record holds; cheaper than a copy of it. A key of several fields is computed: [`Self::key_by`].
+    /// Partitions the stream by a key borrowed from each record, which avoids a copy. For a key of several
+    /// fields, use [`Self::key_by`].
     pub fn key_by_ref<K: Key, F: Fn(&T) -> &K + Function>(&self, key: F) -> KeyedStream<T, ByRef<F, K>> {
         KeyedStream::new(self, ByRef::new(key))
     }
 
-    /// Gathers all records in windows, in one task.
+    /// Groups all records into windows, in one task.
     pub fn window_all<A: WindowAssigner<T>>(&self, assigner: A) -> WindowedStream<T, NoKey, A> {
         WindowedStream::all(self, assigner)
     }
 
-    /// Gathers every `size` records in a window, in one task. Records left over at the end give nothing.
+    /// Groups every `size` records into a window, in one task. Records left over at the end produce no
+    /// result.
     pub fn count_window_all(&self, size: u64) -> CountWindows<T, NoKey> {
         self.window_all(GlobalWindows::create()).trigger(PurgingTrigger::of(CountTrigger::of(size)))
     }
 
-    /// The last `size` records, whenever `slide` more have come, in one task.
+    /// A window of the last `size` records, fired every `slide` records, in one task.
     pub fn count_window_all_sliding(&self, size: usize, slide: u64) -> SlidingCountWindows<T, NoKey> {
         self.window_all(GlobalWindows::create())
             .trigger(CountTrigger::of(slide))
             .evictor(CountEvictor::of(size))
     }
 
-    /// Pairs the records of two streams that have the same key and lie in the same window:
+    /// Joins the records of two streams by key and window:
     /// `left.join(&right).where_key(..).equal_to(..).window(..).apply(|left, right| ..)`.
     pub fn join<R: Record>(&self, right: &DataStream<R>) -> JoinedStreams<T, R> {
         JoinedStreams::new(self, right)
     }
 
-    /// Brings together all records of two streams that have the same key and lie in the same window:
+    /// Groups the records of two streams by key and window:
     /// `left.co_group(&right).where_key(..).equal_to(..).window(..).apply(|left, right, out| ..)`.
     pub fn co_group<R: Record>(&self, right: &DataStream<R>) -> CoGroupedStreams<T, R> {
         CoGroupedStreams::new(self, right)
     }
 
-    /// The records of several streams, in no order between them.
+    /// Merges several streams; their relative order is unspecified.
     pub fn union(&self, others: &[&DataStream<T>]) -> DataStream<T> {
         let mut all = self.clone();
         for other in others {
@@ -185,7 +187,7 @@ impl<T: Record> DataStream<T> {
         all
     }
 
-    /// The records that the operator before put into the side output `tag`.
+    /// The records that the preceding operator emitted to the side output `tag`.
     pub fn side_output<S: Record>(&self, tag: &OutputTag<S>) -> DataStream<S> {
         let mut side =
             DataStream::of_port(self.env.clone(), self.upstreams[0].node, Port::side::<S>(tag.name()));
@@ -223,37 +225,37 @@ impl<T: Record> DataStream<T> {
         self.partitioned(partitioning, Arc::new(PlainOutput::<T>::new(partitioning)))
     }
 
-    /// Subtask i to subtask i; both sides must have the same parallelism.
+    /// Sends from subtask i to subtask i; both sides must have the same parallelism.
     pub fn forward(&self) -> DataStream<T> {
         self.plainly(Partitioning::Forward)
     }
 
-    /// Evenly to all tasks.
+    /// Distributes records evenly over all tasks.
     pub fn rebalance(&self) -> DataStream<T> {
         self.plainly(Partitioning::Rebalance)
     }
 
-    /// Evenly to a share of the tasks, so that fewer connections are needed.
+    /// Distributes records evenly over a subset of the tasks, which needs fewer connections.
     pub fn rescale(&self) -> DataStream<T> {
         self.plainly(Partitioning::Rescale)
     }
 
-    /// To random tasks.
+    /// Sends records to random tasks.
     pub fn shuffle(&self) -> DataStream<T> {
         self.plainly(Partitioning::Shuffle)
     }
 
-    /// Every record to every task.
+    /// Sends every record to every task.
     pub fn broadcast(&self) -> DataStream<T> {
         self.plainly(Partitioning::Broadcast)
     }
 
-    /// All to the first task.
+    /// Sends all records to the first task.
     pub fn global(&self) -> DataStream<T> {
         self.plainly(Partitioning::Global)
     }
 
-    /// To the task that `f(record, number of tasks)` names.
+    /// Sends each record to the task that `f(record, number of tasks)` returns.
     pub fn partition_custom(&self, f: impl FnMut(&T, usize) -> usize + Function) -> DataStream<T> {
         self.partitioned(Partitioning::Custom, Arc::new(CustomOutput::<T, _>::new(f)))
     }
@@ -279,7 +281,7 @@ impl<T: Record> DataStream<T> {
     }
 }
 
-/// The end of a stream.
+/// A sink attached to a stream.
 pub struct StreamSink {
     env: StreamEnv,
     node: usize,

@@ -19,20 +19,20 @@ use crate::window::{Elements, Evictor, NoEvictor, Trigger, WindowAssigner};
 /// A record of one of two streams.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Side<L, R> {
-    /// Of the first stream.
+    /// From the first stream.
     Left(L),
-    /// Of the second stream.
+    /// From the second stream.
     Right(R),
 }
 
-/// Finds the key of a record of either stream.
+/// Extracts the key from a record of either stream.
 #[derive(Clone)]
 pub struct SideSelector<SL, SR> {
     left: SL,
     right: SR,
 }
 
-/// A key as one of two selectors found it.
+/// A key extracted by one of two selectors.
 pub struct SideKey<K, L, R> {
     found: Side<L, R>,
     key: PhantomData<fn() -> K>,
@@ -74,10 +74,10 @@ pub enum Join {}
 /// All records of the two streams at once.
 pub enum CoGroup {}
 
-/// Two streams to be joined: say the key of the first with `where_key`.
+/// Two streams to be joined. Set the first one's key with `where_key`.
 pub type JoinedStreams<L, R> = Paired<L, R, Join>;
 
-/// Two streams to be grouped: say the key of the first with `where_key`.
+/// Two streams to be co-grouped. Set the first one's key with `where_key`.
 pub type CoGroupedStreams<L, R> = Paired<L, R, CoGroup>;
 
 /// Two streams, before their keys are known. `M` is [`Join`] or [`CoGroup`].
@@ -98,13 +98,13 @@ impl<L: Record, R: Record, M> Paired<L, R, M> {
         WhereKey { streams: self, left: ByValue::new(key) }
     }
 
-    /// The key of the first stream, which each record holds.
+    /// The key of the first stream, borrowed from each record.
     pub fn where_key_ref<K: Key, F: Fn(&L) -> &K + Function>(self, key: F) -> WhereKey<L, R, ByRef<F, K>, M> {
         WhereKey { streams: self, left: ByRef::new(key) }
     }
 }
 
-/// Two streams, and the key of the first: say that of the second with `equal_to`.
+/// Two streams and the first one's key. Set the second one's with `equal_to`.
 #[must_use = "say the other key with `equal_to`"]
 pub struct WhereKey<L, R, SL, M> {
     streams: Paired<L, R, M>,
@@ -120,7 +120,7 @@ impl<L: Record, R: Record, SL: KeySelector<L>, M> WhereKey<L, R, SL, M> {
         self.on(ByValue::new(key))
     }
 
-    /// The key of the second stream, which each record holds.
+    /// The key of the second stream, borrowed from each record.
     pub fn equal_to_ref<F: Fn(&R) -> &SL::Key + Function>(
         self,
         key: F,
@@ -136,7 +136,7 @@ impl<L: Record, R: Record, SL: KeySelector<L>, M> WhereKey<L, R, SL, M> {
     }
 }
 
-/// Two streams with their keys: say the windows with `window`.
+/// Two streams with their keys. Choose the windows with `window`.
 #[must_use = "say the windows with `window`"]
 pub struct EqualTo<L, R, SL, SR, M> {
     keyed: KeyedStream<Side<L, R>, SideSelector<SL, SR>>,
@@ -150,7 +150,7 @@ where
     SL: KeySelector<L>,
     SR: KeySelector<R, Key = SL::Key>,
 {
-    /// Gathers the records of both streams in windows.
+    /// Groups the records of both streams into windows.
     pub fn window<A: WindowAssigner<Side<L, R>>>(self, assigner: A) -> PairedWindows<L, R, SL, SR, A, M> {
         PairedWindows { windows: self.keyed.window(assigner), mode: PhantomData }
     }
@@ -162,7 +162,7 @@ pub type JoinedWindows<L, R, SL, SR, A> = PairedWindows<L, R, SL, SR, A, Join>;
 /// Two streams to be grouped in windows.
 pub type CoGroupedWindows<L, R, SL, SR, A> = PairedWindows<L, R, SL, SR, A, CoGroup>;
 
-/// Two streams in windows: say with `apply` what the results are.
+/// Two windowed streams. Compute the results with `apply`.
 #[must_use = "call `apply`"]
 pub struct PairedWindows<L, R, SL, SR, A, M, Tr = ByAssigner, Ev = NoEvictor> {
     windows: WindowedStream<Side<L, R>, SideSelector<SL, SR>, A, Tr, Ev>,
@@ -266,7 +266,7 @@ where
     Tr: TriggerChoice<Side<L, R>, A>,
     Ev: Evictor<Side<L, R>, A::Window>,
 {
-    /// Calls `f(left, right, out)` with all records of a key and window, of which one side may have none.
+    /// Calls `f(left, right, out)` with all records of a key and window; one side may be empty.
     pub fn apply<O: Record>(
         self,
         f: impl FnMut(&[&L], &[&R], &mut Collector<O>) + Function,

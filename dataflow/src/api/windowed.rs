@@ -1,4 +1,4 @@
-//! A stream gathered in windows.
+//! A windowed stream.
 
 use std::ops::AddAssign;
 use std::time::Duration;
@@ -26,13 +26,13 @@ use crate::window::{
     PurgingTrigger, Trigger, WindowAssigner,
 };
 
-/// Windows of so many records.
+/// Tumbling count windows.
 pub type CountWindows<T, S> = WindowedStream<T, S, GlobalWindows, Chosen<PurgingTrigger<CountTrigger>>>;
 
-/// Windows of the last so many records.
+/// Sliding count windows.
 pub type SlidingCountWindows<T, S> = WindowedStream<T, S, GlobalWindows, Chosen<CountTrigger>, CountEvictor>;
 
-/// The key of streams that have none: all records have the same.
+/// The constant key of non-keyed streams.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoKey;
 
@@ -47,19 +47,19 @@ impl<T> KeySelector<T> for NoKey {
     fn key(&self, _record: &T) {}
 }
 
-/// The trigger is the one that the assigner brings along.
+/// Use the assigner's default trigger.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ByAssigner;
 
-/// The trigger is one that the job has chosen.
+/// Use a trigger chosen by the job.
 #[derive(Clone, Copy, Debug)]
 pub struct Chosen<Tr>(Tr);
 
-/// Where the trigger of windows comes from.
+/// Selects a window's trigger.
 pub trait TriggerChoice<T, A: WindowAssigner<T>>: Function {
     /// The trigger.
     type Trigger: Trigger<T, A::Window>;
-    /// Whether it is the one that the assigner brings along.
+    /// Whether this is the assigner's default trigger.
     const IS_DEFAULT: bool;
     /// The trigger for windows of `assigner`.
     fn choose(&self, assigner: &A) -> Self::Trigger;
@@ -83,15 +83,16 @@ impl<T, A: WindowAssigner<T>, Tr: Trigger<T, A::Window>> TriggerChoice<T, A> for
     }
 }
 
-/// Records of a key gathered in windows. Say when windows give results (`trigger`), which records count (`evictor`),
-/// and how long to wait for late ones (`allowed_lateness`), then what the results are: the other methods.
+/// Records grouped by key and window. Configure when windows fire (`trigger`), which records count
+/// (`evictor`) and how long to wait for late ones (`allowed_lateness`), then compute results with the other
+/// methods.
 ///
 /// Results carry the window's max timestamp.
 #[must_use = "say what the windows give: `reduce`, `aggregate`, `apply`, .."]
 pub struct WindowedStream<T, S, A, Tr = ByAssigner, Ev = NoEvictor> {
     stream: DataStream<T>,
     selector: S,
-    /// Whether there is no key, and so one task only.
+    /// Whether the stream is non-keyed, and so runs in one task.
     all: bool,
     assigner: A,
     trigger: Tr,
@@ -136,7 +137,7 @@ where
     Tr: TriggerChoice<T, A>,
     Ev: Evictor<T, A::Window>,
 {
-    /// Has windows give results when `trigger` says so.
+    /// Sets the trigger that decides when windows fire.
     pub fn trigger<Other: Trigger<T, A::Window>>(
         self,
         trigger: Other,
@@ -160,8 +161,8 @@ where
         }
     }
 
-    /// Has `evictor` remove records before or after the function sees them. All records are then kept until the
-    /// window is dropped, also with `reduce` and `aggregate`.
+    /// Sets an evictor, which removes records before or after the function sees them. All records are then
+    /// kept until the window is dropped, even with `reduce` and `aggregate`.
     pub fn evictor<Other: Evictor<T, A::Window>>(self, evictor: Other) -> WindowedStream<T, S, A, Tr, Other> {
         WindowedStream {
             evictor,
@@ -175,19 +176,19 @@ where
         }
     }
 
-    /// Keeps event-time windows this long behind their end, in event time: each record that comes within that time
-    /// makes its windows give results again. Without it late records are dropped and counted.
+    /// Keeps event-time windows this long past their end, in event time; each record that arrives meanwhile
+    /// fires its windows again. By default, late records are dropped and counted.
     pub fn allowed_lateness(self, lateness: Duration) -> Self {
         WindowedStream { lateness_ms: millis(lateness), ..self }
     }
 
-    /// Puts records that come too late for all of their windows into a side output of the resulting stream.
+    /// Sends records that are too late for all their windows to a side output of the resulting stream.
     pub fn side_output_late(self, tag: &OutputTag<T>) -> Self {
         WindowedStream { late_output: Some(tag.clone()), ..self }
     }
 
-    /// Reduces the records of each window into one with `f(so_far, next)`, which must be associative; `next` is of no
-    /// further use, so it may be taken apart or swapped with what there is so far.
+    /// Reduces the records of each window into one with `f(so_far, next)`, which must be associative. `next`
+    /// is discarded afterwards, so `f` may take from it or swap it with `so_far`.
     pub fn reduce<F: FnMut(&mut T, &mut T) + Function>(self, f: F) -> DataStream<T> {
         self.reduce_named("Reduce", f)
     }
@@ -197,7 +198,7 @@ where
         self.fold(what, move || (Reducing(f.get()), Plain))
     }
 
-    /// Like [`Self::reduce`], and `finish(key, window, reduced)` makes the result.
+    /// Like [`Self::reduce`]; `finish(key, window, reduced)` computes the result.
     pub fn reduce_with<O: Record, F: FnMut(&mut T, &mut T) + Function>(
         self,
         f: F,
@@ -207,7 +208,7 @@ where
         self.fold("Reduce", move || (Reducing(f.get()), With(finish.get())))
     }
 
-    /// Like [`Self::reduce`], and `function` gets what the records were reduced to.
+    /// Like [`Self::reduce`], and passes the reduced value to `function`.
     pub fn reduce_process<O: Record, F: FnMut(&mut T, &mut T) + Function>(
         self,
         f: F,
@@ -226,7 +227,7 @@ where
         self.fold("Aggregate", move || (Aggregating(function.get()), Plain))
     }
 
-    /// Like [`Self::aggregate`], and `finish(key, window, aggregated)` makes the result.
+    /// Like [`Self::aggregate`]; `finish(key, window, aggregated)` computes the result.
     pub fn aggregate_with<O: Record, F: AggregateFunction<In = T>>(
         self,
         function: F,
@@ -236,7 +237,7 @@ where
         self.fold("Aggregate", move || (Aggregating(function.get()), With(finish.get())))
     }
 
-    /// Like [`Self::aggregate`], and `then` gets what the records were aggregated to.
+    /// Like [`Self::aggregate`], and passes the aggregate to `then`.
     pub fn aggregate_process<O: Record, F: AggregateFunction<In = T, Out: 'static>>(
         self,
         function: F,
@@ -246,7 +247,7 @@ where
         self.fold("Aggregate", move || (Aggregating(function.get()), Process::<_, _, O, _>::new(then.get())))
     }
 
-    /// Gives all records of each window to `function`.
+    /// Passes all records of each window to `function`.
     pub fn process<O: Record>(
         self,
         function: impl ProcessWindowFunction<S::Key, T, O, A::Window>,
@@ -254,7 +255,7 @@ where
         self.process_named("Process", function)
     }
 
-    /// Gives all records of each window to `f(key, window, records, out)`.
+    /// Passes all records of each window to `f(key, window, records, out)`.
     pub fn apply<O: Record>(
         self,
         f: impl FnMut(&S::Key, &A::Window, Elements<'_, T>, &mut Collector<O>) + Function,
@@ -271,31 +272,31 @@ where
         self.elements(what, move || Process::<S::Key, A::Window, O, _>::new(function.get()))
     }
 
-    /// Adds `field` up over the records of each window: `sum(|record| &mut record.amount)`. Other fields are those
-    /// of the first record. A sum that does not fit its integer type fails the job, and names the key and the field.
+    /// Sums `field` per window: `sum(|record| &mut record.amount)`. Other fields come from the first record.
+    /// Integer overflow fails the job with an error that names the key and the field.
     pub fn sum<N: AddAssign + Copy>(self, field: impl Fn(&mut T) -> &mut N + Function) -> DataStream<T> {
         let (key, keyed) = (reducers::key_text(self.selector.clone()), !self.all);
         self.reduce_named("Sum", reducers::sum_of_records(field, move |record| key(record).filter(|_| keyed)))
     }
 
-    /// The smallest `field` over the records of each window; other fields are those of the first record. NaN is above every
+    /// The minimum of `field` per window; other fields come from the first record. NaN sorts above every
     /// number.
     pub fn min<N: PartialOrd + Copy>(self, field: impl Fn(&mut T) -> &mut N + Function) -> DataStream<T> {
         self.reduce_named("Min", reducers::min(field))
     }
 
-    /// The largest `field` over the records of each window; other fields are those of the first record. NaN is above every
+    /// The maximum of `field` per window; other fields come from the first record. NaN sorts above every
     /// number.
     pub fn max<N: PartialOrd + Copy>(self, field: impl Fn(&mut T) -> &mut N + Function) -> DataStream<T> {
         self.reduce_named("Max", reducers::max(field))
     }
 
-    /// The record with the smallest `value` of each window; of equal ones the first. NaN is above every number.
+    /// The record with the smallest `value` per window; the first wins ties. NaN sorts above every number.
     pub fn min_by<N: PartialOrd>(self, value: impl Fn(&T) -> N + Function) -> DataStream<T> {
         self.reduce_named("MinBy", reducers::min_by(value))
     }
 
-    /// The record with the largest `value` of each window; of equal ones the first. NaN is above every number.
+    /// The record with the largest `value` per window; the first wins ties. NaN sorts above every number.
     pub fn max_by<N: PartialOrd>(self, value: impl Fn(&T) -> N + Function) -> DataStream<T> {
         self.reduce_named("MaxBy", reducers::max_by(value))
     }
@@ -337,7 +338,7 @@ where
         self.sliced(what, move || Buffered(make()))
     }
 
-    /// By slices if the windows allow it.
+    /// Uses slicing if the windows allow it.
     fn sliced<L>(
         self,
         what: &str,

@@ -1,6 +1,7 @@
-//! What the compiler says of a call that needs a key, on a stream that has none.
+//! Compiler diagnostics for keyed operations called on a non-keyed stream.
 //!
-//! Without these methods it finds those of iterators, or none, and says that. Who may call them: nobody can.
+//! Without these methods the compiler would report iterator methods or a missing method. They can never be
+//! called.
 
 use std::ops::AddAssign;
 
@@ -12,7 +13,7 @@ use crate::function::Function;
 use crate::time::AggregateFunction;
 use crate::window::WindowAssigner;
 
-/// Holds for keyed streams, which have the calls themselves.
+/// Holds for keyed streams, which have these methods themselves.
 #[diagnostic::on_unimplemented(
     message = "this call works on the records of each key, and the stream has no key",
     label = "call `key_by` or `key_by_ref` on the stream first",
@@ -23,7 +24,7 @@ pub trait HasKey {}
 
 impl<T, S> HasKey for KeyedStream<T, S> {}
 
-/// The signatures are those of keyed streams, so that the missing key is all there is to say.
+/// The signatures match those of keyed streams, so that the missing key is the only error.
 #[doc(hidden)]
 impl<T: Record> DataStream<T> {
     pub fn reduce(&self, _: impl FnMut(&mut T, &mut T) + Function) -> DataStream<T>

@@ -1,4 +1,4 @@
-//! Version 2 of the wire form of rows: columns, packed to the bytes in which their values differ.
+//! Version 2 of the row wire format: columns, packed down to the bytes in which their values differ.
 //!
 //! | part | meaning |
 //! | --- | --- |
@@ -8,10 +8,11 @@
 //! | columns | their number, 8 bits |
 //! | blocks | of 1,024 rows, the last one of what is left: each column, then the length of the texts and their bytes |
 //!
-//! Every value that a row's type gives to serde is a column of its own: numbers as they are, those with a sign in zigzag, texts by
-//! their length, options and enums by a number and what they hold. A batch whose rows are not all of as many values is
-//! written in version 1, and so is one with lists or maps in its rows. Encoding and decoding is two passes: between rows and
-//! 64-bit lanes by serde, which compiles to plain moves; between lanes and bytes by loops that the compiler vectorises.
+//! Every value that a row passes to serde gets its own column: unsigned numbers as is, signed ones
+//! zigzag-encoded, strings by their length, options and enums as a tag plus payload. A batch falls back to
+//! version 1 if its rows differ in value count or contain lists or maps. Encoding and decoding take two
+//! passes: between rows and 64-bit lanes with serde, which compiles to plain moves, and between lanes and
+//! bytes with loops that the compiler vectorises.
 
 use flott_schema::Result;
 
@@ -24,14 +25,14 @@ use super::{EACH, SAME, corrupt, read_i64, take, undecodable};
 use crate::batch::{Batch, Record, Timestamps};
 
 pub(super) const VERSION: u8 = 2;
-/// Rows of a batch in this form, at most: constant columns take no bytes, so the length of the input bounds nothing.
+/// Maximum rows per batch in this format. Constant columns take no bytes, so the input length is no bound.
 pub(super) const ROWS_MAX: usize = 1 << 16;
 
-/// From so many rows in a block on, each takes a byte at least: credit between executors is counted in bytes, and must bound the
-/// number of rows under way where all are alike.
+/// In blocks of this many rows or more, each row takes at least one byte: credit between executors counts
+/// bytes, and must bound the rows in flight even if all are identical.
 const FREE_ROWS: usize = 16;
 
-/// Appends a batch in columns; where it does not fit into them, appends nothing and says `false`.
+/// Appends a batch as columns. If it does not fit the format, appends nothing and returns `false`.
 pub(super) fn encode<T: Record>(batch: &Batch<T>, bytes: &mut Vec<u8>) -> bool {
     if batch.is_empty() || batch.len() > ROWS_MAX {
         return false;
@@ -49,7 +50,7 @@ fn write<T: Record>(
     scratch: &mut Scratch,
     bytes: &mut Vec<u8>,
 ) -> std::result::Result<(), NotColumns> {
-    // Of the first block before anything else: most batches that do not fit show it within a few rows.
+    // Try the first block first: most unsuitable batches fail within a few rows.
     let mut blocks = batch.records.chunks(BLOCK_ROWS);
     let Some(first) = blocks.next() else { return Err(NotColumns) };
     scratch.heap.clear();
@@ -82,7 +83,7 @@ fn write<T: Record>(
     Ok(())
 }
 
-/// Writes the rows of a block into lanes; gives the number of columns.
+/// Writes the rows of a block into lanes; returns the number of columns.
 fn fill<T: Record>(records: &[T], scratch: &mut Scratch) -> std::result::Result<usize, NotColumns> {
     let mut row = RowWriter { lanes: &mut scratch.lanes, heap: &mut scratch.heap, at: 0 };
     let mut columns_end = None;
@@ -105,7 +106,7 @@ fn flush(scratch: &Scratch, columns: usize, rows: usize, bytes: &mut Vec<u8>) {
     bytes.extend_from_slice(&scratch.heap);
 }
 
-/// Reads what stands behind the version byte.
+/// Decodes the input after the version byte.
 pub(super) fn decode<T: Record>(input: &[u8]) -> Result<Batch<T>> {
     Scratch::with(|scratch| read(input, scratch))
 }

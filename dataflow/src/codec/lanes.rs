@@ -6,32 +6,33 @@ use flott_schema::Result;
 
 use super::{corrupt, take};
 
-/// Rows of a block.
+/// Rows per block.
 pub(super) const BLOCK_ROWS: usize = 1024;
-/// Columns of a row, at most.
+/// Maximum columns per row.
 pub(super) const COLUMNS_MAX: usize = 32;
-/// From a column to the next, lanes; not a multiple of a page, so that the columns of a row share the cache.
+/// Lanes between columns. Not a multiple of the page size, so that a row's columns do not conflict in the
+/// cache.
 pub(super) const STRIDE: usize = BLOCK_ROWS + 8;
 
 thread_local! {
     static SPARE: Cell<Option<Scratch>> = const { Cell::new(None) };
 }
 
-/// Room for one block, kept by each thread that encodes or decodes.
+/// A per-thread buffer for encoding or decoding one block.
 pub(super) struct Scratch {
     /// Value `column` of row `row` is at `column * STRIDE + row`.
     pub lanes: Box<[u64]>,
-    /// The bytes of texts, one behind the other.
+    /// String bytes, concatenated.
     pub heap: Vec<u8>,
 }
 
 impl Scratch {
-    /// Calls `act` with the thread's scratch, or a new one where that is in use already.
+    /// Calls `act` with the thread's scratch, or a new one if that is in use.
     pub fn with<R>(act: impl FnOnce(&mut Scratch) -> R) -> R {
         let new = || Scratch { lanes: vec![0; COLUMNS_MAX * STRIDE].into(), heap: Vec::new() };
         let mut scratch = SPARE.take().unwrap_or_else(new);
         let done = act(&mut scratch);
-        // A single huge text must not hold its room for ever.
+        // One huge string must not pin its allocation forever.
         scratch.heap.clear();
         scratch.heap.shrink_to(1 << 20);
         SPARE.set(Some(scratch));
@@ -43,19 +44,19 @@ impl Scratch {
         &self.lanes[column * STRIDE..][..rows]
     }
 
-    /// The same, to be filled.
+    /// The mutable version of `column`.
     pub fn column_mut(&mut self, column: usize, rows: usize) -> &mut [u64] {
         &mut self.lanes[column * STRIDE..][..rows]
     }
 }
 
-/// Small numbers of either sign to small lanes.
+/// Maps small numbers of either sign to small lane values.
 #[inline(always)]
 pub fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)) as u64
 }
 
-/// What [`zigzag`] was given.
+/// The inverse of [`zigzag`].
 #[inline(always)]
 pub fn unzigzag(lane: u64) -> i64 {
     (lane >> 1) as i64 ^ -((lane & 1) as i64)
@@ -70,7 +71,7 @@ pub(super) fn write_varint(mut value: u64, bytes: &mut Vec<u8>) {
     bytes.push(value as u8);
 }
 
-/// Reads a number of [`write_varint`].
+/// Reads a number written by [`write_varint`].
 pub(super) fn read_varint(input: &mut &[u8]) -> Result<u64> {
     let mut value = 0u64;
     for shift in (0..64).step_by(7) {
@@ -87,8 +88,8 @@ pub(super) fn read_varint(input: &mut &[u8]) -> Result<u64> {
     Err(corrupt("a number of more than 64 bits"))
 }
 
-/// Appends a column: the number of low bytes in which its lanes differ (0, 1, 2, 4 or 8), the bits above, which all share,
-/// and those low bytes of each lane. `least` is the number that it takes at any rate.
+/// Appends a column: the number of low bytes in which its lanes differ (0, 1, 2, 4 or 8), the shared high
+/// bits, and those low bytes of each lane. `least` is the minimum number of low bytes.
 pub fn pack(lanes: &[u64], least: u8, bytes: &mut Vec<u8>) {
     let first = lanes.first().copied().unwrap_or(0);
     let differing = lanes.iter().fold(0, |differing, lane| differing | (lane ^ first));
@@ -119,7 +120,7 @@ fn store<const WIDTH: usize>(packed: &mut [u8], lanes: &[u64], low: impl Fn(u64)
     chunks.iter_mut().zip(lanes).for_each(|(to, lane)| *to = low(*lane));
 }
 
-/// Reads a column of [`pack`] into all of `lanes`.
+/// Fills `lanes` from a column written by [`pack`].
 pub fn unpack(input: &mut &[u8], lanes: &mut [u64]) -> Result<()> {
     let width = take(input, 1)?[0];
     if !matches!(width, 0 | 1 | 2 | 4 | 8) {

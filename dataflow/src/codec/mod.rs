@@ -1,10 +1,11 @@
-//! The wire forms of typed rows and of single values.
+//! The wire formats of typed rows and single values.
 //!
-//! What lives here: version 1 of rows (timestamps, then the records in postcard's format,
-//! <https://postcard.jamesmunns.com/wire-format>), and single values in the same format; `columns`: version 2, for records that
-//! are all of as many values; `lanes`: the columns of a block in memory and packed; `write`, `read`: between a row and its lanes.
+//! This file has version 1 of rows (timestamps, then the records in postcard's format,
+//! <https://postcard.jamesmunns.com/wire-format>) and single values in the same format. `columns`: version 2,
+//! for records with equal value counts; `lanes`: a block's columns, in memory and packed; `write`, `read`:
+//! conversion between a row and its lanes.
 //!
-//! Who may call it: all that moves or keeps batches. What must never happen here: I/O; a form that is no longer read.
+//! Callers: anything that moves or stores batches. Must never do I/O or stop reading an old format.
 
 mod columns;
 pub mod lanes;
@@ -25,7 +26,7 @@ const VERSION: u8 = 1;
 const SAME: u8 = 0;
 const EACH: u8 = 1;
 
-/// Appends the wire form of a batch.
+/// Appends a batch in its wire format.
 pub fn encode_rows<T: Record>(batch: &Batch<T>, bytes: &mut Vec<u8>) -> Result<()> {
     if columns::encode(batch, bytes) { Ok(()) } else { encode_each(batch, bytes) }
 }
@@ -46,14 +47,14 @@ fn encode_each<T: Record>(batch: &Batch<T>, bytes: &mut Vec<u8>) -> Result<()> {
             }
         }
     }
-    // About what plain records take; texts make it grow.
+    // An estimate for plain records; strings need more.
     bytes.reserve(batch.records.len() * size_of::<T>());
     let mut serializer = postcard::Serializer { output: Append(bytes) };
     let each = batch.records.iter().try_for_each(|record| record.serialize(&mut serializer));
     each.map_err(|error| not_serialised::<T>(&error))
 }
 
-/// Where postcard puts the bytes it makes: behind those of a vector, several at once.
+/// A postcard output that appends to a vector, several bytes at a time.
 struct Append<'a>(&'a mut Vec<u8>);
 
 impl Flavor for Append<'_> {
@@ -62,7 +63,7 @@ impl Flavor for Append<'_> {
     #[inline]
     fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
         match data {
-            // Most numbers are this short; a call to copy them would cost more than they do.
+            // Most numbers are this short, and a copy call would dominate their cost.
             [a] => self.0.push(*a),
             [a, b] => self.0.extend_from_slice(&[*a, *b]),
             [a, b, c] => self.0.extend_from_slice(&[*a, *b, *c]),
@@ -83,7 +84,7 @@ impl Flavor for Append<'_> {
     }
 }
 
-/// Reads the wire form of a batch.
+/// Decodes a batch from its wire format.
 pub fn decode_rows<T: Record>(bytes: &[u8]) -> Result<Batch<T>> {
     let mut input = bytes;
     match take(&mut input, 1)?[0] {

@@ -1,4 +1,4 @@
-//! A row out of the lanes of its block.
+//! Deserializes a row from the lanes of its block.
 
 use std::fmt::Display;
 
@@ -12,7 +12,7 @@ use super::lanes::{STRIDE, unzigzag};
 pub(super) struct RowReader<'a, 'de> {
     pub lanes: &'a [u64],
     pub heap: &'de [u8],
-    /// Where the next value is: its column times the stride, and its row.
+    /// Index of the next value: column times stride, plus row.
     pub at: usize,
 }
 
@@ -215,7 +215,7 @@ impl<'de> Deserializer<'de> for &mut RowReader<'_, 'de> {
     }
 }
 
-/// The parts of a tuple or struct.
+/// The fields of a tuple or struct.
 struct Parts<'r, 'a, 'de> {
     row: &'r mut RowReader<'a, 'de>,
     left: usize,

@@ -1,4 +1,4 @@
-//! Both forms are frozen, read what they wrote, and refuse everything else.
+//! Both formats are frozen, round-trip, and reject any other input.
 
 use std::collections::BTreeMap;
 
@@ -77,7 +77,7 @@ fn encoded<T: Record>(batch: &Batch<T>) -> Vec<u8> {
     bytes
 }
 
-/// Encodes and decodes; gives the version that was chosen.
+/// Round-trips a batch; returns the format version chosen.
 fn survives<T: Record + PartialEq + std::fmt::Debug>(batch: &Batch<T>) -> u8 {
     let bytes = encoded(batch);
     assert_eq!(decode_rows::<T>(&bytes).unwrap(), *batch);
@@ -119,7 +119,7 @@ fn rows_that_differ_in_their_values_go_one_after_the_other() {
     assert_eq!(survives(&Batch::of(vec![Shape::Nothing, Shape::Point(-1)])), 1);
     assert_eq!(survives(&Batch::of(vec![[0u8; 32]])), 2);
     assert_eq!(survives(&Batch::of(vec![([0u8; 32], 1)])), 1);
-    // A row that shows it in the second block only.
+    // The mismatching row is in the second block.
     let mut late = vec![Some(1); 1025];
     late[1024] = None;
     assert_eq!(survives(&Batch::of(late)), 1);
@@ -147,7 +147,7 @@ fn rows_that_are_all_alike_take_a_byte_each() {
 
 #[test]
 fn more_rows_than_there_may_be_take_no_memory() {
-    // A constant column: four thousand million rows in a few bytes.
+    // A constant column: four billion rows in a few bytes.
     let mut bytes = encoded(&Batch::of(vec![7u64; 3]));
     bytes[1..5].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = decode_rows::<u64>(&bytes).unwrap_err().to_string();

@@ -1,4 +1,4 @@
-//! A row into the lanes of its block.
+//! Serializes a row into the lanes of its block.
 
 use std::fmt::{Display, Formatter};
 
@@ -14,11 +14,11 @@ use super::lanes::{STRIDE, zigzag};
 pub(super) struct RowWriter<'a> {
     pub lanes: &'a mut [u64],
     pub heap: &'a mut Vec<u8>,
-    /// Where the next value goes: its column times the stride, and its row.
+    /// Index of the next value: column times stride, plus row.
     pub at: usize,
 }
 
-/// The row does not fit into columns, or cannot be serialised at all: the row form says which.
+/// The row does not fit into columns or cannot be serialised at all; the row format determines which.
 #[derive(Debug)]
 pub(super) struct NotColumns;
 

@@ -10,13 +10,13 @@ use flott_schema::{Error, Result};
 
 use crate::batch::Timestamps;
 
-/// Rows of a batch, at most.
+/// Maximum rows per batch.
 pub const ROWS_MAX: usize = 1 << 20;
-/// A view of a text takes 16 bytes, and holds up to 12 itself.
+/// A string view takes 16 bytes and inlines up to 12.
 const VIEW_BYTES: usize = 16;
 const INLINE_BYTES: u32 = 12;
 
-/// What a row does to its table. The numbers are Flink's; frozen.
+/// What a row does to its table. The discriminants match Flink's and are frozen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RowKind {
     /// Adds the row.
@@ -32,7 +32,7 @@ pub enum RowKind {
 /// The kinds of the rows of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kinds {
-    /// Every row has this one.
+    /// Shared by all rows.
     Same(RowKind),
     /// One for each row.
     Each(Arc<[RowKind]>),
@@ -125,10 +125,10 @@ impl ChangeBatch {
         &self.timestamps
     }
 
-    /// `len` rows from `offset` on; the columns share their memory with these.
+    /// `len` rows from `offset` on, sharing column memory with this batch.
     ///
     /// # Panics
-    /// If the range ends behind the last row.
+    /// If the range extends past the last row.
     pub fn slice(&self, offset: usize, len: usize) -> Self {
         assert!(offset + len <= self.rows, "{len} rows from {offset} on, of {}", self.rows);
         self.of_rows(
@@ -137,7 +137,7 @@ impl ChangeBatch {
         )
     }
 
-    /// The rows with these numbers, in this order.
+    /// The rows at these indexes, in this order.
     pub fn take(&self, rows: Vec<u32>) -> Result<Self> {
         if rows.len() > ROWS_MAX || rows.iter().max().is_some_and(|last| *last as usize >= self.rows) {
             return Err(Error::user(format!(
@@ -162,13 +162,13 @@ impl ChangeBatch {
         ChangeBatch { rows: rows.len(), columns, kinds, timestamps }
     }
 
-    /// The rows of several batches with the same types of columns, none of them a dictionary.
+    /// Concatenates batches with the same column types. Dictionaries are not supported.
     pub fn concat(parts: &[ChangeBatch]) -> Result<Self> {
         let Some(first) = parts.first() else { return Self::new(0, Vec::new()) };
         if parts.iter().any(|part| part.columns.len() != first.columns.len()) {
             return Err(Error::user("batches of one stream differ in their number of columns"));
         }
-        // Arrow panics where the keys of a merged dictionary overflow.
+        // Arrow panics if the keys of a merged dictionary overflow.
         if first.columns.iter().any(has_dictionary) {
             return Err(Error::user("batches with dictionaries cannot be concatenated; use views"));
         }

@@ -13,9 +13,10 @@ use crate::element::{Element, Signal};
 use crate::exchange::{ChannelWriter, EdgeBuffers, EdgeStage, OutputFactory};
 use crate::stage::StageBox;
 
-/// Heavier batches are split. Credit within a process counts batches, so this bounds the bytes that the rows in a channel refer to.
+/// Larger batches are split. In-process credit counts batches, so this bounds the bytes referenced by a
+/// channel's rows.
 const BYTES_MAX: usize = 1 << 20;
-/// Pieces that wait for one channel, at most: each has an overhead, and may keep a larger buffer alive.
+/// Maximum pieces buffered per channel: each has overhead and may keep a larger buffer alive.
 const PIECES_MAX: usize = 64;
 
 /// Builds the outputs of one edge.
@@ -59,7 +60,7 @@ impl OutputFactory for ChangeOutput {
 enum Route {
     ToFirst,
     ToAll,
-    /// Whole batches; the channel of the last one.
+    /// Sends whole batches; holds the last channel used.
     RoundRobin(usize),
     ByKey {
         key: Vec<KeyColumn>,
@@ -86,7 +87,7 @@ impl EdgeBuffers for ChangeBuffers {
                 self.channels[*last].push(batch)
             }
             Route::ByKey { key, owners, hashes } => {
-                // Also for one target, so that a wrong key does not first show after a rescale.
+                // Hash even for one target, so that an invalid key is not first detected after a rescale.
                 key_hashes(&batch, key, hashes)?;
                 if count == 1 {
                     return self.channels[0].push(batch);
@@ -127,7 +128,7 @@ impl Channel {
         let (rows, bytes) = (piece.len(), piece.bytes());
         if bytes > BYTES_MAX && rows > 1 {
             let halves = [piece.slice(0, rows / 2), piece.slice(rows / 2, rows - rows / 2)];
-            // Not if both halves refer to most of it, as to a dictionary.
+            // Do not split if both halves reference most of the data, e.g. a dictionary.
             if halves[0].bytes() + halves[1].bytes() < bytes + bytes / 2 {
                 return halves.into_iter().try_for_each(|half| self.push(half));
             }
@@ -143,7 +144,7 @@ impl Channel {
     }
 
     fn flush(&mut self) -> Result<()> {
-        // Pieces that cannot be merged go one by one.
+        // Pieces that cannot be merged are sent individually.
         if self.pieces.len() > 1
             && let Ok(merged) = ChangeBatch::concat(&self.pieces)
         {

@@ -21,7 +21,8 @@ pub enum KeyColumn {
     Nullable(usize),
 }
 
-/// Fills `hashes` with the stable hash of each row's key. Of floats, both zeros are one key, and so are all NaNs.
+/// Fills `hashes` with the stable hash of each row's key. For floats, both zeros are one key, as are all
+/// NaNs.
 pub fn key_hashes(batch: &ChangeBatch, key: &[KeyColumn], hashes: &mut Vec<u64>) -> Result<()> {
     hashes.clear();
     hashes.resize(batch.len(), stable_hash(&()));

@@ -1,7 +1,8 @@
 //! Changelogs as Arrow columns: the second kind of batch, moved by the same channels as typed rows.
 //!
-//! What lives here: the batch and its wire form, keys, operators, edges, and `node`, which lets any source, sink or operator work on whole batches.
-//! Who may call it: programs, through [`ChangeStream`](crate::api::ChangeStream). What must never happen here: an allocation or a virtual call per row.
+//! Contains the batch and its wire format, keys, operators, edges, and `node`, which lets any source, sink or
+//! operator work on whole batches. Callers: programs, through [`ChangeStream`](crate::api::ChangeStream).
+//! Must never allocate or make a virtual call per row.
 
 mod batch;
 pub(crate) mod exchange;

@@ -24,7 +24,7 @@ pub enum Sides {
     Both,
 }
 
-/// Has `node` take or give `ChangeBatch` where it took or gave `Batch<ChangeBatch>`.
+/// Makes `node` consume or emit `ChangeBatch` instead of `Batch<ChangeBatch>`.
 pub fn over_batches(node: &mut Node, sides: Sides) {
     node.factory = Arc::new(OverBatches { inner: node.factory.clone(), sides });
 }
@@ -87,7 +87,8 @@ impl NodeFactory for OverBatches {
     }
 }
 
-/// The node counts a batch as one record; this adds the other rows. Counters wrap, so an empty batch takes its one back.
+/// The node counts a batch as one record; this adds the other rows. Counters wrap, so an empty batch
+/// subtracts one.
 fn uncounted(batch: &ChangeBatch) -> usize {
     batch.len().wrapping_sub(1)
 }
@@ -112,7 +113,7 @@ impl Stage<ChangeBatch> for Wrap {
 }
 
 struct Unwrap {
-    /// Rows without timestamps get the one that a reader gave their batch.
+    /// Rows without timestamps get the one that the reader assigned to their batch.
     is_source: bool,
     next: Box<dyn Stage<ChangeBatch>>,
     metrics: Arc<OperatorMetrics>,

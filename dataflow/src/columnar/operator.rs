@@ -13,17 +13,19 @@ use crate::program::{Built, NodeFactory, NodeOutputs};
 use crate::stage::{Flow, StageBox};
 use crate::task::{OneInputTask, Task, typed_batch};
 
-/// An operator over [`ChangeBatch`]es. The contract is that of [`Operator`]; signals come combined over all inputs.
+/// An operator over [`ChangeBatch`]es, with the same contract as [`Operator`]. Signals are combined across
+/// all inputs.
 pub trait ColumnarOperator: 'static {
     /// Called once before anything else.
     fn open(&mut self, _ctx: &OperatorContext) -> Result<()> {
         Ok(())
     }
 
-    /// Processes a batch of an input. It is never empty.
+    /// Processes a non-empty batch from an input.
     fn process(&mut self, input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()>;
 
-    /// Emits what was held back over batches. Called before the task goes idle, before a snapshot, and before every other signal.
+    /// Emits output buffered across batches. Called before the task goes idle, before a snapshot, and before
+    /// every other signal.
     fn settle(&mut self, _out: &mut ColumnarOutput<'_>) -> Result<()> {
         Ok(())
     }
@@ -33,17 +35,17 @@ pub trait ColumnarOperator: 'static {
         Ok(())
     }
 
-    /// Snapshots its state, once per barrier.
+    /// Snapshots the operator's state, once per barrier.
     fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
         Ok(())
     }
 
-    /// Processes a signal and passes it on.
+    /// Processes a signal and forwards it.
     fn signal(&mut self, signal: Signal, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
         out.signal(signal)
     }
 
-    /// Does what is due at `now_ms`; `cx` wakes the task.
+    /// Runs the work due at `now_ms`; `cx` wakes the task.
     fn poll(&mut self, _now_ms: i64, _cx: &mut Context<'_>, _out: &mut ColumnarOutput<'_>) -> Result<Flow> {
         Ok(Flow::Done)
     }
@@ -58,13 +60,13 @@ pub trait ColumnarOperator: 'static {
         false
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// Where a [`ColumnarOperator`] puts its results.
+/// The output of a [`ColumnarOperator`].
 pub struct ColumnarOutput<'a>(&'a mut Collector<ChangeBatch>);
 
 impl ColumnarOutput<'_> {
@@ -73,12 +75,12 @@ impl ColumnarOutput<'_> {
         if batch.is_empty() { Ok(()) } else { self.0.push_batch(Batch::of(vec![batch])) }
     }
 
-    /// Passes a signal on.
+    /// Forwards a signal.
     pub fn signal(&mut self, signal: Signal) -> Result<Flow> {
         self.0.signal(signal)
     }
 
-    /// Whether there is backpressure: a long emission pauses here and answers [`Flow::Again`].
+    /// Whether there is backpressure: a long emission then pauses and returns [`Flow::Again`].
     pub fn is_congested(&self) -> bool {
         self.0.is_congested()
     }
@@ -150,7 +152,7 @@ impl<Op: ColumnarOperator> MultiInput for Columnar<Op> {
     }
 }
 
-/// Makes columnar operators with `make`; stands inside `node::over_batches`.
+/// Creates columnar operators with `make`; wrapped by `node::over_batches`.
 pub struct ColumnarFactory<F> {
     pub make: F,
     pub inputs: usize,

@@ -1,4 +1,4 @@
-//! An Arrow record batch, with Arrow IPC as its wire form.
+//! An Arrow record batch, with Arrow IPC as its wire format.
 
 use arrow_array::RecordBatch;
 use arrow_ipc::reader::StreamReader;
@@ -40,7 +40,7 @@ impl DataBatch for ColumnarBatch {
         ColumnarBatch { columns, timestamps }
     }
 
-    /// Version byte, timestamps in the row form, then an Arrow IPC stream of one batch.
+    /// Version byte, timestamps in the row format, then an Arrow IPC stream of one batch.
     fn encode(&self, bytes: &mut Vec<u8>) -> Result<()> {
         bytes.push(VERSION);
         let each = match &self.timestamps {

@@ -1,4 +1,4 @@
-//! Batches, their wire form and their keys. Whole jobs are in `connectors/kit/tests/changes.rs`.
+//! Batches, their wire format and their keys. Whole jobs are in `connectors/kit/tests/changes.rs`.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::key::stable_hash;
 
 type Row = (i64, Option<i32>, Option<String>);
 
-/// One column of each form; with `ipc` also two of types without one.
+/// One column per `Form`; with `ipc`, also two whose types fall back to IPC.
 fn batch(rows: &[Row], ipc: bool) -> ChangeBatch {
     let (wide, narrow) = (|| rows.iter().map(|row| row.0), || rows.iter().map(|row| row.1));
     let texts = || rows.iter().map(|row| row.2.as_deref());

@@ -1,7 +1,8 @@
-//! The wire form of a [`ChangeBatch`]; frozen, since unaligned checkpoints hold it.
+//! The wire format of a [`ChangeBatch`]; frozen, since unaligned checkpoints contain it.
 //!
-//! Version, number of rows, kinds, timestamps, number of columns. Each column has its [`Form`], its nulls, and its values in packed lanes
-//! (`codec::lanes`). A text that repeats is written once. Types without a form of their own are an Arrow IPC stream.
+//! Version, row count, kinds, timestamps, column count. Each column has its [`Form`], its nulls, and its
+//! values in packed lanes (`codec::lanes`). A repeated string is written once. Types without their own form
+//! fall back to an Arrow IPC stream.
 
 use std::sync::Arc;
 
@@ -27,13 +28,13 @@ use crate::codec::{corrupt, encode_value, take, take_value};
 const VERSION: u8 = 2;
 /// Structs that nest deeper are written as IPC.
 const DEPTH_MAX: usize = 16;
-/// Views that the encoder remembers, as a power of two.
+/// Log2 of the number of views that the encoder caches.
 const SEEN_BITS: u32 = 10;
 
 const KINDS: [RowKind; 4] = [RowKind::Insert, RowKind::UpdateBefore, RowKind::UpdateAfter, RowKind::Delete];
 const UNITS: [TimeUnit; 4] =
     [TimeUnit::Second, TimeUnit::Millisecond, TimeUnit::Microsecond, TimeUnit::Nanosecond];
-/// Written as their position; append only.
+/// Encoded by index; append only.
 static PLAIN: [DataType; 12] = [
     DataType::Int8,
     DataType::Int16,
@@ -155,7 +156,7 @@ impl DataBatch for ChangeBatch {
     }
 }
 
-/// As its wire form. This makes it a record, which sources read and sinks write.
+/// Serializes as the wire format, which makes the batch a record that sources can read and sinks can write.
 impl Serialize for ChangeBatch {
     fn serialize<S: ser::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut bytes = Vec::new();
@@ -229,7 +230,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Lengths and bytes of the distinct values, then which of them each row has. Repeats are found by their views, without comparing bytes.
+    /// Writes the lengths and bytes of the distinct values, then each row's index into them. Repeats are
+    /// detected by view, without comparing bytes.
     fn views(&mut self, column: &BinaryViewArray) -> Result<()> {
         let views = column.views();
         let mut seen = [u32::MAX; 1 << SEEN_BITS];
@@ -254,7 +256,7 @@ impl Writer<'_> {
     }
 }
 
-/// Without the texts and dictionary values that no row refers to: IPC would write all of them for every slice.
+/// Drops strings and dictionary values that no row references: IPC would write all of them for every slice.
 fn compacted(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     let column = match column.data_type() {
         DataType::Utf8View => return Ok(Arc::new(column.as_string_view().gc())),
