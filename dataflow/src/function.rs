@@ -1,4 +1,4 @@
-//! Carries the job's closures and function objects to where they run.
+//! Distributes the job's closures and function objects to its tasks.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
@@ -25,7 +25,7 @@ impl<F: Clone> Prototype<F> {
     }
 }
 
-/// Runs `f`, giving a panic's message instead of unwinding.
+/// Runs `f`, catching a panic and returning its message.
 pub fn catch_panic<R>(f: impl FnOnce() -> R) -> Result<R, String> {
     catch_unwind(AssertUnwindSafe(f)).map_err(|payload| panic_message(&*payload))
 }

@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 
 pub use flott_schema::stable_hash::stable_hash;
 
-/// What a key must be. Implemented for every type that fits; `key_by` also checks that the type encodes stably
-/// (no floats, no maps), because the key group of a key must be the same in every process.
+/// The bounds on key types, with a blanket implementation. `key_by` also checks that the type encodes stably
+/// (no floats, no maps), because a key must map to the same key group in every process.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be a key",
     note = "a key is a value that borrows nothing, with `Clone`, `Eq`, `Serialize` and `Deserialize`",
@@ -20,11 +20,11 @@ pub trait Key: Clone + Eq + Send + Serialize + DeserializeOwned + 'static {}
 #[diagnostic::do_not_recommend]
 impl<K: Clone + Eq + Send + Serialize + DeserializeOwned + 'static> Key for K {}
 
-/// Finds the key in a record, without copying it where the record holds it.
+/// Extracts a record's key, without a copy if the record contains it.
 pub trait KeySelector<T>: Clone + Send + 'static {
     /// The key.
     type Key: Key;
-    /// The key as found: owned, or borrowed from the record.
+    /// The extracted key: owned, or borrowed from the record.
     type Found<'a>: Borrow<Self::Key>
     where
         T: 'a;
@@ -36,7 +36,7 @@ pub trait KeySelector<T>: Clone + Send + 'static {
 /// A selector that computes the key.
 pub struct ByValue<F, K>(F, PhantomData<fn() -> K>);
 
-/// A selector that points at the key inside the record.
+/// A selector that borrows the key from the record.
 pub struct ByRef<F, K>(F, PhantomData<fn() -> K>);
 
 impl<F, K> ByValue<F, K> {
@@ -91,7 +91,7 @@ impl<T, K: Key, F: Fn(&T) -> &K + Clone + Send + 'static> KeySelector<T> for ByR
     }
 }
 
-/// The stable hashes of a batch's keys, into `hashes`.
+/// Writes the stable hashes of a batch's keys to `hashes`.
 pub fn hash_keys<T, S: KeySelector<T>>(selector: &S, records: &[T], hashes: &mut Vec<u64>) {
     hashes.clear();
     hashes.extend(records.iter().map(|record| stable_hash(selector.key(record).borrow())));

@@ -1,9 +1,9 @@
-//! The programming model, and nothing that runs it.
+//! The programming model, without the runtime.
 //!
-//! What lives here: batches, time, windows, keyed state, the traits of operators, sources and sinks, the built-in
-//! typed operators, and the DataStream builder that turns a program into a job graph plus the factories of its tasks.
-//! Who may call it: job authors (through the facade), connectors, the worker. What must never happen here: threads
-//! (but those that a sink's committer asks for), sockets, actors, knowledge of a worker or coordinator.
+//! What lives here: batches, time, windows, keyed state, the operator, source and sink traits, the built-in
+//! typed operators, and the DataStream builder that turns a program into a job graph plus task factories. Who
+//! may call it: job authors (through the facade), connectors, the worker. What must never happen here:
+//! threads (except those a sink's committer requests), sockets, actors, knowledge of a worker or coordinator.
 
 pub mod api;
 pub mod batch;

@@ -1,13 +1,13 @@
-//! Words to the people who run a job, from wherever in it something is noticed that they should know and that fails nothing.
+//! Non-fatal warnings from any part of a job to the people who run it.
 //!
-//! Who may call it: sources, sinks and the runtime, seldom; whoever shows a job listens. What must never happen here: a word about each
-//! record, a wait.
+//! Who may call it: sources, sinks and the runtime, rarely; code that displays a job listens. What must never
+//! happen here: per-record messages, blocking.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tracing::Level;
 
-/// Sentences that wait to be shown; more are in the log alone.
+/// Maximum number of queued notices; further ones are only logged.
 const WAITING_MAX: usize = 32;
 
 struct Notices {
@@ -18,12 +18,12 @@ struct Notices {
 static NOTICES: Mutex<Notices> = Mutex::new(Notices { listeners: 0, waiting: Vec::new() });
 
 fn notices() -> MutexGuard<'static, Notices> {
-    // The list is whole at every moment, also where a holder of the lock panicked.
+    // The list is always consistent, even if a lock holder panicked.
     NOTICES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Says a sentence, once: in the log, and in front of the people who watch the jobs of this process. Where there are neither, it goes to the
-/// standard error, which a worker keeps for its executors.
+/// Reports a notice once, to the log and to users watching this process's jobs. With neither a log nor a
+/// listener it goes to stderr, which a worker captures for its executors.
 pub fn say(sentence: &str) {
     let sentence = printable(sentence);
     tracing::warn!("{sentence}");
@@ -38,7 +38,7 @@ pub fn say(sentence: &str) {
     }
 }
 
-/// `text` without characters that a terminal obeys.
+/// `text` without terminal control characters.
 pub fn printable(text: &str) -> String {
     let mut printable = String::with_capacity(text.len());
     for c in text.chars() {
@@ -50,19 +50,19 @@ pub fn printable(text: &str) -> String {
     printable
 }
 
-/// Hears what is said, until it is dropped. Of several, one hears each sentence.
+/// Receives notices until dropped. Each notice goes to only one listener.
 #[must_use]
 pub struct Listener(());
 
 impl Listener {
-    /// Begins to listen.
+    /// Starts listening.
     #[allow(clippy::new_without_default)] // it is counted
     pub fn new() -> Self {
         notices().listeners += 1;
         Listener(())
     }
 
-    /// What was said since the last call.
+    /// The notices since the last call.
     pub fn take(&self) -> Vec<String> {
         std::mem::take(&mut notices().waiting)
     }

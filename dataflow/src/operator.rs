@@ -19,7 +19,7 @@ pub use runner::{MultiInput, MultiInputTask, OperatorStage};
 
 /// A typed operator that reads batches of `In` and emits `Out`.
 ///
-/// It lives on one thread; it never blocks. The rules of [`Stage`] hold for `signal` and `poll`.
+/// It runs on one thread and never blocks. The rules of [`Stage`] apply to `signal` and `poll`.
 pub trait Operator {
     /// Records read.
     type In: 'static;
@@ -34,28 +34,28 @@ pub trait Operator {
     /// Processes a batch.
     fn process(&mut self, batch: Batch<Self::In>, out: &mut Collector<Self::Out>) -> Result<()>;
 
-    /// Processes a signal and passes it on with `out.signal(signal)` when its own work for it is done.
+    /// Handles a signal and, once done, forwards it with `out.signal(signal)`.
     fn signal(&mut self, signal: Signal, out: &mut Collector<Self::Out>) -> Result<Flow> {
         out.signal(signal)
     }
 
-    /// Emits what is held back and is not part of its state. Called once a barrier, before `snapshot`.
+    /// Emits buffered output that is not part of the state. Called once per barrier, before `snapshot`.
     fn before_snapshot(&mut self, _out: &mut Collector<Self::Out>) -> Result<()> {
         Ok(())
     }
 
-    /// Hands in its state, to the `state` of the context it was opened with: lists, and the frozen parts of all tables. Called once a barrier,
-    /// before `signal` passes it on, behind everything that came before it.
+    /// Writes its lists and the frozen parts of all tables to the `state` of the context it was opened with.
+    /// Called once per barrier, after all earlier input and before `signal` forwards the barrier.
     fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
         Ok(())
     }
 
-    /// The task is about to go idle: emit what is held back.
+    /// Emits buffered output before the task goes idle.
     fn flush(&mut self, _out: &mut Collector<Self::Out>) -> Result<()> {
         Ok(())
     }
 
-    /// Does what has become due at `now_ms`; `cx` wakes the task.
+    /// Runs the work due at `now_ms`; `cx` wakes the task.
     fn poll(&mut self, _now_ms: i64, _cx: &mut Context<'_>, _out: &mut Collector<Self::Out>) -> Result<Flow> {
         Ok(Flow::Done)
     }
@@ -65,12 +65,13 @@ pub trait Operator {
         i64::MAX
     }
 
-    /// Whether the operator takes no more for now; see [`Stage::is_blocked`]. It has blocked the task's input as well.
+    /// Whether the operator currently accepts no input; see [`Stage::is_blocked`]. If so, it has also blocked
+    /// the task's input.
     fn is_blocked(&self) -> bool {
         false
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
@@ -106,9 +107,11 @@ impl<T> fmt::Debug for OutputTag<T> {
     }
 }
 
-/// Where a function or an operator puts its results: `out.collect(record)`. Records are gathered in batches before they go on.
+/// Receives the output of a function or operator: `out.collect(record)`. Records are batched before they go
+/// downstream.
 ///
-/// What an operator has to do beside that ([`Operator::signal`]) and what the runtime does with what lies behind it is left out here.
+/// Methods that only operators need ([`Operator::signal`]) or that the runtime uses to drive downstream
+/// stages are not shown here.
 pub struct Collector<T> {
     buffer: Batch<T>,
     /// Timestamp of the records collected next.
@@ -120,14 +123,14 @@ pub struct Collector<T> {
     /// A failure downstream that `collect` could not return.
     failure: Option<Error>,
     main_signalled: bool,
-    /// Whether something behind took no more after the last batch.
+    /// Whether a downstream stage was blocked after the last batch.
     blocked: bool,
-    /// Whether something behind is not done with the signal that was passed on last.
+    /// Whether the last forwarded signal is still pending downstream.
     signal_waits: bool,
 }
 
 impl<T: 'static> Collector<T> {
-    /// A collector in front of `next`.
+    /// A collector that feeds `next`.
     #[doc(hidden)]
     pub fn new(ctx: OperatorContext, next: Box<dyn Stage<Batch<T>>>, sides: SideOutputs) -> Self {
         Collector {
@@ -159,19 +162,19 @@ impl<T: 'static> Collector<T> {
         }
     }
 
-    /// The timestamp that `collect` gives.
+    /// Sets the timestamp that `collect` assigns.
     #[inline]
     pub fn set_timestamp(&mut self, timestamp: i64) {
         self.timestamp = timestamp;
     }
 
-    /// The timestamp that `collect` gives.
+    /// The timestamp that `collect` assigns.
     #[inline]
     pub fn timestamp(&self) -> i64 {
         self.timestamp
     }
 
-    /// Emits a record to a side output; dropped if nobody reads that output.
+    /// Emits a record to a side output; dropped if that output has no consumer.
     pub fn side<S: 'static>(&mut self, tag: &OutputTag<S>, record: S) {
         self.side_at(tag, record, self.timestamp);
     }
@@ -185,7 +188,7 @@ impl<T: 'static> Collector<T> {
         }
     }
 
-    /// Emits a whole batch, behind what was collected before.
+    /// Emits a whole batch after the records already collected.
     #[doc(hidden)]
     pub fn push_batch(&mut self, batch: Batch<T>) -> Result<()> {
         if !self.buffer.is_empty() {
@@ -198,7 +201,7 @@ impl<T: 'static> Collector<T> {
         Ok(())
     }
 
-    /// Hands on what was collected; called after each batch, signal and timer.
+    /// Pushes buffered records downstream; called after each batch, signal and timer.
     #[doc(hidden)]
     pub fn hand_on_buffer(&mut self) -> Result<()> {
         if !self.buffer.is_empty() {
@@ -208,7 +211,7 @@ impl<T: 'static> Collector<T> {
         self.check()
     }
 
-    /// Passes a signal on, behind what was collected before.
+    /// Forwards a signal after the records already collected.
     #[doc(hidden)]
     pub fn signal(&mut self, signal: Signal) -> Result<Flow> {
         self.hand_on_buffer()?;
@@ -226,20 +229,20 @@ impl<T: 'static> Collector<T> {
         Ok(flow)
     }
 
-    /// Whether something behind is not done with the signal that was passed on last.
+    /// Whether the last forwarded signal is still pending downstream.
     #[doc(hidden)]
     pub fn signal_waits(&self) -> bool {
         self.signal_waits
     }
 
-    /// Whether the task's outputs are out of credit or an operator behind this one takes no more: a long emission
-    /// pauses here and answers [`Flow::Again`].
+    /// Whether the task's outputs are out of credit or a downstream operator is blocked. A long emission then
+    /// pauses and returns [`Flow::Again`].
     #[inline]
     pub fn is_congested(&self) -> bool {
         self.ctx.task.congestion.is_congested() || self.is_blocked_behind()
     }
 
-    /// Asked for once a batch; only while the answer was yes, every time.
+    /// Downstream is checked once per batch, and on every call only while blocked.
     #[inline]
     fn is_blocked_behind(&self) -> bool {
         self.blocked && self.next.is_blocked()
@@ -259,7 +262,7 @@ impl<T: 'static> Collector<T> {
     }
 }
 
-/// The side outputs of an operator that somebody reads.
+/// An operator's side outputs that have a consumer.
 #[derive(Default)]
 pub struct SideOutputs {
     outputs: Vec<(Arc<str>, Box<dyn SideStage>)>,
@@ -267,7 +270,7 @@ pub struct SideOutputs {
 }
 
 impl SideOutputs {
-    /// Adds a reader of the side output `tag`.
+    /// Adds a consumer of the side output `tag`.
     pub fn add<S: 'static>(&mut self, ctx: &OperatorContext, tag: Arc<str>, next: Box<dyn Stage<Batch<S>>>) {
         // Side outputs do not count as records out: they get counters of their own that nobody reads.
         let ctx = OperatorContext { metrics: Arc::default(), ..ctx.clone() };
@@ -306,7 +309,7 @@ impl SideOutputs {
     }
 }
 
-/// A side output's collector without its type.
+/// A side output's type-erased collector.
 trait SideStage {
     fn as_any(&mut self) -> &mut dyn Any;
     fn stage_hand_on(&mut self) -> Result<()>;
@@ -355,16 +358,16 @@ impl<S: 'static> SideStage for Collector<S> {
     }
 }
 
-/// What lies behind an operator: its collector, driven through the calls that pass the whole chain.
+/// Calls that traverse the whole chain reach an operator's downstream stages through its collector.
 impl<T: 'static> Collector<T> {
-    /// Opens what lies behind.
+    /// Opens the downstream stages.
     #[doc(hidden)]
     pub fn open_next(&mut self) -> Result<()> {
         self.next.open()?;
         self.sides.stages().try_for_each(|side| side.lifecycle(Lifecycle::Open).map(drop))
     }
 
-    /// Flushes what lies behind.
+    /// Flushes the downstream stages.
     #[doc(hidden)]
     pub fn flush_next(&mut self) -> Result<()> {
         self.hand_on_buffer()?;
@@ -372,7 +375,8 @@ impl<T: 'static> Collector<T> {
         self.sides.stages().try_for_each(|side| side.lifecycle(Lifecycle::Flush).map(drop))
     }
 
-    /// Polls what lies behind. A stage that answered `Done` may be polled again before one that answered `Again`.
+    /// Polls the downstream stages. A stage that returned `Done` may be polled again before one that returned
+    /// `Again`.
     #[doc(hidden)]
     pub fn poll_next(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow> {
         self.hand_on_buffer()?;
@@ -385,8 +389,8 @@ impl<T: 'static> Collector<T> {
         Ok(flow)
     }
 
-    /// Polls what lies behind an operator whose own poll gave `flow`: in any case, since it may be what the operator
-    /// waits for. If so, the task is woken when the wait is over.
+    /// Polls downstream of an operator whose own poll returned `flow`. Always polls, since the operator may
+    /// be waiting for a downstream stage; if so, the task is woken when the wait ends.
     #[doc(hidden)]
     pub fn poll_behind(&mut self, flow: Flow, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow> {
         self.hand_on_buffer()?;
@@ -398,20 +402,20 @@ impl<T: 'static> Collector<T> {
         Ok(behind)
     }
 
-    /// The next deadline of what lies behind.
+    /// The earliest deadline of the downstream stages.
     #[doc(hidden)]
     pub fn next_deadline_ms(&self) -> i64 {
         let sides = self.sides.outputs.iter().map(|(_, side)| side.deadline_ms()).min().unwrap_or(i64::MAX);
         self.next.next_deadline_ms().min(sides)
     }
 
-    /// Whether what lies behind takes no more for now.
+    /// Whether a downstream stage is blocked.
     #[doc(hidden)]
     pub fn is_blocked_next(&self) -> bool {
         self.next.is_blocked() || self.sides.outputs.iter().any(|(_, side)| side.is_blocked())
     }
 
-    /// Closes what lies behind, all of it even if one fails.
+    /// Closes all downstream stages, even if one fails.
     #[doc(hidden)]
     pub fn close_next(&mut self) -> Result<()> {
         let mut result = self.next.close();

@@ -1,4 +1,4 @@
-//! A barrier that something in a chain keeps waiting.
+//! Tests of a barrier that is held up inside a chain.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -8,7 +8,7 @@ use super::*;
 use crate::context::{Settings, TaskContext};
 use crate::snapshot::AfterBarrier;
 
-/// Emits a record whenever it is polled, and notes snapshots.
+/// Emits a record on every poll, and counts snapshots.
 struct Ticking(Rc<Cell<u32>>);
 
 impl Operator for Ticking {
@@ -39,7 +39,7 @@ impl Operator for Ticking {
     }
 }
 
-/// Lets barriers wait as long as it is told to.
+/// Holds up barriers while `waits` is set.
 #[derive(Default)]
 struct Waiting {
     waits: bool,

@@ -1,4 +1,4 @@
-//! From the operators that a program named to a job graph and the factories of its tasks.
+//! Compiles a program's operators into a job graph and task factories.
 //!
 //! [`GraphBuilder`] gathers nodes, [`Program::compile`] chains them into vertices. The coordinator gets the graph
 //! (data), the worker keeps the program (code) and builds tasks from it.
@@ -29,11 +29,11 @@ use crate::task::Task;
 
 /// Builds one operator inside each task of its vertex.
 pub trait NodeFactory: Send + Sync {
-    /// The operator with its consumers behind it.
+    /// Builds the operator, connected to its consumers.
     fn build(&self, ctx: &OperatorContext, outputs: NodeOutputs) -> Result<Built>;
     /// Makes a stage of this operator the head of a task.
     fn head(&self, stage: StageBox) -> Result<Box<dyn Task>>;
-    /// Reads the wire form of what arrives at a logical input.
+    /// The batch decoder for a logical input.
     fn decoder(&self, input: u16) -> BatchDecoder;
     /// For sources: whether they end.
     fn boundedness(&self) -> Option<Boundedness> {
@@ -43,7 +43,7 @@ pub trait NodeFactory: Send + Sync {
     fn enumerator(&self, _parallelism: u32) -> Result<Box<dyn ErasedEnumerator>> {
         Err(Error::internal("an operator that is no source has no split enumerator"))
     }
-    /// Refuses what cannot work, before the job runs.
+    /// Validates the operator before the job runs.
     fn check(&self) -> Result<()> {
         Ok(())
     }
@@ -51,8 +51,8 @@ pub trait NodeFactory: Send + Sync {
     fn is_in_memory(&self) -> bool {
         false
     }
-    /// Registers the states of the operator with `ctx`, as when it is opened; nothing else comes of it. Sources and sinks, which reach outside when
-    /// they are opened, only name theirs.
+    /// Registers the operator's states with `ctx` as opening it would, with no other effect. Sources and
+    /// sinks, which contact external systems when opened, only declare theirs.
     fn declare(&self, ctx: &OperatorContext) -> Result<()> {
         let mut task = match self.build(ctx, NodeOutputs::default())? {
             Built::Stage(stage) => self.head(stage)?,
@@ -63,9 +63,9 @@ pub trait NodeFactory: Send + Sync {
     }
 }
 
-/// What a factory built.
+/// The output of a factory.
 pub enum Built {
-    /// A stage that can stand behind another operator or head a task.
+    /// A stage that can follow another operator or head a task.
     Stage(StageBox),
     /// A task that must head a chain: a source, or an operator with two inputs.
     Task(Box<dyn Task>),
@@ -85,7 +85,7 @@ impl NodeOutputs {
         NodeOutputs { main: vec![main], sides: Vec::new() }
     }
 
-    /// What lies behind the main output.
+    /// The stage that consumes the main output.
     pub fn next<B: DataBatch>(self) -> Result<Box<dyn Stage<B>>> {
         join_stages(self.main)
     }
@@ -126,11 +126,11 @@ pub struct Upstream {
     pub node: usize,
     /// Its output.
     pub port: Port,
-    /// How records are spread; `None` means forward where parallelisms agree, else rebalance.
+    /// How records are distributed; `None` means forward if parallelisms match, else rebalance.
     pub partitioning: Option<Partitioning>,
     /// The typed side of the partitioning.
     pub output: Arc<dyn OutputFactory>,
-    /// For the plain forward or rebalance of an upstream without partitioning.
+    /// The index of the consuming operator's input that this upstream feeds.
     pub logical_input: u16,
 }
 
@@ -140,25 +140,25 @@ pub enum Chaining {
     /// With both.
     #[default]
     Always,
-    /// With what follows only.
+    /// With its successors only.
     Head,
     /// With none.
     Never,
 }
 
-/// One operator as the program named it.
+/// One operator as the program declared it.
 pub struct Node {
-    /// Shown to people.
+    /// Display name.
     pub name: String,
-    /// Given by the author.
+    /// Set by the job author.
     pub uid: Option<String>,
-    /// Given by the author, else the job's.
+    /// Set by the job author, else the job's.
     pub parallelism: Option<u32>,
-    /// Given by the author, else derived.
+    /// Set by the job author, else derived.
     pub max_parallelism: Option<u32>,
     /// Whether it can run in one task only.
     pub force_single: bool,
-    /// Whether it was made together with the source that it reads, and is a part of it to the author.
+    /// Whether it was created with the source it reads, and appears to the author as part of that source.
     pub of_source: bool,
     /// Slot-sharing group; `None` inherits from the inputs.
     pub slot_sharing_group: Option<String>,
@@ -168,25 +168,25 @@ pub struct Node {
     pub buffer_timeout_ms: Option<i64>,
     /// Inputs.
     pub inputs: Vec<Upstream>,
-    /// Builds it.
+    /// Builds the operator.
     pub factory: Arc<dyn NodeFactory>,
 }
 
 /// Gathers the nodes of a program.
 #[derive(Default)]
 pub struct GraphBuilder {
-    /// In the order they were named, so inputs come first.
+    /// In declaration order, so inputs come first.
     pub nodes: Vec<Node>,
-    /// What was found wrong while building; reported when the job is executed.
+    /// Errors found while building; reported when the job is executed.
     pub errors: Vec<Error>,
 }
 
-/// Job-wide choices.
+/// Job-wide options.
 #[derive(Clone, Debug)]
 pub struct JobOptions {
-    /// Parallelism of operators that do not say.
+    /// Default parallelism of operators.
     pub parallelism: u32,
-    /// Max parallelism of operators that do not say; `None` derives it from the parallelism.
+    /// Default max parallelism of operators; `None` derives it from the parallelism.
     pub max_parallelism: Option<u32>,
     /// Streaming, batch or automatic.
     pub mode: RuntimeMode,
@@ -194,7 +194,8 @@ pub struct JobOptions {
     pub chaining: bool,
     /// Settings the tasks read.
     pub settings: Settings,
-    /// What the program itself has set of how the job runs: restarts, checkpoints, state. It goes over all other configuration.
+    /// Options set by the program itself: restarts, checkpoints, state. They override all other
+    /// configuration.
     pub configuration: Configuration,
 }
 
@@ -220,7 +221,7 @@ pub struct Program {
     nodes: Vec<Node>,
     /// Head node of each vertex.
     heads: HashMap<VertexId, usize>,
-    /// Per node: what reads it, in order of naming.
+    /// Each node's consumers, in declaration order.
     consumers: Vec<Vec<Consumer>>,
     /// Operator of each node.
     operators: Vec<OperatorSpec>,
@@ -282,18 +283,18 @@ impl Program {
         self.nodes.iter().find(|node| node.factory.is_in_memory()).map(|node| node.name.as_str())
     }
 
-    /// Has its sinks commit as `commits` says, and not as the program's own options do.
+    /// Overrides the program's own commit settings with `commits`.
     #[must_use]
     pub fn with_commits(self, commits: CommitSettings) -> Self {
         Program { commits, ..self }
     }
 
-    /// How patiently its sinks commit.
+    /// The commit settings of its sinks.
     pub fn commits(&self) -> CommitSettings {
         self.commits
     }
 
-    /// The operators, in the order in which the program names them.
+    /// The operators, in declaration order.
     pub fn operators(&self) -> &[OperatorSpec] {
         &self.operators
     }
@@ -316,12 +317,13 @@ impl Program {
         self.nodes[node].factory.declare(ctx)
     }
 
-    /// Reads the wire form of what arrives at a vertex.
+    /// The batch decoder for an input of a vertex.
     pub fn decoder(&self, vertex: VertexId, input: u16) -> Result<BatchDecoder> {
         Ok(self.nodes[self.head(vertex)?].factory.decoder(input))
     }
 
-    /// Builds the task of `vertex` in `task`. `writers` gives the channels of an edge, by its index in the graph.
+    /// Builds the task of `vertex` in `task`. `writers` returns the channels of an edge, by its index in the
+    /// graph.
     pub fn build_task(
         &self,
         vertex: VertexId,
@@ -390,7 +392,7 @@ fn resolve_mode(nodes: &[Node], mode: RuntimeMode) -> Result<ExecutionMode> {
     }
 }
 
-/// Per node, what was left open by the author and is now decided.
+/// Each node's settings, with defaults resolved.
 struct NodePlan {
     parallelism: Vec<u32>,
     max_parallelism: Vec<u32>,
@@ -407,7 +409,7 @@ impl NodePlan {
             let parallelism =
                 if node.force_single { 1 } else { node.parallelism.unwrap_or(options.parallelism) };
             let max = node.max_parallelism.or(options.max_parallelism);
-            // What runs in one task never gets another, by a rescale either.
+            // A single-task operator stays single, even on rescale.
             let max = if node.force_single { Some(1) } else { max };
             let max = max.unwrap_or_else(|| default_max_parallelism(parallelism));
             check_parallelism(&node.name, parallelism, max)?;
@@ -444,7 +446,7 @@ impl NodePlan {
         Ok(plan)
     }
 
-    /// Given, or that of the inputs if they agree, as in Flink.
+    /// The node's own slot-sharing group, or that of its inputs if they agree, as in Flink.
     fn group_of(&self, node: &Node) -> String {
         if let Some(group) = &node.slot_sharing_group {
             return group.clone();
@@ -473,7 +475,7 @@ impl NodePlan {
             && upstream.logical_input == 0
             && self.parallelism[upstream.node] == self.parallelism[node]
             && self.group[upstream.node] == self.group[node]
-            // A chain has one parallelism: what must stay single is not put behind what need not.
+            // A chain has one parallelism, so a single-task operator is not chained after a scalable one.
             && (nodes[upstream.node].force_single || !nodes[node].force_single)
             && (nodes[node].of_source
                 || nodes[node].chaining == Chaining::Always

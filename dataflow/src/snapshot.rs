@@ -1,12 +1,14 @@
-//! What operators hand in at a barrier, and where they get it back when they start again.
+//! How operators snapshot their state at a barrier and restore it on restart.
 //!
-//! What lives here: the traits between the state of operators, which is typed and in memory, and a state backend, which keeps rows of
-//! bytes in files. Who may call it: operators, through their context; backends implement it. What must never happen here: knowledge of
-//! files, or work on a record's way that could wait for a barrier.
+//! What lives here: the traits between operator state, which is typed and in memory, and a state backend,
+//! which keeps rows of bytes in files. Who may call it: operators, through their context; backends implement
+//! it. What must never happen here: knowledge of files, or per-record work that could be deferred to a
+//! barrier.
 //!
-//! An operator has **list states** (small; given whole at each barrier) and **tables** of keyed state. A table is frozen at a barrier: what
-//! must be written is moved out of it as typed rows, at once or piece by piece behind the barrier, and encoded on another thread. A row is
-//! (key group, table, key, value); a key's bytes are a prefix that the table chooses (say, a window) and the key in its wire form.
+//! An operator has **list states** (small; written in full at each barrier) and **tables** of keyed state. A
+//! barrier freezes a table: the rows to write are moved out as typed rows, at once or incrementally after the
+//! barrier, and encoded on another thread. A row is (key group, table, key, value); a key's bytes are a
+//! prefix that the table chooses (say, a window) followed by the encoded key.
 
 use std::cell::{Cell, RefCell};
 use std::ops::ControlFlow;
@@ -24,11 +26,11 @@ pub use flott_schema::snapshot::{AfterBarrier, Alignment, Barrier, ListMode, Sna
 pub struct TableSpec {
     /// Unique in the operator.
     pub name: String,
-    /// For people: `value`, `list`, `map`, `timers`, `window`.
+    /// The kind of state, for display: `value`, `list`, `map`, `timers`, `window`.
     pub holds: &'static str,
-    /// Text of the type of its keys, see [`crate::types`]; empty if not known.
+    /// The key type as text, see [`crate::types`]; empty if unknown.
     pub key_type: String,
-    /// Text of the type of its values.
+    /// The value type, as text.
     pub value_type: String,
 }
 
@@ -39,9 +41,9 @@ pub struct TableId(pub u16);
 /// Work for another thread.
 pub type Background = Box<dyn FnOnce() -> Result<()> + Send>;
 
-/// Takes rows in their stored form.
+/// Receives encoded rows.
 pub trait RowSink {
-    /// A row of the table at hand; without a value: there is none any more. The last of several rows of one key counts.
+    /// Adds a row to the current table; no value means a deletion. The last row of a key wins.
     fn row(&mut self, key_group: u16, key: &[u8], value: Option<&[u8]>) -> Result<()>;
 }
 
@@ -53,33 +55,33 @@ pub trait FrozenRows: Send {
     fn is_empty(&self) -> bool {
         self.len() == 0
     }
-    /// Memory that they take until they are encoded, bytes, about; 0 where nobody has counted it.
+    /// Approximate bytes held until the rows are encoded; 0 if not measured.
     fn memory_bytes(&self) -> usize {
         0
     }
-    /// Gives every row in its stored form, in any order.
+    /// Encodes every row into `rows`, in any order.
     fn encode(self: Box<Self>, rows: &mut dyn RowSink) -> Result<()>;
 }
 
-/// Takes the rows of one table for one snapshot; dropped before it is done, it makes the snapshot fail.
+/// Receives one table's rows for one snapshot. Dropping it before `done` fails the snapshot.
 pub trait FrozenSink {
-    /// Some of the rows.
+    /// Adds a chunk of rows.
     fn rows(&mut self, rows: Box<dyn FrozenRows>);
-    /// Those were all.
+    /// Marks the table as complete.
     fn done(self: Box<Self>);
 }
 
-/// A key whose row is wanted.
+/// A key to fetch.
 pub type WantedKey<'a> = (u16, &'a [u8]);
 
-/// Which rows of a table a scan gives: of each of these key groups, those whose keys lie in a range of bytes.
+/// The rows that a scan returns: those within a byte range of keys, in each of these key groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScanRange {
     /// Key groups of the task.
     pub key_groups: KeyGroupRange,
-    /// The first key.
+    /// The inclusive lower bound.
     pub from: Vec<u8>,
-    /// The key that all stay below, if there is one.
+    /// The exclusive upper bound, if any.
     pub below: Option<Vec<u8>>,
 }
 
@@ -100,13 +102,13 @@ impl ScanRange {
         ScanRange { key_groups, from: prefix, below }
     }
 
-    /// Whether a key is not behind the range.
+    /// Whether `key` is below the upper bound.
     pub fn is_below(&self, key: &[u8]) -> bool {
         self.below.as_ref().is_none_or(|below| key < &below[..])
     }
 }
 
-/// The row that a scan stopped behind.
+/// The last row that a scan returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScanPlace {
     /// Its key group.
@@ -115,7 +117,7 @@ pub struct ScanPlace {
     pub key: Vec<u8>,
 }
 
-/// Takes a row (key group, key, value), and says whether the scan goes on.
+/// Receives a row (key group, key, value) and returns whether the scan continues.
 pub type ScannedRow<'a> = &'a mut dyn FnMut(u16, &[u8], &[u8]) -> Result<ControlFlow<()>>;
 
 /// State of one operator in one task. Calls come from the task's thread.
@@ -123,35 +125,38 @@ pub trait StateBackend {
     /// Registers a table in `open`. An error says why the restored table of that name cannot be read as this one.
     fn table(&self, spec: TableSpec) -> Result<TableId>;
 
-    /// Gives every restored row (key, value) of a table: for tables that hold all of their rows in memory. Called once, after `table`.
+    /// Passes every restored row (key, value) to `row`, for tables held entirely in memory. Called once,
+    /// after `table`.
     fn load(&self, table: TableId, row: &mut dyn FnMut(&[u8], &[u8]) -> Result<()>) -> Result<()>;
 
-    /// Whether a snapshot wants the rows changed since the last one, rows that are gone among them, and not all rows. Tables then keep track of
-    /// what changes.
+    /// Whether snapshots take only the rows changed or deleted since the last one. If so, tables track their
+    /// changes.
     fn wants_changes(&self) -> bool;
 
-    /// Begins the part of a table in the snapshot at hand. To be called for every registered table, within `snapshot`.
+    /// Begins a table's part of the current snapshot. Must be called for every registered table, within
+    /// `snapshot`.
     fn freeze(&self, table: TableId) -> Box<dyn FrozenSink>;
 
-    /// Whether rows that were written can be had again one by one, so that a table may forget them.
+    /// Whether written rows can be fetched individually, so that a table may evict them.
     fn can_fetch(&self) -> bool {
         false
     }
 
-    /// Says in `open`, behind [`StateBackend::table`], that each value of a table ends with the time at which it was last renewed (epoch
-    /// milliseconds, an `i64` in postcard's format; 0: it has none), and may be dropped when that is `life_ms` ago or longer, by the time
-    /// that [`StateBackend::set_time`] has told.
+    /// Declares a table's TTL, in `open` after [`StateBackend::table`]. Each value ends with the time it was
+    /// last renewed (epoch milliseconds, a postcard `i64`; 0 for none), and may be dropped once that is at
+    /// least `life_ms` before the time given to [`StateBackend::set_time`].
     fn rows_expire(&self, _table: TableId, _life_ms: i64) {}
 
-    /// Says which processing time (epoch milliseconds) the operator goes by from now on, where rows expire. Before the first call none do.
+    /// Sets the operator's processing time (epoch milliseconds) for row expiry. No rows expire before the
+    /// first call.
     fn set_time(&self, _now_ms: i64) {}
 
-    /// Bytes that the tables of this operator may keep in memory, where rows can be fetched.
+    /// The memory budget of this operator's tables in bytes, if rows can be fetched.
     fn budget_bytes(&self) -> usize {
         usize::MAX
     }
 
-    /// Looks up rows; `found` gets the position of each key that has one, and its value. Keys come sorted or not.
+    /// Looks up rows; `found` gets the index and value of each key that has one. Keys need not be sorted.
     fn fetch(
         &self,
         _table: TableId,
@@ -161,8 +166,9 @@ pub trait StateBackend {
         Ok(())
     }
 
-    /// Gives the rows of a table in the order of key group and key, those that were handed in or written a moment ago among them, until all were
-    /// given or `row` has the scan stop. Gives the place behind which it goes on in another call, where it finds what was written meanwhile.
+    /// Scans a table in order of key group and key, including rows just snapshotted or written, to the end or
+    /// until `row` stops it. Returns the position after which another call resumes; that call sees writes
+    /// made in between.
     fn scan(
         &self,
         _table: TableId,
@@ -173,17 +179,18 @@ pub trait StateBackend {
         Ok(None)
     }
 
-    /// Writes rows outside of a snapshot, so that the table may forget them. They can be fetched when this returns, and are newer than any
-    /// handed in before, also than those frozen ones that are still on their way; they do not belong to a snapshot whose barrier has come.
+    /// Writes rows outside a snapshot, so that the table may evict them. They can be fetched when this
+    /// returns, and supersede all earlier rows, including frozen ones still in flight. They are not part of
+    /// any snapshot whose barrier has already arrived.
     fn write(&self, _table: TableId, _rows: Box<dyn FrozenRows>) -> Result<()> {
         Ok(())
     }
 
-    /// Sets the items of a list state for the snapshot at hand, within `snapshot`.
+    /// Sets the items of a list state for the current snapshot, within `snapshot`.
     fn set_list(&self, name: &str, mode: ListMode, item_type: &str, items: Vec<Vec<u8>>) -> Result<()>;
 
-    /// Has work done that the snapshot at hand waits for, within `snapshot`: on another thread, if there is one for it. An error of the work
-    /// makes the snapshot fail.
+    /// Runs work that the current snapshot waits for, on another thread if available. Call within `snapshot`.
+    /// If the work fails, so does the snapshot.
     fn complete_later(&self, work: Background) -> Result<()> {
         work()
     }
@@ -191,49 +198,50 @@ pub trait StateBackend {
     /// The restored items of a list state, in `open`; none if there was no such state.
     fn list(&self, name: &str) -> Result<Vec<Vec<u8>>>;
 
-    /// The same as items of the type with this text: those of another type become such, or the error says why they cannot.
+    /// Like `list`, but migrates the items to the given type, or returns an error that says why it cannot.
     fn list_as(&self, name: &str, _item_type: &str) -> Result<Vec<Vec<u8>>> {
         self.list(name)
     }
 
-    /// Whether the operator starts from a snapshot in which it had state, or from which it is new.
+    /// Whether the operator starts from a snapshot, even one in which it had no state.
     fn is_restored(&self) -> bool;
 }
 
 /// State of the operators of one task.
 pub trait TaskState {
-    /// That of one operator; every call with one operator gives the same.
+    /// One operator's backend; the same instance on every call.
     fn operator(&self, operator: OperatorId, uid: &str) -> Rc<dyn StateBackend>;
 }
 
-/// Something in a task that acts when a snapshot is complete: a sink that commits.
+/// Notified in a task when a snapshot completes, such as a sink that commits.
 pub trait CheckpointListener {
-    /// The snapshot is complete and will be what the job starts from after a failure. Called in order; some may be left out: what belongs to
-    /// earlier ones is due as well.
+    /// Called when a snapshot has completed and become the job's recovery point. Calls are in order, but some
+    /// may be skipped, so each also covers earlier checkpoints.
     fn completed(&mut self, checkpoint: u64) -> Result<()>;
-    /// The task has ended, and this is its last snapshot: hands in what is still to be committed.
+    /// Writes the pending commits to the last snapshot of a finished task.
     fn last_snapshot(&mut self, barrier: &Barrier) -> Result<()>;
     /// Whether anything waits to be committed.
     fn has_uncommitted(&self) -> bool;
-    /// Whether some of it waits for a snapshot.
+    /// Whether any pending commit waits for a snapshot.
     fn awaits_snapshot(&self) -> bool {
         self.has_uncommitted()
     }
-    /// Whether some of it is due: its commit is under way, or will be repeated.
+    /// Whether any commit is due: in flight or awaiting a retry.
     fn is_committing(&self) -> bool {
         false
     }
-    /// Goes on with commits that are due. Called whenever the task is woken, and at the deadline below.
+    /// Drives the due commits. Called whenever the task is woken, and at `next_deadline_ms`.
     fn poll_commits(&mut self, _now_ms: i64, _cx: &mut Context<'_>) -> Result<()> {
         Ok(())
     }
-    /// When `poll_commits` next has something to do that wakes nobody, epoch milliseconds; `i64::MAX` for never.
+    /// When `poll_commits` next has work that no waker will signal, in epoch milliseconds; `i64::MAX` for
+    /// never.
     fn next_deadline_ms(&self) -> i64 {
         i64::MAX
     }
 }
 
-/// What a task shares with its operators for snapshots; in [`crate::context::TaskContext`].
+/// The snapshot context that a task shares with its operators, in [`crate::context::TaskContext`].
 #[derive(Default)]
 pub struct Snapshots {
     state: Option<Rc<dyn TaskState>>,
@@ -243,18 +251,18 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
-    /// For a task with this state, which may have finished before the snapshot that it starts from: then signals pass its operators by, and
-    /// only its sinks do what is left to do.
+    /// For a task with this state. If the task had `finished` before the restored snapshot, signals bypass
+    /// its operators and only its sinks complete their remaining work.
     pub fn new(state: Rc<dyn TaskState>, finished: bool) -> Self {
         Snapshots { state: Some(state), finished: Cell::new(finished), ..Snapshots::default() }
     }
 
-    /// The job takes no checkpoints by itself, so that at the end nothing waits for one.
+    /// Marks the job as taking no periodic checkpoints, so that nothing waits for one at the end.
     pub fn on_demand(self) -> Self {
         Snapshots { on_demand: true, ..self }
     }
 
-    /// Whether what a task has to commit at its end waits for a snapshot.
+    /// Whether a task's final commit waits for a snapshot.
     pub fn last_commit_waits(&self) -> bool {
         self.are_taken() && !self.on_demand
     }
@@ -264,7 +272,7 @@ impl Snapshots {
         self.state.as_ref()
     }
 
-    /// Whether snapshots may be taken: what must not be visible before one is complete has to wait for it.
+    /// Whether snapshots may be taken. If so, transactional output must wait for one to complete.
     pub fn are_taken(&self) -> bool {
         self.state.is_some()
     }
@@ -279,12 +287,13 @@ impl Snapshots {
         self.listeners.borrow_mut().push(listener);
     }
 
-    /// A snapshot is complete.
+    /// Notifies the listeners of a completed snapshot.
     pub fn completed(&self, checkpoint: u64) -> Result<()> {
         self.listeners.borrow().iter().try_for_each(|listener| listener.borrow_mut().completed(checkpoint))
     }
 
-    /// The task has ended: its listeners hand in what is left, for `barrier` or for none yet.
+    /// Snapshots the listeners' pending commits after the task has ended, for `barrier` or before there is
+    /// one.
     pub fn last_snapshot(&self, barrier: &Barrier) -> Result<()> {
         self.listeners.borrow().iter().try_for_each(|listener| listener.borrow_mut().last_snapshot(barrier))
     }
@@ -299,7 +308,7 @@ impl Snapshots {
         self.any(|listener| listener.awaits_snapshot())
     }
 
-    /// Whether commits are under way, or will be repeated.
+    /// Whether commits are in flight or awaiting a retry.
     pub fn is_committing(&self) -> bool {
         self.any(|listener| listener.is_committing())
     }
@@ -308,19 +317,19 @@ impl Snapshots {
         self.listeners.borrow().iter().any(|listener| holds(&*listener.borrow()))
     }
 
-    /// Goes on with commits that are due; has `cx` woken when there is more to do.
+    /// Drives the due commits; `cx` is woken when there is more to do.
     pub fn poll_commits(&self, now_ms: i64, cx: &mut Context<'_>) -> Result<()> {
         let listeners = self.listeners.borrow();
         listeners.iter().try_for_each(|listener| listener.borrow_mut().poll_commits(now_ms, cx))
     }
 
-    /// When there is more to do that wakes nobody.
+    /// When there is next work that no waker will signal.
     pub fn next_deadline_ms(&self) -> i64 {
         let listeners = self.listeners.borrow();
         listeners.iter().map(|listener| listener.borrow().next_deadline_ms()).min().unwrap_or(i64::MAX)
     }
 
-    /// The task has ended: lets go of its listeners, and with them of commits under way.
+    /// Drops the listeners and their commits in flight, when the task has ended.
     pub fn close(&self) {
         drop(self.listeners.take());
     }

@@ -14,8 +14,7 @@ use crate::element::Signal;
 pub enum Flow {
     /// All done.
     Done,
-    /// Something is waited for (room in the outputs, calls in flight): call again with the same arguments after the
-    /// next poll.
+    /// Waiting for output credit or calls in flight: call again with the same arguments after the next poll.
     Again,
 }
 
@@ -26,33 +25,33 @@ impl Flow {
     }
 }
 
-/// Consumes the batches and signals of one place in a task.
+/// Consumes batches and signals at one point in a task.
 ///
-/// Calls come from one thread, in stream order. `signal` may answer [`Flow::Again`]; then nothing but the same call
-/// may follow until it answers [`Flow::Done`]. That is how a large firing stays within the credits of its outputs.
+/// Calls come from one thread, in stream order. If `signal` returns [`Flow::Again`], only the same call may
+/// follow until it returns [`Flow::Done`]. This keeps a large firing within the credit of its outputs.
 pub trait Stage<B> {
     /// Called once, before any other call; downstream stages are opened first.
     fn open(&mut self) -> Result<()>;
     /// Processes a batch.
     fn push(&mut self, batch: B) -> Result<()>;
-    /// Processes a signal and passes it on.
+    /// Processes and forwards a signal.
     fn signal(&mut self, signal: Signal) -> Result<Flow>;
-    /// Sends on what is held back to fill a batch: the task is about to go idle.
+    /// Sends partial batches before the task goes idle.
     fn flush(&mut self) -> Result<()>;
-    /// Does what has become due: processing-time timers, completed asynchronous calls, buffer timeouts.
+    /// Runs due work: processing-time timers, completed asynchronous calls, buffer timeouts.
     fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow>;
     /// When `poll` next has something to do, epoch milliseconds; `i64::MAX` for never.
     fn next_deadline_ms(&self) -> i64;
-    /// Whether this stage or one behind it takes no more for now, for another reason than outputs without credit: a
-    /// sink or a service is waited for. What is pushed nevertheless is kept; a long emission in front should pause.
+    /// Whether this or a downstream stage is blocked on a sink or service, rather than on output credit.
+    /// Batches pushed anyway are buffered; a long upstream emission should pause.
     fn is_blocked(&self) -> bool {
         false
     }
-    /// Called once, also after a failure; releases what is held.
+    /// Releases resources. Called once, even after a failure.
     fn close(&mut self) -> Result<()>;
 }
 
-/// The methods that [`Stage`] and `Task` have in common, passed on to the stage in a field.
+/// Delegates the methods common to [`Stage`] and `Task` to the stage in a field.
 macro_rules! delegate_to_stage {
     ($field:tt) => {
         fn open(&mut self) -> Result<()> {
@@ -92,7 +91,7 @@ impl StageBox {
         StageBox(Box::new(stage))
     }
 
-    /// Gives the type back; an error means the graph connected operators of different types.
+    /// Downcasts the stage; an error means the graph connected operators of different types.
     pub fn typed<B: 'static>(self) -> Result<Box<dyn Stage<B>>> {
         self.0.downcast::<Box<dyn Stage<B>>>().map(|stage| *stage).map_err(|_| {
             Error::internal(format!(
@@ -117,7 +116,7 @@ pub fn join_stages<B: DataBatch>(mut stages: Vec<StageBox>) -> Result<Box<dyn St
 /// Copies to several consumers; with none, drops.
 struct Tee<B> {
     stages: Vec<Box<dyn Stage<B>>>,
-    /// Consumers that have already answered `Done` to the signal being repeated.
+    /// Consumers that have already returned `Done` for the signal being repeated.
     signalled: usize,
 }
 
@@ -150,7 +149,7 @@ impl<B: DataBatch> Stage<B> for Tee<B> {
     }
 
     fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow> {
-        // One that waits must not keep the others waiting.
+        // A waiting consumer must not block the others.
         self.stages.iter_mut().try_fold(Flow::Done, |flow, stage| Ok(flow.and(stage.poll(now_ms, cx)?)))
     }
 

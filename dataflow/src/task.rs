@@ -1,4 +1,4 @@
-//! A task as the worker sees it: a whole chain without its types.
+//! A task as the worker sees it: a whole chain, type-erased.
 
 use std::task::{Context, Poll};
 
@@ -21,38 +21,38 @@ pub trait Task {
     fn input_ended(&mut self, _input: u16) -> Result<()> {
         Ok(())
     }
-    /// The task is about to go idle.
+    /// Called before the task goes idle.
     fn flush(&mut self) -> Result<()>;
-    /// Does what has become due.
+    /// Runs the work that is due.
     fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<Flow>;
     /// When `poll` next has something to do.
     fn next_deadline_ms(&self) -> i64;
-    /// Whether barriers neither overtake records nor are overtaken by any, whatever the job says: for operators whose records belong to the
-    /// barrier behind them.
+    /// Whether barriers must stay in order with records regardless of the job's settings: for operators whose
+    /// records belong to the following barrier.
     fn is_strictly_aligned(&self) -> bool {
         false
     }
     /// Closes all operators.
     fn close(&mut self) -> Result<()>;
-    /// Reads from outside, for a source: pushes at most one batch through the chain.
+    /// For a source: reads at most one batch and pushes it through the chain.
     fn read(&mut self, _cx: &mut Context<'_>) -> Result<Poll<Read>> {
         Err(Error::internal("a task that is no source was asked to read"))
     }
-    /// Gives a source a split (in the wire form of its split type), or `None` when there are no more.
+    /// Passes an encoded split to a source, or `None` when there are no more.
     fn add_split(&mut self, _split: Option<&[u8]>) -> Result<()> {
         Err(Error::internal("a task that is no source was given a split"))
     }
-    /// What goes with the question for a split that follows [`Read::NeedsSplit`].
+    /// The split request to send after [`Read::NeedsSplit`].
     #[doc(hidden)]
     fn question(&mut self) -> SplitQuestion {
         SplitQuestion::default()
     }
-    /// The answer was [`Later`](crate::source::Assignment::Later), and that time has come.
+    /// Called when the delay of a [`Later`](crate::source::Assignment::Later) response has elapsed.
     #[doc(hidden)]
     fn ask_again(&mut self) {}
 }
 
-/// What a source did.
+/// The outcome of a source read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Read {
     /// Pushed a batch.
@@ -81,7 +81,7 @@ impl<B> OneInputTask<B> {
     }
 }
 
-/// Gives an erased batch its type back.
+/// Downcasts a type-erased batch.
 pub fn typed_batch<B: DataBatch>(batch: Box<dyn ErasedBatch>) -> Result<B> {
     batch.into_any().downcast::<B>().map(|batch| *batch).map_err(|_| {
         Error::internal(format!(

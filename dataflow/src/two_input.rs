@@ -11,8 +11,8 @@ use crate::operator::{Collector, MultiInput, MultiInputTask, Operator, OperatorS
 use crate::stage::Flow;
 use crate::task::typed_batch;
 
-/// A typed operator that reads batches of `Left` and of `Right`. The rules of [`Operator`]
-/// hold; watermarks, idleness, barriers and the end of input come combined over both inputs.
+/// A typed operator that reads batches of `Left` and of `Right`. The rules of [`Operator`] apply; watermarks,
+/// idleness, barriers and the end of input arrive merged across both inputs.
 pub trait TwoInputOperator {
     /// Records of the first input.
     type Left: 'static;
@@ -37,17 +37,17 @@ pub trait TwoInputOperator {
         Ok(())
     }
 
-    /// Processes a signal and passes it on with `out.signal(signal)`.
+    /// Processes a signal and forwards it with `out.signal(signal)`.
     fn signal(&mut self, signal: Signal, out: &mut Collector<Self::Out>) -> Result<Flow> {
         out.signal(signal)
     }
 
-    /// Hands in its state, as an [`Operator`](crate::operator::Operator::snapshot) does.
+    /// Snapshots its state, as an [`Operator`](crate::operator::Operator::snapshot) does.
     fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
         Ok(())
     }
 
-    /// Does what has become due.
+    /// Runs the work that is due.
     fn poll(&mut self, _now_ms: i64, _cx: &mut Context<'_>, _out: &mut Collector<Self::Out>) -> Result<Flow> {
         Ok(Flow::Done)
     }
@@ -57,7 +57,7 @@ pub trait TwoInputOperator {
         i64::MAX
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! A state backend in memory, for tests: it keeps what operators hand in, in the stored form, and watches that they keep the rules.
+//! An in-memory state backend for tests. It stores operator state in encoded form and checks that operators
+//! follow the backend's contract.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,15 +16,15 @@ use crate::snapshot::{
     TableSpec, TaskState, WantedKey,
 };
 
-/// What a [`MemoryState`] asks of its operators.
+/// The snapshot mode that a [`MemoryState`] requires of its operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MemoryKind {
     /// All rows at each snapshot.
     #[default]
     AllRows,
-    /// The rows changed since the last one.
+    /// The rows changed since the last snapshot.
     Changes,
-    /// The same; and tables may forget rows, and are to keep no more than this many bytes.
+    /// Changed rows only; tables may also evict rows and must stay within a memory budget.
     Fetching {
         /// Budget of each operator.
         budget_bytes: usize,
@@ -36,7 +37,7 @@ type Rows = BTreeMap<(u16, Vec<u8>), Vec<u8>>;
 /// A table in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryTable {
-    /// As it was registered.
+    /// The spec it was registered with.
     pub spec: TableSpec,
     /// Values by key group and key.
     pub rows: Rows,
@@ -45,15 +46,15 @@ pub struct MemoryTable {
 /// A list state in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryList {
-    /// How it is spread.
+    /// How the items are redistributed.
     pub mode: ListMode,
-    /// Text of the type of its items.
+    /// The item type, as text.
     pub item_type: String,
     /// The items in their wire form.
     pub items: Vec<Vec<u8>>,
 }
 
-/// What one operator handed in.
+/// One operator's part of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemoryOperator {
     /// By name.
@@ -62,7 +63,7 @@ pub struct MemoryOperator {
     pub lists: BTreeMap<String, MemoryList>,
 }
 
-/// What the operators of one task handed in for one snapshot.
+/// One task's part of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemorySnapshot {
     /// By the id of the operator.
@@ -88,14 +89,14 @@ pub struct MemoryState {
 }
 
 impl MemoryState {
-    /// For a task that starts from nothing.
+    /// Empty state for a new task.
     pub fn new(kind: MemoryKind, subtask: u32, parallelism: u32, max_parallelism: u32) -> Rc<Self> {
         let operators = RefCell::default();
         Rc::new(MemoryState { kind, subtask, parallelism, max_parallelism, restored: None, operators })
     }
 
-    /// For a task that starts from what all tasks of its vertex handed in for one snapshot: with the rows of its key groups, and its
-    /// share of the lists.
+    /// Restores a task's state from the snapshot parts of all tasks of its vertex: the rows of its key groups
+    /// and its share of the lists.
     pub fn restored_from(
         parts: &[MemorySnapshot],
         kind: MemoryKind,
@@ -139,12 +140,12 @@ impl MemoryState {
         Rc::new(MemoryState { kind, subtask, parallelism, max_parallelism, restored, operators })
     }
 
-    /// Parallel index, parallelism, number of key groups of the task.
+    /// The task's subtask index, parallelism and max parallelism.
     pub fn place(&self) -> (u32, u32, u32) {
         (self.subtask, self.parallelism, self.max_parallelism)
     }
 
-    /// A barrier comes: what is frozen from now on belongs to this snapshot.
+    /// Begins a snapshot at a barrier: state frozen from now on belongs to it.
     pub fn begin(&self, checkpoint: u64) {
         for operator in self.operators.borrow().values() {
             let part = PartOf::default();
@@ -153,7 +154,7 @@ impl MemoryState {
         }
     }
 
-    /// Whether all that was begun for a snapshot was handed in.
+    /// Whether all writes begun for a snapshot have finished.
     pub fn is_complete(&self, checkpoint: u64) -> bool {
         self.operators.borrow().values().all(|operator| {
             let parts = operator.0.parts.borrow();
@@ -161,8 +162,8 @@ impl MemoryState {
         })
     }
 
-    /// What was handed in for a snapshot. Fails if it is not complete, if an operator broke a rule, or if one that has tables did not
-    /// freeze all of them.
+    /// Returns a snapshot. Fails if it is incomplete, or if an operator broke the contract or did not freeze
+    /// all its tables.
     pub fn snapshot(&self, checkpoint: u64) -> Result<MemorySnapshot> {
         let mut snapshot = MemorySnapshot::default();
         for (id, operator) in self.operators.borrow().iter() {
@@ -178,7 +179,7 @@ impl MemoryState {
         counts.fold((0, 0), |(fetched, written), (more, also)| (fetched + more, written + also))
     }
 
-    /// Rows handed in for snapshots so far, those that are gone among them.
+    /// Rows written to snapshots so far, including deletions.
     pub fn frozen_rows(&self) -> usize {
         self.operators.borrow().values().map(|operator| operator.0.frozen.get()).sum()
     }
@@ -215,7 +216,7 @@ struct Shared {
     is_restored: bool,
     restored: MemoryOperator,
     tables: RefCell<Vec<Live>>,
-    /// Of the last snapshot that was begun.
+    /// This operator's part of the most recently begun snapshot.
     part: RefCell<PartOf>,
     parts: RefCell<BTreeMap<u64, PartOf>>,
     fetched: Cell<usize>,
@@ -226,16 +227,16 @@ struct Shared {
 /// A registered table.
 struct Live {
     spec: TableSpec,
-    /// Everything handed in so far. Whoever goes through it while it changes keeps what it was.
+    /// All rows written so far. Copy-on-write, so a scan does not see later changes.
     rows: Rc<Rows>,
     /// Keys written outside of snapshots since the last barrier.
     written: BTreeSet<(u16, Vec<u8>)>,
-    /// How long rows live behind their stamps, milliseconds.
+    /// Time to live after a row's timestamp, in milliseconds.
     life_ms: Option<i64>,
 }
 
-/// Whether a value ends with a stamp that is so long ago. What may stand in front of the stamp is no byte above 0x7f: where that is not
-/// so, the stamp is read as a later one.
+/// Whether the timestamp at the end of a value has expired. The byte before the timestamp must be at most
+/// 0x7f, or the timestamp is read as a later one.
 fn has_expired(value: &[u8], life_ms: i64, now_ms: i64) -> bool {
     let more = value.iter().rev().skip(1).take_while(|byte| **byte >= 0x80).count();
     let stamp = value.get(value.len().saturating_sub(more + 1)..).map(decode_value::<i64>);
@@ -280,7 +281,7 @@ impl Shared {
         Ok(MemoryOperator { tables, lists: part.lists })
     }
 
-    /// Encodes rows, and gives each to `take`.
+    /// Encodes rows and passes each to `take`.
     fn encode(
         &self,
         table: TableId,
@@ -318,7 +319,7 @@ impl Shared {
         self.kind != MemoryKind::AllRows
     }
 
-    /// Rows of a snapshot: into it, and among those that can be fetched.
+    /// Adds frozen rows to the snapshot and makes them fetchable.
     fn freeze_rows(&self, part: &PartOf, table: TableId, rows: Box<dyn FrozenRows>) -> Result<()> {
         self.encode(table, rows, |key, value| {
             self.frozen.set(self.frozen.get() + 1);
@@ -394,7 +395,7 @@ impl StateBackend for MemoryBackend {
         self.0.tables.borrow_mut()[usize::from(table.0)].life_ms = Some(life_ms);
     }
 
-    /// Drops all that may be dropped.
+    /// Drops all expired rows.
     fn set_time(&self, now_ms: i64) {
         for live in self.0.tables.borrow_mut().iter_mut() {
             if let Some(life_ms) = live.life_ms {

@@ -1,8 +1,8 @@
-//! Runs one operator alone, under the control of a test: feed records, watermarks and time, look at what comes out.
+//! Runs one operator in isolation: a test feeds it records, watermarks and time, and inspects the output.
 //!
-//! What lives here: the harness; [`memory`], a state backend in memory; [`parallel`], several tasks of one operator, which can be
-//! started again from a snapshot, also as more or fewer. Who may call it: tests, those of job authors among them. What must never
-//! happen here: threads, clocks.
+//! What lives here: the harness; [`memory`], an in-memory state backend; [`parallel`], several tasks of one
+//! operator that can be restored and rescaled from a snapshot. Who may call it: tests, including those of job
+//! authors. What must never happen here: threads, clocks.
 //!
 //! ```
 //! use flott_dataflow::harness::Harness;
@@ -46,10 +46,10 @@ pub struct Harness<L, R, O> {
     inputs: PhantomData<fn(L, R)>,
 }
 
-/// How often a snapshot may be polled for.
+/// Maximum number of polls to wait for a snapshot.
 const SNAPSHOT_POLLS: usize = 1_000_000;
 
-/// What came out of an operator.
+/// An operator's captured output.
 struct Captured<O> {
     records: Vec<(O, i64)>,
     signals: Vec<Signal>,
@@ -105,18 +105,19 @@ pub struct HarnessBuilder<O> {
 }
 
 impl<O: Record> HarnessBuilder<O> {
-    /// For a task with these settings, alone in its vertex.
+    /// For a task with these settings and a parallelism of 1.
     pub fn new(settings: Settings) -> Self {
         Self::of_task(TaskContext::new("harness", "operator under test", 0, 1, 128, settings))
     }
 
-    /// For a task whose operators hand in their state, and have it from there.
+    /// For a task whose operators snapshot to and restore from `state`.
     pub fn with_state(settings: Settings, state: &Rc<MemoryState>) -> Self {
         let builder = Self::with_task_state(settings, state.clone(), state.place());
         HarnessBuilder { state: Some(state.clone()), ..builder }
     }
 
-    /// The same with any other backend: the test begins a snapshot itself, sends the barrier, and polls until the backend has all.
+    /// For a task with any other backend: the test itself begins a snapshot, sends the barrier and polls
+    /// until the snapshot is complete.
     pub fn with_task_state(
         settings: Settings,
         state: Rc<dyn TaskState>,
@@ -201,26 +202,26 @@ impl<L: Record, R: Record, O: Record> Harness<L, R, O> {
         Ok(Harness { task, ctx, out, sides, state, inputs: PhantomData })
     }
 
-    /// A record of the first input.
+    /// Pushes a record to the first input.
     pub fn push(&mut self, record: L, timestamp: i64) -> Result<()> {
         self.push_all([(record, timestamp)])
     }
 
-    /// A batch of the first input.
+    /// Pushes a batch to the first input.
     pub fn push_all(&mut self, records: impl IntoIterator<Item = (L, i64)>) -> Result<()> {
         let mut batch = Batch::default();
         records.into_iter().for_each(|(record, timestamp)| batch.push(record, timestamp));
         self.task.push(0, Box::new(batch))
     }
 
-    /// A record of the second input.
+    /// Pushes a record to the second input.
     pub fn push_right(&mut self, record: R, timestamp: i64) -> Result<()> {
         let mut batch = Batch::default();
         batch.push(record, timestamp);
         self.task.push(1, Box::new(batch))
     }
 
-    /// A signal, repeated until the operator is done with it, with polls in between.
+    /// Sends a signal, polling and resending until the operator is done with it.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
         while self.task.signal(signal)? == Flow::Again {
             self.poll()?;
@@ -228,18 +229,18 @@ impl<L: Record, R: Record, O: Record> Harness<L, R, O> {
         Ok(())
     }
 
-    /// A watermark.
+    /// Sends a watermark.
     pub fn watermark(&mut self, timestamp: i64) -> Result<()> {
         self.signal(Signal::Watermark(timestamp))
     }
 
-    /// The barrier of a checkpoint, without waiting until all of the state is handed in.
+    /// Sends a checkpoint barrier without waiting for the snapshot to complete.
     pub fn barrier(&mut self, checkpoint: u64) -> Result<()> {
         self.state.iter().for_each(|state| state.begin(checkpoint));
         self.signal(Signal::Barrier(Barrier::of_checkpoint(checkpoint)))
     }
 
-    /// Polls until all of the state is handed in for a checkpoint whose barrier has passed, and gives it.
+    /// Polls until the snapshot is complete and returns it. The checkpoint's barrier must have passed.
     pub fn handed_in(&mut self, checkpoint: u64) -> Result<MemorySnapshot> {
         let state =
             self.state.clone().ok_or_else(|| Error::internal("the harness was built without state"))?;
@@ -257,13 +258,13 @@ impl<L: Record, R: Record, O: Record> Harness<L, R, O> {
         Err(Error::internal(format!("snapshot {checkpoint} does not end")))
     }
 
-    /// A checkpoint: its barrier, and what is handed in.
+    /// Sends a checkpoint barrier and returns the complete snapshot.
     pub fn snapshot(&mut self, checkpoint: u64) -> Result<MemorySnapshot> {
         self.barrier(checkpoint)?;
         self.handed_in(checkpoint)
     }
 
-    /// The end of the input: the final watermark, the end of each input, the end of all.
+    /// Ends each input, then sends the final watermark and the end-of-input signal.
     pub fn end(&mut self) -> Result<()> {
         self.task.input_ended(0)?;
         self.task.input_ended(1)?;
@@ -271,7 +272,7 @@ impl<L: Record, R: Record, O: Record> Harness<L, R, O> {
         self.signal(Signal::EndOfInput)
     }
 
-    /// Moves processing time, firing what becomes due.
+    /// Sets processing time and fires due timers.
     pub fn set_time(&mut self, now_ms: i64) -> Result<()> {
         self.ctx.task.set_now_ms(now_ms);
         self.poll()
@@ -284,7 +285,7 @@ impl<L: Record, R: Record, O: Record> Harness<L, R, O> {
         Ok(())
     }
 
-    /// The task under test, for what the harness has no method for.
+    /// The task under test, for calls that the harness does not wrap.
     pub fn task(&mut self) -> &mut dyn Task {
         &mut *self.task
     }
@@ -304,12 +305,12 @@ impl<L: Record, R: Record, O: Record> Harness<L, R, O> {
         self.take().into_iter().map(|(record, _)| record).collect()
     }
 
-    /// The signals passed on since the last call.
+    /// The signals forwarded since the last call.
     pub fn take_signals(&mut self) -> Vec<Signal> {
         std::mem::take(&mut self.out.borrow_mut().signals)
     }
 
-    /// The records of a side output since the last call; none if the builder was not told to capture it.
+    /// The records of a side output since the last call; empty unless the builder enabled its capture.
     pub fn take_side<S: Record>(&mut self, tag: &OutputTag<S>) -> Vec<(S, i64)> {
         let captured =
             self.sides.get(tag.name()).and_then(|side| side.downcast_ref::<Rc<RefCell<Captured<S>>>>());

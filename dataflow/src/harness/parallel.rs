@@ -1,4 +1,4 @@
-//! Several tasks of one operator behind a keyed edge, which can be started again from a snapshot.
+//! Several tasks of one operator downstream of a keyed edge, restorable from a snapshot.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -27,12 +27,12 @@ pub struct Parallel<L, R, O> {
     settings: Settings,
     now_ms: i64,
     checkpoint: u64,
-    /// Results of tasks that are gone.
+    /// Output of tasks that were replaced.
     results: Vec<(O, i64)>,
 }
 
 impl<L: Record, R: Record, O: Record> Parallel<L, R, O> {
-    /// So many tasks, each opened by `make`, with default settings.
+    /// Creates `parallelism` tasks with default settings, each opened by `make`.
     pub fn new(
         parallelism: u32,
         kind: MemoryKind,
@@ -41,7 +41,7 @@ impl<L: Record, R: Record, O: Record> Parallel<L, R, O> {
         Self::with_settings(parallelism, kind, Settings::default(), make)
     }
 
-    /// So many tasks with these settings.
+    /// Creates `parallelism` tasks with these settings.
     pub fn with_settings(
         parallelism: u32,
         kind: MemoryKind,
@@ -74,7 +74,7 @@ impl<L: Record, R: Record, O: Record> Parallel<L, R, O> {
         Ok(())
     }
 
-    /// The task that has a key.
+    /// The task that owns `key`.
     pub fn task_of<K: Serialize + ?Sized>(&mut self, key: &K) -> &mut Harness<L, R, O> {
         let group = key_group_of(stable_hash(key), DEFAULT_MAX_PARALLELISM);
         let owner = owner_of(group, DEFAULT_MAX_PARALLELISM, self.tasks.len() as u32);
@@ -86,17 +86,17 @@ impl<L: Record, R: Record, O: Record> Parallel<L, R, O> {
         &mut self.tasks
     }
 
-    /// Their states.
+    /// The state of each task.
     pub fn states(&self) -> &[Rc<MemoryState>] {
         &self.states
     }
 
-    /// A record of the first input, with its key.
+    /// Pushes a record to the first input of the task that owns `key`.
     pub fn push<K: Serialize + ?Sized>(&mut self, key: &K, record: L, timestamp: i64) -> Result<()> {
         self.task_of(key).push(record, timestamp)
     }
 
-    /// Records of the first input: a batch for each task.
+    /// Pushes records to the first input, one batch per task.
     pub fn push_all<K: Serialize>(
         &mut self,
         key: impl Fn(&L) -> K,
@@ -111,38 +111,39 @@ impl<L: Record, R: Record, O: Record> Parallel<L, R, O> {
         batches.into_iter().try_for_each(|(owner, batch)| self.tasks[owner as usize].push_all(batch))
     }
 
-    /// A record of the second input, with its key.
+    /// Pushes a record to the second input of the task that owns `key`.
     pub fn push_right<K: Serialize + ?Sized>(&mut self, key: &K, record: R, timestamp: i64) -> Result<()> {
         self.task_of(key).push_right(record, timestamp)
     }
 
-    /// A record of the second input for every task.
+    /// Pushes a record to the second input of every task.
     pub fn broadcast_right(&mut self, record: R, timestamp: i64) -> Result<()> {
         self.tasks.iter_mut().try_for_each(|task| task.push_right(record.clone(), timestamp))
     }
 
-    /// A signal for every task.
+    /// Sends a signal to every task.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
         self.tasks.iter_mut().try_for_each(|task| task.signal(signal))
     }
 
-    /// A watermark for every task.
+    /// Sends a watermark to every task.
     pub fn watermark(&mut self, timestamp: i64) -> Result<()> {
         self.signal(Signal::Watermark(timestamp))
     }
 
-    /// Moves processing time in every task.
+    /// Sets processing time in every task.
     pub fn set_time(&mut self, now_ms: i64) -> Result<()> {
         self.now_ms = now_ms;
         self.tasks.iter_mut().try_for_each(|task| task.set_time(now_ms))
     }
 
-    /// The end of the input of every task.
+    /// Ends the input of every task.
     pub fn end(&mut self) -> Result<()> {
         self.tasks.iter_mut().try_for_each(|task| task.end())
     }
 
-    /// The barrier of the next checkpoint in every task, without waiting for the state; gives its id.
+    /// Sends the next checkpoint's barrier to every task without waiting for the snapshot. Returns the
+    /// checkpoint id.
     pub fn barrier(&mut self) -> Result<u64> {
         self.checkpoint += 1;
         let checkpoint = self.checkpoint;
@@ -150,30 +151,31 @@ impl<L: Record, R: Record, O: Record> Parallel<L, R, O> {
         Ok(checkpoint)
     }
 
-    /// What the tasks hand in for a checkpoint whose barrier has passed.
+    /// Each task's snapshot for a checkpoint whose barrier has passed.
     pub fn handed_in(&mut self, checkpoint: u64) -> Result<Vec<MemorySnapshot>> {
         self.tasks.iter_mut().map(|task| task.handed_in(checkpoint)).collect()
     }
 
-    /// A checkpoint of every task.
+    /// Checkpoints every task.
     pub fn snapshot(&mut self) -> Result<Vec<MemorySnapshot>> {
         let checkpoint = self.barrier()?;
         self.handed_in(checkpoint)
     }
 
-    /// All tasks are gone, and start again from a checkpoint, at this parallelism. What they had emitted stays.
+    /// Restarts all tasks from a checkpoint at this parallelism. Their earlier output is kept.
     pub fn restore(&mut self, parts: &[MemorySnapshot], parallelism: u32) -> Result<()> {
         self.keep_results();
         self.start(parallelism, Some(parts))
     }
 
-    /// The same, with the clock set back to `now_ms`, so that what came behind the checkpoint can be done again as it was.
+    /// Restores with the clock reset to `now_ms`, so that input after the checkpoint can be replayed
+    /// identically.
     pub fn restore_at(&mut self, parts: &[MemorySnapshot], parallelism: u32, now_ms: i64) -> Result<()> {
         self.now_ms = now_ms;
         self.restore(parts, parallelism)
     }
 
-    /// A checkpoint, and then a start from it.
+    /// Takes a checkpoint and restores from it.
     pub fn restart(&mut self, parallelism: u32) -> Result<()> {
         let parts = self.snapshot()?;
         self.restore(&parts, parallelism)
@@ -196,7 +198,7 @@ impl<L: Record, R: Record, O: Record> Parallel<L, R, O> {
         self.take().into_iter().map(|(record, _)| record).collect()
     }
 
-    /// The records emitted since the last call, with timestamps, in order.
+    /// The records emitted since the last call, with timestamps, sorted.
     pub fn take_sorted(&mut self) -> Vec<(O, i64)>
     where
         O: Ord,

@@ -1,4 +1,4 @@
-//! The harness with state, by an operator that keeps its sums in the simplest way.
+//! Tests of the harness with state, using a minimal summing operator.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -15,9 +15,9 @@ use crate::task::Task;
 pub struct OperatorStage<Op: Operator> {
     operator: Op,
     out: Collector<Op::Out>,
-    /// The last snapshot that the operator has handed its state in for.
+    /// The last checkpoint for which the operator snapshotted its state.
     snapshot: u64,
-    /// Whether a barrier has come that has not passed the whole chain yet.
+    /// Whether a barrier has arrived but not yet passed the whole chain.
     in_barrier: bool,
 }
 
@@ -27,8 +27,8 @@ impl<Op: Operator> OperatorStage<Op> {
         OperatorStage { operator, out, snapshot: 0, in_barrier: false }
     }
 
-    /// Whether the operator has let a barrier pass that something behind it keeps waiting. What it did now, because time has come for it, would
-    /// go ahead of the barrier and not be in the snapshot.
+    /// Whether the operator has forwarded a barrier that is still pending downstream. Time-triggered work
+    /// done now would overtake the barrier without being in the snapshot.
     fn is_past_barrier(&self) -> bool {
         self.in_barrier && self.out.signal_waits()
     }
@@ -101,7 +101,7 @@ impl<Op: Operator> Stage<Batch<Op::In>> for OperatorStage<Op> {
     }
 }
 
-/// An operator with several inputs. Signals come combined over all of them.
+/// An operator with several inputs. Signals arrive merged across all inputs.
 pub trait MultiInput: Operator {
     /// Processes a batch of one input.
     fn process_input(

@@ -50,7 +50,7 @@ impl<I: 'static, O: 'static, F: FnMut(I) -> Result<O>> Operator for TryMap<I, O,
     }
 }
 
-/// Keeps the records that `f` holds for.
+/// Keeps the records that match `f`.
 pub struct Filter<T, F>(F, PhantomData<fn(T)>);
 
 impl<T, F> Filter<T, F> {
@@ -80,15 +80,16 @@ impl<T: 'static, F: FnMut(&T) -> bool> Operator for Filter<T, F> {
     }
 }
 
-/// `Vec::retain`, without a branch on the verdict where records need no drop: a verdict that changes from record to
-/// record would mislead the processor's branch prediction.
+/// `Vec::retain`, branchless for records that need no drop: a predicate that varies from record to record
+/// would cause branch mispredictions.
 fn retain<T>(records: &mut Vec<T>, mut keep: impl FnMut(&T) -> bool) {
     if std::mem::needs_drop::<T>() {
         return records.retain(keep);
     }
     let (count, first) = (records.len(), records.as_mut_ptr());
-    // SAFETY: the vector is empty while records are moved, so whatever `keep` does, none is seen twice (and none needs a
-    // drop). Both positions stay below the old length; the first `kept` records are whole when the length is set again.
+    // SAFETY: the vector's length is 0 while records are moved, so whatever `keep` does, none is seen twice
+    // (and none needs a drop). Both indices stay below the old length; the first `kept` records are
+    // initialized when the length is set again.
     unsafe {
         records.set_len(0);
         let mut kept = 0;
@@ -106,7 +107,7 @@ fn retain<T>(records: &mut Vec<T>, mut keep: impl FnMut(&T) -> bool) {
 pub struct FlatMap<I, O, F>(F, PhantomData<fn(I) -> O>);
 
 impl<I, O, F> FlatMap<I, O, F> {
-    /// Maps with `f`, which collects.
+    /// Maps with `f`, which emits to a collector.
     pub fn new(f: F) -> Self {
         FlatMap(f, PhantomData)
     }

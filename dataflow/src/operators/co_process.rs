@@ -1,4 +1,4 @@
-//! Functions over two connected streams: co-map, co-flat-map, co-process, and co-process with the state of a key.
+//! Functions over two connected streams: co-map, co-flat-map, co-process and keyed co-process.
 
 use std::marker::PhantomData;
 use std::task::Context;
@@ -20,8 +20,8 @@ use crate::stage::Flow;
 use crate::state::Timer;
 use crate::two_input::TwoInputOperator;
 
-/// Any number of records out for each one of either input, with side outputs (Flink's `CoProcessFunction`). What
-/// both inputs share is the function itself.
+/// Emits any number of records per record of either input, with side outputs (Flink's `CoProcessFunction`).
+/// Both inputs share the function object.
 pub trait CoProcessFunction<L, R, O>: Function {
     /// Called once before the first record.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
@@ -34,19 +34,19 @@ pub trait CoProcessFunction<L, R, O>: Function {
     /// Processes a record of the second input.
     fn process_right(&mut self, record: R, ctx: &mut ProcessContext<'_, O>) -> Result<()>;
 
-    /// A snapshot is taken: sets list states.
+    /// Called on each snapshot to set list states.
     fn snapshot(&mut self, _ctx: &mut SnapshotContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// Any number of records out for each one of either input, with state and timers of the record's key, which both
-/// inputs share (Flink's `KeyedCoProcessFunction`).
+/// Emits any number of records per record of either input. Both inputs share keyed state and timers (Flink's
+/// `KeyedCoProcessFunction`).
 pub trait KeyedCoProcessFunction<K, L, R, O>: Function {
     /// Called once before the first record: registers states.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
@@ -59,23 +59,23 @@ pub trait KeyedCoProcessFunction<K, L, R, O>: Function {
     /// Processes a record of the second input.
     fn process_right(&mut self, record: R, ctx: &mut KeyedContext<'_, K, O>) -> Result<()>;
 
-    /// A timer of a key has fired.
+    /// Called when a key's timer fires.
     fn on_timer(&mut self, _timer: Timer, _ctx: &mut KeyedContext<'_, K, O>) -> Result<()> {
         Ok(())
     }
 
-    /// A snapshot is taken: sets list states.
+    /// Called on each snapshot to set list states.
     fn snapshot(&mut self, _ctx: &mut SnapshotContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// One record out for each one in, by the function of its input.
+/// A map with one function per input.
 pub struct CoMap<L, R, O, F, G> {
     left: F,
     right: G,
@@ -112,7 +112,7 @@ where
     }
 }
 
-/// One record in, any number out, by the function of its input.
+/// A flat map with one function per input.
 pub struct CoFlatMap<L, R, O, F, G> {
     left: F,
     right: G,
@@ -120,7 +120,7 @@ pub struct CoFlatMap<L, R, O, F, G> {
 }
 
 impl<L, R, O, F, G> CoFlatMap<L, R, O, F, G> {
-    /// Maps the first input with `left`, the second with `right`; both collect.
+    /// Maps the first input with `left`, the second with `right`; both emit to a collector.
     pub fn new(left: F, right: G) -> Self {
         CoFlatMap { left, right, records: PhantomData }
     }

@@ -19,7 +19,7 @@ use crate::stage::StageBox;
 use crate::task::{OneInputTask, Task};
 use crate::two_input::{TwoInputOperator, TwoInputTask};
 
-/// Makes one-input operators with `make`.
+/// Creates one-input operators with `make`.
 pub struct OperatorFactory<I, O, F> {
     make: F,
     records: PhantomData<fn(I) -> O>,
@@ -53,7 +53,7 @@ where
     }
 }
 
-/// Makes the tasks of a source.
+/// Creates the tasks of a source.
 pub struct SourceFactory<S>(Prototype<S>);
 
 impl<S: Source> SourceFactory<S> {
@@ -100,7 +100,7 @@ impl<S: Source> NodeFactory for SourceFactory<S> {
     }
 }
 
-/// Makes the writers and committers of a sink.
+/// Creates the writers and committers of a sink.
 pub struct SinkFactory<T, S> {
     sink: Prototype<S>,
     record: PhantomData<fn(T)>,
@@ -150,7 +150,7 @@ impl<T: Record, S: Sink<T>> NodeFactory for SinkFactory<T, S> {
     }
 }
 
-/// Makes two-input operators with `make`.
+/// Creates two-input operators with `make`.
 pub struct TwoInputFactory<Op, F> {
     make: F,
     operator: PhantomData<fn() -> Op>,

@@ -1,5 +1,6 @@
-//! Operators with several inputs or lists of their own under failures: checkpoints that overlap, complete or are given up, and starts from the
-//! last complete one at other parallelisms, with all that came behind it done again. The oracle is a run in which nothing fails.
+//! Failure tests for operators with several inputs or their own list state. Checkpoints overlap, complete or
+//! abort; tasks restore the last completed one at another parallelism and replay the later input. The oracle
+//! is a run without failures.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -29,7 +30,7 @@ type Row = (u8, u32);
 type Tasks = Parallel<Row, Row, String>;
 type Make = fn(HarnessBuilder<String>) -> Result<Harness<Row, Row, String>>;
 
-/// What comes in; times are absolute, so that it can come again.
+/// An input event; times are absolute so that it can be replayed.
 #[derive(Clone, Copy, Debug)]
 enum Event {
     Left(Row, i64),
@@ -38,14 +39,14 @@ enum Event {
     Time(i64),
 }
 
-/// What happens behind an event.
+/// A fault injected after an event.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     /// The barrier of a checkpoint.
     Barrier,
-    /// What belongs to the oldest barrier is handed in; the checkpoint is complete, or was given up.
+    /// The oldest barrier's snapshot finishes; the checkpoint completes or is aborted.
     HandedIn(bool),
-    /// All tasks are gone, and so many start.
+    /// All tasks crash and restart at this parallelism.
     Crash(u32),
 }
 
@@ -86,13 +87,14 @@ fn scripts() -> impl Strategy<Value = Script> {
     })
 }
 
-/// Runs a script, with its faults or without, and gives all results that count, sorted. `broadcast`: the second input goes to all tasks.
+/// Runs a script with or without its faults, and returns the surviving results, sorted. With `broadcast`, the
+/// second input goes to all tasks.
 fn run(kind: MemoryKind, make: Make, broadcast: bool, script: &Script, faults: bool) -> Vec<(String, i64)> {
     let start = |parallelism| Tasks::new(parallelism, kind, make).unwrap();
     let mut faults: Vec<Option<Fault>> = script.iter().map(|(_, fault)| fault.filter(|_| faults)).collect();
     let mut tasks = start(2);
     let (mut position, mut now_ms) = (0, 0);
-    // By the position behind the event that gave them.
+    // Keyed by the position after the event that produced them.
     let mut results: BTreeMap<usize, Vec<(String, i64)>> = BTreeMap::new();
     let mut barriers: VecDeque<(u64, usize, i64)> = VecDeque::new();
     let mut complete: Option<(usize, i64, Vec<MemorySnapshot>)> = None;
@@ -244,7 +246,7 @@ impl KeyedBroadcastProcessFunction<u8, Row, Row, String> for Above {
     }
 }
 
-/// Passes numbers for which a rule was broadcast; a rule of an even number takes the one before back.
+/// Passes numbers for which a rule was broadcast; an even rule revokes the previous one.
 #[derive(Clone)]
 struct Ruled(BroadcastState<u8, u32>);
 
@@ -267,7 +269,7 @@ impl BroadcastProcessFunction<Row, Row, String> for Ruled {
     }
 }
 
-/// Keeps all numbers in a list, and the largest in a list of all tasks.
+/// Keeps all numbers in a list state, and the largest in a union list state.
 #[derive(Clone, Default)]
 struct Kept {
     all: Vec<u32>,

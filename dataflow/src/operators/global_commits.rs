@@ -1,8 +1,9 @@
-//! The one committer of a sink: gets what all of its writers have prepared, and commits what belongs to a snapshot together.
+//! A sink's global committer: receives the committables of all writers and commits each snapshot's together.
 //!
-//! Committables come as records in front of the barrier for which they were prepared, so when that barrier has come on all channels, all of
-//! them are here and go into the snapshot of this task. Who may call it: the API, which puts it behind a sink that names a global committer.
-//! What must never happen here: a commit of what no complete snapshot holds; barriers that overtake what they stand for.
+//! Committables arrive as records ahead of the barrier they were prepared for, so once that barrier is
+//! aligned, all of them are in this task's snapshot. Who may call it: the API, which adds it after a sink
+//! that has a global committer. What must never happen here: committing output that is in no completed
+//! snapshot; a barrier that overtakes its committables.
 
 use std::cell::RefCell;
 use std::marker::PhantomData;
@@ -28,19 +29,20 @@ use crate::snapshot::CheckpointListener;
 use crate::stage::{Flow, Stage, StageBox};
 use crate::task::{OneInputTask, Task};
 
-/// List state of what is to be committed; frozen.
+/// Name of the list state of pending committables; must not change.
 pub const GLOBAL_COMMITTABLES: &str = "global-committables";
 
-/// A committable on its way from a writer.
+/// A committable sent by a writer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepared {
-    /// The barrier for which it was prepared; none at the end of the writer's input: then it belongs to the next one.
+    /// The checkpoint it was prepared for; `None` at the end of the writer's input, meaning the next
+    /// checkpoint.
     pub checkpoint: Option<u64>,
-    /// In its wire form.
+    /// The encoded committable.
     pub committable: Vec<u8>,
 }
 
-/// The committer of a sink, and what waits for it.
+/// A sink's global committer and its pending committables.
 struct GlobalCommits<C> {
     committer: Box<dyn GlobalCommitter<Committable = C>>,
     ctx: OperatorContext,
@@ -48,7 +50,7 @@ struct GlobalCommits<C> {
 }
 
 impl<C: Serialize + DeserializeOwned + 'static> GlobalCommits<C> {
-    /// Commits what the snapshot holds that the task starts from, or begins to.
+    /// Commits the restored committables, or starts to.
     fn open(&mut self) -> Result<()> {
         self.committer.open(&self.ctx)?;
         if let Some(committer) = self.committer.asynchronous() {
@@ -124,7 +126,8 @@ impl<C: Serialize + DeserializeOwned + 'static> CheckpointListener for GlobalCom
     }
 }
 
-/// Gathers committables, and commits them when their snapshot is complete; in a job without snapshots at the end of the input.
+/// Collects committables and commits them when their snapshot completes or, without snapshots, at the end of
+/// the input.
 pub struct GlobalCommitStage<C> {
     commits: Rc<RefCell<GlobalCommits<C>>>,
     ctx: OperatorContext,
@@ -188,7 +191,7 @@ impl<C: Serialize + DeserializeOwned + 'static> Stage<Batch<Prepared>> for Globa
     }
 }
 
-/// Makes the global committer of a sink.
+/// Creates the global committer of a sink.
 pub struct GlobalCommitterFactory<T, S> {
     sink: Prototype<S>,
     record: PhantomData<fn(T)>,

@@ -1,4 +1,4 @@
-//! Writers and their one committer over snapshots that complete, do not, and are started from.
+//! Tests of writers and their global committer across completed, aborted and restored snapshots.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -16,7 +16,7 @@ use crate::operators::sink::{MakeWriter, SinkStage};
 use crate::sink::{Committer, SinkWriter};
 use crate::snapshot::{AfterBarrier, Snapshots};
 
-/// What everybody sees: by commit.
+/// The externally visible output, by commit.
 type World = Rc<RefCell<BTreeMap<CommitId, BTreeSet<Pieces>>>>;
 
 /// Records under an id.
@@ -46,7 +46,7 @@ impl SinkWriter<u64> for Writing {
     }
 }
 
-/// The committer of a task, which has nothing to do.
+/// The unused per-task committer.
 struct Unused;
 
 impl Committer for Unused {
@@ -128,9 +128,9 @@ struct WriterTask {
     state: Rc<MemoryState>,
     wire: Wire,
     ended: bool,
-    /// The barrier that the committer has taken from the channel, and does not look behind.
+    /// The last barrier the committer took from the channel, which stays blocked until it is aligned.
     barrier: u64,
-    /// The committer has seen its end.
+    /// The committer has seen this writer's end of input.
     end_seen: bool,
 }
 
@@ -144,7 +144,7 @@ struct Job {
     passed: u64,
     ended: bool,
     had_finished: bool,
-    /// What the committer has handed in.
+    /// The committer's snapshot parts.
     handed_in: BTreeMap<u64, Part>,
 }
 
@@ -155,7 +155,7 @@ struct Part {
     finished: bool,
 }
 
-/// A snapshot: where the source was, the parts of the writers and of the committer.
+/// A snapshot: the source position and the parts of the writers and the committer.
 #[derive(Clone)]
 struct Complete {
     position: u64,
@@ -204,7 +204,7 @@ impl Job {
         Job { writers, stage, ctx, state, passed: 0, ended: false, had_finished, handed_in }
     }
 
-    /// The committer takes the next item of a channel, if it may.
+    /// Delivers a channel's next item to the committer, unless the channel is blocked.
     fn deliver(&mut self, channel: usize) -> bool {
         let writer = &mut self.writers[channel];
         if writer.barrier > self.passed {
@@ -239,11 +239,11 @@ impl Job {
         while (0..self.writers.len()).any(|channel| self.deliver(channel)) {}
     }
 
-    /// Barriers leave the writers.
+    /// Sends a barrier through all writers.
     fn barrier(&mut self, checkpoint: u64) -> Vec<Part> {
         let parts = self.writers.iter_mut().map(|writer| writer.barrier(checkpoint)).collect();
         if self.ended {
-            // It takes part in the way of a task that has ended.
+            // The committer takes part as a finished task.
             let state = match self.had_finished || !self.ctx.task.snapshots.has_uncommitted() {
                 true => MemorySnapshot::default(),
                 false => {
@@ -291,7 +291,7 @@ fn visible(world: &World) -> Vec<u64> {
     all
 }
 
-/// What the commit for this checkpoint has made visible.
+/// The records published by this checkpoint's commit.
 fn commit_of(world: &World, checkpoint: u64) -> Vec<u64> {
     let pieces = world.borrow().get(&CommitId { job: JobId(0), checkpoint }).cloned();
     let mut records: Vec<u64> = pieces.unwrap_or_default().into_iter().flat_map(|one| one.records).collect();
@@ -328,7 +328,7 @@ fn what_a_writer_prepares_at_its_end_belongs_to_the_next_checkpoint() {
     job.deliver_all();
     let committer = job.handed_in[&1].clone();
     assert!(writers[0].finished && !writers[1].finished && !committer.finished);
-    // The committer is lost before it hears of the end of the checkpoint, and so is the job.
+    // The job crashes before the committer is notified that the checkpoint completed.
     let from = Complete { position: 0, writers, committer };
     let mut job = Job::start(&world, &Rc::new(Cell::new(100)), 2, Some(&from));
     assert_eq!(commit_of(&world, 1), [1, 2]);
@@ -383,18 +383,18 @@ fn the_form_of_what_waits_never_changes() {
     assert_eq!(GLOBAL_COMMITTABLES, "global-committables");
 }
 
-/// What happens to a job.
+/// An event in a job's run.
 #[derive(Clone, Debug)]
 enum Step {
     Record,
     Barrier,
     /// The committer takes an item from this channel.
     Deliver(usize),
-    /// The last snapshot that all have handed in completes; the committer hears of it, or does not.
+    /// The last fully acknowledged snapshot completes, with or without notifying the committer.
     Complete(bool),
     /// The input of this writer ends.
     End(usize),
-    /// Everything is lost and starts from the last complete snapshot with so many writers.
+    /// All tasks crash and restore the last completed snapshot with this many writers.
     Crash(u32),
 }
 

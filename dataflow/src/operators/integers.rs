@@ -1,4 +1,4 @@
-//! What integers do beyond [`AddAssign`], for functions that are generic over all that can be added.
+//! Integer-specific operations for functions that are generic over [`AddAssign`].
 
 use std::any::TypeId;
 use std::marker::PhantomData;
@@ -33,7 +33,7 @@ fn as_type<N, I: 'static>(value: &mut N) -> Option<&mut I> {
     (id_of::<N>() == TypeId::of::<I>()).then(|| unsafe { &mut *std::ptr::from_mut(value).cast::<I>() })
 }
 
-/// Calls `$then` with `$value` as the integer it is; `$otherwise` if it is none.
+/// Evaluates `$then` with `$value` cast to its integer type, or `$otherwise` if it is not an integer.
 macro_rules! with_integer {
     ($value:expr, $integer:ident => $then:expr, $otherwise:expr) => {{
         let value = $value;
@@ -45,8 +45,8 @@ macro_rules! with_integer {
     };
 }
 
-/// Adds `next` to `sum`; false if that is an integer that the sum does not fit, and leaves it alone. The compiler knows the type, so
-/// one branch is left.
+/// Adds `next` to `sum`; on integer overflow, returns false and leaves `sum` unchanged. The type dispatch is
+/// resolved at compile time.
 #[inline(always)]
 pub fn add<N: AddAssign + Copy>(sum: &mut N, mut next: N) -> bool {
     with_integer!(&mut *sum, sum => {
@@ -64,14 +64,14 @@ pub fn add<N: AddAssign + Copy>(sum: &mut N, mut next: N) -> bool {
     })
 }
 
-/// Turns an integer into another one.
+/// Flips all bits of an integer.
 pub fn invert<N>(value: &mut N) {
     with_integer!(value, integer => *integer = !*integer, ());
 }
 
-/// The digits of an integer.
+/// Formats an integer.
 pub fn text<N>(value: &N) -> String {
-    // SAFETY: the copy is read as the integer that it is, and never dropped.
+    // SAFETY: the copy is read only as its actual integer type, and never dropped.
     let mut copy = std::mem::ManuallyDrop::new(unsafe { std::ptr::read(value) });
     with_integer!(&mut *copy, integer => integer.to_string(), "?".to_string())
 }

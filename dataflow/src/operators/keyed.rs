@@ -1,4 +1,4 @@
-//! What all operators with keyed functions do: enter the key of each record, fire timers.
+//! Shared by all operators with keyed functions: setting the current key and firing timers.
 
 use std::borrow::Borrow;
 
@@ -23,19 +23,19 @@ pub(super) struct KeyedCore<K> {
     pause: Pause,
 }
 
-/// Timers that one call fires at most: others of the slot must have their turn.
+/// Maximum timers fired per call before yielding to the slot's other tasks.
 const TIMERS_A_CALL: usize = 4096;
 
-/// In front of the names of states and timers in snapshots.
+/// Prefix of state and timer names in snapshots.
 const USER_STATES: &str = "";
 
 /// Why firing stopped before all due timers had fired.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pause {
     No,
-    /// The call has had its share; it wants to be called again at once.
+    /// The call used up its budget and should be repeated immediately.
     Spent,
-    /// The outputs have no room; whoever makes room wakes the task.
+    /// The outputs are backpressured; the task is woken when that ends.
     Congested,
 }
 
@@ -50,15 +50,15 @@ impl<K: Key> KeyedCore<K> {
         }
     }
 
-    /// Opens a function, which registers its states, and gives them what was restored. Keys may be forgotten when memory is short, and
-    /// fetched again.
+    /// Opens a function, which registers its states, and restores them. Keys may be evicted under memory
+    /// pressure and fetched again.
     pub fn open(&mut self, open: impl FnOnce(&mut OpenContext<'_>) -> Result<()>) -> Result<()> {
         self.state.attach(&self.ctx, USER_STATES)?;
         self.state.fetch_keys();
         self.open_attached(open)
     }
 
-    /// The same, with all keys in memory: for functions that may ask for all of them.
+    /// Like `open`, but keeps all keys in memory, for functions that may access all of them.
     pub fn open_resident(&mut self, open: impl FnOnce(&mut OpenContext<'_>) -> Result<()>) -> Result<()> {
         self.state.attach(&self.ctx, USER_STATES)?;
         self.open_attached(open)
@@ -69,12 +69,12 @@ impl<K: Key> KeyedCore<K> {
         self.state.restore()
     }
 
-    /// A barrier: what there is now belongs to the snapshot.
+    /// Freezes the current state for a barrier's snapshot.
     pub fn snapshot(&mut self) {
         self.state.freeze();
     }
 
-    /// The states of all keys, for what is no work on a record's key.
+    /// The state of all keys, for work not scoped to a record's key.
     pub fn state(&mut self) -> &mut KeyedState<K> {
         &mut self.state
     }
@@ -121,7 +121,7 @@ impl<K: Key> KeyedCore<K> {
         Ok(())
     }
 
-    /// Calls `on_timer` for each timer due at `until_ms`, as long as the outputs have room.
+    /// Calls `on_timer` for each timer due at `until_ms`, until backpressured.
     pub fn fire<O: 'static>(
         &mut self,
         domain: TimeDomain,
@@ -154,7 +154,7 @@ impl<K: Key> KeyedCore<K> {
         Ok(if self.pause == Pause::No { Flow::Done } else { Flow::Again })
     }
 
-    /// Fires the timers that a watermark makes due, then passes the signal on.
+    /// Fires the timers due at a watermark, then forwards the signal.
     pub fn signal<O: 'static>(
         &mut self,
         signal: Signal,
@@ -168,13 +168,13 @@ impl<K: Key> KeyedCore<K> {
             }
         }
         if signal == Signal::EndOfInput {
-            // Nobody polls a task that has ended.
+            // A finished task is no longer polled.
             self.state.drain(usize::MAX);
         }
         out.signal(signal)
     }
 
-    /// Fires the timers that the clock makes due.
+    /// Fires the due processing-time timers.
     pub fn poll<O: 'static>(
         &mut self,
         now_ms: i64,
@@ -195,7 +195,7 @@ impl<K: Key> KeyedCore<K> {
         }
     }
 
-    /// While the outputs have no room there is nothing that time could make due, but for rows to hand in.
+    /// Under backpressure there is no deadline, except to drain frozen rows.
     pub fn next_deadline_ms(&self) -> i64 {
         match self.pause {
             _ if self.state.is_draining() => i64::MIN,
@@ -220,7 +220,7 @@ mod tests {
     use crate::operators::keyed_process::{KeyedProcess, KeyedProcessFunction};
     use crate::stage::Stage;
 
-    /// Takes no more after the first batch until told to.
+    /// Blocks after the first batch until released.
     #[derive(Clone, Default)]
     struct Narrow(Rc<State>);
 
@@ -230,7 +230,7 @@ mod tests {
         blocked: Cell<bool>,
         signals: Cell<usize>,
         polls: Cell<usize>,
-        /// Takes more once it is polled.
+        /// Unblocks when polled.
         recovers: Cell<bool>,
     }
 
@@ -311,7 +311,7 @@ mod tests {
         let narrow = Narrow::default();
         let mut stage = stage(TimeDomain::Event, narrow.clone());
         for taken in (4..=16).step_by(4) {
-            // As often as one likes: nothing comes while the operator behind is blocked.
+            // Repeated calls emit nothing while the downstream operator is blocked.
             for _ in 0..3 {
                 assert_eq!(stage.signal(Signal::Watermark(100)).unwrap(), Flow::Again);
                 assert_eq!((narrow.0.taken.get(), narrow.0.signals.get()), (taken, 0));

@@ -17,8 +17,8 @@ use crate::operators::open::OpenContext;
 use crate::stage::Flow;
 use crate::state::{KeyedScope, KeyedState, StateStore, TimeDomain, Timer};
 
-/// Any number of records out for each one in, with state and timers of the record's key
-/// (Flink's `KeyedProcessFunction`).
+/// Emits any number of records per input record, with keyed state and timers (Flink's
+/// `KeyedProcessFunction`).
 pub trait KeyedProcessFunction<K, I, O>: Function {
     /// Called once before the first record: registers states.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
@@ -28,23 +28,23 @@ pub trait KeyedProcessFunction<K, I, O>: Function {
     /// Processes a record.
     fn process(&mut self, record: I, ctx: &mut KeyedContext<'_, K, O>) -> Result<()>;
 
-    /// A timer of a key has fired.
+    /// Called when a key's timer fires.
     fn on_timer(&mut self, _timer: Timer, _ctx: &mut KeyedContext<'_, K, O>) -> Result<()> {
         Ok(())
     }
 
-    /// A snapshot is taken: sets list states.
+    /// Called on each snapshot to set list states.
     fn snapshot(&mut self, _ctx: &mut SnapshotContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// What a keyed function can do with a record or timer.
+/// A keyed function's context for a record or timer.
 pub struct KeyedContext<'a, K, O> {
     slot: u32,
     state: &'a mut KeyedState<K>,
@@ -102,12 +102,12 @@ impl<'a, K: Key, O: 'static> KeyedContext<'a, K, O> {
         self.now_ms
     }
 
-    /// Has `on_timer` called for the current key when the watermark reaches `timestamp_ms`.
+    /// Schedules `on_timer` for the current key when the watermark reaches `timestamp_ms`.
     pub fn register_event_timer(&mut self, timestamp_ms: i64) {
         self.state.register_timer(TimeDomain::Event, timestamp_ms, self.slot);
     }
 
-    /// Has `on_timer` called for the current key when the clock reaches `timestamp_ms`.
+    /// Schedules `on_timer` for the current key when the clock reaches `timestamp_ms`.
     pub fn register_processing_timer(&mut self, timestamp_ms: i64) {
         self.state.register_timer(TimeDomain::Processing, timestamp_ms, self.slot);
     }

@@ -1,4 +1,4 @@
-//! List states of functions: what belongs to a task and not to a key (Flink's `CheckpointedFunction`).
+//! Operator list state, scoped to a task instead of a key (Flink's `CheckpointedFunction`).
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use crate::operators::open::OpenContext;
 use crate::snapshot::{ListMode, SnapshotKind};
 use crate::types::Shape;
 
-/// In front of the name of a list in snapshots, so that it is apart from those of keyed states.
+/// Prefix of list names in snapshots, to keep them apart from keyed states.
 const PREFIX: &str = "operator.";
 
-/// A list state of a function, registered in `open` with [`OpenContext::operator_list_state`] or [`OpenContext::union_list_state`]. The
-/// function reads what was restored in `open`, and sets the items in `snapshot`: a list that is not set is empty in that
-/// snapshot.
+/// A function's list state, registered in `open` with [`OpenContext::operator_list_state`] or
+/// [`OpenContext::union_list_state`]. The function reads the restored items in `open` and sets the items in
+/// `snapshot`; a list that is not set is empty in that snapshot.
 pub struct ListStateHandle<T> {
     name: Arc<str>,
     mode: ListMode,
@@ -42,7 +42,7 @@ impl<T: Record> ListStateHandle<T> {
         ListStateHandle { name: format!("{PREFIX}{name}").into(), mode, items: PhantomData }
     }
 
-    /// Makes the state known to the backend, also if the function does not ask for what was restored.
+    /// Declares the state to the backend, even if the function never reads the restored items.
     pub(super) fn declare(&self, operator: &OperatorContext) -> Result<()> {
         match &operator.state {
             Some(state) if !state.is_restored() => {
@@ -52,14 +52,14 @@ impl<T: Record> ListStateHandle<T> {
         }
     }
 
-    /// The items that this task gets from the snapshot it starts from; none if it starts from none.
+    /// This task's restored items; empty if it does not start from a snapshot.
     pub fn restored(&self, ctx: &OpenContext<'_>) -> Result<Vec<T>> {
         let Some(state) = &ctx.operator().state else { return Ok(Vec::new()) };
         let item_type = Shape::of::<T>().canonical_text();
         state.list_as(&self.name, &item_type)?.iter().map(|item| decode_value(item)).collect()
     }
 
-    /// Sets the items for the snapshot at hand; once.
+    /// Sets the items for the current snapshot. Call it once per snapshot.
     pub fn set<'a>(
         &self,
         ctx: &mut SnapshotContext<'_>,
@@ -78,7 +78,7 @@ impl<T: Record> ListStateHandle<T> {
     }
 }
 
-/// What a function gets when a snapshot is taken.
+/// A function's context during a snapshot.
 pub struct SnapshotContext<'a> {
     operator: &'a OperatorContext,
     barrier: &'a Barrier,
@@ -95,12 +95,12 @@ impl<'a> SnapshotContext<'a> {
         self.barrier.checkpoint
     }
 
-    /// When it was triggered, epoch milliseconds.
+    /// When the snapshot was triggered, in epoch milliseconds.
     pub fn timestamp_ms(&self) -> i64 {
         self.barrier.timestamp_ms
     }
 
-    /// Whose it is.
+    /// Whether it is a checkpoint or a savepoint.
     pub fn kind(&self) -> SnapshotKind {
         self.barrier.kind
     }

@@ -1,6 +1,6 @@
 //! The built-in operators.
 //!
-//! What lives here: one file an operator or a family. Who may call it: the API, which wraps them in factories.
+//! What lives here: one file per operator or family. Who may call it: the API, which wraps them in factories.
 //! What must never happen here: blocking, threads, knowledge of channels.
 
 pub mod async_io;

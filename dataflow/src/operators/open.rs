@@ -1,4 +1,4 @@
-//! What a function gets when it is opened.
+//! The context passed to a function's `open`.
 
 use flott_schema::{Error, Result};
 
@@ -10,7 +10,7 @@ use crate::snapshot::ListMode;
 use crate::state::{AggregatingState, ListState, MapState, ReducingState, StateStore, StateTtl, ValueState};
 use crate::time::AggregateFunction;
 
-/// Where a function runs, and, on a keyed stream, the place to register its states.
+/// Describes where a function runs and, on a keyed stream, registers its states.
 pub struct OpenContext<'a> {
     operator: &'a OperatorContext,
     store: Option<&'a mut StateStore>,
@@ -19,7 +19,7 @@ pub struct OpenContext<'a> {
 }
 
 impl<'a> OpenContext<'a> {
-    /// For a function on a stream without keys.
+    /// For a function on a non-keyed stream.
     pub fn plain(operator: &'a OperatorContext) -> Self {
         OpenContext { operator, store: None, lists: Vec::new() }
     }
@@ -48,13 +48,13 @@ impl<'a> OpenContext<'a> {
         self.operator.state.as_ref().is_some_and(|state| state.is_restored())
     }
 
-    /// A list state of the function itself: when the job starts again, each item goes to one of the tasks, evenly. The function sets the
-    /// items in its `snapshot`.
+    /// Registers an operator list state. On restore, the items are split evenly among the tasks. The function
+    /// sets the items in its `snapshot`.
     pub fn operator_list_state<T: Record>(&mut self, name: &str) -> Result<ListStateHandle<T>> {
         self.list_of_mode(name, ListMode::Split)
     }
 
-    /// The same, but when the job starts again, each task gets the items of all.
+    /// Like `operator_list_state`, but on restore each task gets the items of all tasks.
     pub fn union_list_state<T: Record>(&mut self, name: &str) -> Result<ListStateHandle<T>> {
         self.list_of_mode(name, ListMode::Union)
     }

@@ -1,4 +1,4 @@
-//! Process functions on streams without keys.
+//! Process functions on non-keyed streams.
 
 use std::marker::PhantomData;
 
@@ -13,7 +13,7 @@ use crate::operators::list_state::SnapshotContext;
 use crate::operators::open::OpenContext;
 use crate::stage::Flow;
 
-/// Any number of records out for each one in, with side outputs (Flink's `ProcessFunction`).
+/// Emits any number of records per input record, with side outputs (Flink's `ProcessFunction`).
 pub trait ProcessFunction<I, O>: Function {
     /// Called once before the first record.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
@@ -23,18 +23,18 @@ pub trait ProcessFunction<I, O>: Function {
     /// Processes a record.
     fn process(&mut self, record: I, ctx: &mut ProcessContext<'_, O>) -> Result<()>;
 
-    /// A snapshot is taken: sets list states.
+    /// Called on each snapshot to set list states.
     fn snapshot(&mut self, _ctx: &mut SnapshotContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// What a process function can do with a record.
+/// A process function's context for a record.
 pub struct ProcessContext<'a, O> {
     out: &'a mut Collector<O>,
     watermark_ms: i64,
@@ -74,7 +74,7 @@ impl<'a, O: 'static> ProcessContext<'a, O> {
     }
 }
 
-/// What operators of process functions without keys share; the keyed ones share `KeyedCore`.
+/// Shared by the non-keyed process operators; the keyed ones share `KeyedCore`.
 pub(crate) struct PlainCore {
     pub ctx: OperatorContext,
     watermark_ms: i64,

@@ -1,5 +1,5 @@
-//! Reducing the records of a key: rolling (every update), final (once at the end), and the pre-aggregation in front
-//! of the exchange that a final reduce allows.
+//! Keyed reduce: rolling (every update), final (once at the end), and the pre-aggregation before the exchange
+//! that a final reduce allows.
 
 use std::borrow::Borrow;
 use std::marker::PhantomData;
@@ -21,16 +21,16 @@ use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
 use crate::stage::{Flow, StageBox};
 use crate::state::{StoredTable, UpdateTable};
 
-/// What a reduce needs of the table of its values.
+/// The table operations that a reduce needs.
 trait Values<K, V> {
     fn is_large(&self) -> bool;
     fn prefetch_ahead(&self, hashes: &[u64], index: usize);
     fn find(&self, hash: u64, key: &K) -> Option<usize>;
     fn value_mut(&mut self, position: usize) -> &mut V;
     fn insert_new(&mut self, hash: u64, key: K, value: V);
-    /// Whether a key of this batch that is not found has no value.
+    /// Whether a miss in this batch means that the key has no value.
     fn is_known(&self) -> bool;
-    /// Gets the values of those of these keys that are not found, after which they are known.
+    /// Fetches the values of the missing keys, after which misses are definitive.
     fn fetch<Q: Borrow<K>>(&mut self, keys: impl Iterator<Item = (u64, Q)>) -> Result<()>;
 }
 
@@ -112,7 +112,7 @@ fn reduce_batch<S: KeySelector<T>, T: Clone>(
     reduce: &mut impl FnMut(&mut T, &mut T),
     mut seen: impl FnMut(&mut T, &T),
 ) -> Result<()> {
-    // What fits the caches is quickest in one go; what does not, is fetched ahead.
+    // A table that fits the CPU caches is fastest in one pass; a larger one is prefetched.
     let large = table.is_large();
     if large {
         hash_keys(selector, records, hashes);
@@ -142,7 +142,7 @@ fn reduce_batch<S: KeySelector<T>, T: Clone>(
     }
 }
 
-/// Reduces records up to the first of a key that has to be fetched; gives the number of those before it.
+/// Reduces records up to the first whose key must be fetched; returns how many were reduced.
 #[inline(always)]
 fn reduce_known<S: KeySelector<T>, T: Clone, V: Values<S::Key, T>>(
     selector: &S,
@@ -206,7 +206,7 @@ impl<S: KeySelector<T>, T: Record, F: FnMut(&mut T, &mut T)> Operator for Rollin
     fn process(&mut self, mut batch: Batch<T>, out: &mut Collector<T>) -> Result<()> {
         let RollingReduce { selector, table, hashes, reduce } = self;
         let records = &mut batch.records;
-        // The batch that came in goes out: each record becomes the value so far of its key.
+        // Reuse the input batch: each record is replaced by its key's current value.
         let emit = |record: &mut T, value: &T| record.clone_from(value);
         match table.untracked() {
             Some(table) => reduce_batch(selector, table, hashes, records, reduce, emit)?,
@@ -221,7 +221,7 @@ impl<S: KeySelector<T>, T: Record, F: FnMut(&mut T, &mut T)> Operator for Rollin
 
     fn signal(&mut self, signal: Signal, out: &mut Collector<T>) -> Result<Flow> {
         if signal == Signal::EndOfInput {
-            // Nobody polls a task that has ended.
+            // A finished task is no longer polled.
             self.table.drain(usize::MAX);
         }
         out.signal(signal)
@@ -242,16 +242,16 @@ impl<S: KeySelector<T>, T: Record, F: FnMut(&mut T, &mut T)> Operator for Rollin
     }
 }
 
-/// Emits the reduced value of each key once, at the end of the input, with the final timestamp as in Flink. In front of
-/// an exchange, also whenever its table is full: then what it emits is reduced again behind the exchange.
+/// Emits each key's reduced value once, at the end of the input, with the final timestamp as in Flink. Before
+/// an exchange it also emits whenever its table is full, and the output is reduced again downstream.
 pub struct FinalReduce<S: KeySelector<T>, T, F> {
     selector: S,
     table: UpdateTable<S::Key, T>,
     hashes: Vec<u64>,
     reduce: F,
-    /// Emit everything beyond this many bytes of table.
+    /// Table size in bytes above which all entries are emitted.
     limit_bytes: usize,
-    /// What an entry owns besides its own size: a moving mean of samples of the table, bytes.
+    /// Heap bytes per entry, as a moving average of samples.
     owned_bytes: usize,
     batches: usize,
     emitting: std::vec::IntoIter<(S::Key, T)>,
@@ -259,12 +259,12 @@ pub struct FinalReduce<S: KeySelector<T>, T, F> {
 }
 
 impl<S: KeySelector<T>, T: Record, F> FinalReduce<S, T, F> {
-    /// Behind the exchange: keeps every key until the end.
+    /// For use after the exchange: keeps every key until the end.
     pub fn new(selector: S, reduce: F) -> Self {
         Self::with_limit(selector, reduce, usize::MAX)
     }
 
-    /// In front of the exchange: a pre-aggregation that keeps about `limit_bytes`.
+    /// For use before the exchange: a pre-aggregation that keeps about `limit_bytes`.
     pub fn with_limit(selector: S, reduce: F, limit_bytes: usize) -> Self {
         FinalReduce {
             selector,
@@ -279,7 +279,8 @@ impl<S: KeySelector<T>, T: Record, F> FinalReduce<S, T, F> {
         }
     }
 
-    /// Whether the table holds more than it may. Looks at a few entries, once a batch: values may grow as they are reduced.
+    /// Whether the table exceeds its limit. Samples a few entries per batch, since values may grow as they
+    /// are reduced.
     fn is_full(&mut self) -> bool {
         if self.limit_bytes == usize::MAX {
             return false;
@@ -386,8 +387,8 @@ impl<S: KeySelector<T>, T: Record, F: FnMut(&mut T, &mut T)> Operator for Reduce
     }
 }
 
-/// The sending side of a keyed edge in front of a reduce: in batch execution it reduces before it sends, so that a
-/// key crosses the exchange once a task instead of once a record.
+/// The sending side of a keyed edge into a reduce. In batch execution it reduces before sending, so that a
+/// key crosses the exchange once per task instead of once per record.
 pub struct CombiningOutput<T, S, F> {
     selector: Arc<Prototype<S>>,
     reduce: Arc<Prototype<F>>,

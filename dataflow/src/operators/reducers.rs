@@ -10,7 +10,7 @@ use crate::batch::Record;
 use crate::function::Function;
 use crate::key::KeySelector;
 
-/// Adds `field` up; other fields are those of the first record. A sum that its integer type cannot hold panics.
+/// Sums `field`; other fields are those of the first record. Panics on integer overflow.
 pub fn sum<T, N: AddAssign + Copy>(
     field: impl Fn(&mut T) -> &mut N + Function,
 ) -> impl FnMut(&mut T, &mut T) + Function {
@@ -22,7 +22,7 @@ pub fn sum<T, N: AddAssign + Copy>(
     }
 }
 
-/// Like [`sum`]; where the sum does not fit, the task fails with an error that names the field, and the key if there is one.
+/// Like [`sum`], but overflow fails the task with an error that names the field and the key, if any.
 pub(crate) fn sum_of_records<T: Record, N: AddAssign + Copy>(
     field: impl Fn(&mut T) -> &mut N + Function,
     key: impl Fn(&T) -> Option<String> + Function,
@@ -35,12 +35,13 @@ pub(crate) fn sum_of_records<T: Record, N: AddAssign + Copy>(
     }
 }
 
-/// The key of a record, for people.
+/// A record's key as human-readable text.
 pub(crate) fn key_text<T, S: KeySelector<T>>(selector: S) -> impl Fn(&T) -> Option<String> + Function {
     move |record| serde_json::to_string(selector.key(record).borrow()).ok()
 }
 
-/// A reduce function has no way to answer with an error, so the error goes up as the payload of a panic, as which the task takes it.
+/// A reduce function cannot return an error, so the error is raised as a panic payload, which the task
+/// unwraps.
 #[cold]
 #[inline(never)]
 fn fail<T: Record, N: AddAssign + Copy>(
@@ -67,7 +68,7 @@ fn overflow<N>(sum: N, next: N, field: &str, key: Option<&str>) -> String {
     )
 }
 
-/// The name under which serde knows the field: the place where two records differ that differ in the field alone.
+/// The field's serde name, found by comparing two records that differ only in that field.
 fn name_of<T: Record, N>(record: &T, field: &impl Fn(&mut T) -> &mut N) -> Option<String> {
     let mut other = record.clone();
     integers::invert(field(&mut other));
@@ -93,8 +94,8 @@ fn difference(one: &serde_json::Value, other: &serde_json::Value) -> Option<Stri
     }
 }
 
-/// Whether `next` is above `so_far`. A value that is not even equal to itself, as NaN, is above all others; so the result does not
-/// depend on the order of records.
+/// Whether `next` is greater than `so_far`. A value unequal to itself, such as NaN, is greater than all
+/// others, so the result does not depend on record order.
 #[inline(always)]
 fn is_above<N: PartialOrd>(next: &N, so_far: &N) -> bool {
     // The first comparison decides in most cases; for a type with a total order the compiler leaves out the last.
@@ -104,7 +105,7 @@ fn is_above<N: PartialOrd>(next: &N, so_far: &N) -> bool {
     next > so_far || is_only_nan(next, so_far)
 }
 
-/// Whether `next` is below `so_far`, in the same order.
+/// Whether `next` is less than `so_far`, in the same order.
 #[inline(always)]
 fn is_below<N: PartialOrd>(next: &N, so_far: &N) -> bool {
     if next >= so_far {
@@ -144,7 +145,7 @@ pub fn max<T, N: PartialOrd + Copy>(
     }
 }
 
-/// The record with the smallest `value`; of equal ones the first. NaN is above every number.
+/// The first record with the smallest `value`. NaN is above every number.
 pub fn min_by<T, N: PartialOrd>(value: impl Fn(&T) -> N + Function) -> impl FnMut(&mut T, &mut T) + Function {
     move |so_far, next| {
         if is_below(&value(next), &value(so_far)) {
@@ -153,7 +154,7 @@ pub fn min_by<T, N: PartialOrd>(value: impl Fn(&T) -> N + Function) -> impl FnMu
     }
 }
 
-/// The record with the largest `value`; of equal ones the first. NaN is above every number.
+/// The first record with the largest `value`. NaN is above every number.
 pub fn max_by<T, N: PartialOrd>(value: impl Fn(&T) -> N + Function) -> impl FnMut(&mut T, &mut T) + Function {
     move |so_far, next| {
         if is_above(&value(next), &value(so_far)) {

@@ -1,4 +1,4 @@
-//! The end of a chain: a sink's writer, and when what it has prepared is committed.
+//! The end of a chain: runs a sink's writer and decides when its output is committed.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -20,46 +20,47 @@ use crate::sink::{Committer, SinkWriter};
 use crate::snapshot::AfterBarrier;
 use crate::stage::{Flow, Stage};
 
-/// Makes the writer of a task from what writers handed in for the snapshot that the task starts from.
+/// Creates a task's writer from the restored writer states.
 pub type MakeWriter<W> = Box<dyn FnOnce(&OperatorContext, Vec<Vec<u8>>) -> Result<W>>;
 
-/// Writes batches. In a job that takes snapshots it commits what was prepared at a barrier when that snapshot is complete; in others
-/// at the end of the input. Where the sink has a global committer, what was prepared goes there instead, in front of the barrier.
+/// Writes batches. Output prepared at a barrier is committed when that snapshot completes; without snapshots,
+/// output is committed at the end of the input. If the sink has a global committer, committables are sent
+/// there instead, ahead of the barrier.
 pub struct SinkStage<W, C: Committer> {
     make_writer: Option<MakeWriter<W>>,
-    /// None before the task is opened, and in one that had finished.
+    /// `None` before the task is opened, and in a task restored as finished.
     writer: Option<W>,
     commits: Rc<RefCell<Commits<C>>>,
-    /// The way to the global committer.
+    /// The output to the global committer.
     global: Option<Box<dyn Stage<Batch<Prepared>>>>,
-    /// Whether the writer has prepared for the signal at hand, which is yet to pass on.
+    /// Whether the writer has prepared for the current signal, which is not yet forwarded.
     has_prepared: bool,
     ctx: OperatorContext,
-    /// What the writer gets when it is made.
+    /// Input held until the writer is created.
     held: Option<Backlog<W>>,
-    /// Whether the writer has said that it takes no more for now, or waits itself.
+    /// Whether the writer is not ready for input, or is still waiting to be created.
     blocked: bool,
-    /// Whether it said so without knowing whom to wake.
+    /// Whether the writer returned `Pending` without the task's waker.
     unpolled: bool,
     readiness: Readiness,
 }
 
-/// Whether the writer can prepare for the signal at hand.
+/// Whether the writer can prepare for the current signal.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Readiness {
-    /// It was not asked.
+    /// Not polled yet.
     Unknown,
-    /// It waits.
+    /// `poll_prepare` returned `Pending`.
     Waits { end_of_input: bool },
-    /// Nothing comes between this and `prepare_commit`.
+    /// `prepare_commit` is the next call.
     Ready,
 }
 
-/// What waits for a writer.
+/// State and batches held until the writer is created.
 struct Backlog<W> {
-    /// What writers have left in the snapshot.
+    /// The restored writer states.
     restored: Vec<Vec<u8>>,
-    /// Batches of operators in front, which emit though the task takes no input.
+    /// Batches from upstream operators that emit although the task's input is blocked.
     writes: Vec<Box<dyn FnOnce(&mut W) -> Result<()>>>,
 }
 
@@ -67,7 +68,7 @@ impl<W, C: Committer> SinkStage<W, C>
 where
     C::Committable: Serialize + DeserializeOwned + 'static,
 {
-    /// A stage around a committer and the writer that `make_writer` gives.
+    /// A stage around a committer and the writer that `make_writer` creates.
     pub fn new(make_writer: MakeWriter<W>, committer: C, ctx: OperatorContext) -> Self {
         let commits = Rc::new(RefCell::new(Commits::new(committer, &ctx)));
         SinkStage {
@@ -84,7 +85,7 @@ where
         }
     }
 
-    /// Sends what is prepared to a global committer.
+    /// Sends committables to a global committer.
     pub fn with_global_committer(self, global: Box<dyn Stage<Batch<Prepared>>>) -> Self {
         SinkStage { global: Some(global), ..self }
     }
@@ -98,7 +99,8 @@ where
         self.blocked = blocked;
     }
 
-    /// Makes the writer, unless commits out of the snapshot have to be through before: then the task takes no input until they are.
+    /// Creates the writer, unless restored commits must finish first; the task's input is then blocked until
+    /// they do.
     fn start_writer(&mut self) -> Result<()> {
         if self.commits.borrow().holds_writer() {
             self.set_blocked(true);
@@ -112,7 +114,7 @@ where
         Ok(())
     }
 
-    /// Has the writer prepare, if that is due at this signal.
+    /// Prepares a commit if this signal requires one.
     fn prepare<T>(&mut self, signal: Signal) -> Result<Flow>
     where
         W: SinkWriter<T, Committable = C::Committable>,
@@ -122,7 +124,7 @@ where
             Signal::Barrier(barrier) => barrier.after == AfterBarrier::Drain,
             Signal::Watermark(_) | Signal::Idle(_) => return Ok(Flow::Done),
         };
-        // What the writer still holds must be out first.
+        // The writer must first send its buffered records.
         if self.blocked {
             return Ok(Flow::Again);
         }
@@ -208,7 +210,7 @@ where
             return Ok(());
         };
         writer.write(batch)?;
-        // Without a waker of the task at hand: if the writer is not ready, a poll is due at once, and registers one.
+        // The task's waker is not available here. If the writer is not ready, an immediate poll registers it.
         let ready = writer.poll_ready(&mut Context::from_waker(Waker::noop()))?;
         self.unpolled = ready.is_pending();
         self.set_blocked(ready.is_pending());
@@ -287,7 +289,7 @@ mod tests {
     use crate::context::{Settings, TaskContext};
     use crate::sink::NothingToCommit;
 
-    /// Ready when told so.
+    /// Ready only when the flag is set.
     struct Slow(Rc<Cell<bool>>);
 
     impl SinkWriter<u8> for Slow {

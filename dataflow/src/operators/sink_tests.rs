@@ -1,4 +1,4 @@
-//! Sinks over snapshots that complete, do not, and are started from.
+//! Tests of sinks across completed, aborted and restored snapshots.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -15,10 +15,10 @@ use crate::element::Barrier;
 use crate::harness::memory::{MemoryKind, MemorySnapshot, MemoryState};
 use crate::snapshot::Snapshots;
 
-/// What everybody sees.
+/// The externally visible output.
 type World = Rc<RefCell<BTreeSet<Pieces>>>;
 
-/// Records under an id that makes a second commit the same as the first.
+/// Records with an id that makes their commit idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Pieces {
     id: u64,
@@ -82,7 +82,7 @@ struct Sinking {
     task: Rc<TaskContext>,
     state: Rc<MemoryState>,
     restored: Rc<RefCell<usize>>,
-    /// Whether the writer was told at the last barrier that the input has ended.
+    /// The writer's `end_of_input` flag at the last barrier.
     ended: Rc<Cell<bool>>,
 }
 
@@ -172,7 +172,7 @@ fn the_end_of_the_input_waits_for_a_last_snapshot() {
     assert_eq!(visible(&world), [1, 2]);
     assert!(!sink.task.snapshots.has_uncommitted());
 
-    // The job starts from there: everything is committed once more, nothing is written.
+    // On restore everything is committed again, and nothing is written.
     let world = World::default();
     let state = MemoryState::restored_from(&[last], MemoryKind::AllRows, 0, 1, 128);
     let mut sink = sinking(&world, &Rc::default(), state, true);
@@ -231,7 +231,7 @@ fn without_snapshots_the_end_of_the_input_commits() {
     assert!(!task.snapshots.has_uncommitted());
 }
 
-/// Its records are on their way until a server has answered.
+/// A writer whose records are in flight until a server acknowledges them.
 struct Sending {
     open: Vec<u64>,
     answers: Rc<Cell<u32>>,
@@ -299,7 +299,8 @@ fn a_writer_that_waits_for_an_answer_before_it_prepares_leaves_the_thread_to_oth
     }
 }
 
-/// A job without checkpoints: sinks do not commit with a savepoint beside which it goes on, and no checkpoint follows.
+/// A job without checkpoints: sinks do not commit on a savepoint that leaves the job running, and no
+/// checkpoint follows.
 #[test]
 fn what_was_prepared_for_a_savepoint_is_committed_at_the_end_of_a_job_without_checkpoints() {
     let (world, state) = (World::default(), MemoryState::new(MemoryKind::AllRows, 0, 1, 128));
@@ -322,14 +323,14 @@ fn what_was_prepared_for_a_savepoint_is_committed_at_the_end_of_a_job_without_ch
     assert!(!task.snapshots.has_uncommitted(), "or the task would wait for ever");
 }
 
-/// What happens to a job.
+/// An event in a job's run.
 #[derive(Clone, Debug)]
 enum Step {
     Record,
     Barrier,
-    /// The last snapshot completes; tasks with this bit not set do not hear of it.
+    /// The last snapshot completes; only tasks whose bit is set are notified.
     Complete(u8),
-    /// Everything is lost and starts from the last complete snapshot with so many tasks.
+    /// All tasks crash and restore the last completed snapshot at this parallelism.
     Crash(u32),
 }
 
@@ -356,7 +357,7 @@ proptest! {
         };
         let mut sinks = start(&[], 2);
         let (mut next, mut checkpoint) = (0u64, 0u64);
-        // The newest snapshot taken, and the newest complete one: position of the source, and what was handed in.
+        // The latest snapshot taken and the latest completed, as source position and task states.
         let mut taken: Option<(u64, Vec<MemorySnapshot>)> = None;
         let mut complete: (u64, Vec<MemorySnapshot>) = (0, Vec::new());
         for step in steps {

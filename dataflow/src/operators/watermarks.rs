@@ -18,25 +18,25 @@ use crate::time::{Alignment, TimestampAssigner, WatermarkStrategy};
 /// the task goes idle: low latency without load, few watermarks under load. Watermarks from upstream are dropped
 /// except the final one. In batch execution there are none before the end.
 ///
-/// Directly behind a source whose reader names its splits, each of these has a generator of its own.
+/// Directly after a source whose splits have ids, each split has its own generator.
 pub struct AssignWatermarks<T> {
     ctx: OperatorContext,
     assigner: Option<Box<dyn TimestampAssigner<T>>>,
     marks: Marks<T>,
-    /// Behind a source; used once there are splits with ids.
+    /// Set directly after a source; used once there are splits with ids.
     per_split: Option<PerSplit<T>>,
-    /// Which splits are known, see [`Splits::version`](crate::time::Splits).
+    /// The last seen version of the split set; see [`Splits::version`](crate::time::Splits).
     splits_version: u64,
-    /// The largest watermark that records have asked for themselves.
+    /// The largest watermark triggered directly by a record.
     asked_for: i64,
     emitted: i64,
     emitted_at_ms: i64,
     due_ms: i64,
-    /// A watermark that the outputs had no room for yet.
+    /// A watermark held back by backpressure.
     pending: Option<i64>,
-    /// Those behind were told that they need not wait for this task.
+    /// Whether this task was reported downstream as idle.
     is_idle: bool,
-    /// Whether the reader has no splits, and whether that is yet to be told.
+    /// Whether the reader has no splits, and whether idleness is yet to be signalled.
     rests: bool,
     goes_idle: bool,
     idleness: Option<Idleness>,
@@ -87,7 +87,7 @@ impl<T: 'static> AssignWatermarks<T> {
         }
     }
 
-    /// For the operator directly behind a source, which may tell its splits apart.
+    /// For the operator directly after a source, which may have per-split watermarks.
     pub fn behind_source(self, strategy: &WatermarkStrategy<T>) -> Self {
         let per_split = (!self.ctx.task.is_batch()).then(|| PerSplit::new(strategy.clone()));
         AssignWatermarks { per_split, ..self }
@@ -99,7 +99,7 @@ impl<T: 'static> AssignWatermarks<T> {
         self.per_split.as_mut().filter(|_| self.splits_version > 0)
     }
 
-    /// Takes over which splits the reader has now.
+    /// Syncs with the reader's current splits.
     fn follow_splits(&mut self, now_ms: i64, out: &mut Collector<T>) -> Result<()> {
         let (splits, Some(per_split)) = (&self.ctx.task.splits, &mut self.per_split) else { return Ok(()) };
         if splits.version() == self.splits_version {
@@ -107,14 +107,14 @@ impl<T: 'static> AssignWatermarks<T> {
         }
         self.splits_version = splits.version();
         if per_split.set(&splits.at_hand(), now_ms) {
-            // What it will read may be older than what others have.
+            // A new split's records may be older than those of other tasks.
             self.wake(now_ms, out)?;
         }
         self.look_soon(now_ms);
         Ok(())
     }
 
-    /// Takes over whether the reader has any. One that has none would hold event time for ever.
+    /// Tracks whether the reader has any splits. A reader without splits would stall event time forever.
     fn follow_reader(&mut self, now_ms: i64, out: &mut Collector<T>) -> Result<()> {
         let rests = self.ctx.task.splits.is_resting();
         if std::mem::replace(&mut self.rests, rests) == rests {
@@ -123,13 +123,13 @@ impl<T: 'static> AssignWatermarks<T> {
         if !rests {
             return self.wake(now_ms, out);
         }
-        // Behind the last watermark.
+        // Go idle only after the last watermark.
         self.goes_idle = true;
         self.look_soon(now_ms);
         Ok(())
     }
 
-    /// The task is not idle.
+    /// Marks the task as active.
     fn wake(&mut self, now_ms: i64, out: &mut Collector<T>) -> Result<()> {
         self.goes_idle = false;
         if let Some(idleness) = &mut self.idleness {
@@ -140,7 +140,7 @@ impl<T: 'static> AssignWatermarks<T> {
 
     fn tell_idle(&mut self, is_idle: bool, out: &mut Collector<T>) -> Result<()> {
         if std::mem::replace(&mut self.is_idle, is_idle) != is_idle {
-            // Status signals are always taken.
+            // Status signals are always accepted.
             let _ = out.signal(Signal::Idle(is_idle))?;
         }
         Ok(())
@@ -156,7 +156,7 @@ impl<T: 'static> AssignWatermarks<T> {
         }
     }
 
-    /// Takes in the records of a batch. Gives the largest watermark that they have asked for.
+    /// Feeds a batch to the generator. Returns the largest watermark that its records triggered.
     fn see(&mut self, batch: &Batch<T>, now_ms: i64) -> Result<i64> {
         match (self.ctx.task.splits.current(), self.splits()) {
             (Some(split), Some(splits)) => splits.see(split, batch, now_ms),
@@ -175,14 +175,14 @@ impl<T: 'static> AssignWatermarks<T> {
         }
     }
 
-    /// Has the watermark looked at soon, for another reason than records.
+    /// Schedules an early watermark check, for a cause other than records.
     fn look_soon(&mut self, now_ms: i64) {
         if self.ctx.task.settings.watermark_interval_ms > 0 || self.asked_for > self.emitted {
             self.due_ms = self.due_ms.min(now_ms);
         }
     }
 
-    /// Compares watermarks with the group: pauses splits that are too far ahead, or the source if all of it is.
+    /// Compares watermarks with the group: pauses splits that are too far ahead, or the source if all are.
     fn align(&mut self, now_ms: i64) {
         if self.alignment.as_ref().is_none_or(|aligned| now_ms < aligned.due_ms) {
             return;
@@ -219,7 +219,7 @@ impl<T: 'static> AssignWatermarks<T> {
     }
 
     fn check_idle(&mut self, now_ms: i64, out: &mut Collector<T>) -> Result<()> {
-        // A task that is held back by its outputs or by alignment is not idle: its clock stands still.
+        // A task blocked by backpressure or alignment is not idle: its idleness timer is paused.
         let is_held_back = self.ctx.task.congestion.is_input_blocked();
         let are_idle = match self.splits().filter(|splits| !splits.is_empty()) {
             Some(splits) => {

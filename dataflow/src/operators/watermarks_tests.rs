@@ -1,4 +1,4 @@
-//! Watermarks behind a source that tells its splits apart.
+//! Tests of per-split watermarks.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::source::SplitId;
 const A: SplitId = SplitId(1);
 const B: SplitId = SplitId(2);
 
-/// Behind a reader with two splits; splits are idle after 100 ms, and may be 50 ms ahead.
+/// For a reader with two splits, which go idle after 100 ms and may be 50 ms ahead.
 fn behind_two() -> Harness<u64, (), u64> {
     let strategy = WatermarkStrategy::monotonous().with_idleness(Duration::from_millis(100)).with_alignment(
         "group",
@@ -23,7 +23,7 @@ fn behind_two() -> Harness<u64, (), u64> {
     harness
 }
 
-/// A record of a split, its time being that of the clock; gives the signals that are there 10 ms later.
+/// Pushes a record of a split with timestamp `at_ms`; returns the signals emitted within 10 ms.
 fn read(harness: &mut Harness<u64, (), u64>, split: SplitId, at_ms: i64) -> Vec<Signal> {
     harness.context().task.splits.set_current(Some(split));
     harness.push(0, at_ms).unwrap();
@@ -46,7 +46,7 @@ fn the_lowest_split_counts_until_it_is_idle_or_has_ended() {
     assert_eq!(read(&mut both, B, 1010), [Signal::Watermark(1009)]);
     both.context().task.splits.remove(B);
     assert_eq!(signals(&mut both, 1), [Signal::Watermark(1019)]);
-    // A new one may begin anywhere: it holds the watermark until it is idle.
+    // A new split may start at any timestamp, so it holds back the watermark until it is idle.
     both.context().task.splits.add(B);
     assert_eq!(read(&mut both, A, 1030), []);
     assert_eq!(signals(&mut both, 60), []);

@@ -1,4 +1,4 @@
-//! How committables are committed while their task goes on.
+//! Asynchronous commits, which run while their task keeps processing.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -8,13 +8,14 @@ use flott_schema::{Error, Result};
 use super::{CommitId, Committer, GlobalCommitter};
 use crate::context::OperatorContext;
 
-/// Makes committables visible while its task goes on. One object serves all commits of a task, on its slot's thread: nothing may block, and what
-/// changes between them lies in a `Cell`. Sockets and timers of tokio work in it. A client that blocks: [`BlockingCommitter`](super::BlockingCommitter).
+/// Makes committables visible while its task keeps processing. One object serves all commits of a task, on
+/// its slot's thread, so nothing may block and mutable state belongs in a `Cell`. Tokio sockets and timers
+/// are available. For a blocking client, use [`BlockingCommitter`](super::BlockingCommitter).
 ///
-/// A commit may be made again at any time: after [`NotCommitted::AgainLater`], after a timeout, after a restart, and even while an earlier attempt
-/// that was given up still takes effect. Committing twice must be the same as once.
+/// Commits must be idempotent. One may be retried at any time: after [`NotCommitted::AgainLater`], a timeout
+/// or a restart, and even while an abandoned attempt is still taking effect.
 ///
-/// A sink names it as `type Committer = Async<Ending>`:
+/// A sink declares it as `type Committer = Async<Ending>`:
 ///
 /// ```
 /// use std::rc::Rc;
@@ -40,7 +41,8 @@ use crate::context::OperatorContext;
 /// }
 /// ```
 pub trait AsyncCommitter: 'static {
-    /// See [`Sink::Committable`](super::Sink::Committable); of a global committer a `Vec` of them: all that was prepared for one checkpoint.
+    /// See [`Sink::Committable`](super::Sink::Committable). For a global committer, a `Vec` of all
+    /// committables of one checkpoint.
     type Committable;
     /// Called first, when the task opens. Connections are made in `commit`, which may wait.
     fn open(&mut self, _ctx: &OperatorContext) -> Result<()> {
@@ -51,79 +53,81 @@ pub trait AsyncCommitter: 'static {
         self: Rc<Self>,
         commit: Commit<Self::Committable>,
     ) -> impl Future<Output = CommitResult> + 'static;
-    /// How many commits of one checkpoint may be under way at once. Within a checkpoint there is no order.
+    /// Maximum concurrent commits of one checkpoint. Commits within a checkpoint are unordered.
     fn at_once(&self) -> usize {
         1
     }
-    /// Whether the writer is made, and takes records and barriers, only when all that comes out of a snapshot is committed: for writers that
-    /// clean up what earlier runs have left. Otherwise a writer that starts must leave alone what restored committables name.
+    /// Whether all restored committables must be committed before the writer is created and takes records and
+    /// barriers. For writers that clean up after earlier runs. If false, a new writer must not touch anything
+    /// that restored committables refer to.
     fn restored_first(&self) -> bool {
         false
     }
-    /// Names a committable in errors, without its secrets. `None`: by the beginning of its JSON form.
+    /// Describes a committable in errors, without its secrets. With `None`, the start of its JSON form is
+    /// shown.
     fn describe(&self, _committable: &Self::Committable) -> Option<String> {
         None
     }
 }
 
-/// What is to be committed.
+/// A commit request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Commit<C> {
-    /// What was prepared.
+    /// The prepared output.
     pub committable: C,
-    /// The job and the checkpoint for which it was prepared, the same in every attempt. What a task's committer finds in a snapshot of a version
-    /// that did not store it has [`CommitId::NO_CHECKPOINT`].
+    /// The job and checkpoint it was prepared for, the same in every attempt. [`CommitId::NO_CHECKPOINT`] if
+    /// a task's committer restored it from a snapshot of a version that did not store the id.
     pub id: CommitId,
-    /// Counts from 1; begins anew when the task starts again.
+    /// Counts from 1; resets when the task restarts.
     pub attempt: u32,
-    /// Whether it comes out of a snapshot that the job started from: then it may have been committed long ago.
+    /// Whether it was restored from a snapshot, and so may have been committed long ago.
     pub restored: bool,
 }
 
 impl<C> Commit<C> {
-    /// The first attempt for something that was prepared by this run of the job.
+    /// The first attempt for a committable prepared by this run of the job.
     pub fn new(id: CommitId, committable: C) -> Self {
         Commit { committable, id, attempt: 1, restored: false }
     }
 }
 
-/// What became of a commit.
+/// The outcome of a commit.
 pub type CommitResult = std::result::Result<Committed, NotCommitted>;
 
-/// It is visible.
+/// The committable is visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Committed {
-    /// By this attempt.
+    /// Committed by this attempt.
     Done,
-    /// By an earlier one, whose answer was lost or forgotten.
+    /// Committed by an earlier attempt whose result was lost.
     AlreadyDone,
 }
 
-/// It is not visible, or nobody knows. Any error becomes [`NotCommitted::AgainLater`] with `?`; what no repeat can mend has to be said:
-/// `.map_err(NotCommitted::for_good)`.
+/// The commit failed, or its outcome is unknown. `?` converts any error to [`NotCommitted::AgainLater`]; mark
+/// permanent errors with `.map_err(NotCommitted::for_good)`.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum NotCommitted {
-    /// To be repeated after a pause, `sink.committer.retries` times at most.
+    /// Retried after a delay, at most `sink.committer.retries` times.
     AgainLater(Error),
-    /// It will never be; the task fails with this error.
+    /// A permanent failure; the task fails with this error.
     ForGood(Error),
 }
 
 impl NotCommitted {
-    /// To be repeated after a pause.
+    /// A failure to retry after a delay.
     pub fn again_later(error: impl Into<Error>) -> Self {
         NotCommitted::AgainLater(error.into())
     }
 
-    /// Never to be repeated.
+    /// A permanent failure, never retried.
     pub fn for_good(error: impl Into<Error>) -> Self {
         NotCommitted::ForGood(error.into())
     }
 
-    /// Why, whatever follows.
+    /// The underlying error, retryable or not.
     pub fn into_error(self) -> Error {
         match self {
             NotCommitted::AgainLater(error) | NotCommitted::ForGood(error) => error,
@@ -137,11 +141,11 @@ impl<E: Into<Error>> From<E> for NotCommitted {
     }
 }
 
-/// An [`AsyncCommitter`] in the place of a [`Committer`] or a [`GlobalCommitter`].
+/// Adapts an [`AsyncCommitter`] to [`Committer`] or [`GlobalCommitter`].
 pub struct Async<C>(Option<C>);
 
 impl<C> Async<C> {
-    /// Has `committer` commit.
+    /// Wraps `committer`.
     pub fn new(committer: C) -> Self {
         Async(Some(committer))
     }
@@ -175,11 +179,11 @@ impl<C: AsyncCommitter<Committable = Vec<T>>, T: 'static> GlobalCommitter for As
     }
 }
 
-/// An [`AsyncCommitter`] of any type.
+/// A type-erased [`AsyncCommitter`].
 pub struct BoxedCommitter<C>(Box<dyn Erased<C>>);
 
 impl<C: 'static> BoxedCommitter<C> {
-    /// Forgets the type of `committer`.
+    /// Erases the type of `committer`.
     pub fn new(committer: impl AsyncCommitter<Committable = C>) -> Self {
         BoxedCommitter(Box::new(Rc::new(committer)))
     }
@@ -193,7 +197,7 @@ impl<C: 'static> BoxedCommitter<C> {
     }
 }
 
-/// [`AsyncCommitter`] for calls without its type.
+/// The object-safe form of [`AsyncCommitter`].
 pub(crate) trait Erased<C> {
     fn open(&mut self, ctx: &OperatorContext) -> Result<()>;
     fn commit(&self, commit: Commit<C>) -> Pin<Box<dyn Future<Output = CommitResult>>>;
@@ -204,7 +208,7 @@ pub(crate) trait Erased<C> {
 
 impl<A: AsyncCommitter> Erased<A::Committable> for Rc<A> {
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
-        // Before the first commit nobody shares it.
+        // The `Rc` is not shared before the first commit.
         Rc::get_mut(self).map_or(Ok(()), |committer| committer.open(ctx))
     }
 

@@ -1,14 +1,16 @@
-//! Sinks: a writer in every task, and a committer that makes what was prepared visible.
+//! Sinks: a writer in every task, and a committer that makes prepared output visible.
 //!
-//! The shape is Flink's Sink V2: a writer turns what it wrote since the last checkpoint into committables; they are
-//! committed once the checkpoint is complete, or at the end of the input of a job without checkpoints. Until then they
-//! are part of the checkpoint, so a job that starts from it commits them first: each record is visible exactly once.
+//! The design follows Flink's Sink V2: a writer turns its output since the last checkpoint into committables.
+//! They are committed when the checkpoint completes or, without checkpoints, at the end of the input. Until
+//! then they are part of the checkpoint, so a job restored from it commits them first: each record is visible
+//! exactly once.
 //!
-//! Commits go on beside the records of their task and are repeated if need be ([`AsyncCommitter`]); what is not yet committed stays in state. A
-//! checkpoint's committables are started when all earlier ones of the same task are committed. Between tasks, and over a rescale, there is no order.
+//! Commits run concurrently with their task's records and are retried if necessary ([`AsyncCommitter`]);
+//! pending committables stay in state. A checkpoint's commits start once all earlier ones of the same task
+//! are done. There is no order between tasks or across a rescale.
 //!
-//! A sink may name a **global committer**: then what all of its tasks have prepared for a checkpoint goes to one committer, which commits it
-//! together, once; for instance with a file that lists all the others.
+//! A sink may have a **global committer**, which receives a checkpoint's committables from all tasks and
+//! commits them together, once; for instance by writing a file that lists all the others.
 
 mod committer;
 mod on_threads;
@@ -32,32 +34,33 @@ pub use settings::CommitSettings;
 
 /// A sink of records.
 pub trait Sink<T: Record>: Clone + Send + 'static {
-    /// What a commit needs to know: a file to rename, a transaction to end. Nothing: `()`.
+    /// The data a commit needs, such as a file to rename or a transaction to end; `()` if none.
     type Committable: Send + Serialize + DeserializeOwned + 'static;
     /// Writes records.
     type Writer: SinkWriter<T, Committable = Self::Committable>;
-    /// Makes them visible.
+    /// Makes written records visible.
     type Committer: Committer<Committable = Self::Committable>;
 
-    /// Refuses what cannot be written to, before the job runs.
+    /// Rejects an unusable destination before the job runs.
     fn check(&self) -> Result<()> {
         Ok(())
     }
-    /// Whether what is written stays in the memory of the program: then the job runs in the program's own process only.
+    /// Whether the output stays in the program's memory. If so, the job runs only in the program's own
+    /// process.
     fn is_in_memory(&self) -> bool {
         false
     }
     /// The writer of one task.
     fn writer(&self, ctx: &OperatorContext) -> Result<Self::Writer>;
-    /// The writer of a task that starts from a snapshot in which writers handed in `state` ([`SinkWriter::snapshot`]): what one task or
-    /// several had, all of it or a part; never nothing.
+    /// The writer of a task restored with writer `state` ([`SinkWriter::snapshot`]). The state is some or all
+    /// items of one or more tasks, and is never empty.
     fn restore_writer(&self, ctx: &OperatorContext, _state: Vec<Vec<u8>>) -> Result<Self::Writer> {
         self.writer(ctx)
     }
     /// The committer of one task.
     fn committer(&self, ctx: &OperatorContext) -> Result<Self::Committer>;
-    /// The committer of all tasks, which takes the place of those of each task; for these only what was prepared without a global committer
-    /// is left, in a snapshot that the job starts from. Whether there is one must not change between calls.
+    /// The global committer, which replaces the per-task ones; those then only commit restored committables
+    /// that were prepared without a global committer. Whether there is one must not change between calls.
     fn global_committer(&self) -> Option<Box<dyn GlobalCommitter<Committable = Self::Committable>>> {
         None
     }
@@ -67,100 +70,105 @@ pub trait Sink<T: Record>: Clone + Send + 'static {
 pub trait SinkWriter<T>: 'static {
     /// See [`Sink::Committable`].
     type Committable;
-    /// Writes a batch, or takes it over to write later.
+    /// Writes a batch, or buffers it to write later.
     fn write(&mut self, batch: Batch<T>) -> Result<()>;
-    /// Whether the next batch may come: a writer that waits for an outside system answers `Pending`, and the task
-    /// takes no more input. Called after each batch and when woken.
+    /// Whether the writer can accept another batch. Return `Pending` while waiting for an external system,
+    /// which blocks the task's input. Called after each batch and when woken.
     fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Result<Poll<()>> {
         Ok(Poll::Ready(()))
     }
-    /// The task goes idle: hand over to the operating system what a reader would like to see.
+    /// Called when the task goes idle: flush output to the operating system so that readers see it.
     fn flush(&mut self) -> Result<()> {
         Ok(())
     }
-    /// Something to do at this time (roll a file), epoch milliseconds.
+    /// When timed work (such as rolling a file) is next due, in epoch milliseconds.
     fn next_deadline_ms(&self) -> i64 {
         i64::MAX
     }
-    /// Called when the deadline has come; may give committables for a job without checkpoints.
+    /// Called when the deadline is reached.
     fn on_deadline(&mut self, _now_ms: i64) -> Result<()> {
         Ok(())
     }
-    /// Whether `prepare_commit` may be called: a writer that waits for an outside system before it can end what it wrote answers `Pending`. The task's
-    /// thread goes on meanwhile, so a client may live on it. Called in front of each `prepare_commit` and when woken, until it is `Ready`; in between no
-    /// batch comes, but `flush` and `on_deadline` may. How long it waits is the writer's to limit: requests need deadlines of their own.
+    /// Whether `prepare_commit` may be called. Return `Pending` while waiting for an external system to
+    /// finish writes. The task's thread keeps running, so a client may run on it. Called before each
+    /// `prepare_commit` and when woken, until `Ready`; no batch arrives in between, but `flush` and
+    /// `on_deadline` may be called. The writer must bound the wait: requests need their own deadlines.
     fn poll_prepare(&mut self, _end_of_input: bool, _cx: &mut Context<'_>) -> Result<Poll<()>> {
         Ok(Poll::Ready(()))
     }
-    /// Ends what was written since the last call, so that it can be committed: at a barrier and at the end of the input. What is not part of a
-    /// committable must be safe in the outside system when this returns, or [unfinished](SinkWriter::unfinished) work is done: it is not written again.
+    /// Turns the output since the last call into committables, at a barrier and at the end of the input.
+    /// Output outside a committable is not written again, so it must be durable in the external system when
+    /// this returns or when [unfinished](SinkWriter::unfinished) work completes.
     fn prepare_commit(&mut self, end_of_input: bool) -> Result<Vec<Self::Committable>>;
-    /// What has still to be done before all that was prepared is safe, and takes time that the task's thread should not spend: nothing is
-    /// committed before, and no snapshot complete. Called behind `prepare_commit`. At the end of the input it is done on the task's thread all the same:
-    /// what needs that thread to go on belongs into `poll_prepare`. If it fails, the writer must not prepare any more: its next call is to fail.
+    /// Work still needed to make the prepared output durable, and too slow for the task's thread. Commits and
+    /// snapshot completion wait for it. Called after `prepare_commit`. At the end of the input it runs on the
+    /// task's thread anyway, so work that needs that thread to make progress belongs in `poll_prepare`. If it
+    /// fails, the writer must prepare nothing more: its next call must fail.
     fn unfinished(&mut self) -> Option<Background> {
         None
     }
-    /// What a later writer has to know to go on from here, as items that may be dealt out to several writers. Called behind
-    /// `prepare_commit`, for the checkpoint with this id.
+    /// The state a restored writer needs to resume, as items that may be distributed to several writers.
+    /// Called after `prepare_commit`, for the checkpoint with this id.
     fn snapshot(&mut self, _checkpoint: u64) -> Result<Vec<Vec<u8>>> {
         Ok(Vec::new())
     }
-    /// Releases what is held; what was not prepared is discarded.
+    /// Releases resources and discards unprepared output.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// Makes committables visible, on the slot's thread: for what takes a moment. An error fails the task. What asks servers is an [`AsyncCommitter`], which
-/// stands here as [`Async`]. Committing one twice must be the same as once.
+/// Makes committables visible on the slot's thread, so it suits quick commits only. An error fails the task.
+/// To call servers, use an [`AsyncCommitter`] wrapped in [`Async`]. Commits must be idempotent.
 pub trait Committer: 'static {
     /// See [`Sink::Committable`].
     type Committable;
-    /// Commits what a snapshot holds that is complete, or what was written by a job without snapshots.
+    /// Commits the committables of a completed snapshot, or the output of a job without snapshots.
     fn commit(&mut self, committables: Vec<Self::Committable>) -> Result<()>;
-    /// Commits what comes out of a snapshot that the job starts from: some of it, or all, may have been committed long ago.
+    /// Commits restored committables; some or all may have been committed long ago.
     fn commit_restored(&mut self, committables: Vec<Self::Committable>) -> Result<()> {
         self.commit(committables)
     }
-    /// Who commits beside the task's records; asked for once, when the task opens. If there is somebody, `commit` and
+    /// The asynchronous committer, requested once when the task opens. If there is one, `commit` and
     /// `commit_restored` are not called.
     fn asynchronous(&mut self) -> Option<BoxedCommitter<Self::Committable>> {
         None
     }
 }
 
-/// What a global committer does at once: the same when it is done again after a failure, and never given to anything else.
+/// Identifies one global commit. It is stable across retries after a failure, and never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CommitId {
-    /// The job for which it was prepared; a job that starts from another one's savepoint may have to finish its commits.
+    /// The job it was prepared for; a job restored from another's savepoint may have to finish that job's
+    /// commits.
     pub job: JobId,
-    /// The checkpoint or savepoint for which it was prepared, or [`CommitId::NO_CHECKPOINT`]. Numbers grow over the life of a job.
+    /// The checkpoint or savepoint it was prepared for, or [`CommitId::NO_CHECKPOINT`]. Increases over the
+    /// life of a job.
     pub checkpoint: u64,
 }
 
 impl CommitId {
-    /// At the end of the input of a job without checkpoints.
+    /// Used at the end of the input of a job without checkpoints.
     pub const NO_CHECKPOINT: u64 = 0;
 }
 
-/// Makes visible what all tasks of a sink have prepared, in one task. Committing something twice must be the same as once.
+/// Commits the committables of all tasks of a sink, in one task. Commits must be idempotent.
 pub trait GlobalCommitter: 'static {
     /// See [`Sink::Committable`].
     type Committable;
-    /// The task opens; called first.
+    /// Called first, when the task opens.
     fn open(&mut self, _ctx: &OperatorContext) -> Result<()> {
         Ok(())
     }
-    /// Commits all that was prepared for one checkpoint, which is complete; or all that was written by a job without checkpoints. Nothing
-    /// was prepared: it is not called.
+    /// Commits all committables of one completed checkpoint, or all output of a job without checkpoints. Not
+    /// called if nothing was prepared.
     fn commit(&mut self, id: CommitId, committables: Vec<Self::Committable>) -> Result<()>;
-    /// Commits what comes out of a snapshot that the job starts from: some of it, or all, may have been committed long ago.
+    /// Commits restored committables; some or all may have been committed long ago.
     fn commit_restored(&mut self, id: CommitId, committables: Vec<Self::Committable>) -> Result<()> {
         self.commit(id, committables)
     }
-    /// Who commits beside the task's records, each time all that was prepared for one checkpoint; asked for once, behind `open`. If there is
-    /// somebody, `commit` and `commit_restored` are not called.
+    /// The asynchronous committer, which gets all of a checkpoint's committables per call. Requested once,
+    /// after `open`. If there is one, `commit` and `commit_restored` are not called.
     fn asynchronous(&mut self) -> Option<BoxedCommitter<Vec<Self::Committable>>> {
         None
     }

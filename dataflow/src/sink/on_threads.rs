@@ -1,4 +1,4 @@
-//! Committers whose clients block, on threads of their own.
+//! Runs blocking committers on dedicated threads.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -11,12 +11,12 @@ use flott_schema::Error;
 use super::{AsyncCommitter, Commit, CommitResult, NotCommitted};
 use crate::function::catch_panic;
 
-/// [`AsyncCommitter`] for a client that blocks. Calls come from several threads; [`OnThreads`] makes them.
+/// [`AsyncCommitter`] for a blocking client. [`OnThreads`] calls it from several threads.
 pub trait BlockingCommitter: Send + Sync + 'static {
     /// See [`AsyncCommitter::Committable`].
     type Committable: Send + 'static;
-    /// Commits. A call that takes longer than `worker.committer.timeout` is given up, but goes on: it may take effect beside a later attempt. So
-    /// clients should have timeouts of their own.
+    /// Commits. A call that exceeds `worker.committer.timeout` is abandoned but keeps running, and may take
+    /// effect alongside a retry. So clients should have their own timeouts.
     fn commit(&self, commit: Commit<Self::Committable>) -> CommitResult;
     /// See [`AsyncCommitter::restored_first`].
     fn restored_first(&self) -> bool {
@@ -28,7 +28,7 @@ pub trait BlockingCommitter: Send + Sync + 'static {
     }
 }
 
-/// Has a [`BlockingCommitter`] commit on threads, which end when there is nothing to do.
+/// Runs a [`BlockingCommitter`] on threads that exit when idle.
 pub struct OnThreads<C: BlockingCommitter> {
     shared: Arc<Shared<C>>,
     threads: usize,
@@ -40,13 +40,13 @@ struct Shared<C: BlockingCommitter> {
 }
 
 struct Work<C> {
-    /// No more than may be under way at once, and those given up that no thread has come to.
+    /// Bounded by the concurrency limit, plus abandoned calls that no thread has dequeued.
     calls: VecDeque<(Commit<C>, oneshot::Sender<CommitResult>)>,
     threads: usize,
 }
 
 impl<C: BlockingCommitter> OnThreads<C> {
-    /// Never more than `threads` calls at once, those that were given up among them.
+    /// Runs at most `threads` calls at once, including abandoned ones.
     pub fn new(committer: C, threads: usize) -> Self {
         let work = Mutex::new(Work { calls: VecDeque::new(), threads: 0 });
         OnThreads { shared: Arc::new(Shared { committer, work }), threads: threads.max(1) }
@@ -55,11 +55,11 @@ impl<C: BlockingCommitter> OnThreads<C> {
 
 impl<C: BlockingCommitter> Shared<C> {
     fn work(&self) -> MutexGuard<'_, Work<C::Committable>> {
-        // It is whole at every moment.
+        // The data is consistent even if the lock is poisoned.
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The next call that somebody waits for; without one the thread ends.
+    /// The next call that is still awaited; without one the thread exits.
     fn next(&self) -> Option<(Commit<C::Committable>, oneshot::Sender<CommitResult>)> {
         let mut work = self.work();
         while let Some(call) = work.calls.pop_front() {
@@ -76,7 +76,7 @@ impl<C: BlockingCommitter> Shared<C> {
             let result = catch_panic(|| self.committer.commit(commit));
             let panicked =
                 |message: String| Err(NotCommitted::ForGood(Error::user(format!("it panics: {message}"))));
-            // Nobody listens any more if the call was given up.
+            // The receiver is gone if the call was abandoned.
             let _ = answer.send(result.unwrap_or_else(panicked));
         }
     }
@@ -135,7 +135,7 @@ mod tests {
         Commit::new(id, committable)
     }
 
-    /// Waits to be let go, and counts who is at it.
+    /// Blocks until released, and counts concurrent calls.
     struct Gate {
         at_once: AtomicUsize,
         most: AtomicUsize,
@@ -165,7 +165,7 @@ mod tests {
             open: Mutex::new(open),
         });
         let committer = Rc::new(OnThreads::new(gate.clone(), 2));
-        // It is given up while no thread has come to it.
+        // A call is abandoned before any thread picks it up.
         let mut calls: Vec<_> = (1..=5).map(|n| Box::pin(committer.clone().commit(commit(n)))).collect();
         for call in &mut calls {
             assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());

@@ -1,30 +1,30 @@
-//! How patient committing is.
+//! Retry and timeout settings for commits.
 
 use std::time::Duration;
 
 use flott_schema::Result;
 use flott_schema::config::{Configuration, options};
 
-/// How commits are repeated, and how many may wait. Times in milliseconds.
+/// How commits are retried, and how many may be pending. Times are in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CommitSettings {
-    /// How often a commit is repeated before the task fails.
+    /// Number of retries before the task fails.
     pub retries: u32,
-    /// The pause in front of the first repeat; each further one is twice as long.
+    /// The delay before the first retry; doubles with each further one.
     pub retry_delay_ms: i64,
-    /// The longest pause.
+    /// The maximum retry delay.
     pub max_retry_delay_ms: i64,
     /// How long an attempt may take.
     pub timeout_ms: i64,
-    /// So many complete checkpoints may wait for their commits; with more, the sink takes no input.
+    /// Maximum completed checkpoints with pending commits; beyond it, the sink blocks its input.
     pub max_checkpoints: u32,
-    /// How long a cancelled task goes on with commits that are due.
+    /// How long a cancelled task keeps running due commits.
     pub cancel_timeout_ms: i64,
 }
 
 impl CommitSettings {
-    /// What `configuration` says.
+    /// Reads the settings from `configuration`.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
         Ok(CommitSettings {
@@ -37,7 +37,7 @@ impl CommitSettings {
         })
     }
 
-    /// The pause behind a failed attempt; the first has number 1.
+    /// The delay after a failed attempt, numbered from 1.
     pub(crate) fn pause_ms(&self, attempt: u32) -> i64 {
         let doubled = 1i64.checked_shl(attempt.saturating_sub(1)).filter(|factor| *factor > 0);
         let pause_ms = doubled.map_or(i64::MAX, |factor| self.retry_delay_ms.saturating_mul(factor));
@@ -46,7 +46,7 @@ impl CommitSettings {
 }
 
 impl Default for CommitSettings {
-    /// What the options say that nobody has set.
+    /// The options' default values.
     fn default() -> Self {
         CommitSettings {
             retries: 10,

@@ -1,17 +1,17 @@
-//! When a reader asks for splits while it reads, and what it has yet to hand back.
+//! Tracks when a running reader requests splits, and which splits it has yet to return.
 
 use super::SplitQuestion;
 
-/// Between two questions, milliseconds: from the first to the last, doubled whenever there was nothing.
+/// Minimum and maximum delay between requests, in milliseconds; it doubles after each empty response.
 const PAUSE_MS: (i64, i64) = (1, 100);
 
-/// How a reader stands with an enumerator that assigns splits.
+/// A reader's side of the protocol with an enumerator that assigns splits.
 ///
-/// A split that came with the snapshot is the reader's until the enumerator has answered, and in the reader's part of a snapshot until then: no
-/// barrier goes out while a question is under way.
+/// A restored split belongs to the reader, and goes into its snapshots, until the enumerator responds. No
+/// barrier is emitted while a request is in flight.
 pub(super) struct Asking {
     returned: Vec<Vec<u8>>,
-    /// All that was given is read; and whether the last question said so.
+    /// Whether all assigned splits are read, and whether the last request reported that.
     is_idle: bool,
     said_idle: bool,
     next: Next,
@@ -28,17 +28,17 @@ enum Next {
 }
 
 impl Asking {
-    /// Of a reader that starts with these splits in its keeping.
+    /// For a reader that starts with these splits to return.
     pub fn new(returned: Vec<Vec<u8>>) -> Self {
         Asking { returned, is_idle: true, said_idle: false, next: Next::Due, pause_ms: PAUSE_MS.0 }
     }
 
-    /// Splits that are not the reader's to read, and not the enumerator's yet.
+    /// Splits that the reader must not read and the enumerator has not yet taken back.
     pub fn returned(&self) -> &[Vec<u8>] {
         &self.returned
     }
 
-    /// Whether to ask now; then the question counts as under way.
+    /// Whether to send a request now; if so, marks it as in flight.
     #[inline]
     pub fn begin(&mut self) -> bool {
         let is_due = self.next == Next::Due;
@@ -53,28 +53,28 @@ impl Asking {
         SplitQuestion { is_idle: self.is_idle, returned: self.returned.clone() }
     }
 
-    /// All splits are read: the enumerator should know.
+    /// Records that all splits are read, to report it to the enumerator.
     pub fn all_read(&mut self) {
         if !std::mem::replace(&mut self.is_idle, true) && matches!(self.next, Next::At(_)) {
             self.next = Next::Due;
         }
     }
 
-    /// The enumerator would not hear the question: it is to be asked again.
+    /// The enumerator rejected the request, which must be resent.
     pub fn refused(&mut self) {
         if self.next == Next::UnderWay {
             self.next = Next::Due;
         }
     }
 
-    /// It has answered: what was handed back is its own now.
+    /// Handles the response; the enumerator now owns the returned splits.
     pub fn answered(&mut self, given: usize, no_more: bool, now_ms: i64) {
         self.returned.clear();
         self.is_idle &= given == 0;
         self.pause_ms = if given > 0 { PAUSE_MS.0 } else { (self.pause_ms * 2).min(PAUSE_MS.1) };
         self.next = match no_more {
             true => Next::Never,
-            // It has read all since it asked.
+            // The reader finished its splits after sending the request.
             false if self.is_idle && !self.said_idle => Next::Due,
             false => Next::At(now_ms.saturating_add(self.pause_ms)),
         };

@@ -1,15 +1,16 @@
-//! Looking for splits outside: partitions of a log, files in a folder.
+//! Discovers splits in external systems: partitions of a log, files in a folder.
 
 use std::any::Any;
 use std::time::Duration;
 
 use flott_schema::Result;
 
-/// Looks for the splits there are, on a thread of its own: it may block, and holds up neither records nor checkpoints.
+/// Polls for splits on a dedicated thread, so it may block without delaying records or checkpoints.
 ///
-/// An error of kind [`Io`](flott_schema::ErrorKind::Io), or one of a client that came with `?`, is logged, and the look is repeated after a second,
-/// then after pauses that grow to 30 seconds. After five minutes without success the job fails; with any other error it fails at once. So it does
-/// where the first look has not come to an end after six minutes: a client that may hang needs a timeout.
+/// An [`Io`](flott_schema::ErrorKind::Io) error, or a client error propagated with `?`, is logged and the
+/// poll is retried, with a backoff from one second up to 30. The job fails after five minutes without
+/// success, and at once on any other error. It also fails if the first poll has not finished after six
+/// minutes, so a client that may hang needs a timeout.
 #[must_use]
 pub struct Discovery<S> {
     look: Box<dyn FnMut() -> Result<Vec<S>> + Send>,
@@ -17,30 +18,31 @@ pub struct Discovery<S> {
 }
 
 impl<S> Discovery<S> {
-    /// Looks once, when the job starts.
+    /// Polls once, when the job starts.
     pub fn once(look: impl FnMut() -> Result<Vec<S>> + Send + 'static) -> Self {
         Discovery { look: Box::new(look), interval: None }
     }
 
-    /// Looks again and again. The interval counts from the end of one look to the beginning of the next, and is a millisecond at least.
+    /// Polls periodically. The interval runs from the end of one poll to the start of the next, and is at
+    /// least a millisecond.
     pub fn every(interval: Duration, look: impl FnMut() -> Result<Vec<S>> + Send + 'static) -> Self {
         Discovery { look: Box::new(look), interval: Some(interval.max(Duration::from_millis(1))) }
     }
 
-    /// One look, for tests of connectors.
+    /// Runs one poll, for connector tests.
     pub fn look(&mut self) -> Result<Vec<S>> {
         (self.look)()
     }
 }
 
-/// Splits that were found, without their type.
+/// Discovered splits, type-erased.
 pub type Found = Box<dyn Any + Send>;
 
-/// A [`Discovery`] without its type.
+/// A type-erased [`Discovery`].
 pub struct ErasedDiscovery {
-    /// One look.
+    /// Runs one poll.
     pub look: Box<dyn FnMut() -> Result<Found> + Send>,
-    /// Between two looks; `None` for a single one.
+    /// The time between polls; `None` to poll once.
     pub interval: Option<Duration>,
 }
 

@@ -1,65 +1,70 @@
-//! Who hands out the splits of a source.
+//! The split enumerator of a source.
 
 use flott_schema::{Error, Result};
 
 use super::Discovery;
 
-/// An enumerator's answer to a reader that asks for work.
+/// An enumerator's response to a split request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Assignment<S> {
-    /// Read this.
+    /// A split to read.
     Split(S),
-    /// Nothing yet: ask again after so many milliseconds.
+    /// No split yet: ask again after this many milliseconds.
     Later(u64),
-    /// There will be no more for this reader; others may get some yet.
+    /// No more splits for this reader; others may still get some.
     NoMore,
 }
 
 /// Hands out splits; one per job.
 ///
-/// It implements [`next_split`](Self::next_split), or, for a source that [assigns](super::Source::assigns_splits), [`assign`](Self::assign) and
-/// [`take_back`](Self::take_back). For such a one the calls come in this order: `restore`, if the job starts from a snapshot; `discovery`;
-/// `take_back` with what readers had; `discovered` with what the first look found; from then on `assign`, `discovered` and `snapshot` in any order.
-/// Never two at once, and on a thread apart from the tasks.
+/// Implement [`next_split`](Self::next_split) or, for a source that [assigns](super::Source::assigns_splits)
+/// splits, [`assign`](Self::assign) and [`take_back`](Self::take_back). For the latter the call order is:
+/// `restore`, if the job starts from a snapshot; `discovery`; `take_back` with the readers' restored splits;
+/// `discovered` with the first poll's result; then `assign`, `discovered` and `snapshot` in any order. Calls
+/// never overlap, and run off the task threads.
 pub trait SplitEnumerator: Send + 'static {
     /// A piece of work for one reader.
     type Split;
 
-    /// Work for reader `subtask`, which has none. May do short blocking I/O (list a folder): it runs aside from the tasks.
+    /// The next split for reader `subtask`, which has none. Runs off the task threads, so it may do short
+    /// blocking I/O (list a folder).
     fn next_split(&mut self, _subtask: u32) -> Result<Assignment<Self::Split>> {
         Err(missing("next_split()"))
     }
 
-    /// Splits for one reader, as many as it is to have, also while it reads others. Called when the reader starts, when it has read all it had, and
-    /// otherwise some ten times a second, until it was told that there are no more; so it must be quick. What is given away here is the
-    /// reader's, and must not be in the next `snapshot`.
+    /// Assigns any number of splits to a reader, even while it reads others. Must be quick: it is called when
+    /// the reader starts, when it finishes its splits, and otherwise about ten times a second, until it
+    /// reports no more splits. Assigned splits belong to the reader and must not be in the next `snapshot`.
     fn assign(&mut self, _reader: &ReaderInfo<'_>) -> Result<Assigned<Self::Split>> {
         Err(missing("assign()"))
     }
 
-    /// Splits that readers had in the snapshot that the job starts from, with their positions, to be assigned anew: the number of readers may
-    /// have changed. They are the enumerator's from now on, and in its `snapshot` until they are given away.
+    /// Takes back the readers' restored splits, with their positions, for reassignment, since the number of
+    /// readers may have changed. The enumerator owns them, and includes them in its `snapshot`, until they
+    /// are assigned.
     fn take_back(&mut self, _splits: Vec<Self::Split>) -> Result<()> {
         Err(missing("take_back()"))
     }
 
-    /// How to look for splits outside, if that is to be done; for sources that assign.
+    /// The optional split discovery, for sources that assign splits.
     fn discovery(&mut self) -> Option<Discovery<Self::Split>> {
         None
     }
 
-    /// What a look found: all splits there are, known ones too. What was seen before belongs into the state.
+    /// Receives a poll's result: all existing splits, including known ones. Track the splits already seen in
+    /// the state.
     fn discovered(&mut self, _splits: Vec<Self::Split>) -> Result<()> {
         Err(missing("discovered()"))
     }
 
-    /// What it needs to go on from here, in a wire form of its own: the splits that are not handed out yet, what it has seen.
+    /// The state needed to resume, in the enumerator's own format: the unassigned splits and those already
+    /// seen.
     fn snapshot(&self) -> Result<Vec<u8>> {
         Err(no_snapshots())
     }
 
-    /// Goes on from there; called before anything else. The number of readers may have changed. Splits that were handed out are with the readers,
-    /// or come back with [`take_back`](Self::take_back).
+    /// Restores a snapshot; called before anything else. The number of readers may have changed. Assigned
+    /// splits stay with the readers or return through [`take_back`](Self::take_back).
     fn restore(&mut self, _state: &[u8]) -> Result<()> {
         Err(no_snapshots())
     }
@@ -79,11 +84,11 @@ fn no_snapshots() -> Error {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct ReaderInfo<'a> {
-    /// Its parallel index.
+    /// Its subtask index.
     pub subtask: u32,
     /// Whether it has read all splits it was given.
     pub is_idle: bool,
-    /// Who can get splits: all readers but those that were told that there are no more, in ascending order.
+    /// The readers that can still get splits (all not yet sent "no more"), in ascending order.
     pub readers: &'a [u32],
 }
 
@@ -93,7 +98,8 @@ impl<'a> ReaderInfo<'a> {
         ReaderInfo { subtask, is_idle, readers }
     }
 
-    /// Whether it is the one for the split of this number. That deals numbers out evenly, and the same way whoever asks first.
+    /// Whether the split with this number belongs to this reader. The mapping is even and independent of
+    /// request order.
     ///
     /// ```
     /// use flott_dataflow::source::ReaderInfo;
@@ -111,29 +117,29 @@ impl<'a> ReaderInfo<'a> {
     }
 }
 
-/// What [`SplitEnumerator::assign`] gives a reader.
+/// The result of [`SplitEnumerator::assign`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 #[must_use]
 pub struct Assigned<S> {
-    /// To be read beside those it has.
+    /// Additional splits for the reader.
     pub splits: Vec<S>,
-    /// Whether there will be no more for this reader: it ends when it has read what it has.
+    /// Whether this reader gets no more splits, and so ends after its current ones.
     pub no_more: bool,
 }
 
 impl<S> Assigned<S> {
-    /// These, or none for now.
+    /// Assigns these splits; empty means none for now.
     pub fn splits(splits: Vec<S>) -> Self {
         Assigned { splits, no_more: false }
     }
 
-    /// There will be none any more.
+    /// Signals that there are no more splits.
     pub fn no_more() -> Self {
         Assigned { splits: Vec::new(), no_more: true }
     }
 
-    /// These are the last.
+    /// Marks these splits as the last.
     pub fn and_no_more(self) -> Self {
         Assigned { no_more: true, ..self }
     }

@@ -1,4 +1,4 @@
-//! Enumerators without their types, as the worker calls them: splits are in wire form.
+//! Type-erased enumerators, as the worker calls them, with encoded splits.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -8,35 +8,35 @@ use flott_schema::{Error, Result};
 use super::{Assigned, Assignment, ErasedDiscovery, Found, ReaderInfo, SplitEnumerator};
 use crate::codec::{decode_value, encode_value};
 
-/// What a reader tells the enumerator when it asks for splits.
+/// A reader's split request to the enumerator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SplitQuestion {
-    /// Whether it has read all it was given.
+    /// Whether the reader has finished all its splits.
     pub is_idle: bool,
-    /// Splits of the snapshot that it started from. They are the enumerator's once it answers with [`GivenSplits`].
+    /// The reader's restored splits. The enumerator owns them once it responds with [`GivenSplits`].
     pub returned: Vec<Vec<u8>>,
 }
 
-/// The answer of an enumerator that assigns splits, in the place of a split.
+/// The response of an enumerator that assigns splits, sent instead of a single split.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GivenSplits {
-    /// For the reader.
+    /// The splits assigned to the reader.
     pub splits: Vec<Vec<u8>>,
-    /// Whether there will be none any more.
+    /// Whether no more splits will follow.
     pub no_more: bool,
-    /// Whether the enumerator was asked. Before it knows what there is, it is not.
+    /// Whether the enumerator was consulted, which happens only once it knows the existing splits.
     pub is_settled: bool,
 }
 
-/// A [`SplitEnumerator`] without its types: splits in wire form.
+/// A type-erased [`SplitEnumerator`], with encoded splits.
 pub trait ErasedEnumerator: Send {
-    /// Work for reader `subtask`.
+    /// The next split for reader `subtask`.
     fn next_split(&mut self, subtask: u32) -> Result<Assignment<Vec<u8>>>;
     /// See [`SplitEnumerator::snapshot`].
     fn snapshot(&self) -> Result<Vec<u8>>;
     /// See [`SplitEnumerator::restore`].
     fn restore(&mut self, state: &[u8]) -> Result<()>;
-    /// Whether it assigns splits. Only then the calls below are made, and `next_split` is not.
+    /// Whether it assigns splits. Only then are the methods below called, instead of `next_split`.
     fn assigns(&self) -> bool {
         false
     }

@@ -1,16 +1,19 @@
 //! Sources: a split enumerator that hands out work, and readers that read it.
 //!
-//! The shape is Flink's (FLIP-27): the enumerator runs once per job, a reader in every source task. Positions live in the splits, so that a
-//! checkpoint can hold them.
+//! The design follows Flink's FLIP-27: one enumerator per job, and a reader in every source task. Read
+//! positions are stored in the splits, so that checkpoints include them.
 //!
-//! What lives here: the traits of sources and what they speak in, and the task that a reader runs in. Who may call it: connectors, and job authors
-//! with a source of their own; the worker calls the erased forms. What must never happen here: threads, clocks.
+//! What lives here: the source traits and their types, and the task that runs a reader. Who may call it:
+//! connectors, and job authors with a custom source; the worker calls the type-erased forms. What must never
+//! happen here: threads, clocks.
 //!
 //! Splits are handed out in one of two ways:
 //!
-//! * **on demand**: a reader asks for one when it has none ([`SplitEnumerator::next_split`]). For work that is known and ends, such as files.
-//! * **assigned** ([`Source::assigns_splits`]): the enumerator decides who has which, at any time ([`SplitEnumerator::assign`]). For what goes on
-//!   for ever and may become more, such as the partitions of a log.
+//! * **on demand**: a reader requests one when it has none ([`SplitEnumerator::next_split`]). For known,
+//!   bounded input such as files.
+//! * **assigned** ([`Source::assigns_splits`]): the enumerator assigns splits to readers at any time
+//!   ([`SplitEnumerator::assign`]). For unbounded splits whose number may grow, such as the partitions of a
+//!   log.
 
 mod asking;
 mod discovery;
@@ -40,15 +43,15 @@ use crate::context::OperatorContext;
 /// Whether a source ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Boundedness {
-    /// It ends by itself.
+    /// The source ends by itself.
     Bounded,
-    /// It goes on until the job is stopped.
+    /// The source runs until the job is stopped.
     Unbounded,
 }
 
 /// A source of records.
 pub trait Source: Clone + Send + 'static {
-    /// What it reads.
+    /// The record type.
     type Record: Record;
     /// A piece of work for one reader, with the position inside it.
     type Split: Clone + Send + Serialize + DeserializeOwned + 'static;
@@ -57,14 +60,14 @@ pub trait Source: Clone + Send + 'static {
     /// Reads splits.
     type Reader: SourceReader<Record = Self::Record, Split = Self::Split>;
 
-    /// Whether it ends.
+    /// Whether the source ends.
     fn boundedness(&self) -> Boundedness;
-    /// Refuses what cannot be read, before the job runs.
+    /// Rejects unreadable input before the job runs.
     fn check(&self) -> Result<()> {
         Ok(())
     }
-    /// Whether the enumerator decides which reader has which splits, also while they read ([`SplitEnumerator::assign`]). By default each reader
-    /// asks for one when it has none ([`SplitEnumerator::next_split`]).
+    /// Whether the enumerator assigns splits to readers, even while they read ([`SplitEnumerator::assign`]).
+    /// By default each reader requests one when it has none ([`SplitEnumerator::next_split`]).
     fn assigns_splits(&self) -> bool {
         false
     }

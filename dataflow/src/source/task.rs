@@ -1,4 +1,4 @@
-//! The task of a source: its reader, and the chain behind it.
+//! The task of a source: its reader and the downstream chain.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::VecDeque;
@@ -22,20 +22,20 @@ use crate::stage::{Flow, Stage};
 use crate::task::{Read, Task};
 use crate::types::Shape;
 
-/// List state of the splits that a reader has not read to the end; frozen.
+/// Name of the list state of a reader's unfinished splits; must not change.
 const SPLITS: &str = "splits";
-/// Between two questions to a reader how much there is to read.
+/// Interval between polls of a reader's pending record count.
 const PENDING_EVERY_MS: i64 = 1000;
-/// Snapshots whose splits are kept until they are complete.
+/// Maximum number of pending snapshots whose splits are kept.
 const SNAPSHOTS_KEPT: usize = 16;
 
-/// Names the state of a source with splits of this type.
+/// Declares the state of a source with splits of this type.
 pub fn declare<S: DeserializeOwned + 'static>(ctx: &OperatorContext) -> Result<()> {
     let Some(state) = &ctx.state else { return Ok(()) };
     state.list_as(SPLITS, &Shape::of::<S>().canonical_text()).map(drop)
 }
 
-/// The newest snapshot that was completed and that the reader has not heard of.
+/// The latest completed snapshot not yet reported to the reader.
 #[derive(Default)]
 struct Completed(Option<u64>);
 
@@ -61,17 +61,17 @@ pub struct SourceTask<R: SourceReader> {
     ctx: OperatorContext,
     no_more_splits: bool,
     batch_size: usize,
-    /// Where the enumerator assigns splits.
+    /// Set if the enumerator assigns splits.
     asking: Option<Asking>,
-    /// The last snapshot that the splits were handed in for.
+    /// The last checkpoint for which the splits were snapshotted.
     snapshot: u64,
-    /// What was handed in for snapshots that are not complete.
+    /// The splits of snapshots that have not completed yet.
     handed_in: VecDeque<(u64, Vec<R::Split>)>,
     completed: Rc<RefCell<Completed>>,
-    /// When the reader is asked again how much there is to read, and whether it knew.
+    /// When to next poll the pending record count, and whether the reader reported one.
     pending_due_ms: i64,
     knows_pending: bool,
-    /// Text of the type of splits, once it is known.
+    /// The split type as text, computed lazily.
     split_type: OnceCell<String>,
 }
 
@@ -109,7 +109,7 @@ impl<R: SourceReader> SourceTask<R>
 where
     R::Split: Serialize + DeserializeOwned,
 {
-    /// Hands in the splits, with the positions behind what was pushed into the chain.
+    /// Snapshots the splits, positioned after the records pushed into the chain.
     fn hand_in_splits(&mut self, checkpoint: u64) -> Result<()> {
         let Some(state) = &self.ctx.state else { return Ok(()) };
         let splits = self.reader.snapshot();
@@ -138,7 +138,7 @@ where
         self.reader.add_split(split)
     }
 
-    /// Tells the reader of a snapshot that is complete.
+    /// Notifies the reader of a completed snapshot.
     fn tell_completed(&mut self) -> Result<()> {
         let Some(completed) = self.completed.borrow_mut().0.take() else { return Ok(()) };
         let mut newest = None;
@@ -148,7 +148,7 @@ where
         newest.map_or(Ok(()), |(checkpoint, splits)| self.reader.checkpoint_completed(checkpoint, &splits))
     }
 
-    /// Notes how much there is to read, also while nothing can be read.
+    /// Updates the pending record count, even while reading is blocked.
     fn measure(&mut self) {
         let pending = self.reader.pending_records();
         self.knows_pending = pending.is_some();
@@ -156,7 +156,7 @@ where
         self.ctx.metrics.pending_records.0.store(pending, Ordering::Relaxed);
     }
 
-    /// All that was given is read.
+    /// Called when all assigned splits are read.
     fn all_read(&mut self) -> Poll<Read> {
         self.ctx.task.splits.clear();
         if self.no_more_splits {
@@ -164,7 +164,7 @@ where
         }
         let Some(asking) = &mut self.asking else { return Poll::Ready(Read::NeedsSplit) };
         asking.all_read();
-        // Otherwise the answer wakes the task, or the time of the next question.
+        // Otherwise the response or the next request's deadline wakes the task.
         if asking.begin() { Poll::Ready(Read::NeedsSplit) } else { Poll::Pending }
     }
 }
@@ -224,7 +224,7 @@ where
 
     fn next_deadline_ms(&self) -> i64 {
         let asks_ms = self.asking.as_ref().map_or(i64::MAX, Asking::deadline_ms);
-        // Nobody is woken for what the reader does not know.
+        // No wakeup is needed if the reader reports no pending count.
         let measures_ms = if self.knows_pending { self.pending_due_ms } else { i64::MAX };
         self.next.next_deadline_ms().min(asks_ms).min(measures_ms)
     }

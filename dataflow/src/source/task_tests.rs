@@ -1,4 +1,4 @@
-//! Source tasks over snapshots.
+//! Tests of source tasks across snapshots.
 
 use std::cell::RefCell;
 use std::task::Waker;
@@ -14,7 +14,7 @@ use crate::source::{ReadBatch, SplitId};
 #[derive(Default)]
 struct Ranges {
     left: Vec<(u64, u64)>,
-    /// Whether splits have ids: their ends.
+    /// Whether splits have ids (the ends of their ranges).
     has_ids: bool,
     committed: Rc<RefCell<Vec<(u64, Vec<(u64, u64)>)>>>,
 }
@@ -57,7 +57,7 @@ impl SourceReader for Ranges {
     }
 }
 
-/// Keeps what comes, and is congested when told so.
+/// Captures its input, and can simulate backpressure.
 #[derive(Default)]
 struct Seen {
     records: Vec<u64>,
@@ -210,7 +210,7 @@ fn a_reader_hears_of_the_newest_snapshot_that_is_complete_with_its_positions_the
     assert_eq!(poll(Some(2)), [(2, vec![(6, 7)])]);
     assert_eq!(poll(Some(2)), []);
     assert_eq!(poll(Some(3)), [(3, vec![])]);
-    // The job stops with the next.
+    // The job stops with the next snapshot.
     source.barrier(4);
     source.task.ctx.task.snapshots.completed(4).unwrap();
     source.task.close().unwrap();
@@ -261,7 +261,7 @@ fn splits_of_a_snapshot_are_the_readers_until_the_enumerator_has_taken_them_back
     };
     assert_eq!(source.read(), Read::NeedsSplit);
     assert_eq!(source.task.question().returned.len(), 1);
-    // The enumerator is behind a barrier that comes now.
+    // The enumerator is already past the barrier that arrives now.
     assert_eq!(splits_in(source.barrier(2)), [(0, 7)]);
     source.task.ask_again();
     assert_eq!(source.read(), Read::NeedsSplit);

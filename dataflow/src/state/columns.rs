@@ -1,8 +1,9 @@
 //! The columns of keyed states: a cell for each key slot, with the marks that snapshots need.
 //!
-//! Stored forms of cells, in postcard's format: a value as `(value, stamp)`, a list as a sequence of those, a map as a sequence of
-//! `(key, (value, stamp))`. A stamp is when the entry was last renewed, epoch milliseconds; 0 without time to live, and what has stamp 0
-//! begins its life when it is restored to a state that has one.
+//! Cells are stored in postcard format: a value as `(value, stamp)`, a list as a sequence of those, a map as
+//! a sequence of `(key, (value, stamp))`. The stamp is when the entry was last renewed, in epoch
+//! milliseconds, or 0 without a TTL. If an entry with stamp 0 is restored into a state with a TTL, its TTL
+//! starts then.
 
 use std::any::Any;
 
@@ -17,35 +18,36 @@ use crate::batch::Record;
 use crate::codec::{decode_value, encode_value};
 use crate::types::Shape;
 
-/// A column of states without its type.
+/// A type-erased state column.
 pub(super) trait StateTable: Any {
-    /// Makes room for slots below `slots`.
+    /// Grows the column to `slots` slots.
     fn grow(&mut self, slots: usize, epochs: Epochs);
-    /// Drops what has expired in `slot`; returns how many references are gone.
+    /// Drops expired entries in `slot`; returns the number of references released.
     fn clean(&mut self, slot: usize, now_ms: i64, epochs: Epochs) -> u32;
     fn has_ttl(&self) -> bool;
-    /// How long rows live behind the stamp with which they end, milliseconds, if each has one.
+    /// The row TTL in milliseconds, if every row ends with a timestamp.
     fn row_life_ms(&self) -> Option<i64> {
         None
     }
     fn as_any(&mut self) -> &mut dyn Any;
 
-    /// For people: what a cell holds.
+    /// The kind of state, for display.
     fn holds(&self) -> &'static str;
-    /// Text of the type of a cell, stamps included: of what is stored, since it is rewritten by this text when the type has changed.
+    /// The stored cell type as text. It includes the timestamps, since migration rewrites rows by this text
+    /// when the type changes.
     fn value_type(&self) -> String;
     fn is_empty(&self, slot: usize) -> bool;
     /// The marks of all slots; none if nothing is tracked.
     fn marks(&mut self) -> &mut [u8];
-    /// Copies cells, empty ones as well.
+    /// Copies cells, including empty ones.
     fn copy(&self, slots: &[u32]) -> Box<dyn FrozenColumn>;
-    /// Takes what was copied because it was written while frozen; none if nothing was.
+    /// Takes the copy-on-write copies of frozen cells, if any.
     fn take_copied(&mut self, slots: &mut Vec<u32>) -> Option<Box<dyn FrozenColumn>>;
-    /// Fills an empty cell. Whether its life begins now, and not when the backend says.
+    /// Fills an empty cell. Returns whether its TTL starts now rather than at a stored timestamp.
     fn restore(&mut self, slot: usize, stored: &[u8], now_ms: i64) -> Result<bool>;
-    /// Empties a cell of which nothing has to be told any more.
+    /// Evicts a cell that has no unwritten changes.
     fn forget(&mut self, slot: usize);
-    /// Bytes of a cell itself.
+    /// Inline size of a cell, in bytes.
     fn cell_bytes(&self) -> usize;
     /// Bytes of a cell's stored form, 0 for an empty one.
     fn stored_bytes(&self, slot: usize, scratch: &mut Vec<u8>) -> usize;
@@ -66,7 +68,7 @@ impl<E: Serialize + Send> FrozenColumn for Vec<Option<E>> {
     }
 }
 
-/// The marks of a column, and what was copied because it was written while frozen.
+/// A column's marks, and the copy-on-write copies of its frozen cells.
 pub(super) struct Marks<E> {
     marks: Vec<u8>,
     copied: Vec<(u32, Option<E>)>,
@@ -85,7 +87,7 @@ impl<E> Marks<E> {
         }
     }
 
-    /// A cell is about to be written; `copy` gives what it holds.
+    /// Call before writing a cell; `copy` returns its current contents.
     #[inline]
     fn write(&mut self, slot: usize, epochs: Epochs, copy: impl FnOnce() -> Option<E>) {
         if !epochs.is_tracked() {
@@ -129,7 +131,7 @@ pub(super) struct Cell<'a, T> {
     pub epochs: Epochs,
 }
 
-/// One value a key.
+/// One value per key.
 pub(super) struct ValueTable<V> {
     cells: Vec<Option<V>>,
     stamps: Vec<i64>,
@@ -182,7 +184,7 @@ impl<'a, V: Record> Cell<'a, ValueTable<V>> {
         self.table.cells[self.slot].as_ref()
     }
 
-    /// The value, which the caller changes in place; that renews its life.
+    /// The value, for an in-place update; renews its TTL.
     #[inline]
     pub fn get_mut(self) -> Option<&'a mut V> {
         if let Some(ttl) = self.table.ttl {
@@ -300,28 +302,28 @@ fn bytes_of<E: Serialize>(cell: Option<&E>, scratch: &mut Vec<u8>) -> usize {
     scratch.clear();
     match cell.map(|cell| encode_value(cell, scratch)) {
         Some(Ok(())) => scratch.len(),
-        // What cannot be encoded is reported when it has to be.
+        // Encoding errors are reported when the value is stored.
         Some(Err(_)) | None => 0,
     }
 }
 
-/// A container (list, map) a key, whose entries expire one by one.
+/// One container (list, map) per key, whose entries expire individually.
 pub(super) struct ContainerTable<C> {
     cells: Vec<C>,
     ttl: Option<StateTtl>,
     marks: Marks<C>,
 }
 
-/// What a container must be able to do.
+/// A list or map stored in a cell.
 pub(super) trait Container: Default + Clone + Serialize + DeserializeOwned + Send + 'static {
-    /// For people.
+    /// The kind of state, for display.
     const HOLDS: &'static str;
-    /// Text of the type of its stored form.
+    /// The stored type, as text.
     fn type_text() -> String;
     fn is_empty(&self) -> bool;
     fn has_expired(&self, ttl: &StateTtl, now_ms: i64) -> bool;
     fn drop_expired(&mut self, ttl: &StateTtl, now_ms: i64);
-    /// Gives all stamps.
+    /// Visits all TTL timestamps.
     fn for_each_stamp(&mut self, visit: impl FnMut(&mut i64));
 }
 
@@ -335,7 +337,7 @@ impl<C: Container> ContainerTable<C> {
         self.marks.write(slot, epochs, || (!cell.is_empty()).then(|| cell.clone()));
     }
 
-    /// Drops what has expired; whether the cell is empty by that.
+    /// Drops expired entries; returns whether that emptied the cell.
     fn expire(&mut self, slot: usize, ttl: &StateTtl, now_ms: i64, epochs: Epochs) -> bool {
         if !self.cells[slot].has_expired(ttl, now_ms) {
             return false;
@@ -352,22 +354,22 @@ impl<'a, C: Container> Cell<'a, ContainerTable<C>> {
         self.table.ttl
     }
 
-    /// The stamp of an entry that is made or renewed now.
+    /// The TTL timestamp for an entry created or renewed now.
     pub fn stamp(&self) -> i64 {
         if self.table.ttl.is_some() { self.now_ms } else { 0 }
     }
 
-    /// The container with all that is in it, for reading.
+    /// The container for reading, including expired entries.
     pub fn peek(self) -> &'a C {
         &self.table.cells[self.slot]
     }
 
-    /// Whether there is nothing, not even what has expired.
+    /// Whether there are no entries, not even expired ones.
     pub fn is_empty(&self) -> bool {
         self.table.cells[self.slot].is_empty()
     }
 
-    /// Changes the container, keeping count of whether it holds anything.
+    /// Updates the container, tracking whether it is empty.
     pub fn change<R>(self, change: impl FnOnce(&mut C) -> R) -> R {
         self.table.write(self.slot, self.epochs);
         let cell = &mut self.table.cells[self.slot];
@@ -378,7 +380,7 @@ impl<'a, C: Container> Cell<'a, ContainerTable<C>> {
         result
     }
 
-    /// The container, after what must not be seen was dropped, for reading.
+    /// The container for reading, after dropping expired entries that must stay hidden.
     pub fn visible(self) -> &'a mut C {
         if let Some(ttl) = self.table.ttl
             && ttl.visibility == TtlVisibility::NeverReturnExpired
@@ -388,7 +390,7 @@ impl<'a, C: Container> Cell<'a, ContainerTable<C>> {
         &mut self.table.cells[self.slot]
     }
 
-    /// The same, for reading that renews lives.
+    /// Like `visible`, for reads that renew the TTL.
     pub fn visible_renewed(self) -> &'a mut C {
         if self.table.ttl.is_some_and(|ttl| ttl.renews_on_read()) && !self.is_empty() {
             self.table.write(self.slot, self.epochs);

@@ -1,41 +1,43 @@
-//! Which rows of a table a snapshot still has to take: a byte of marks for each row, read against the epoch the table is in.
+//! Tracks which rows a snapshot still has to copy: one mark byte per row, interpreted by the table's current
+//! epoch.
 //!
-//! A barrier is an epoch switch: it changes what the marks mean, and touches none of them. Rows that were marked as dirty are then *frozen*
-//! until they are copied out, piece by piece; the other of two bits marks what becomes dirty from then on. Where a snapshot takes
-//! all rows, one bit says whether a row was seen in this epoch, and the switch inverts its meaning. The next switch may only come when no
-//! row is frozen any more.
+//! A barrier switches the epoch, which changes the meaning of the marks without touching them. Dirty rows
+//! become *frozen* until they are copied out incrementally; the other of two bits marks rows dirtied from
+//! then on. For full snapshots, one bit says whether a row was seen in this epoch, and the switch inverts its
+//! meaning. The next switch must wait until no row is frozen.
 
 use crate::snapshot::StateBackend;
 
-/// Dirty in an even epoch, frozen in the odd one behind it. Where all rows are taken: the epoch a row was last seen in.
+/// Dirty in an even epoch, frozen in the following odd one. For full snapshots: the epoch in which the row
+/// was last seen.
 const EVEN: u8 = 1;
 const ODD: u8 = 2;
 /// The backend has a row of this key.
 const STORED: u8 = 4;
-/// Used since the hand of the clock last passed by (Corbató: *A Paging Experiment with the Multics System*, 1968).
+/// Used since the clock hand last passed (Corbató: *A Paging Experiment with the Multics System*, 1968).
 const TOUCHED: u8 = 8;
-/// How often the hand has found it used, less how often not: two bits. So one that is used all the time outlasts a while
-/// without, and one that was used once goes when the hand comes (as in the generalised clock: Smith, *Sequentiality and
-/// Prefetching in Database Systems*, 1978).
+/// A two-bit counter: passes of the hand that found the row used, minus those that did not. A hot row
+/// survives an idle spell, and a row used once is evicted when the hand arrives (as in the generalised clock:
+/// Smith, *Sequentiality and Prefetching in Database Systems*, 1978).
 const WARMTH: u8 = WARMER | 32;
 const WARMER: u8 = 16;
-/// How often the hand may pass an entry by that is not used any more: for its last use, its warmth, and when it goes.
+/// Maximum passes of the hand over an entry no longer in use: for its last use, its warmth, and its eviction.
 pub const PASSED_MAX: usize = 5;
 
-/// What snapshots want of a table.
+/// Which rows of a table snapshots take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tracking {
-    /// There are none.
+    /// No snapshots are taken.
     #[default]
     Off,
     /// All rows.
     AllRows,
-    /// The rows changed since the last one.
+    /// The rows changed since the last snapshot.
     Changes,
 }
 
 impl Tracking {
-    /// What snapshots by this backend want.
+    /// The tracking that this backend requires.
     pub fn of(backend: Option<&dyn StateBackend>) -> Self {
         match backend {
             None => Tracking::Off,
@@ -49,7 +51,7 @@ impl Tracking {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Epochs {
     tracking: Tracking,
-    /// What a write sets in a mark.
+    /// The mark bits that a write sets.
     written: u8,
     /// A row is frozen if its mark differs from `flip` in these bits; none while no snapshot is being taken.
     mask: u8,
@@ -63,7 +65,7 @@ impl Epochs {
         Epochs { tracking, written, mask: 0, flip: 0 }
     }
 
-    /// What snapshots want.
+    /// The tracking mode.
     pub fn tracking(&self) -> Tracking {
         self.tracking
     }
@@ -74,30 +76,30 @@ impl Epochs {
         self.tracking != Tracking::Off
     }
 
-    /// Whether snapshots take changes, so that rows that are gone have to be told.
+    /// Whether snapshots are incremental, so that deletions must be recorded.
     #[inline]
     pub fn wants_changes(&self) -> bool {
         self.tracking == Tracking::Changes
     }
 
-    /// The mark of a row that is made now.
+    /// The mark of a new row.
     #[inline(always)]
     pub fn fresh(&self) -> u8 {
         self.written | self.flip
     }
 
-    /// The mark of a row that the backend has as it is.
+    /// The mark of a row that matches the backend's.
     pub fn stored(&self) -> u8 {
         if self.wants_changes() { STORED | TOUCHED } else { self.flip }
     }
 
-    /// Whether a row is to be copied out before it is written.
+    /// Whether a row must be copied out before it is written.
     #[inline(always)]
     pub fn is_frozen(&self, mark: u8) -> bool {
         (mark ^ self.flip) & self.mask != 0
     }
 
-    /// A row is about to be written. Whether it is to be copied out first.
+    /// Call before writing a row. Returns whether it must be copied out first.
     #[inline(always)]
     #[must_use]
     pub fn write(&self, mark: &mut u8) -> bool {
@@ -109,18 +111,18 @@ impl Epochs {
         frozen
     }
 
-    /// A row is written that is not frozen.
+    /// Marks a non-frozen row as dirty.
     #[inline(always)]
     pub fn dirty(&self, mark: &mut u8) {
         *mark |= self.written;
     }
 
-    /// The mark for the place of a row that was never used.
+    /// The mark of a slot that was never used.
     pub fn unused(&self) -> u8 {
         self.flip
     }
 
-    /// A frozen row was copied out.
+    /// Marks a frozen row as copied out.
     #[inline]
     pub fn copied(&self, mark: &mut u8) {
         *mark = match self.tracking {
@@ -129,40 +131,40 @@ impl Epochs {
         };
     }
 
-    /// The backend was told, or will be with what is frozen, that a row is gone.
+    /// Marks a row's deletion as written to the backend, or as queued with the frozen rows.
     pub fn told_gone(&self, mark: &mut u8) {
         self.copied(mark);
         *mark &= !STORED;
     }
 
-    /// The mark for the place of a row that is no more and of which nothing has to be told.
+    /// Resets the mark of a removed row that needs no tombstone.
     pub fn blank(&self, mark: &mut u8) {
         *mark = if self.wants_changes() { 0 } else { *mark & EVEN };
     }
 
-    /// Whether the backend may have a row, which it has to be told is gone when it is.
+    /// Whether the backend may have the row, so that deleting it needs a tombstone.
     #[inline]
     pub fn is_stored(&self, mark: u8) -> bool {
         mark & STORED != 0
     }
 
-    /// Whether the backend has the row as it is, with nothing frozen.
+    /// Whether the row is neither dirty nor frozen.
     pub fn is_clean(&self, mark: u8) -> bool {
         mark & (EVEN | ODD) == 0
     }
 
-    /// A row was read.
+    /// Marks a row as read.
     #[inline]
     pub fn touch(&self, mark: &mut u8) {
         *mark |= TOUCHED;
     }
 
-    /// That a row was used does not count: it has only just come.
+    /// Discounts the use of a row that was only just added.
     pub fn untouch(&self, mark: &mut u8) {
         *mark &= !TOUCHED;
     }
 
-    /// The hand of the clock passes by; whether the row is to stay.
+    /// Passes the clock hand over a row; returns whether the row stays.
     pub fn pass(&self, mark: &mut u8) -> bool {
         if *mark & TOUCHED != 0 {
             let warmer = if *mark & WARMTH == WARMTH { 0 } else { WARMER };
@@ -176,7 +178,7 @@ impl Epochs {
         true
     }
 
-    /// A barrier: dirty rows become frozen.
+    /// Switches the epoch at a barrier: dirty rows become frozen.
     pub fn switch(&mut self) {
         debug_assert!(self.mask == 0, "the rows of one snapshot are copied before the next begins");
         match self.tracking {
@@ -192,7 +194,7 @@ impl Epochs {
         }
     }
 
-    /// No row is frozen any more.
+    /// Records that no frozen rows remain.
     pub fn all_copied(&mut self) {
         self.mask = 0;
     }

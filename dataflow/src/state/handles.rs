@@ -57,15 +57,15 @@ macro_rules! handle {
 }
 
 handle! {
-    /// One value a key.
+    /// One value per key.
     ValueState<V>
 }
 handle! {
-    /// A list a key.
+    /// One list per key.
     ListState<V>
 }
 handle! {
-    /// A map a key.
+    /// One map per key.
     MapState<MK, V>
 }
 
@@ -98,7 +98,7 @@ impl<V: Record> ValueState<V> {
         self.cell(scope).set(value);
     }
 
-    /// Changes the value in place, starting from `V::default()`, and gives what `change` returns.
+    /// Updates the value in place, starting from `V::default()`, and returns the result of `change`.
     #[inline]
     pub fn update<R>(&self, scope: &mut impl KeyedScope, change: impl FnOnce(&mut V) -> R) -> R
     where
@@ -118,7 +118,7 @@ impl<V: Record> ValueState<V> {
         self.cell(scope).take()
     }
 
-    /// Forgets the value.
+    /// Removes the value.
     pub fn clear(&self, scope: &mut impl KeyedScope) {
         self.take(scope);
     }
@@ -179,7 +179,7 @@ impl<V: Record> ListState<V> {
         cell.change(|list| list.entries.push((value, stamp)));
     }
 
-    /// The values in order of addition. Reads all of them, however far the iterator is followed.
+    /// The values in insertion order. All count as read, however far the iterator is advanced.
     pub fn iter<'a, C: KeyedScope>(&self, scope: &'a mut C) -> impl Iterator<Item = &'a V> + use<'a, C, V> {
         let cell = self.cell(scope);
         let (ttl, now_ms) = (cell.ttl(), cell.now_ms);
@@ -216,7 +216,7 @@ impl<V: Record> ListState<V> {
         entries.into_iter().map(|(value, _)| value).collect()
     }
 
-    /// Forgets all values.
+    /// Removes all values.
     pub fn clear(&self, scope: &mut impl KeyedScope) {
         let cell = self.cell(scope);
         if !cell.is_empty() {
@@ -225,7 +225,7 @@ impl<V: Record> ListState<V> {
     }
 }
 
-/// A map whose entries expire one by one. Made when first written, so that an empty one costs nothing.
+/// A map whose entries expire individually. Allocated on first write, so that an empty one costs nothing.
 #[derive(Clone)]
 pub(super) struct StampedMap<MK, V> {
     table: Option<KeyTable<MK, (V, i64)>>,
@@ -345,7 +345,7 @@ impl<MK: Key, V: Record> MapState<MK, V> {
         });
     }
 
-    /// Removes and gives the value under `key`.
+    /// Removes and returns the value under `key`.
     pub fn remove(&self, scope: &mut impl KeyedScope, key: &MK) -> Option<V> {
         let cell = self.cell(scope);
         if cell.is_empty() {
@@ -356,7 +356,7 @@ impl<MK: Key, V: Record> MapState<MK, V> {
         Some(value).filter(|_| !ttl.is_some_and(|ttl| ttl.hides(stamp, now_ms)))
     }
 
-    /// The entries, in no particular order. Reads those that the iterator gives.
+    /// The entries, in no particular order. Only those that the iterator yields count as read.
     pub fn iter<'a, C: KeyedScope>(
         &self,
         scope: &'a mut C,
@@ -382,7 +382,7 @@ impl<MK: Key, V: Record> MapState<MK, V> {
         self.len(scope) == 0
     }
 
-    /// Forgets all entries.
+    /// Removes all entries.
     pub fn clear(&self, scope: &mut impl KeyedScope) {
         let cell = self.cell(scope);
         if !cell.is_empty() {
@@ -391,7 +391,7 @@ impl<MK: Key, V: Record> MapState<MK, V> {
     }
 }
 
-/// A value a key that every added value is reduced into.
+/// One value per key, into which added values are reduced.
 pub struct ReducingState<V> {
     value: ValueState<V>,
     reduce: fn(&mut V, V),
@@ -429,13 +429,13 @@ impl<V: Record> ReducingState<V> {
         self.value.get(scope)
     }
 
-    /// Forgets it.
+    /// Removes the value.
     pub fn clear(&self, scope: &mut impl KeyedScope) {
         self.value.clear(scope);
     }
 }
 
-/// An accumulator a key that every added value is aggregated into.
+/// One accumulator per key, into which added values are aggregated.
 pub struct AggregatingState<A: AggregateFunction> {
     value: ValueState<A::Accumulator>,
     function: A,
@@ -475,7 +475,7 @@ impl<A: AggregateFunction> AggregatingState<A> {
         self.value.get(scope).map(|accumulator| self.function.result(accumulator))
     }
 
-    /// Forgets it.
+    /// Removes the accumulator.
     pub fn clear(&self, scope: &mut impl KeyedScope) {
         self.value.clear(scope);
     }

@@ -1,38 +1,39 @@
-//! A hash table from keys to values, made for batches.
+//! A hash table optimized for batched lookups.
 //!
-//! Open addressing with linear probing over 4-byte buckets in front of a dense vector of entries. A bucket holds the
-//! number of an entry and, in the bits that number leaves, bits of the hash. Four buckets are compared at once, so that a
-//! lookup hardly ever branches the wrong way; the index of a million keys is 8 MB, and the memory a batch will touch can be
-//! prefetched; a scan is a walk over a vector. Hashes are the stable hashes of the keys; their low half has chosen the key
-//! group, so the table uses the high half: its first bits for the place of the bucket, the rest inside it.
+//! Open addressing with linear probing over 4-byte buckets that index a dense vector of entries. A bucket
+//! holds an entry number and, in the remaining bits, part of the hash. Four buckets are compared at once, so
+//! lookups rarely mispredict a branch. The index of a million keys is 8 MB, a batch's memory accesses can be
+//! prefetched, and a scan walks a vector. Hashes are the keys' stable hashes. Their low half selects the key
+//! group, so the table uses the high half: the top bits for the bucket position, the rest as the tag inside
+//! it.
 
 use std::borrow::Borrow;
 
 use crate::key::{Key, stable_hash};
 
-/// No entry, in what [`KeyTable::find_all`] finds.
+/// Marks a missing key in the output of [`KeyTable::find_all`].
 pub const MISSING: u32 = u32::MAX;
 
 const EMPTY: u32 = 0;
 const SMALLEST: usize = 8;
 /// Buckets compared at once.
 const GROUP: usize = 4;
-/// Above this many entries a batch prefetches: below, everything is in the second-level cache anyway.
+/// Batches prefetch above this many entries; smaller tables fit in the L2 cache.
 const PREFETCH_FROM: usize = 24 * 1024;
-/// How many records before its lookup an entry is fetched; its bucket twice as early.
+/// Prefetch distance for entries, in records; twice this for buckets.
 const AHEAD: usize = 16;
 
 /// A table from `K` to `V`.
 #[derive(Clone)]
 pub struct KeyTable<K, V> {
-    /// `hash bits << bits | (entry + 1)`, [`EMPTY`] where there is none. 2^bits in number, at most 5/8 full, and then the
-    /// first `GROUP - 1` once more, so that a group never wraps.
+    /// `hash bits << bits | (entry + 1)`, or [`EMPTY`]. There are 2^bits buckets, at most 5/8 full, followed
+    /// by a copy of the first `GROUP - 1` so that a group never wraps.
     buckets: Vec<u32>,
     bits: u32,
     entries: Vec<(K, V)>,
 }
 
-/// Which of the buckets of a group hold what is `wanted` under `mask`, and which are empty, a bit each.
+/// Bitmasks of the group's buckets that equal `wanted` under `mask`, and of the empty ones.
 #[inline(always)]
 fn compare(group: &[u32; GROUP], wanted: u32, mask: u32) -> (u32, u32) {
     #[cfg(target_arch = "x86_64")]
@@ -41,7 +42,7 @@ fn compare(group: &[u32; GROUP], wanted: u32, mask: u32) -> (u32, u32) {
             _mm_and_si128, _mm_castsi128_ps, _mm_cmpeq_epi32, _mm_loadu_si128, _mm_movemask_ps,
             _mm_set1_epi32, _mm_setzero_si128,
         };
-        // SAFETY: SSE2 belongs to x86-64; the load covers the 16 bytes of the group, and needs no alignment.
+        // SAFETY: SSE2 is part of x86-64; the load covers the 16 bytes of the group, and needs no alignment.
         unsafe {
             let buckets = _mm_loadu_si128(group.as_ptr().cast());
             let masked = _mm_and_si128(buckets, _mm_set1_epi32(mask.cast_signed()));
@@ -84,12 +85,12 @@ impl<K: Key, V> KeyTable<K, V> {
         self.entries.is_empty()
     }
 
-    /// Rough memory held, bytes, without what keys and values own.
+    /// Approximate memory in bytes, excluding the heap memory of keys and values.
     pub fn memory_bytes(&self) -> usize {
         self.buckets.len() * size_of::<u32>() + self.entries.capacity() * size_of::<(K, V)>()
     }
 
-    /// The entries in no particular order; `removal` moves the last one into the gap.
+    /// The entries in no particular order; `remove` moves the last one into the gap.
     pub fn entries(&self) -> &[(K, V)] {
         &self.entries
     }
@@ -124,19 +125,19 @@ impl<K: Key, V> KeyTable<K, V> {
         1 << self.bits
     }
 
-    /// The bits of a bucket that are of the hash.
+    /// Mask of a bucket's hash bits.
     #[inline]
     fn mask(&self) -> u32 {
         u32::MAX << self.bits
     }
 
-    /// Where the bucket of a hash would like to be.
+    /// The home position of a hash.
     #[inline]
     fn home(&self, hash: u64) -> usize {
         (hash >> (u64::BITS - self.bits)) as usize
     }
 
-    /// The bits of a hash that its bucket holds: those behind the ones that choose its home.
+    /// The hash bits stored in a bucket: those after the ones that select its home.
     #[inline]
     fn tag(&self, hash: u64) -> u32 {
         ((hash >> 32) as u32) << self.bits
@@ -148,7 +149,7 @@ impl<K: Key, V> KeyTable<K, V> {
         let (wanted, mask) = (self.tag(hash), self.mask());
         let mut position = self.home(hash);
         loop {
-            // SAFETY: a home is below 2^bits, as is anything under that mask, and behind each of these positions there are
+            // SAFETY: a home position is below 2^bits, as is any masked position, and each is followed by
             // `GROUP - 1` further buckets.
             let group = unsafe { &*self.buckets.as_ptr().add(position).cast::<[u32; GROUP]>() };
             let (mut hits, empty) = compare(group, wanted, mask);
@@ -167,10 +168,10 @@ impl<K: Key, V> KeyTable<K, V> {
         }
     }
 
-    /// The entries of the keys of a piece of a batch, into `found`; [`MISSING`] for keys that are not in the table. One
-    /// tight loop over some keys is faster than lookups between other work; a piece should be small enough that what was
-    /// found is still in the first-level cache when it is used. `hashes` is the whole batch's, for prefetching beyond the
-    /// piece, which begins at `first`.
+    /// Looks up the keys of a chunk of a batch, into `found`; [`MISSING`] for absent keys. One tight loop is
+    /// faster than lookups interleaved with other work; keep chunks small enough that the entries are still
+    /// in the L1 cache when used. The chunk starts at `first`; `hashes` covers the whole batch, to prefetch
+    /// beyond it.
     pub fn find_all<Q: Borrow<K>>(
         &self,
         hashes: &[u64],
@@ -226,7 +227,7 @@ impl<K: Key, V> KeyTable<K, V> {
         Some(self.entries.swap_remove(entry))
     }
 
-    /// Gives back room, if most of it is unused.
+    /// Releases capacity if most of it is unused.
     pub fn shrink(&mut self) {
         if self.entries.capacity() / 4 > self.entries.len() {
             self.entries.shrink_to_fit();
@@ -251,7 +252,7 @@ impl<K: Key, V> KeyTable<K, V> {
             prefetch(&self.buckets[self.home(*hash)]);
         }
         if let Some(hash) = hashes.get(index + AHEAD) {
-            // Its bucket is near by now, and most likely the one at home.
+            // Its bucket is cached by now, and most likely at the home position.
             let bucket = self.buckets[self.home(*hash)] & !self.mask();
             if let Some(entry) = self.entries.get((bucket as usize).wrapping_sub(1)) {
                 prefetch(entry);
@@ -316,11 +317,11 @@ impl<K: Key, V> KeyTable<K, V> {
     }
 }
 
-/// Has the cache fetch a place that is read soon.
+/// Prefetches `place` into the CPU cache.
 #[inline]
 pub(crate) fn prefetch<T>(place: &T) {
     #[cfg(target_arch = "x86_64")]
-    // SAFETY: a prefetch of any address has no effect but on the cache; the address is that of a live reference.
+    // SAFETY: a prefetch of any address affects only the cache; this one is of a live reference.
     unsafe {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
         _mm_prefetch::<_MM_HINT_T0>(std::ptr::from_ref(place).cast());

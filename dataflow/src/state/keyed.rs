@@ -15,16 +15,16 @@ pub struct KeyedState<K> {
     /// The key of each slot in use.
     pub(super) keys: Vec<Option<K>>,
     free: Vec<u32>,
-    /// Slots that had no state after their record was processed; looked at after the batch.
+    /// Slots that had no state after their record was processed; checked after the batch.
     pub(super) maybe_empty: Vec<usize>,
     pub(super) store: StateStore,
     /// By [`TimeDomain`].
     pub(super) timers: [Timers; 2],
-    /// Where it is kept for snapshots.
+    /// The connection to the state backend.
     pub(super) backing: Option<Backing<K>>,
-    /// The slots of the keys of the batch at hand, where they had to be looked for before it.
+    /// The slots of the current batch's keys, if they were looked up in advance.
     pub(super) found: Vec<u32>,
-    /// If some of it need not be in memory.
+    /// Set if keys can be evicted and fetched.
     pub(super) fetching: Option<Fetching>,
 }
 
@@ -50,12 +50,12 @@ impl<K: Key> KeyedState<K> {
         &mut self.store
     }
 
-    /// Number of keys in memory: those that have state or timers, and those of which a snapshot still has to be told that they are gone.
+    /// Number of keys in memory: those with state or timers, and those whose deletion is not yet snapshotted.
     pub fn key_count(&self) -> usize {
         self.slots.len()
     }
 
-    /// Makes `key` the current one, giving its slot.
+    /// Makes `key` the current one and returns its slot.
     #[inline]
     pub fn enter(&mut self, hash: u64, key: &K) -> u32 {
         let slot = self.find_or_add(hash, key);
@@ -82,7 +82,7 @@ impl<K: Key> KeyedState<K> {
         self.keys[slot as usize].as_ref().expect("a slot in use has a key")
     }
 
-    /// The current key was processed.
+    /// Call after processing the current key.
     #[inline]
     pub fn leave(&mut self, slot: u32) {
         if *self.store.references(slot as usize) == 0 {
@@ -104,17 +104,17 @@ impl<K: Key> KeyedState<K> {
         self.store.set_now_ms(now_ms);
     }
 
-    /// Ends a batch: forgets keys without state, looks for expired state.
+    /// Ends a batch: removes keys without state and checks for expired state.
     pub fn end(&mut self) {
         self.store.clean_some(&mut self.maybe_empty);
         self.forget_empty();
     }
 
-    /// Forgets those of the candidates that have nothing, and of which nothing has to be told.
+    /// Removes the candidate keys that are empty and need no tombstone.
     pub(super) fn forget_empty(&mut self) {
-        // In any case: slots that are freed later must not be named by what waits.
+        // Unconditional: pending copies must not refer to slots that are freed later.
         self.hand_over_copies();
-        // A key that is known to have no state stays, where finding that out again would cost.
+        // Keep keys known to have no state, if finding that out again would cost a fetch.
         let stays = self.fetching.as_ref().is_some_and(|fetching| fetching.partial);
         let mut candidates = std::mem::take(&mut self.maybe_empty);
         for slot in candidates.drain(..) {
@@ -273,10 +273,10 @@ mod tests {
             state.begin(8);
             assert_eq!(list.iter(state.store()).count(), 2);
             assert_eq!(map.iter(state.store()).count(), 2);
-            // Past the end of their first life. The length alone is no read.
+            // Past the initial TTL. Getting the length does not count as a read.
             state.begin(16);
             assert_eq!((list.len(state.store()), map.len(state.store())), (left, left));
-            // An end of life that nothing has put off.
+            // An expiry that no access has postponed.
             state.begin(18);
             assert_eq!((list.len(state.store()), map.len(state.store())), (0, 0));
         }

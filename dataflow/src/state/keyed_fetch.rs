@@ -1,8 +1,8 @@
-//! More keys than memory holds: what a batch misses is fetched together, what was not used for a while is forgotten.
+//! Keyed state larger than memory: a batch fetches its misses together, and cold keys are evicted.
 //!
-//! Keys with timers in memory stay there too. Others are forgotten when the budget is spent, with all of their states, by the clock of `epochs`;
-//! what the backend does not have is written first. A key that has no state is kept in memory until then too, so that it is not
-//! fetched again.
+//! Keys with timers in memory are never evicted. Over budget, others are evicted with all their states by the
+//! clock algorithm of `epochs`; dirty rows are written first. A key without state also stays cached until
+//! evicted, so that it is not fetched again.
 
 use std::borrow::Borrow;
 
@@ -16,18 +16,18 @@ use crate::snapshot::WantedKey;
 
 /// The key of the slot is in memory with all of its states.
 const LOADED: u8 = 1;
-/// Used since the hand last passed by.
+/// Used since the clock hand last passed.
 const TOUCHED: u8 = 2;
-/// Keys whose timers are due that are fetched together.
+/// Number of keys with due timers to fetch together.
 const DUE_AT_ONCE: usize = 512;
-/// Keys forgotten at once beyond what is needed: a pause that many writes share, and that nobody notices.
+/// Extra keys evicted per round, to amortize the write pause while keeping it unnoticeable.
 const FORGOTTEN_AHEAD: usize = 2048;
 /// Keys loaded one by one between two checks of the budget.
 const SINGLES_AT_ONCE: usize = if cfg!(test) { 2 } else { 1024 };
 /// Keys measured for each batch.
 const SAMPLED: usize = 4;
 
-/// What is known of the keys in memory, where others can be fetched.
+/// Cache bookkeeping for the keys in memory.
 #[derive(Default)]
 pub(super) struct Fetching {
     /// Whether the backend may have keys that are not in memory.
@@ -35,7 +35,7 @@ pub(super) struct Fetching {
     /// By slot.
     flags: Vec<u8>,
     hand: usize,
-    /// What a key and its states own besides their own size: a moving mean, bytes.
+    /// Heap bytes of a key and its states, as a moving average.
     pub owned_bytes: usize,
     sampled: usize,
     /// Keys that were loaded one by one.
@@ -44,18 +44,18 @@ pub(super) struct Fetching {
 }
 
 impl Fetching {
-    /// The key of a slot was used.
+    /// Marks a slot's key as used.
     #[inline]
     pub fn touch(&mut self, slot: usize) {
         self.flags[slot] |= TOUCHED;
     }
 
-    /// A slot has got a key.
+    /// Records that a slot has a new key.
     pub fn added(&mut self, slot: usize) {
         if slot >= self.flags.len() {
             self.flags.resize((slot + 1).next_power_of_two(), 0);
         }
-        // Where some are elsewhere, a key is only known when it was looked for.
+        // If the backend has more keys, a key is loaded only once fetched.
         self.flags[slot] = if self.partial { TOUCHED } else { TOUCHED | LOADED };
     }
 
@@ -65,16 +65,17 @@ impl Fetching {
 }
 
 impl<K: Key> KeyedState<K> {
-    /// Keys may be forgotten when memory is short, and fetched again: the operator calls [`KeyedState::load`] for the keys of every batch,
-    /// and [`KeyedState::load_due`] before a timer fires. To be called between [`KeyedState::attach`] and [`KeyedState::restore`].
+    /// Enables eviction under memory pressure. The operator must then call [`KeyedState::load`] for the keys
+    /// of every batch, and [`KeyedState::load_due`] before a timer fires. Call between [`KeyedState::attach`]
+    /// and [`KeyedState::restore`].
     pub fn fetch_keys(&mut self) {
         if self.backing.as_ref().is_some_and(|backing| backing.state.can_fetch()) {
             self.fetching = Some(Fetching::default());
         }
     }
 
-    /// Before a batch with these keys and their hashes: gets those that are not in memory, after making room for them. Whether the slots of
-    /// all are known, so that [`KeyedState::enter_found`] spares the batch a second look.
+    /// Call before a batch: makes room for its keys and fetches the missing ones. Returns whether all slots
+    /// are known, so that [`KeyedState::enter_found`] can skip a second lookup.
     pub fn load<Q: Borrow<K>>(&mut self, hashes: &[u64], keys: impl Iterator<Item = Q>) -> Result<bool> {
         if self.fetching.is_none() {
             return Ok(false);
@@ -100,7 +101,8 @@ impl<K: Key> KeyedState<K> {
         Ok(true)
     }
 
-    /// Gets one key, for callers that learn of their keys one by one. Nothing is looked up unless a state is registered.
+    /// Fetches one key, for callers that get their keys one at a time. Does nothing unless a state is
+    /// registered.
     #[inline]
     pub(crate) fn load_one(&mut self, key: &K, now_ms: i64) -> Result<()> {
         let Some(fetching) = self.fetching.as_mut().filter(|_| !self.store.tables.is_empty()) else {
@@ -122,7 +124,7 @@ impl<K: Key> KeyedState<K> {
         }
     }
 
-    /// Makes the key at `index` of the batch that was loaded last the current one, giving its slot.
+    /// Makes the key at `index` of the last loaded batch the current one, and returns its slot.
     #[inline]
     pub fn enter_found(&mut self, index: usize) -> u32 {
         let slot = self.found[index];
@@ -130,8 +132,8 @@ impl<K: Key> KeyedState<K> {
         slot
     }
 
-    /// Before a timer fires for the key of `slot`: gets the key if it is not in memory, and with it some of those whose timers up to
-    /// `until_ms` are due as well.
+    /// Call before a timer fires for the key of `slot`. Fetches the key if it is missing, along with some
+    /// others whose timers are due by `until_ms`.
     pub fn load_due(&mut self, slot: u32, domain: TimeDomain, until_ms: i64) -> Result<()> {
         let Some(fetching) = &self.fetching else { return Ok(()) };
         if fetching.is_loaded(slot as usize) {
@@ -144,7 +146,7 @@ impl<K: Key> KeyedState<K> {
         self.fetch(missing)
     }
 
-    /// Gets the states of the keys of these slots.
+    /// Fetches the states of the keys in these slots.
     fn fetch(&mut self, mut slots: Vec<u32>) -> Result<()> {
         let (Some(backing), Some(fetching)) = (&self.backing, &mut self.fetching) else { return Ok(()) };
         slots.sort_unstable();
@@ -174,15 +176,15 @@ impl<K: Key> KeyedState<K> {
         Ok(())
     }
 
-    /// Memory held, bytes, about.
+    /// Approximate memory used, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let owned_bytes = self.fetching.as_ref().map_or(0, |fetching| fetching.owned_bytes);
         self.key_bytes() * self.store.slots() + owned_bytes * self.slots.len()
     }
 
-    /// Bytes of a slot, without what its key and states own.
+    /// Bytes per slot, excluding the heap memory of its key and states.
     pub(super) fn key_bytes(&self) -> usize {
-        // The key stands in the table and by its slot; a table is two thirds full.
+        // The key is stored both in the table and in its slot; a table is two thirds full.
         let keys = size_of::<(K, u32)>() * 3 / 2 + size_of::<Option<K>>() + 8;
         let columns: usize = self.store.tables.iter().map(|column| column.table.cell_bytes()).sum();
         keys + columns + size_of::<u32>() + 1
@@ -201,7 +203,7 @@ impl<K: Key> KeyedState<K> {
             count += 1;
             if std::mem::needs_drop::<K>() {
                 fetching.scratch.clear();
-                // What cannot be encoded is reported when it has to be. The key is held twice.
+                // Encoding errors are reported when the key is stored. The key is held twice.
                 if encode_value(key, &mut fetching.scratch).is_ok() {
                     sum += 4 * fetching.scratch.len();
                 }
@@ -220,7 +222,8 @@ impl<K: Key> KeyedState<K> {
         self.sample();
         let key_bytes = self.key_bytes();
         let (Some(fetching), Some(backing)) = (&self.fetching, &self.backing) else { return Ok(()) };
-        // Columns grow to twice what is needed. The budget is asked for each time: operators that are opened later have their share of it.
+        // Columns grow to twice the size needed. Reread the budget each time, since operators opened later
+        // take a share of it.
         let allowed = backing.state.budget_bytes() / (2 * key_bytes + fetching.owned_bytes);
         if self.slots.len() + records <= allowed || self.is_draining() {
             return Ok(());
@@ -228,13 +231,13 @@ impl<K: Key> KeyedState<K> {
         self.forget_some(allowed.saturating_sub(records))
     }
 
-    /// Forgets keys until so many and some fewer are left, if that many can be.
+    /// Evicts keys until slightly fewer than `keys` remain, if possible.
     fn forget_some(&mut self, keys: usize) -> Result<()> {
         let wanted = self.slots.len().saturating_sub(keys - (keys / 8).min(FORGOTTEN_AHEAD));
         self.hand_over_copies();
         let mut chosen: Vec<u32> = Vec::new();
         let slots = self.keys.len();
-        // Twice around: the first time every key may have been used.
+        // Two sweeps: the first may find every key used.
         for _ in 0..slots * 2 {
             if chosen.len() >= wanted {
                 break;
@@ -248,7 +251,7 @@ impl<K: Key> KeyedState<K> {
             }
             if !self.store.has_timers(slot) {
                 chosen.push(slot as u32);
-                // Not to be chosen again the second time around.
+                // So that the second sweep does not pick it again.
                 fetching.flags[slot] |= TOUCHED;
             }
         }
@@ -311,7 +314,7 @@ mod tests {
             assert!(keyed.memory_bytes() < budget_bytes * 3 / 2, "{} bytes", keyed.memory_bytes());
         }
         assert!(keyed.key_count() > 200, "{} keys", keyed.key_count());
-        // All of these have been forgotten, but those with timers.
+        // All of these keys were evicted, except those with timers.
         let before = state.fetched_and_written().0;
         let keys: Vec<String> = (120..160).map(|n| format!("key {n}")).collect();
         let hashes: Vec<u64> = keys.iter().map(crate::key::stable_hash).collect();

@@ -1,7 +1,8 @@
 //! Keys, states and timers of an operator in snapshots.
 //!
-//! Each state is a table: the key of a row is the key in postcard's format, values are described in `columns`. Timers are the tables
-//! `event-timers` and `processing-timers`: the key of a row is the time, ordered (see `rows`), and the key; its value is empty.
+//! Each state is a table whose row key is the postcard-encoded key; `columns` describes the values. Timers
+//! are the tables `event-timers` and `processing-timers`: the row key is the time in order-preserving
+//! encoding (see `rows`) followed by the key, and the value is empty.
 
 use std::rc::Rc;
 
@@ -20,11 +21,11 @@ use crate::key::{Key, stable_hash};
 use crate::snapshot::{FrozenRows, FrozenSink, RowSink, StateBackend, TableId, TableSpec};
 use crate::types::Shape;
 
-/// Frozen rows copied in one call of [`KeyedState::drain_some`], and for each record of the batch before it. Few in tests, so that their
-/// snapshots are met half done.
+/// Frozen rows copied per call of [`KeyedState::drain_some`], and per record of the preceding batch. Small in
+/// tests, to exercise half-finished snapshots.
 const DRAINED_A_CALL: usize = if cfg!(test) { 5 } else { 2048 };
 const DRAINED_A_RECORD: usize = if cfg!(test) { 0 } else { 4 };
-/// Marks looked at in one call, for each row that may be copied.
+/// Marks scanned per call, for each row that may be copied.
 const LOOKED_AT_A_ROW: usize = 32;
 
 /// How keys are spread over key groups.
@@ -51,11 +52,11 @@ impl<K: Key> Groups<K> {
 /// A timer and its key.
 pub(super) type KeyTimer<K> = (i64, K);
 
-/// Where keyed state is kept beyond memory and failure.
+/// The backend side of keyed state, for eviction and recovery.
 pub(super) struct Backing<K> {
     pub state: Rc<dyn StateBackend>,
     pub groups: Groups<K>,
-    /// Those of the task.
+    /// The task's key groups.
     pub key_groups: KeyGroupRange,
     pub timers: [TimerTable<K>; 2],
     taking: Option<Taking>,
@@ -63,22 +64,22 @@ pub(super) struct Backing<K> {
     opened_ms: i64,
 }
 
-/// The timers of one clock, in snapshots.
+/// The timers of one time domain, in snapshots.
 pub(super) struct TimerTable<K> {
     pub table: TableId,
     sink: Option<Box<dyn FrozenSink>>,
-    /// Gone since the last barrier, and before it.
+    /// Timers removed since the last barrier, and before it.
     pub gone: Vec<KeyTimer<K>>,
     frozen_gone: Vec<KeyTimer<K>>,
     copied: Vec<KeyTimer<K>>,
 }
 
-/// The snapshot at hand: the columns from `column` on are still to be handed in.
+/// The snapshot in progress: the columns from `column` on are not yet drained.
 struct Taking {
     sinks: Vec<Option<Box<dyn FrozenSink>>>,
     column: usize,
     slot: usize,
-    /// Slots at the barrier.
+    /// Number of slots at the barrier.
     slots: usize,
 }
 
@@ -120,13 +121,15 @@ pub(super) fn timer_rows<K: Key>(
 }
 
 impl<K: Key> KeyedState<K> {
-    /// Has the state go into snapshots, if the operator's does. To be called before states are registered; [`KeyedState::restore`] when they
-    /// are. `scope` stands in front of the names of states and timers, for operators with several of these.
+    /// Attaches the state to the operator's backend, if any. Call before registering states, and
+    /// [`KeyedState::restore`] after. `scope` prefixes state and timer names, for operators with several
+    /// instances.
     pub fn attach(&mut self, ctx: &OperatorContext, scope: &'static str) -> Result<()> {
         self.attach_by(ctx, scope, stable_hash)
     }
 
-    /// The same, for keys that are more than the key of the stream: `hash` gives the stable hash of that, which decides the key group.
+    /// Like `attach`, for keys that extend the stream's key: `hash` returns the stable hash of the stream's
+    /// key, which selects the key group.
     pub fn attach_by(
         &mut self,
         ctx: &OperatorContext,
@@ -156,7 +159,7 @@ impl<K: Key> KeyedState<K> {
         Ok(())
     }
 
-    /// Gets restored states and timers back.
+    /// Loads the restored states and timers.
     pub fn restore(&mut self) -> Result<()> {
         let Some(backing) = self.backing.take() else { return Ok(()) };
         if let Some(fetching) = &mut self.fetching {
@@ -192,7 +195,7 @@ impl<K: Key> KeyedState<K> {
         Ok(())
     }
 
-    /// A barrier: what there is now belongs to the snapshot. Rows of an earlier one are handed in first.
+    /// Freezes the current state at a barrier, after draining any earlier snapshot.
     pub fn freeze(&mut self) {
         while !self.drain(usize::MAX) {}
         self.resolve_timers();
@@ -208,20 +211,20 @@ impl<K: Key> KeyedState<K> {
         backing.taking = Some(Taking { sinks, column: 0, slot: 0, slots: self.store.slots() });
     }
 
-    /// Whether rows of a snapshot are still to be handed in.
+    /// Whether frozen rows remain to be drained.
     pub fn is_draining(&self) -> bool {
         self.backing.as_ref().is_some_and(|backing| backing.taking.is_some())
     }
 
-    /// Hands in some rows of the snapshot at hand, if there is one: more after a batch of many records, so that the state does not grow
-    /// faster than it drains.
+    /// Drains some rows of the current snapshot, if any: more after a large batch, so that the state does not
+    /// grow faster than it drains.
     pub fn drain_some(&mut self, records: usize) {
         if self.is_draining() {
             self.drain(DRAINED_A_CALL + records * DRAINED_A_RECORD);
         }
     }
 
-    /// Hands in about so many rows; whether those were all.
+    /// Drains about `wanted` rows; returns whether none remain.
     pub fn drain(&mut self, wanted: usize) -> bool {
         if !self.is_draining() {
             return true;
@@ -237,12 +240,12 @@ impl<K: Key> KeyedState<K> {
                 timers.chain(columns).for_each(FrozenSink::done);
             }
         }
-        // Keys may have waited for it to be told that they are gone.
+        // Empty keys may have been kept only until their deletion was written.
         self.forget_empty();
         done
     }
 
-    /// Names the keys of timers that are gone or were copied, while their slots are still theirs.
+    /// Resolves the slots of removed or copied timers to keys, before the slots are reused.
     pub(super) fn resolve_timers(&mut self) {
         let Some(backing) = &mut self.backing else { return };
         let key = |slot: u32| {
@@ -255,7 +258,7 @@ impl<K: Key> KeyedState<K> {
         }
     }
 
-    /// Hands over what was copied because it was written, while its slots are still its own.
+    /// Passes copy-on-write copies to the snapshot, before their slots are reused.
     pub(super) fn hand_over_copies(&mut self) {
         self.resolve_timers();
         let Some(backing) = &mut self.backing else { return };
@@ -269,7 +272,7 @@ impl<K: Key> KeyedState<K> {
         }
     }
 
-    /// Hands in all frozen timers, so that the backend may be given newer ones.
+    /// Drains all frozen timers, so that newer ones can be written to the backend.
     pub(super) fn hand_in_timers(&mut self) {
         self.resolve_timers();
         while !self.drain_timers(&mut { usize::MAX }) {}
@@ -280,7 +283,7 @@ impl<K: Key> KeyedState<K> {
         let groups = backing.groups;
         for (timers, table) in self.timers.iter_mut().zip(&mut backing.timers) {
             let Some(sink) = &mut table.sink else { continue };
-            // First what is gone: the last of several rows of one key counts.
+            // Deletions first, since the last row of a key wins.
             let gone = table.frozen_gone.len().saturating_sub(*left);
             let gone = table.frozen_gone.split_off(gone);
             *left -= gone.len();
@@ -343,7 +346,7 @@ impl<K: Key> KeyedState<K> {
         true
     }
 
-    /// Writes the cells of these slots outside of a snapshot, where the backend has others.
+    /// Writes the dirty cells of these slots outside a snapshot.
     pub(super) fn write_dirty(&mut self, slots: &[u32]) -> Result<()> {
         let Some(backing) = &self.backing else { return Ok(()) };
         for column in &mut self.store.tables {

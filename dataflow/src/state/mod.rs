@@ -1,9 +1,9 @@
-//! Keyed state: what a function remembers about the key of the record it is processing.
+//! Keyed state: a function's state for the key of the current record.
 //!
-//! What lives here: the tables of keys, the typed tables of states, the handles that functions hold, timers, time to live;
-//! [`epochs`] and [`TrackedTable`], by which tables know what a snapshot still has to take; [`rows`], what stands in snapshots.
-//! A table is typed and in memory; a backend that keeps more than memory holds stands behind it, asked once per batch
-//! for what is missing. Who may call it: operators; functions through their handles. What must never happen here:
+//! What lives here: key tables, typed state tables, the handles that functions hold, timers, TTL; [`epochs`]
+//! and [`TrackedTable`], which track the rows a snapshot still has to copy; [`rows`], the snapshot format. A
+//! table is typed and in memory; a backend holds state beyond memory and is queried once per batch for the
+//! misses. Who may call it: operators; functions through their handles. What must never happen here:
 //! serialisation or a virtual call per record.
 
 mod columns;

@@ -1,7 +1,8 @@
-//! Rows of tables on their way into a snapshot, and the stored forms that all tables share. Frozen: they stand in snapshots.
+//! Table rows bound for a snapshot, and the encodings that all tables share. Snapshots store these encodings,
+//! so they must not change.
 //!
-//! A row's key is a prefix that the table chooses and the key in postcard's format. Numbers in a prefix are 8 bytes, the highest
-//! first, with the sign bit flipped, so that bytes sort as the numbers do.
+//! A row key is a prefix that the table chooses, followed by the postcard-encoded key. Numbers in a prefix
+//! are 8 bytes, big-endian, with the sign bit flipped, so that byte order matches numeric order.
 
 use flott_schema::key_group::key_group_of;
 use flott_schema::{Error, Result};
@@ -15,14 +16,14 @@ use crate::snapshot::{FrozenRows, RowSink};
 pub enum Written {
     /// Key and value.
     Row,
-    /// The key of a row that is gone.
+    /// Only the key, for a deleted row.
     Gone,
 }
 
-/// Typed rows with the function that encodes one: it appends the bytes of key and value, and gives the key group.
+/// Typed rows with their encoder, which appends a row's key and value bytes and returns its key group.
 pub struct TypedRows<R, F> {
     rows: Vec<R>,
-    /// What a row owns besides its own size, bytes.
+    /// Heap bytes per row.
     owned_bytes: usize,
     encode: F,
 }
@@ -32,12 +33,12 @@ where
     R: Send + 'static,
     F: Fn(&R, &mut Vec<u8>, &mut Vec<u8>) -> Result<(u16, Written)> + Send + 'static,
 {
-    /// These rows; `encode` runs on another thread.
+    /// Boxes these rows; `encode` runs on another thread.
     pub fn boxed(rows: Vec<R>, encode: F) -> Box<dyn FrozenRows> {
         Self::owning(rows, 0, encode)
     }
 
-    /// The same for rows that own so many bytes each besides their own size, about.
+    /// Like `boxed`, for rows with about `owned_bytes` of heap memory each.
     pub fn owning(rows: Vec<R>, owned_bytes: usize, encode: F) -> Box<dyn FrozenRows> {
         Box::new(TypedRows { rows, owned_bytes, encode })
     }
@@ -68,20 +69,20 @@ where
     }
 }
 
-/// Appends a key in its stored form, and gives its key group.
+/// Appends an encoded key and returns its key group.
 pub fn push_key<K: Key>(key: &K, max_parallelism: u32, bytes: &mut Vec<u8>) -> Result<u16> {
     encode_value(key, bytes)?;
     Ok(group_of(stable_hash(key), max_parallelism))
 }
 
-/// The key group of a key with this stable hash, as it stands in rows.
+/// The key group for this stable hash, as stored in rows.
 #[inline]
 pub fn group_of(hash: u64, max_parallelism: u32) -> u16 {
-    // There are at most 32,768.
+    // There are at most 32,768 key groups.
     key_group_of(hash, max_parallelism) as u16
 }
 
-/// Appends a number so that bytes sort as numbers do.
+/// Appends a number in an order-preserving encoding.
 pub fn push_ordered(number: i64, bytes: &mut Vec<u8>) {
     bytes.extend_from_slice(&(number ^ i64::MIN).to_be_bytes());
 }

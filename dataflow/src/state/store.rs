@@ -8,11 +8,11 @@ use super::columns::{Cell, StateTable};
 use super::epochs::Epochs;
 use crate::snapshot::{StateBackend, TableId, TableSpec};
 
-/// Number of key slots looked at for expired state after each batch, per table.
+/// Number of key slots checked for expired state after each batch, per table.
 const CLEANED_PER_BATCH: usize = 64;
 
-/// How the names of other tables and lists of operators begin, see `keyed_snapshot`, [`crate::operators::list_state`] and
-/// [`crate::operators::broadcast`].
+/// Name prefixes reserved for an operator's other tables and lists; see `keyed_snapshot`,
+/// [`crate::operators::list_state`] and [`crate::operators::broadcast`].
 const RESERVED: [&str; 4] = ["event-timers", "processing-timers", "operator.", "broadcast."];
 
 /// All keyed states of an operator. A key has a slot, a small number; each state is a column indexed by it.
@@ -21,13 +21,13 @@ pub struct StateStore {
     pub(super) tables: Vec<Column>,
     pub(super) registry: Option<Registry>,
     pub(super) epochs: Epochs,
-    /// Per slot: states and timers that exist for the key. A key without any is forgotten.
+    /// Per slot: the number of states and timers of the key. A key without any is removed.
     pub(super) references: Vec<u32>,
     /// The slot of the current key.
     slot: usize,
     /// Processing time, for time to live.
     now_ms: i64,
-    /// Whether the backend drops rows by that time.
+    /// Whether the backend expires rows by that time.
     rows_expire: bool,
     cursor: usize,
 }
@@ -36,13 +36,13 @@ pub struct StateStore {
 pub(super) struct Column {
     name: String,
     pub table: Box<dyn StateTable>,
-    /// In snapshots.
+    /// The table's id in snapshots.
     pub id: Option<TableId>,
 }
 
 impl Column {
-    /// Finds the frozen cells among `from..until`, no more than `limit` of which there are rows, and marks them as copied. Gives the slot
-    /// to go on with.
+    /// Finds the frozen cells in `from..until`, up to `limit` rows, and marks them as copied. Returns the
+    /// slot to resume at.
     pub fn take_frozen(
         &mut self,
         epochs: Epochs,
@@ -74,7 +74,7 @@ impl Column {
         }
     }
 
-    /// Those of these slots of which the backend has not the right row.
+    /// The slots among `slots` whose row in the backend is stale.
     pub fn dirty(&mut self, epochs: Epochs, slots: &[u32]) -> Vec<u32> {
         let dirty = slots.iter().copied().filter(|slot| {
             let mark = self.table.marks()[*slot as usize];
@@ -87,7 +87,7 @@ impl Column {
 /// Where states are registered for snapshots.
 pub(super) struct Registry {
     pub state: Rc<dyn StateBackend>,
-    /// In front of the name of each state.
+    /// Prefix of each state's name.
     pub scope: &'static str,
     pub key_type: String,
 }
@@ -172,7 +172,7 @@ impl StateStore {
         }
     }
 
-    /// Room for slots.
+    /// The slot capacity.
     pub(super) fn slots(&self) -> usize {
         self.references.len()
     }
@@ -182,7 +182,7 @@ impl StateStore {
         &mut self.references[slot]
     }
 
-    /// Fills an empty cell with what the backend has.
+    /// Fills an empty cell from the backend's row.
     pub(super) fn restore(&mut self, column: usize, slot: usize, stored: &[u8], now_ms: i64) -> Result<()> {
         let table = &mut self.tables[column].table;
         let begins = table.restore(slot, stored, now_ms)?;
@@ -190,26 +190,26 @@ impl StateStore {
         let mark = &mut table.marks()[slot];
         *mark = self.epochs.stored();
         if begins {
-            // To be told, lest the life of the state begins again with the next start.
+            // Write the new timestamp back, or the TTL would restart on the next restore.
             self.epochs.dirty(mark);
         }
         Ok(())
     }
 
-    /// Whether the backend still has to be told of a key without states that it has none.
+    /// Whether a key without states still has rows to delete in the backend.
     pub(super) fn is_stored(&mut self, slot: usize) -> bool {
         let epochs = self.epochs;
         epochs.wants_changes()
             && self.tables.iter_mut().any(|column| epochs.is_stored(column.table.marks()[slot]))
     }
 
-    /// Whether the key of a slot has timers: what refers to it and is no state.
+    /// Whether a slot's key has timers, that is, more references than states.
     pub(super) fn has_timers(&self, slot: usize) -> bool {
         let states = self.tables.iter().filter(|column| !column.table.is_empty(slot)).count();
         self.references[slot] as usize > states
     }
 
-    /// Empties the cells of a slot whose key is forgotten.
+    /// Empties the cells of a slot whose key is evicted.
     pub(super) fn forget(&mut self, slot: usize) {
         self.references[slot] = 0;
         for column in &mut self.tables {
@@ -217,7 +217,7 @@ impl StateStore {
         }
     }
 
-    /// The slot is nobody's from now on.
+    /// Marks the slot as free.
     pub(super) fn free(&mut self, slot: usize) {
         if !self.epochs.is_tracked() {
             return;
@@ -227,7 +227,7 @@ impl StateStore {
         }
     }
 
-    /// Looks at a few slots for expired state; gives those that have nothing left.
+    /// Cleans expired state from a few slots; appends those left empty to `emptied`.
     pub(super) fn clean_some(&mut self, emptied: &mut Vec<usize>) {
         let slots = self.references.len();
         if slots == 0 || !self.tables.iter().any(|column| column.table.has_ttl()) {

@@ -1,10 +1,10 @@
-//! A table of values that are updated record by record, with its rows in snapshots, and more of them than memory holds.
+//! A snapshotted table of values that are updated per record. It may be larger than memory.
 //!
-//! A row's key is the key in postcard's format, its value the value in that format.
+//! Keys and values are stored in postcard format.
 //!
-//! Rows that the backend can give back need not be in memory: what a batch misses is fetched together, and what is used least is
-//! forgotten when the budget is spent, written first where the backend has an older row (the clock of `epochs`). A row
-//! that is frozen is never forgotten; where frozen ones leave no room, all of them are handed in at once.
+//! If the backend can fetch rows, the table is a write-back cache: a batch fetches its misses together, and
+//! over budget the least used rows are evicted (the clock algorithm of `epochs`), dirty ones being written
+//! first. Frozen rows are never evicted; if they leave no room, all are drained at once.
 
 use std::borrow::Borrow;
 use std::rc::Rc;
@@ -22,45 +22,44 @@ use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
 use crate::snapshot::{FrozenRows, FrozenSink, StateBackend, TableId, TableSpec, WantedKey};
 use crate::types::Shape;
 
-/// Frozen rows copied in one call of [`StoredTable::drain_some`], and bytes of them: large rows go in smaller pieces, but not so
-/// small that a table fills faster than it drains.
+/// Frozen rows and bytes copied per call of [`StoredTable::drain_some`]. Large rows go in smaller chunks, but
+/// not so small that a table fills faster than it drains.
 const DRAINED_A_CALL: usize = 4096;
 const DRAINED_BYTES: usize = 512 << 10;
-/// Slots looked at in one call, for each row that may be copied.
+/// Slots scanned per call, for each row that may be copied.
 const LOOKED_AT_A_ROW: usize = 32;
-/// Entries forgotten at once beyond what is needed: a pause that many writes share, and that nobody notices.
+/// Extra entries evicted per round, to amortize the write pause while keeping it unnoticeable.
 const FORGOTTEN_AHEAD: usize = 16 << 10;
-/// Of the slots that the budget allows, so many in twenty are filled: beyond fifteen the table would grow.
+/// Load factor of the slots that the budget allows, in twentieths; above 15 the table would grow.
 const FILLED_OF_20: usize = 14;
-/// Marks looked at together.
+/// Marks scanned at a time.
 const CHUNK: usize = 64;
 
-/// A table from `K` to `V`; see the head of the file.
+/// A table from `K` to `V`; see the module docs.
 pub struct StoredTable<K, V> {
     table: UpdateTable<K, V>,
     epochs: Epochs,
     backend: Option<Backend>,
-    /// The snapshot at hand, until all of its rows are handed in.
+    /// The current snapshot, until all its rows are drained.
     sink: Option<Box<dyn FrozenSink>>,
-    /// Frozen rows stand from here on, in a table of this capacity.
+    /// Frozen rows start at this position, in a table of this capacity.
     cursor: usize,
     capacity: usize,
-    /// Copied because they were written while frozen.
+    /// Copy-on-write copies of frozen rows.
     copied: Vec<(K, V)>,
     /// Whether the backend may have rows that are not in memory.
     partial: bool,
-    /// Whether the keys of the batch at hand that are not in memory are known to have no row.
+    /// Whether the current batch's missing keys are known to have no row.
     known: bool,
-    /// Where the clock's hand stands.
+    /// Position of the clock hand.
     hand: usize,
-    /// What an entry owns besides its own size: a moving mean of samples, bytes.
+    /// Heap bytes per entry, as a moving average of samples.
     owned_bytes: usize,
     batches: usize,
-    /// Keys that the batch at hand was the first to use, with their hashes.
+    /// Keys first used by the current batch, with their hashes.
     came: Vec<(u64, K)>,
 }
 
-/// Where the rows go.
 struct Backend {
     state: Rc<dyn StateBackend>,
     table: TableId,
@@ -89,7 +88,8 @@ impl<K, V> Default for StoredTable<K, V> {
 }
 
 impl<K: Key, V: Record> StoredTable<K, V> {
-    /// Registers the table, if the operator's state goes into snapshots, and gets its rows back unless they can be fetched later.
+    /// Registers the table with the operator's backend, if any, and loads its rows unless they can be fetched
+    /// later.
     pub fn open(&mut self, ctx: &OperatorContext, name: &str) -> Result<()> {
         let Some(state) = ctx.state.clone() else { return Ok(()) };
         let table = state.table(TableSpec {
@@ -116,7 +116,7 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         Ok(())
     }
 
-    /// The table without what snapshots cost, if there are none.
+    /// The underlying table without tracking overhead, if no snapshots are taken.
     #[inline]
     pub fn untracked(&mut self) -> Option<&mut UpdateTable<K, V>> {
         (!self.epochs.is_tracked()).then_some(&mut self.table)
@@ -132,7 +132,7 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         self.table.is_empty()
     }
 
-    /// Memory held, bytes, about.
+    /// Approximate memory used, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.table.capacity() * (size_of::<(K, V)>() + 2) + self.table.len() * self.owned_bytes
     }
@@ -155,7 +155,7 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         self.table.find(hash, key)
     }
 
-    /// The value at a position that [`StoredTable::find`] gave, with nothing inserted since, to be changed.
+    /// The mutable value at a position returned by [`StoredTable::find`], with no insert since.
     #[inline(always)]
     pub fn value_mut(&mut self, position: usize) -> &mut V {
         if self.epochs.write(self.table.mark_mut(position)) {
@@ -169,22 +169,22 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         self.copied.extend(self.table.at(position).cloned());
     }
 
-    /// Whether a key of this batch that is not in memory has no row either.
+    /// Whether a miss in this batch means that the backend has no row either.
     #[inline(always)]
     pub fn is_known(&self) -> bool {
         self.known
     }
 
-    /// Adds an entry for a key that is not in the table, and known not to be. Positions found before are void.
+    /// Adds an entry for a key known to be absent. Invalidates earlier positions.
     pub fn insert_new(&mut self, hash: u64, key: K, value: V) {
         let position = self.table.insert_new(hash, key, value);
         *self.table.mark_mut(position) = self.epochs.fresh();
     }
 
-    /// Before a batch of so many records: makes room for as many keys.
+    /// Call before a batch: makes room for one key per record.
     pub fn begin_batch(&mut self, records: usize) -> Result<()> {
         if let Some(backend) = self.backend.as_ref().filter(|backend| backend.can_fetch) {
-            // Asked for each time: operators that are opened later have their share of it.
+            // Reread each time, since operators opened later take a share of the budget.
             let budget_bytes = backend.state.budget_bytes();
             let owned_bytes = mean_owned_bytes_of(self.table.sample(self.batches, SAMPLED_OF_SLICE));
             let mean = if self.batches == 0 { owned_bytes } else { (self.owned_bytes * 3 + owned_bytes) / 4 };
@@ -197,9 +197,9 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         Ok(())
     }
 
-    /// Makes room for `records` more entries, of so many at most, in a table of at most `capacity` slots if that is possible.
+    /// Makes room for `records` more entries, within `entries` in total and, if possible, `capacity` slots.
     fn make_room(&mut self, records: usize, capacity: usize, entries: usize) -> Result<()> {
-        // What one batch has used counts when another uses it again, before the hand comes.
+        // A key counts as used only if a second batch uses it before the clock hand arrives.
         for (hash, key) in std::mem::take(&mut self.came) {
             if let Some(position) = self.table.find(hash, &key) {
                 self.epochs.untouch(self.table.mark_mut(position));
@@ -208,14 +208,14 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         let wanted = self.table.len() + records;
         if wanted > entries {
             if wanted * 4 > capacity * 3 {
-                // Frozen rows cannot be forgotten, and the table must not grow for them.
+                // Frozen rows cannot be evicted, and the table must not grow for them.
                 self.drain_all();
             }
             if self.sink.is_none() {
                 self.forget(entries.saturating_sub(records))?;
             }
         }
-        // Below, it doubles by itself.
+        // At smaller sizes the table doubles by itself.
         let slots = self.table.capacity();
         let is_last_step = slots < capacity && slots * 2 > capacity && wanted * 4 > slots * 3;
         if is_last_step || slots > capacity + capacity / 8 {
@@ -224,7 +224,7 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         Ok(())
     }
 
-    /// Gets the rows of those of these keys, with their hashes, that are not in memory.
+    /// Fetches the rows of the given (hash, key) pairs that are not in memory.
     #[cold]
     pub fn fetch<Q: Borrow<K>>(&mut self, keys: impl Iterator<Item = (u64, Q)>) -> Result<()> {
         self.known = true;
@@ -257,12 +257,13 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         Ok(())
     }
 
-    /// Forgets entries until so many and some fewer are left: those not used since the hand last passed. Dirty ones are written first.
+    /// Evicts entries not used since the hand last passed, until slightly fewer than `entries` remain. Dirty
+    /// ones are written first.
     fn forget(&mut self, entries: usize) -> Result<()> {
         let Some(backend) = &self.backend else { return Ok(()) };
         let goal = entries - (entries / 32).min(FORGOTTEN_AHEAD);
         let mut dirty = Vec::new();
-        // As often around as an entry may be passed by before it goes.
+        // Enough sweeps to evict any entry.
         let mut steps = self.table.capacity() * PASSED_MAX + self.table.len();
         while self.table.len() > goal && steps > 0 {
             steps -= 1;
@@ -271,7 +272,7 @@ impl<K: Key, V: Record> StoredTable<K, V> {
                 self.hand = position + 1;
                 continue;
             }
-            // Another entry may come to this position.
+            // Another entry may shift into this position.
             let (key, value, mark) = self.table.remove_at(position);
             if !self.epochs.is_clean(mark) {
                 dirty.push((key, value));
@@ -284,7 +285,7 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         backend.state.write(backend.table, rows_of(dirty, self.owned_bytes, backend.max_parallelism))
     }
 
-    /// A barrier: what the table holds now belongs to the snapshot. Rows of an earlier one are handed in first.
+    /// Freezes the table at a barrier, after draining any earlier snapshot.
     pub fn freeze(&mut self) {
         self.drain_all();
         let Some(backend) = &self.backend else { return };
@@ -293,13 +294,13 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         (self.cursor, self.capacity) = (0, self.table.capacity());
     }
 
-    /// Whether rows of a snapshot are still to be handed in.
+    /// Whether frozen rows remain to be drained.
     pub fn is_draining(&self) -> bool {
         self.sink.is_some()
     }
 
-    /// Hands in some rows of the snapshot at hand, if there is one: more after a batch of many records, so that the table does not grow
-    /// faster than it drains.
+    /// Drains some rows of the current snapshot, if any: more after a large batch, so that the table does not
+    /// grow faster than it drains.
     pub fn drain_some(&mut self, records: usize) {
         if self.sink.is_some() {
             let by_size = self.rows_of_a_piece().max(records * 2);
@@ -311,18 +312,18 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         DRAINED_BYTES / (size_of::<(K, V)>() + self.owned_bytes).max(1) + 1
     }
 
-    /// Hands in all frozen rows, in pieces: where the backend is slower, it holds up who hands in.
+    /// Drains all frozen rows in chunks, so that a slow backend throttles the caller.
     fn drain_all(&mut self) {
         let wanted = self.rows_of_a_piece();
         while !self.drain(wanted) {}
     }
 
-    /// Hands in about so many rows; whether those were all.
+    /// Drains about `wanted` rows; returns whether none remain.
     pub fn drain(&mut self, wanted: usize) -> bool {
         let (Some(sink), Some(backend)) = (&mut self.sink, &self.backend) else { return true };
         let mut rows = std::mem::take(&mut self.copied);
         if self.capacity != self.table.capacity() {
-            // It has grown: entries stand elsewhere.
+            // The table has grown, so entries have moved.
             (self.cursor, self.capacity) = (0, self.table.capacity());
         }
         let until = self.cursor.saturating_add(wanted.saturating_mul(LOOKED_AT_A_ROW)).min(self.capacity);
@@ -369,7 +370,7 @@ fn rows_of<K: Key, V: Record>(
 
 /// The capacity of a table that fills `budget_bytes`, and how many entries it may have.
 fn allowed(budget_bytes: usize, slot_bytes: usize, owned_bytes: usize) -> (usize, usize) {
-    // Far more than there may be, and no product overflows.
+    // The cap is far above any real size, and keeps the products from overflowing.
     let twenty_bytes = (slot_bytes * 20).saturating_add(owned_bytes.saturating_mul(FILLED_OF_20));
     let twenties = (budget_bytes / twenty_bytes).min(1 << 32);
     let capacity = twenties * 20 / 16 * 16;
@@ -383,7 +384,7 @@ mod tests {
     #[test]
     fn a_table_fills_its_budget_with_slots_and_what_entries_own() {
         assert_eq!(allowed(1 << 20, 16, 0), (65520, 45864));
-        // Half for what entries own: fewer slots leave more for them.
+        // Entries also use heap memory: fewer slots leave more for it.
         let (capacity, entries) = allowed(1 << 20, 16, 100);
         assert_eq!((capacity, entries), (12176, 8523));
         assert!(capacity * 16 + entries * 100 <= 1 << 20);

@@ -1,7 +1,7 @@
-//! Rows whose keys begin with a time, read in the order of time, a page at a time.
+//! Pages through rows whose keys begin with a time, in time order.
 //!
-//! Such rows are stored in the order of key group, time and what follows it. What was read is all before a *horizon*: a time, and a key group for
-//! rows of that very time.
+//! Such rows are stored in order of key group, time and the rest of the key. All rows read so far precede a
+//! *horizon*: a time, plus a key group for rows at exactly that time.
 
 use std::ops::ControlFlow;
 
@@ -11,22 +11,22 @@ use flott_schema::key_group::KeyGroupRange;
 use super::rows::{push_ordered, take_ordered};
 use crate::snapshot::{ScanPlace, ScanRange, StateBackend, TableId};
 
-/// Of a row's time, those of this key group and behind it; and of later times.
+/// The start of the unread rows: those at this time from this key group on, and all later ones.
 pub(crate) type Horizon = (i64, u16);
 
-/// A table in the order of time.
+/// A table read in time order.
 pub(crate) struct TimePages<'a> {
     pub(crate) state: &'a dyn StateBackend,
     pub(crate) table: TableId,
-    /// Stands in front of the time.
+    /// The key prefix before the time.
     pub(crate) lead: &'a [u8],
-    /// Those of the task.
+    /// The task's key groups.
     pub(crate) key_groups: KeyGroupRange,
 }
 
 impl TimePages<'_> {
-    /// Gives rows from `horizon` on, about `page` of them: `take` reads what follows the time in a row's key, `found` is given that with time and key
-    /// group. Answers with the new horizon, or with none when those were all.
+    /// Reads about `page` rows from `horizon` on. `take` decodes the key bytes after the time; `found` gets
+    /// the result with the time and key group. Returns the new horizon, or `None` if no rows remain.
     pub(crate) fn next<T>(
         &self,
         horizon: Horizon,
@@ -38,7 +38,7 @@ impl TimePages<'_> {
         let (mut time_ms, first) = horizon;
         let mut group = key_groups.start.max(first.into());
         loop {
-            // What is left of the time at the horizon.
+            // The remaining rows at the horizon's time.
             let mut count = 0;
             while group < key_groups.end {
                 let range = ScanRange::of_prefix(one(group), self.prefix(time_ms));
@@ -50,7 +50,7 @@ impl TimePages<'_> {
                     return Ok(Some((time_ms, group as u16)));
                 }
             }
-            // What is later: as far as is known of all key groups.
+            // Later rows, up to the time to which all key groups have been read.
             let Some(next_ms) = time_ms.checked_add(1) else { return Ok(None) };
             let groups = (key_groups.end - key_groups.start) as usize;
             let mut known_ms = i64::MAX;
@@ -89,7 +89,7 @@ impl TimePages<'_> {
         prefix
     }
 
-    /// Reads so many rows of a range, and says where there may be more.
+    /// Reads a limited number of rows of a range, and returns where more may follow.
     #[allow(clippy::type_complexity)]
     fn read<T>(
         &self,

@@ -1,8 +1,9 @@
-//! More timers than memory holds: the earliest are in memory, the others in the backend until their time comes near.
+//! Timer paging: the earliest timers are in memory, the rest stay in the backend until nearly due.
 //!
-//! Rows of timers are in the order of key group, time and key. So what is in memory is all before a *horizon*: a time, and a key group for
-//! those of that very time. Behind it a timer may be in memory, because it was registered lately, or with the backend, or both; deleting one tells
-//! the backend in any case. When the clock comes to the horizon it moves on by a page.
+//! Timer rows are ordered by key group, time and key. Memory holds all timers before a *horizon*: a time,
+//! plus a key group for timers at exactly that time. A later timer may be in memory (if recently registered),
+//! in the backend, or both, so its deletion always goes to the backend. When time reaches the horizon, the
+//! horizon advances by a page.
 
 use flott_schema::Result;
 
@@ -14,30 +15,32 @@ use super::timers::TimeDomain;
 use crate::codec::decode_value;
 use crate::key::{Key, stable_hash};
 
-/// Share of the budget that timers and their keys have.
+/// Timers and their keys get the budget divided by this.
 const TIMERS_SHARE: usize = 4;
-/// A timer in the table, in the queue and in the index, bytes; vectors grow to twice what is needed.
+/// Bytes per timer across the table, queue and index; vectors grow to twice the size needed.
 const TIMER_BYTES: usize = 112;
-/// Deleted timers, of which the backend need not be told at once, and the share of the timers' budget that they may take until the next barrier.
+/// Number of timer deletions that may be buffered, and the share of the timer budget they may take until the
+/// next barrier.
 const GONE_MAX: usize = if cfg!(test) { 4 } else { 4096 };
 const GONE_SHARE: usize = 4;
 /// Timers written at once.
 const WRITTEN_AT_ONCE: usize = 16 * 1024;
-/// Timers loaded at once, at most and at least.
+/// Maximum and minimum timers loaded at once.
 const PAGE_MAX: usize = if cfg!(test) { 6 } else { 64 * 1024 };
 const PAGE_MIN: usize = if cfg!(test) { 2 } else { 256 };
 
 const DOMAINS: [TimeDomain; 2] = [TimeDomain::Event, TimeDomain::Processing];
 
 impl<K: Key> KeyedState<K> {
-    /// Timers that may be in memory, of each clock.
+    /// Maximum timers in memory per time domain.
     fn timers_allowed(&self) -> usize {
         let (Some(backing), Some(fetching)) = (&self.backing, &self.fetching) else { return usize::MAX };
         let timer_bytes = TIMER_BYTES + 2 * self.key_bytes() + fetching.owned_bytes;
         backing.state.budget_bytes() / TIMERS_SHARE / DOMAINS.len() / timer_bytes
     }
 
-    /// Forgets the later half of the timers, where there are too many; tells the backend which were deleted, where those are many.
+    /// Evicts the later half of the timers if there are too many; writes deletions to the backend if many are
+    /// buffered.
     pub fn bound_timers(&mut self) -> Result<()> {
         if self.fetching.is_none() {
             return Ok(());
@@ -47,7 +50,8 @@ impl<K: Key> KeyedState<K> {
             if self.timers[domain as usize].len() > allowed.max(PAGE_MIN) * 2 {
                 self.forget_timers(domain, allowed.max(PAGE_MIN))?;
             }
-            // A program that sets and deletes far timers all the time must not fill memory with what it has deleted.
+            // A program that keeps setting and deleting far-future timers must not fill memory with
+            // deletions.
             let gone = self.backing.as_ref().map_or(0, |backing| backing.timers[domain as usize].gone.len());
             if gone > (allowed / GONE_SHARE).max(GONE_MAX) {
                 self.settle_timers(domain)?;
@@ -56,7 +60,8 @@ impl<K: Key> KeyedState<K> {
         Ok(())
     }
 
-    /// Forgets timers until about so many of a clock are left, if not more of them are of one time and key group.
+    /// Evicts a domain's timers until about `wanted` remain, unless more than that share one time and key
+    /// group.
     fn forget_timers(&mut self, domain: TimeDomain, wanted: usize) -> Result<()> {
         self.settle_timers(domain)?;
         let Some(backing) = &self.backing else { return Ok(()) };
@@ -70,7 +75,7 @@ impl<K: Key> KeyedState<K> {
         let Some(least) = places.iter().min().copied() else { return Ok(()) };
         let at = wanted.min(places.len() - 1);
         let (_, cut, _) = places.select_nth_unstable(at);
-        // What is first stays, all of it.
+        // Keep all timers of the earliest time and key group.
         let horizon = (*cut).max((least.0, least.1.saturating_add(1)));
         let horizon = timers.horizon.map_or(horizon, |before| before.min(horizon));
         if !places.iter().any(|place| *place >= horizon) {
@@ -96,7 +101,8 @@ impl<K: Key> KeyedState<K> {
         Ok(())
     }
 
-    /// Hands in the frozen timers, and tells the backend which ones are gone: then it can be asked. Frozen states are left to the batches.
+    /// Drains frozen timers and writes deletions, so that the backend can be read. Frozen states are left for
+    /// later batches to drain.
     fn settle_timers(&mut self, domain: TimeDomain) -> Result<()> {
         self.hand_in_timers();
         let Some(backing) = &mut self.backing else { return Ok(()) };
@@ -115,7 +121,7 @@ impl<K: Key> KeyedState<K> {
         Ok(())
     }
 
-    /// A timer was deleted that the backend may have, and memory not.
+    /// Deletes a timer that may be in the backend but not in memory.
     pub(super) fn delete_beyond(&mut self, domain: TimeDomain, timestamp_ms: i64, slot: u32) {
         let Some(backing) = &mut self.backing else { return };
         let key = self.keys[slot as usize].as_ref().expect("a slot in use has a key");
@@ -125,7 +131,7 @@ impl<K: Key> KeyedState<K> {
         }
     }
 
-    /// The state was restored: the backend has all timers, of which the first are loaded.
+    /// Loads the earliest timers after a restore, when all are in the backend.
     pub(super) fn find_first_timers(&mut self) -> Result<()> {
         for domain in DOMAINS {
             self.timers[domain as usize].horizon = Some((i64::MIN, 0));
@@ -155,7 +161,7 @@ impl<K: Key> KeyedState<K> {
         Ok(())
     }
 
-    /// Moves the horizon on by a page.
+    /// Advances the horizon by a page.
     fn load_page(&mut self, domain: TimeDomain) -> Result<()> {
         self.settle_timers(domain)?;
         let page = (self.timers_allowed() / 2).clamp(PAGE_MIN, PAGE_MAX);
@@ -205,11 +211,11 @@ mod tests {
     enum Step {
         /// A batch: a key, and timers that it registers, or deletes.
         Batch(Vec<(u8, i64, bool)>),
-        /// Fires so many timers at most, of those so far behind the clock.
+        /// Advances the clock by this much, then fires at most this many due timers.
         Fire(i64, usize),
         Barrier,
         Drain,
-        /// From a snapshot that is taken now.
+        /// Takes a snapshot and restores from it.
         Restart,
     }
 
@@ -276,7 +282,7 @@ mod tests {
             self.keyed.drain_some(0);
         }
 
-        /// The next timer up to a time, its key, and what the key's state holds.
+        /// Fires the next timer due by `until_ms`; returns its time, its key and the key's state.
         fn fire(&mut self, until_ms: i64) -> Option<(i64, u8, u32)> {
             let (timer, slot) = self.keyed.pop_timer(EVENT, until_ms).unwrap()?;
             self.keyed.load_due(slot, EVENT, until_ms).unwrap();
@@ -372,7 +378,7 @@ mod tests {
         assert_eq!(fired, 10_000);
     }
 
-    /// A task with a horizon in front of 50,000, and a key whose timers are all far behind it.
+    /// A task with a horizon before 50,000, and a key whose timers are all far beyond it.
     fn task_with_horizon(budget_bytes: usize) -> Task {
         let mut task = Task::new(MemoryState::new(MemoryKind::Fetching { budget_bytes }, 0, 1, 16));
         for round in 0..10 {
@@ -387,7 +393,7 @@ mod tests {
     fn far_timers_that_are_deleted_again_and_again_take_no_memory() {
         let mut task = task_with_horizon(40_000);
         task.keyed.bound_timers().unwrap();
-        // So few are in memory that none are forgotten while these come and go.
+        // Few enough timers are in memory that none are evicted while these are added and deleted.
         let (held, allowed) = (task.keyed.timers[0].len(), task.keyed.timers_allowed());
         assert!(held + 2 < allowed * 2, "{held} of {allowed}");
         for round in 0..500 {

@@ -14,7 +14,7 @@ use crate::key::stable_hash;
 pub enum TimeDomain {
     /// The watermark.
     Event,
-    /// The clock on the wall.
+    /// The wall clock.
     Processing,
 }
 
@@ -23,16 +23,16 @@ pub enum TimeDomain {
 pub struct Timer {
     /// The time it was set for, epoch milliseconds.
     pub timestamp_ms: i64,
-    /// Its clock.
+    /// Its time domain.
     pub domain: TimeDomain,
 }
 
-/// The timers of one clock, each for a key slot.
+/// The timers of one time domain, each for a key slot.
 pub struct Timers {
     queue: BinaryHeap<Reverse<(i64, u32)>>,
-    /// What is registered; the queue may hold deleted ones as well.
+    /// The live timers; the queue may also hold deleted ones.
     registered: TrackedTable<(i64, u32), ()>,
-    /// The backend may have timers that are not here: of this time those of this key group and those behind it, and later ones.
+    /// From this (time, key group) on, the backend may have timers that are not in memory.
     pub(super) horizon: Option<(i64, u16)>,
 }
 
@@ -43,7 +43,7 @@ impl Default for Timers {
 }
 
 impl Timers {
-    /// None yet.
+    /// An empty set of timers.
     pub fn new(tracking: Tracking) -> Self {
         Timers { queue: BinaryHeap::new(), registered: TrackedTable::new(tracking), horizon: None }
     }
@@ -77,7 +77,7 @@ impl Timers {
         }
     }
 
-    /// Forgets the timers that `chosen` says; gives those of which the backend has others.
+    /// Evicts the timers that match `chosen`; returns the dirty ones.
     pub(super) fn forget(&mut self, chosen: impl FnMut(&(i64, u32)) -> bool) -> Vec<(i64, u32)> {
         let dirty = self.registered.forget(chosen);
         self.queue = self.registered.inner().entries().iter().map(|(timer, _)| Reverse(*timer)).collect();
@@ -103,7 +103,7 @@ impl Timers {
     /// Deletes a timer; `false` if it is not registered.
     pub fn delete(&mut self, timestamp_ms: i64, slot: u32) -> bool {
         let deleted = self.unregister((timestamp_ms, slot));
-        // A program that sets and deletes far timers all the time must not grow the queue without bound.
+        // A program that keeps setting and deleting far-future timers must not grow the queue without bound.
         if deleted && self.queue.len() > 64 && self.queue.len() > self.registered.len() * 4 {
             self.queue = self.registered.inner().entries().iter().map(|(timer, _)| Reverse(*timer)).collect();
         }
@@ -119,13 +119,13 @@ impl Timers {
         &mut self.registered
     }
 
-    /// Slots of some timers at or before `until_ms`, by what stands foremost in the queue.
+    /// Slots of some timers at or before `until_ms`, taken from the top of the heap.
     pub(crate) fn due_slots(&self, until_ms: i64, wanted: usize) -> impl Iterator<Item = u32> {
         let due = self.queue.iter().take(wanted).filter(move |Reverse((time, _))| *time <= until_ms);
         due.map(|Reverse((_, slot))| *slot)
     }
 
-    /// The earliest timer at or before `until_ms`, removed.
+    /// Removes and returns the earliest timer at or before `until_ms`.
     pub fn pop_due(&mut self, until_ms: i64) -> Option<(i64, u32)> {
         while let Some(Reverse((timestamp_ms, slot))) = self.queue.peek().copied() {
             if timestamp_ms > until_ms {
@@ -139,8 +139,8 @@ impl Timers {
         None
     }
 
-    /// The time of the earliest timer, or `i64::MAX`. A deleted one may still count, which wakes the task in vain, and so may the earliest time
-    /// of those that are not in memory.
+    /// The time of the earliest timer, or `i64::MAX`. May be that of a deleted timer, causing a spurious
+    /// wakeup, or the horizon of the timers not in memory.
     pub fn next_ms(&self) -> i64 {
         let first_ms = self.queue.peek().map_or(i64::MAX, |Reverse((timestamp_ms, _))| *timestamp_ms);
         self.horizon.map_or(first_ms, |(horizon_ms, _)| horizon_ms.min(first_ms))

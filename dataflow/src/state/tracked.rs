@@ -1,4 +1,4 @@
-//! A table that hands its rows in for snapshots.
+//! A table that tracks its rows for snapshots.
 
 use std::mem::take;
 
@@ -6,23 +6,24 @@ use super::epochs::{Epochs, Tracking};
 use super::key_table::KeyTable;
 use crate::key::{Key, stable_hash};
 
-/// Entries looked at in one call of [`TrackedTable::drain`], for each row that may be copied.
+/// Entries scanned per call of [`TrackedTable::drain`], for each row that may be copied.
 const LOOKED_AT_A_ROW: usize = 8;
 
-/// A row on its way into a snapshot; without a value: it is gone.
+/// A row bound for a snapshot; no value means a deletion.
 pub type FrozenRow<K, V> = (K, Option<V>);
 
-/// A [`KeyTable`] that tracks what changes, and gives its rows for snapshots: [`TrackedTable::freeze`] at a barrier, in no time; then
-/// [`TrackedTable::drain`] until it says that those were all, with any use of the table in between. Rows that are gone come first, so that of
-/// several rows of one key the last counts.
+/// A [`KeyTable`] that tracks changes for snapshots. Call [`TrackedTable::freeze`] at a barrier, which is
+/// instant, then [`TrackedTable::drain`] until it is done; the table stays usable in between. Deletions come
+/// first, so that the last row of a key wins.
 pub struct TrackedTable<K, V> {
     table: KeyTable<K, (V, u8)>,
     epochs: Epochs,
-    /// Frozen entries stand below. Removal moves an entry from the end to a gap, so downwards none is missed.
+    /// All frozen entries are below this index. Removal moves the last entry into the gap, so a downward scan
+    /// misses none.
     below: usize,
-    /// Copied because they were written while frozen.
+    /// Copy-on-write copies of frozen rows.
     copied: Vec<(K, V)>,
-    /// Gone since the last barrier; the backend has rows of them.
+    /// Keys removed since the last barrier that have rows in the backend.
     gone: Vec<K>,
     frozen_gone: Vec<K>,
     draining: bool,
@@ -52,7 +53,7 @@ impl<K: Key, V: Clone> TrackedTable<K, V> {
         self.table.is_empty()
     }
 
-    /// The table, for reading: lookups, prefetching, entries. The second part of a value is the table's own.
+    /// Read access to the table: lookups, prefetching, entries. A value's second element is an internal mark.
     pub fn inner(&self) -> &KeyTable<K, (V, u8)> {
         &self.table
     }
@@ -69,7 +70,7 @@ impl<K: Key, V: Clone> TrackedTable<K, V> {
         self.table.get(hash, key).map(|(value, _)| value)
     }
 
-    /// The value of an entry, to be changed.
+    /// The mutable value of an entry.
     #[inline]
     pub fn value_mut(&mut self, entry: usize) -> &mut V {
         let (key, (value, mark)) = self.table.entry_mut(entry);
@@ -116,7 +117,8 @@ impl<K: Key, V: Clone> TrackedTable<K, V> {
         }
     }
 
-    /// A barrier: what the table holds now is what [`TrackedTable::drain`] gives. The rows of an earlier barrier must all be drained.
+    /// Freezes the current rows for [`TrackedTable::drain`], at a barrier. The previous barrier's rows must
+    /// be fully drained.
     pub fn freeze(&mut self) {
         assert!(!self.draining, "the rows of one barrier are drained before the next");
         self.epochs.switch();
@@ -130,7 +132,7 @@ impl<K: Key, V: Clone> TrackedTable<K, V> {
         self.draining
     }
 
-    /// Appends about so many of the frozen rows; whether those were all. May append none though more are left.
+    /// Appends about `wanted` frozen rows; returns whether none remain. May append none even if some do.
     pub fn drain(&mut self, wanted: usize, rows: &mut Vec<FrozenRow<K, V>>) -> bool {
         if !self.draining {
             return true;
@@ -160,13 +162,13 @@ impl<K: Key, V: Clone> TrackedTable<K, V> {
         !self.draining
     }
 
-    /// The backend has a row of an entry.
+    /// Records that the backend has a row for this entry.
     pub fn found_stored(&mut self, entry: usize) {
         let (_, (_, mark)) = self.table.entry_mut(entry);
         *mark |= self.epochs.stored();
     }
 
-    /// Forgets the rows that `chosen` says; gives those of which the backend has others. None may be frozen.
+    /// Evicts the rows that match `chosen`; returns the dirty ones. No row may be frozen.
     pub fn forget(&mut self, mut chosen: impl FnMut(&K) -> bool) -> Vec<(K, V)> {
         assert!(!self.draining, "the rows of a barrier are drained before some are forgotten");
         let mut dirty = Vec::new();
@@ -181,13 +183,14 @@ impl<K: Key, V: Clone> TrackedTable<K, V> {
         dirty
     }
 
-    /// What snapshots want.
+    /// The tracking mode.
     pub fn tracking(&self) -> Tracking {
         self.epochs.tracking()
     }
 
-    /// The rows copied and the keys gone since this was called last, for keys that stand for something else which may soon be lost. The
-    /// caller then hands them in: what is gone with the next barrier, before all other rows.
+    /// Takes the rows copied and keys removed since the last call, for keys that are references and may soon
+    /// become invalid. The caller then snapshots them, writing the deletions at the next barrier before all
+    /// other rows.
     pub fn take_gone(&mut self) -> (std::vec::Drain<'_, (K, V)>, std::vec::Drain<'_, K>) {
         (self.copied.drain(..), self.gone.drain(..))
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// What renews the life of an entry.
+/// Which accesses renew an entry's TTL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TtlUpdate {
     /// Creating and writing it.
@@ -27,7 +27,7 @@ pub enum TtlVisibility {
 pub struct StateTtl {
     /// Milliseconds.
     pub duration_ms: i64,
-    /// What renews it.
+    /// Which accesses renew the TTL.
     pub update: TtlUpdate,
     /// Whether expired entries can be seen.
     pub visibility: TtlVisibility,
@@ -65,8 +65,8 @@ impl StateTtl {
         self.visibility == TtlVisibility::NeverReturnExpired && self.is_expired(stamp_ms, now_ms)
     }
 
-    /// Renews the life of an entry of a list or map that is iterated over, if reading does that. An expired one that is
-    /// still seen stays expired, as in Flink.
+    /// Renews the TTL of an iterated list or map entry, if reads renew it. An expired entry that is still
+    /// visible stays expired, as in Flink.
     #[inline]
     pub(super) fn renew_iterated(&self, stamp_ms: &mut i64, now_ms: i64) {
         if self.renews_on_read() && !self.is_expired(*stamp_ms, now_ms) {

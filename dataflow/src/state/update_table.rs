@@ -1,44 +1,46 @@
 //! A hash table for values that are updated record by record.
 //!
-//! Open addressing with linear probing, entries in place, and one byte of hash for each entry in front of them, as in
-//! Swiss tables (Benzaquen, Evlogimenos, Kulukundis, Perepelitsa: *Swiss Tables and absl::Hash*, CppCon 2017). Sixteen of these
-//! bytes are compared at once, so a lookup reads one line of them, which is mostly in the first-level cache, and one
-//! entry. [`KeyTable`](super::KeyTable) keeps its entries dense instead: better to scan and to remove from, dearer to update.
+//! Open addressing with linear probing, inline entries, and a one-byte hash tag per entry, as in Swiss tables
+//! (Benzaquen, Evlogimenos, Kulukundis, Perepelitsa: *Swiss Tables and absl::Hash*, CppCon 2017). Sixteen
+//! tags are compared at once, so a lookup reads one cache line of tags, usually from L1, and one entry.
+//! [`KeyTable`](super::KeyTable) keeps its entries dense instead: faster to scan and remove from, slower to
+//! update.
 //!
-//! Hashes are the stable hashes of the keys. Their low bits have chosen the key group, so the table uses the high half: its
-//! first bits for the home of an entry, others for the byte. A table may have any number of slots, so that it fills its
-//! memory: the home is the hash as a fraction of them (Lemire: *Fast Random Integer Generation in an Interval*, 2019).
+//! Hashes are the keys' stable hashes. Their low bits select the key group, so the table uses the high half:
+//! the top bits for an entry's home slot, others for its tag. A table may have any number of slots, so that
+//! it can fill its memory: the home slot is the hash scaled to that number (Lemire: *Fast Random Integer
+//! Generation in an Interval*, 2019).
 
 use std::mem::MaybeUninit;
 
 use crate::key::{Key, stable_hash};
 use crate::state::key_table::prefetch;
 
-/// Bytes compared at once; so many of the first ones are repeated behind the last, so that a group never wraps.
+/// Tags compared at once. This many leading tags are repeated at the end, so that a group never wraps.
 const GROUP: usize = 16;
 const SMALLEST: usize = 16;
 const EMPTY: u8 = 0;
-/// Above this many bytes of entries a batch prefetches: below, they stay in the second-level cache anyway.
+/// Batches prefetch above this many bytes of entries; smaller tables fit in the L2 cache.
 const PREFETCH_FROM_BYTES: usize = 512 << 10;
-/// How many records before its lookup an entry is fetched; its byte twice as early.
+/// Prefetch distance for entries, in records; twice this for tags.
 const AHEAD: usize = 12;
 
 /// A table from `K` to `V`.
 pub struct UpdateTable<K, V> {
-    /// What is in each slot: [`EMPTY`], or 0x80 with seven bits of the hash.
+    /// Per slot: [`EMPTY`], or 0x80 with seven bits of the hash.
     tags: Vec<u8>,
-    /// A byte of its user for each slot, see [`UpdateTable::keep_marks`]; none by default.
+    /// One caller-defined byte per slot, see [`UpdateTable::keep_marks`]; empty by default.
     marks: Vec<u8>,
-    /// A multiple of [`GROUP`] in number, at most 3/4 of them filled.
+    /// The length is a multiple of [`GROUP`]; at most 3/4 are filled.
     slots: Vec<MaybeUninit<(K, V)>>,
     len: usize,
 }
 
-/// A bit for each byte of a group that equals `tag`, and one for each that is empty.
+/// Bitmasks of the group's tags that equal `tag`, and of the empty ones.
 #[inline(always)]
 fn compare(group: &[u8; GROUP], tag: u8) -> (u32, u32) {
     #[cfg(target_arch = "x86_64")]
-    // SAFETY: SSE2 belongs to x86-64; the load covers the 16 bytes of the group, and needs no alignment.
+    // SAFETY: SSE2 is part of x86-64; the load covers the 16 bytes of the group, and needs no alignment.
     unsafe {
         use std::arch::x86_64::{_mm_cmpeq_epi8, _mm_loadu_si128, _mm_movemask_epi8, _mm_set1_epi8};
         let group = _mm_loadu_si128(group.as_ptr().cast());
@@ -81,23 +83,23 @@ impl<K, V> UpdateTable<K, V> {
         UpdateTable { tags: vec![EMPTY; capacity + GROUP], marks: Vec::new(), slots, len: 0 }
     }
 
-    /// From now on each entry has a mark, which stays with it; 0 for those there are.
+    /// Enables marks, which move with their entries; existing entries get 0.
     pub fn keep_marks(&mut self) {
         self.marks.resize(self.slots.len(), 0);
     }
 
-    /// The mark at a position that [`UpdateTable::find`] gave, of a table that keeps marks.
+    /// The mark at a position returned by [`UpdateTable::find`]. Marks must be enabled.
     #[inline(always)]
     pub fn mark_mut(&mut self, position: usize) -> &mut u8 {
         &mut self.marks[position]
     }
 
-    /// The marks of all slots; those of empty ones say nothing.
+    /// The marks of all slots; those of empty slots are meaningless.
     pub fn marks(&self) -> &[u8] {
         &self.marks
     }
 
-    /// Number of slots: positions are below.
+    /// Number of slots, the exclusive bound on positions.
     pub fn capacity(&self) -> usize {
         self.slots.len()
     }
@@ -119,8 +121,8 @@ impl<K, V> UpdateTable<K, V> {
         self.len == 0
     }
 
-    /// Memory that the entries take, bytes, about: half of the slots are filled. Without what keys and values own, and without
-    /// the slots that a table which was emptied keeps for its next entries.
+    /// Approximate bytes used by the entries, assuming half the slots are filled. Excludes the heap memory of
+    /// keys and values, and the slots that an emptied table retains.
     pub fn memory_bytes(&self) -> usize {
         self.len * 2 * (size_of::<(K, V)>() + 1)
     }
@@ -141,7 +143,7 @@ impl<K, V> UpdateTable<K, V> {
         }
     }
 
-    /// The same for the mark, of a table that keeps marks.
+    /// Like `prefetch_ahead`, for the mark. Marks must be enabled.
     #[inline(always)]
     pub fn prefetch_mark_ahead(&self, hashes: &[u64], index: usize) {
         if let Some(hash) = hashes.get(index + AHEAD) {
@@ -149,7 +151,7 @@ impl<K, V> UpdateTable<K, V> {
         }
     }
 
-    /// The value at a position that [`UpdateTable::find`] gave, with nothing inserted since.
+    /// The value at a position returned by [`UpdateTable::find`], with no insert since.
     #[inline(always)]
     pub fn value_mut(&mut self, position: usize) -> &mut V {
         assert!(self.tags[position] != EMPTY, "a position of an entry");
@@ -165,7 +167,7 @@ impl<K, V> UpdateTable<K, V> {
         filled.map(|(slot, _)| unsafe { slot.assume_init_ref() })
     }
 
-    /// Some entries that stand together, other ones for another `turn`.
+    /// A sample of adjacent entries that varies with `turn`.
     pub fn sample(&self, turn: usize, wanted: usize) -> impl Iterator<Item = &(K, V)> {
         let capacity = self.slots.len();
         let first = turn.wrapping_mul(capacity / 3 + 1) % capacity;
@@ -175,13 +177,13 @@ impl<K, V> UpdateTable<K, V> {
         filled.map(|position| unsafe { self.slots[position].assume_init_ref() })
     }
 
-    /// Takes all entries, leaving the table empty. They come scattered: in the order of their hashes they would pile up in
-    /// the first part of the next table that they are put into, as it grows.
+    /// Takes all entries, leaving the table empty. They are scattered: in hash order they would cluster at
+    /// the start of the next table they are inserted into, as it grows.
     pub fn take_entries(&mut self) -> Vec<(K, V)> {
         let mut entries = Vec::with_capacity(self.len);
         let capacity = self.slots.len();
-        // By the golden ratio, so that neighbours in the result are far apart; without a divisor in common with the number of
-        // slots, so that each is met once.
+        // A golden-ratio stride keeps consecutive results far apart; being coprime with the capacity, it
+        // visits each slot once.
         let golden = (capacity as f64 * 0.618_033_988_75) as usize | 1;
         let strides = (golden..).step_by(2);
         let stride = strides.map(|stride| stride % capacity).find(|stride| is_coprime(*stride, capacity));
@@ -192,27 +194,27 @@ impl<K, V> UpdateTable<K, V> {
             let position = next;
             next = self.wrap(next + stride);
             if std::mem::replace(&mut self.tags[position], EMPTY) != EMPTY {
-                // SAFETY: the slot was filled, and its tag now says that it is not any more.
+                // SAFETY: the slot was filled, and its tag now marks it empty.
                 entries.push(unsafe { self.slots[position].assume_init_read() });
             }
         }
-        // The repeated ones.
+        // Clear the repeated tags.
         self.tags[capacity..].fill(EMPTY);
         entries
     }
 
-    /// Where the entry of a hash would like to be.
+    /// The home slot of a hash.
     #[inline(always)]
     fn home(&self, hash: u64) -> usize {
         ((u128::from(hash) * self.slots.len() as u128) >> u64::BITS) as usize
     }
 
-    /// Slots from one position to another, around the end if need be.
+    /// The number of slots from one position to another, with wraparound.
     fn distance(&self, from: usize, to: usize) -> usize {
         if from <= to { to - from } else { to + self.slots.len() - from }
     }
 
-    /// A position that may lie behind the last slot, by less than their number.
+    /// Wraps a position that is below twice the capacity.
     #[inline(always)]
     fn wrap(&self, position: usize) -> usize {
         if position < self.slots.len() { position } else { position - self.slots.len() }
@@ -246,8 +248,8 @@ impl<K: Key, V> UpdateTable<K, V> {
     pub fn find(&self, hash: u64, key: &K) -> Option<usize> {
         let mut first = self.home(hash);
         loop {
-            // SAFETY: a home is below the number of slots, as is any position that is wrapped, and behind each of these there
-            // are `GROUP - 1` further tags.
+            // SAFETY: a home slot is below the number of slots, as is any wrapped position, and each is
+            // followed by `GROUP - 1` further tags.
             let group = unsafe { &*self.tags.as_ptr().add(first).cast::<[u8; GROUP]>() };
             let (mut hits, empty) = compare(group, tag_of(hash));
             while hits != 0 {
@@ -266,7 +268,7 @@ impl<K: Key, V> UpdateTable<K, V> {
         }
     }
 
-    /// Adds an entry for a key that is not in the table, and gives its position. Positions found before are void.
+    /// Adds an entry for an absent key and returns its position. Invalidates earlier positions.
     pub fn insert_new(&mut self, hash: u64, key: K, value: V) -> usize {
         if (self.len + 1) * 4 > self.slots.len() * 3 {
             self.resize(self.slots.len() * 2);
@@ -274,7 +276,7 @@ impl<K: Key, V> UpdateTable<K, V> {
         self.place(hash, (key, value))
     }
 
-    /// Gives the table this many slots, or somewhat more where its entries need them. Positions found before are void.
+    /// Resizes to this many slots, or more if the entries need them. Invalidates earlier positions.
     pub fn set_capacity(&mut self, capacity: usize) {
         let needed = ((self.len + 1) * 4).div_ceil(3);
         let capacity = needed.max(capacity).max(SMALLEST).next_multiple_of(GROUP);
@@ -297,7 +299,7 @@ impl<K: Key, V> UpdateTable<K, V> {
             // SAFETY: a slot whose tag is not empty is filled.
             let hash = stable_hash(unsafe { &slot.assume_init_ref().0 });
             *tag = EMPTY;
-            // SAFETY: it was filled, and its tag now says that it is not any more.
+            // SAFETY: the slot was filled, and its tag now marks it empty.
             let placed = self.place(hash, unsafe { slot.assume_init_read() });
             if let Some(mark) = marks.get(position) {
                 self.marks[placed] = *mark;
@@ -305,8 +307,8 @@ impl<K: Key, V> UpdateTable<K, V> {
         }
     }
 
-    /// Removes the entry at a position, of a table that keeps marks. Entries behind it move up (Knuth, TAOCP 3, 6.4, algorithm R),
-    /// maybe one to this position; positions found before are void.
+    /// Removes the entry at a position; marks must be enabled. Later entries shift back (Knuth, TAOCP 3, 6.4,
+    /// algorithm R), possibly into this position, which invalidates positions found earlier.
     ///
     /// # Panics
     /// If there is no entry.
@@ -314,7 +316,7 @@ impl<K: Key, V> UpdateTable<K, V> {
         assert!(self.tags[position] != EMPTY, "a position of an entry");
         self.set_tag(position, EMPTY);
         self.len -= 1;
-        // SAFETY: the slot was filled, and its tag now says that it is not any more.
+        // SAFETY: the slot was filled, and its tag now marks it empty.
         let (key, value) = unsafe { self.slots[position].assume_init_read() };
         let mark = self.marks[position];
         let (mut gap, mut next) = (position, position);
@@ -328,7 +330,7 @@ impl<K: Key, V> UpdateTable<K, V> {
             let home = self.home(stable_hash(unsafe { &self.slots[next].assume_init_ref().0 }));
             if self.distance(home, next) >= self.distance(gap, next) {
                 self.set_tag(next, EMPTY);
-                // SAFETY: the slot was filled, and its tag now says that it is not any more.
+                // SAFETY: the slot was filled, and its tag now marks it empty.
                 let entry = unsafe { self.slots[next].assume_init_read() };
                 self.slots[gap].write(entry);
                 self.marks[gap] = self.marks[next];

@@ -2,19 +2,19 @@
 
 use crate::batch::Record;
 
-/// Adds records to an accumulator; accumulators merge, so parts can be aggregated apart.
+/// Adds records to an accumulator. Accumulators can be merged, which allows partial aggregation.
 pub trait AggregateFunction: Clone + Send + 'static {
-    /// What is added.
+    /// The input record.
     type In;
-    /// What is kept.
+    /// The intermediate state.
     type Accumulator: Record;
-    /// What comes out.
+    /// The result type.
     type Out;
     /// An empty accumulator.
     fn create(&self) -> Self::Accumulator;
     /// Adds a record.
     fn add(&self, accumulator: &mut Self::Accumulator, record: Self::In);
-    /// Adds what another accumulator holds. Must be associative.
+    /// Merges in another accumulator. Must be associative.
     fn merge(&self, accumulator: &mut Self::Accumulator, other: &Self::Accumulator);
     /// The result.
     fn result(&self, accumulator: &Self::Accumulator) -> Self::Out;

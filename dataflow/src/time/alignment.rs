@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-/// Told the lowest watermark of a group in this process, where it has changed.
+/// Called with a group's lowest watermark in this process whenever it changes.
 pub type Outlet = Box<dyn Fn(&str, Option<i64>) + Send + Sync>;
 
-/// The alignment groups of one job inside one process, with what other processes report of theirs. Locked once per update
-/// interval and source task.
+/// A job's alignment groups in one process, with the watermarks that other processes report. Locked once per
+/// update interval and source task.
 #[derive(Default)]
 pub struct AlignmentRegistry {
     groups: Mutex<HashMap<String, Group>>,
@@ -27,12 +27,13 @@ impl AlignmentRegistry {
         self.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has the lowest watermarks of this process told to others; once.
+    /// Sets the callback that publishes this process's lowest watermarks. Call it once.
     pub fn connect(&self, outlet: Outlet) {
         let _ = self.outlet.set(outlet);
     }
 
-    /// Reports the watermark of `member` (`None` when it is idle or has ended) and gives the lowest one of the group.
+    /// Reports the watermark of `member` (`None` when it is idle or has ended) and returns the group's
+    /// lowest.
     pub fn report(&self, group: &str, member: u64, watermark_ms: Option<i64>) -> Option<i64> {
         let mut groups = self.lock();
         let entry = groups.entry(group.to_string()).or_default();
@@ -51,7 +52,7 @@ impl AlignmentRegistry {
         lowest
     }
 
-    /// Another process reports the lowest watermark of its members, `None` where none counts.
+    /// Records the lowest watermark of another process's members; `None` if none is active.
     pub fn report_elsewhere(&self, group: &str, process: u64, job_epoch: u32, watermark_ms: Option<i64>) {
         let mut groups = self.lock();
         let entry = groups.entry(group.to_string()).or_default();
@@ -64,7 +65,7 @@ impl AlignmentRegistry {
         };
     }
 
-    /// Forgets what other processes reported before `job_epoch`: their tasks are gone.
+    /// Discards other processes' reports from before `job_epoch`, whose tasks are gone.
     pub fn forget_before(&self, job_epoch: u32) {
         for entry in self.lock().values_mut() {
             entry.elsewhere.retain(|_, (epoch, _)| *epoch >= job_epoch);

@@ -1,14 +1,14 @@
-//! How far event time has come by the records of one stream or split.
+//! Tracks the watermark of one stream or split.
 
 use super::WatermarkGenerator;
 use crate::batch::{Batch, NO_TIMESTAMP};
 
-/// A generator with what it has seen.
+/// A watermark generator and its progress.
 pub(crate) struct Marks<T> {
     generator: Box<dyn WatermarkGenerator<T>>,
     /// The largest timestamp, for generators bounded by it.
     largest: i64,
-    /// The largest watermark that records asked for themselves.
+    /// The largest watermark triggered directly by a record.
     punctuated: i64,
 }
 
@@ -17,7 +17,7 @@ impl<T> Marks<T> {
         Marks { generator, largest: NO_TIMESTAMP, punctuated: i64::MIN }
     }
 
-    /// Takes in a batch. Gives the largest watermark that records have asked for so far.
+    /// Observes a batch. Returns the largest watermark that records have triggered so far.
     #[inline]
     pub fn see(&mut self, batch: &Batch<T>) -> i64 {
         if self.generator.bounded_by().is_some() {
@@ -32,7 +32,7 @@ impl<T> Marks<T> {
         self.punctuated
     }
 
-    /// The watermark now; `i64::MIN` before there is one.
+    /// The current watermark; `i64::MIN` before the first.
     pub fn current(&mut self) -> i64 {
         let periodic = match self.generator.bounded_by() {
             Some(_) if self.largest == NO_TIMESTAMP => None,

@@ -1,4 +1,4 @@
-//! Event time: timestamps, watermarks, idleness, alignment; and the functions that aggregate.
+//! Event time (timestamps, watermarks, idleness, alignment) and aggregate functions.
 //!
 //! Who may call it: job authors, operators. What must never happen here: reading a clock.
 

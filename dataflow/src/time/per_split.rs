@@ -1,4 +1,4 @@
-//! Watermarks per split: the lowest of those that are not idle is that of the reader.
+//! Per-split watermarks: the reader's watermark is the minimum over its non-idle splits.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +12,11 @@ use crate::source::SplitId;
 /// The splits of one reader.
 pub(crate) struct PerSplit<T> {
     strategy: WatermarkStrategy<T>,
-    /// In the order of their ids.
+    /// Sorted by id.
     splits: Vec<OneSplit<T>>,
-    /// The watermark when the last split went.
+    /// The watermark when the last split was removed.
     reached: i64,
-    /// The last time at which the whole reader was held back: its splits cannot become idle then.
+    /// When the whole reader was last blocked; its splits cannot become idle while it is.
     held_back_ms: i64,
     /// No split becomes idle before this.
     idle_from_ms: i64,
@@ -27,7 +27,7 @@ struct OneSplit<T> {
     marks: Marks<T>,
     last_record_ms: i64,
     is_idle: bool,
-    /// It is too far ahead, and paused: not idle.
+    /// Paused for being too far ahead, which does not count as idle.
     is_ahead: bool,
 }
 
@@ -42,7 +42,7 @@ impl<T: 'static> PerSplit<T> {
         }
     }
 
-    /// Takes over which splits the reader has. Gives whether there are new ones.
+    /// Syncs with the reader's current splits. Returns whether any are new.
     pub fn set(&mut self, at_hand: &BTreeSet<SplitId>, now_ms: i64) -> bool {
         if at_hand.is_empty() {
             self.reached = self.lowest();
@@ -70,7 +70,7 @@ impl<T: 'static> PerSplit<T> {
         self.strategy.idleness_ms.map_or(i64::MAX, |timeout_ms| now_ms.saturating_add(timeout_ms))
     }
 
-    /// Takes in records of a split. Gives the largest watermark that they have asked for.
+    /// Observes a split's records. Returns the largest watermark that they triggered.
     pub fn see(&mut self, id: SplitId, batch: &Batch<T>, now_ms: i64) -> Result<i64> {
         let place = self.splits.binary_search_by_key(&id, |split| split.id).map_err(|_| {
             Error::user(format!(
@@ -88,12 +88,12 @@ impl<T: 'static> PerSplit<T> {
         Ok(split.marks.see(batch))
     }
 
-    /// The reader is held back as a whole.
+    /// Records that the whole reader is blocked.
     pub fn hold_back(&mut self, now_ms: i64) {
         self.held_back_ms = now_ms;
     }
 
-    /// Looks which splits have become idle. Gives whether any has.
+    /// Marks timed-out splits as idle. Returns whether any became idle.
     pub fn check_idle(&mut self, now_ms: i64) -> bool {
         let Some(timeout_ms) = self.strategy.idleness_ms.filter(|_| now_ms >= self.idle_from_ms) else {
             return false;
@@ -124,13 +124,15 @@ impl<T: 'static> PerSplit<T> {
         !self.splits.is_empty() && self.splits.iter().all(|split| split.is_idle)
     }
 
-    /// The watermark of the reader: `i64::MIN` while a split that is not idle has none, and where no split counts, that when the last one went.
+    /// The reader's watermark: `i64::MIN` while an active split has none. Without active splits, the
+    /// watermark when the last one was removed.
     pub fn lowest(&mut self) -> i64 {
         let active = self.splits.iter_mut().filter(|split| !split.is_idle);
         active.map(|split| split.marks.current()).min().unwrap_or(self.reached)
     }
 
-    /// The lowest watermark among splits that have one, for alignment: one that has yet to begin holds nobody back.
+    /// The lowest watermark among splits that have one, for alignment: an unstarted split holds back no
+    /// others.
     pub fn lowest_known(&mut self) -> Option<i64> {
         let active = self.splits.iter_mut().filter(|split| !split.is_idle);
         active.map(|split| split.marks.current()).filter(|watermark| *watermark > i64::MIN).min()

@@ -1,11 +1,12 @@
-//! What the source of a task and the watermarks behind it tell each other about splits. Both run on the task's thread, one after the other.
+//! Split information shared by a task's source and its watermark operator. Both run on the task's thread,
+//! never concurrently.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 use crate::source::SplitId;
 
-/// The splits with ids that the reader of this task has; in [`TaskContext`](crate::context::TaskContext).
+/// The ids of the splits that this task's reader holds; in [`TaskContext`](crate::context::TaskContext).
 #[derive(Debug, Default)]
 pub struct Splits {
     /// The split of the batch that is being pushed.
@@ -13,7 +14,7 @@ pub struct Splits {
     at_hand: RefCell<BTreeSet<SplitId>>,
     /// Grows with each change of `at_hand`.
     version: Cell<u64>,
-    /// Splits that are too far ahead, and those that the reader was told of.
+    /// Splits that are too far ahead, and those that the reader was asked to pause.
     ahead: RefCell<BTreeSet<SplitId>>,
     paused: RefCell<BTreeSet<SplitId>>,
     is_changed: Cell<bool>,
@@ -21,14 +22,14 @@ pub struct Splits {
 }
 
 impl Splits {
-    /// The reader gets a split.
+    /// Records that the reader got a split.
     pub(crate) fn add(&self, split: SplitId) {
         if self.at_hand.borrow_mut().insert(split) {
             self.version.set(self.version.get() + 1);
         }
     }
 
-    /// The reader has read one to its end.
+    /// Records that the reader finished a split.
     pub(crate) fn remove(&self, split: SplitId) {
         if self.at_hand.borrow_mut().remove(&split) {
             self.version.set(self.version.get() + 1);
@@ -37,7 +38,7 @@ impl Splits {
         self.paused.borrow_mut().remove(&split);
     }
 
-    /// The reader has read all it had.
+    /// Records that the reader finished all its splits.
     pub(crate) fn clear(&self) {
         if !std::mem::take(&mut *self.at_hand.borrow_mut()).is_empty() {
             self.version.set(self.version.get() + 1);
@@ -46,7 +47,7 @@ impl Splits {
         }
     }
 
-    /// Whether the reader has no splits, and the enumerator none for it.
+    /// Sets whether the reader has no splits and the enumerator has none for it.
     pub(crate) fn set_resting(&self, rests: bool) {
         self.rests.set(rests);
     }
@@ -57,30 +58,30 @@ impl Splits {
         self.rests.get()
     }
 
-    /// The split of the next batch.
+    /// Sets the split of the next batch.
     #[inline]
     pub(crate) fn set_current(&self, split: Option<SplitId>) {
         self.current.set(split);
     }
 
-    /// The split of the batch at hand.
+    /// The split of the current batch.
     #[inline]
     pub(crate) fn current(&self) -> Option<SplitId> {
         self.current.get()
     }
 
-    /// Changes whenever the splits at hand do; 0 if there never was one.
+    /// Changes whenever the set of splits does; 0 if there never was a split.
     #[inline]
     pub(crate) fn version(&self) -> u64 {
         self.version.get()
     }
 
-    /// The splits at hand.
+    /// The reader's current splits.
     pub(crate) fn at_hand(&self) -> BTreeSet<SplitId> {
         self.at_hand.borrow().clone()
     }
 
-    /// These are too far ahead, and no others.
+    /// Replaces the set of splits that are too far ahead.
     pub(crate) fn set_ahead(&self, ahead: BTreeSet<SplitId>) {
         if *self.ahead.borrow() != ahead {
             *self.ahead.borrow_mut() = ahead;
@@ -88,7 +89,7 @@ impl Splits {
         }
     }
 
-    /// What the reader is to pause and to resume, where that has changed.
+    /// The splits that the reader must pause and resume, if any changed.
     #[inline]
     pub(crate) fn take_changes(&self) -> Option<(Vec<SplitId>, Vec<SplitId>)> {
         if !self.is_changed.get() {

@@ -1,11 +1,11 @@
-//! Watermark strategies: where timestamps come from, and how far event time has come.
+//! Watermark strategies: timestamp assignment and watermark generation.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::function::{Function, Prototype};
 
-/// Finds the event time of a record, epoch milliseconds; the second argument is the timestamp it has already.
+/// Extracts a record's event time in epoch milliseconds; the second argument is its current timestamp.
 pub trait TimestampAssigner<T>: Send {
     /// The timestamp.
     fn timestamp(&mut self, record: &T, current_ms: i64) -> i64;
@@ -19,12 +19,12 @@ impl<T, F: FnMut(&T, i64) -> i64 + Send> TimestampAssigner<T> for F {
 
 /// Derives watermarks from records. Watermarks never go back: a lower one is ignored.
 pub trait WatermarkGenerator<T>: Send {
-    /// Sees a record; a returned watermark is emitted behind the batch the record is in.
+    /// Called for each record; a returned watermark is emitted after the record's batch.
     fn on_event(&mut self, record: &T, timestamp_ms: i64) -> Option<i64>;
-    /// The watermark now; asked at the watermark interval and when the task goes idle.
+    /// The current watermark; called at the watermark interval and when the task goes idle.
     fn on_periodic(&mut self) -> Option<i64>;
-    /// If `Some(bound)`: the watermark is the largest timestamp seen minus the bound minus 1, so batches need not be
-    /// shown record by record.
+    /// If `Some(bound)`, the watermark is the largest timestamp seen minus the bound minus 1, so no
+    /// per-record calls are needed.
     fn bounded_by(&self) -> Option<i64> {
         None
     }
@@ -115,7 +115,7 @@ impl<T: 'static> WatermarkStrategy<T> {
         Self::of(Arc::new(|| Box::new(NoWatermarks)))
     }
 
-    /// A generator of the job.
+    /// Uses a custom generator.
     pub fn with_generator(generator: impl WatermarkGenerator<T> + Function) -> Self {
         let prototype = Prototype::new(generator);
         Self::of(Arc::new(move || Box::new(prototype.get())))
@@ -126,7 +126,7 @@ impl<T: 'static> WatermarkStrategy<T> {
         self.with_timestamp_assigner(move |record: &T, _current: i64| timestamp(record))
     }
 
-    /// Takes the timestamp from the record and the timestamp it has.
+    /// Computes the timestamp from the record and its current timestamp.
     pub fn with_timestamp_assigner(self, assigner: impl TimestampAssigner<T> + Function) -> Self {
         let prototype = Prototype::new(assigner);
         WatermarkStrategy { assigner: Some(Arc::new(move || Box::new(prototype.get()))), ..self }

@@ -1,8 +1,8 @@
-//! Refuses key types that do not encode stably.
+//! Rejects key types that do not encode stably.
 //!
-//! A key is encoded to find its key group and its row in the state: equal keys must have equal bytes, in every process
-//! and at every time. Floats break this (two zeros, many NaNs), hash maps do (their order is random), and of types
-//! that decide by the data nothing can be said.
+//! A key is encoded to find its key group and its state row, so equal keys must always have equal bytes, in
+//! every process. Floats break this (two zeros, many NaNs), as do hash maps (random order); types whose
+//! structure depends on the data cannot be checked.
 //!
 //! A `HashSet` inside a key cannot be caught: serde presents it like a vector. Use a sorted vector or a `BTreeSet`.
 
@@ -18,11 +18,12 @@ use super::shape::{Shape, VariantShape};
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{place}: key type {key_type} is not stable{}: {problem}; use {}", At(path), problem.remedy())]
 pub struct UnstableKey {
-    /// Where the key is taken: the operator and its name.
+    /// The operator that extracts the key, with its name.
     pub place: String,
     /// The Rust type of the key, without module paths.
     pub key_type: String,
-    /// The way to the part inside the key: `.field`, `.0`, `[]` for elements, `::Variant`; empty for the key itself.
+    /// The path to the unstable part: `.field`, `.0`, `[]` for elements, `::Variant`; empty for the key
+    /// itself.
     pub path: String,
     pub problem: KeyProblem,
 }
@@ -33,7 +34,7 @@ pub enum KeyProblem {
     /// `f32` or `f64`; holds the shape's text.
     Float(&'static str),
     Map,
-    /// Holds the reason why nothing is known.
+    /// Holds the reason why the structure is unknown.
     Unknown(String),
 }
 
@@ -73,8 +74,8 @@ impl Display for At<'_> {
 /// Checks that equal values of the key type `K` have equal encodings. `place` names the operator for the error, as in
 /// `key_by 'orders by price'`.
 ///
-/// What is checked is the structure that `K`'s `Deserialize` asks for; a `Serialize` written by hand has to agree with
-/// it and must not depend on anything but the value.
+/// This checks the structure that `K`'s `Deserialize` requests. A hand-written `Serialize` must agree with it
+/// and depend only on the value.
 ///
 /// # Errors
 /// [`UnstableKey`], with the first part that is unstable.
@@ -88,7 +89,7 @@ pub fn check_key_type<K: DeserializeOwned>(place: &str) -> Result<(), UnstableKe
     })
 }
 
-/// On an error, `path` stays at the part in question.
+/// On an error, `path` is left at the offending part.
 fn check(shape: &Shape, path: &mut String) -> Result<(), KeyProblem> {
     match shape {
         Shape::F32 => Err(KeyProblem::Float("f32")),
@@ -113,7 +114,7 @@ fn check(shape: &Shape, path: &mut String) -> Result<(), KeyProblem> {
             path.truncate(length);
             Ok(())
         }),
-        // Checked where it is given in full.
+        // Checked at its full definition.
         Shape::Recursive(_) => Ok(()),
         Shape::Unit
         | Shape::Bool

@@ -1,10 +1,10 @@
-//! What the engine knows about a Rust type without holding a value of it.
+//! Reflection on Rust types, without a value of the type.
 //!
 //! - [`shape`]: [`Shape`], the structure that a type's `Deserialize` asks for, as data that can be stored and compared
-//! - [`key_check`]: refuses key types whose encoding is not one and the same for equal keys
-//! - `parse`: from the text of a shape back to the shape
-//! - `tracer`: how a shape is found: `T::deserialize` run against a deserialiser that answers with samples
-//! - `wanted`: the names by which a type asks for its fields, other names (`#[serde(alias)]`) among them
+//! - [`key_check`]: rejects key types whose equal values may encode differently
+//! - `parse`: parses a shape from its text
+//! - `tracer`: derives a shape by running `T::deserialize` against a deserialiser that returns samples
+//! - `wanted`: the field names that a type accepts, including aliases (`#[serde(alias)]`)
 //!
 //! Called while a job graph is built and while state is opened or saved; never per record or per batch.
 //!

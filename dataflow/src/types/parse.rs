@@ -1,13 +1,13 @@
-//! From the text of a shape back to the shape: what is stored with state is told to people by it.
+//! Parses a shape from its text, to describe stored state to users.
 
 use flott_schema::{Error, Result};
 
 use super::shape::{Shape, VariantShape};
 
-/// Shapes within each other at most; no type that a person writes comes near.
+/// Maximum nesting depth, far beyond any hand-written type.
 const DEPTH_MAX: usize = 128;
 
-/// Elements of an array that are taken apart at most: its text says only how many there are.
+/// Maximum array length that is expanded into elements; the text holds only the count.
 const ARRAY_MAX: usize = 1 << 16;
 
 impl Shape {
@@ -99,7 +99,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A sequence or an array, behind its bracket.
+    /// Parses a sequence or an array, after its opening bracket.
     fn elements_of_one_shape(&mut self, depth: usize) -> Result<Shape> {
         let element = self.shape(depth)?;
         if self.eats("]") {
@@ -116,7 +116,7 @@ impl<'a> Parser<'a> {
         Ok(Shape::Tuple(vec![element; length]))
     }
 
-    /// What stands in parentheses, and whether it is one thing without a comma behind it.
+    /// Parses a parenthesized list; also returns whether it is one element without a trailing comma.
     fn elements(&mut self, depth: usize) -> Result<(Vec<Shape>, bool)> {
         self.eat("(")?;
         let mut elements = Vec::new();
@@ -178,7 +178,7 @@ impl<'a> Parser<'a> {
         Ok(Shape::Enum { name, variants })
     }
 
-    /// A plain word, or anything in quotes.
+    /// Parses a bare or quoted name.
     fn name(&mut self) -> Result<String> {
         if self.eats("\"") {
             let mut name = String::new();

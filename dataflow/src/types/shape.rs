@@ -42,7 +42,7 @@ pub enum Shape {
     Tuple(Vec<Shape>),
     /// Keys and values; serde does not tell a `HashMap` from a `BTreeMap`.
     Map(Box<Shape>, Box<Shape>),
-    /// Fields in the order of declaration. A field with aliases stands under its main name.
+    /// Fields in declaration order. A field with aliases appears under its main name.
     Struct {
         name: String,
         fields: Vec<(String, Shape)>,
@@ -55,14 +55,14 @@ pub enum Shape {
         name: String,
         elements: Vec<Shape>,
     },
-    /// Variants in the order of declaration. A variant with aliases stands under all its names, sorted and joined by
-    /// `|`, because serde does not say which of them is the main one.
+    /// Variants in declaration order. A variant with aliases appears under all its names, sorted and joined
+    /// by `|`, because serde does not say which is the main one.
     Enum {
         name: String,
         variants: Vec<(String, VariantShape)>,
     },
-    /// A type of a cycle, given in full further out or earlier in the same cycle. Holds its serde name, or `option`,
-    /// `seq`, `map` or `tuple` where the cycle has no name in it.
+    /// A reference to a recursive type, defined in an enclosing shape or earlier in the same cycle. Holds its
+    /// serde name, or `option`, `seq`, `map` or `tuple` if the cycle has no named type.
     Recursive(String),
     /// A part whose structure cannot be known beforehand, and why.
     Unknown(String),
@@ -80,15 +80,16 @@ pub enum VariantShape {
 impl Shape {
     /// Finds the shape of `T` by running its `Deserialize` implementation against sample values.
     ///
-    /// Always ends, on recursive types too, and visits every variant of every enum. A part that decides by the data
-    /// itself (`deserialize_any`: untagged and internally tagged enums, flattened structs, JSON values) is
-    /// [`Shape::Unknown`]; so is a part that stands behind a value no sample could be found for. A panic inside
-    /// `T::deserialize` is caught (the panic hook still reports it) unless the program is built with `panic = "abort"`.
+    /// Always terminates, even on recursive types, and visits every variant of every enum. A part whose
+    /// structure depends on the data (`deserialize_any`: untagged and internally tagged enums, flattened
+    /// structs, JSON values) is [`Shape::Unknown`]; so is a part that follows a value for which no valid
+    /// sample was found. A panic inside `T::deserialize` is caught (the panic hook still reports it) unless
+    /// the program is built with `panic = "abort"`.
     pub fn of<T: DeserializeOwned>() -> Shape {
         tracer::trace::<T>()
     }
 
-    /// A number that is equal for equal canonical texts, and stays the same over versions of Flott and of Rust.
+    /// A hash of the canonical text, stable across versions of Flott and of Rust.
     ///
     /// FNV-1a with 64 bits (offset basis `0xcbf29ce484222325`, prime `0x100000001b3`) over the UTF-8 bytes of
     /// [`canonical_text`](Self::canonical_text).
@@ -203,7 +204,7 @@ fn write_newtype<W: Write>(out: &mut W, inner: &Shape, reasons: bool) -> fmt::Re
     out.write_char(')')
 }
 
-/// A single element ends in a comma, which tells a tuple of one from a newtype.
+/// A single element gets a trailing comma, to distinguish a 1-tuple from a newtype.
 fn write_elements<W: Write>(out: &mut W, elements: &[Shape], reasons: bool) -> fmt::Result {
     out.write_char('(')?;
     for (index, element) in elements.iter().enumerate() {
@@ -224,7 +225,8 @@ fn write_fields<W: Write>(out: &mut W, fields: &[(String, Shape)], reasons: bool
     out.write_char('}')
 }
 
-/// Names that are no plain words (`#[serde(rename = "a: b")]`) are quoted, so that no two shapes share a text.
+/// Names with special characters (`#[serde(rename = "a: b")]`) are quoted, so that no two shapes share a
+/// text.
 fn write_name<W: Write>(out: &mut W, name: &str) -> fmt::Result {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '|');
     if !name.is_empty() && name.chars().all(plain) {

@@ -1,4 +1,4 @@
-//! What an author writes to call a service.
+//! The functions that job authors implement to call a service.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use flott_schema::Result;
 use crate::function::Function;
 use crate::operators::open::OpenContext;
 
-/// Calls a service for each record (Flink's `AsyncFunction`). One object serves all calls of a task, at the same time
-/// and on one thread: what changes between calls lies in a `Cell`, and nothing may block.
+/// Calls a service for each record (Flink's `AsyncFunction`). One object serves all calls of a task
+/// concurrently on one thread, so mutable state belongs in a `Cell` and nothing may block.
 ///
 /// ```
 /// # use std::rc::Rc;
@@ -26,31 +26,31 @@ use crate::operators::open::OpenContext;
 /// }
 /// ```
 pub trait AsyncFunction<I, O>: Function {
-    /// Whether the record is kept until its call is done, for [`Self::on_timeout`]; a copy of it is made if so. If not,
-    /// a call that is too late fails the job.
+    /// Whether a copy of the record is kept for [`Self::on_timeout`] until its call completes. If not, a
+    /// timeout fails the job.
     const KEEPS_RECORD: bool = true;
 
-    /// Called once before the first record: makes clients.
+    /// Called once before the first record, to create clients.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Gives the results for a record. An error is retried if the retry strategy says so, and else fails the job.
-    /// The future is dropped when the timeout has passed, or the task ends.
+    /// Returns the results for a record. An error fails the job unless the retry strategy retries it. The
+    /// future is dropped on timeout or when the task ends.
     fn invoke(self: Rc<Self>, record: I) -> impl Future<Output = Result<Vec<O>>> + 'static;
 
-    /// A call, with its retries, has taken too long: gives the results instead, or fails the job.
+    /// Called when a call, including retries, times out. Returns fallback results or fails the job.
     fn on_timeout(&self, _record: I, timeout: CallTimedOut) -> Result<Vec<O>> {
         Err(timeout.into())
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&self) -> Result<()> {
         Ok(())
     }
 }
 
-/// A call gave no result in time.
+/// A call timed out.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "operator '{operator}': an asynchronous call gave no result within {timeout_ms} ms, in attempt {attempt}{}; raise \
@@ -60,11 +60,11 @@ pub trait AsyncFunction<I, O>: Function {
 pub struct CallTimedOut {
     /// The operator's name.
     pub operator: Arc<str>,
-    /// The time a call may take with its retries, milliseconds.
+    /// The timeout for a call including retries, in milliseconds.
     pub timeout_ms: i64,
-    /// The attempt it was in, from 1.
+    /// The attempt that timed out, from 1.
     pub attempt: u32,
-    /// Why the attempt before failed.
+    /// Why the previous attempt failed.
     pub last_failure: Option<String>,
 }
 
@@ -79,7 +79,7 @@ impl std::fmt::Display for After<'_> {
     }
 }
 
-/// One result for each record, by a closure.
+/// Maps each record to one result with a closure.
 #[derive(Clone)]
 pub struct AsyncMap<F>(F);
 

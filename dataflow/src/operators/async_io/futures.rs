@@ -1,7 +1,7 @@
 //! Futures in numbered slots, polled when woken.
 //!
-//! Each slot has a waker of its own that is made once and used for every future put there, so that a call costs one
-//! allocation: its future. A future can be taken away at any time, which is how timeouts cancel.
+//! Each slot reuses one waker for all its futures, so a call costs one allocation: its future. A future can
+//! be dropped at any time, which is how timeouts cancel calls.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +15,7 @@ pub struct Futures<T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,
     woken: Arc<Woken>,
-    /// Slots being polled; kept for its memory.
+    /// Slots being polled; kept to reuse the allocation.
     polling: Vec<u32>,
 }
 
@@ -34,7 +34,7 @@ struct Woken {
 
 impl Woken {
     fn slots(&self) -> std::sync::MutexGuard<'_, Vec<u32>> {
-        // Pushing and swapping leave the vector sound whatever happens.
+        // Pushing and swapping leave the vector valid even after a panic.
         self.slots.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 }
@@ -46,7 +46,7 @@ struct SlotWaker {
 }
 
 impl SlotWaker {
-    /// Whether the slot was not queued before.
+    /// Queues the slot; returns `false` if it was already queued.
     fn queue(&self) -> bool {
         let new = !self.queued.swap(true, Ordering::AcqRel);
         if new {
@@ -75,7 +75,7 @@ impl<T> Default for Futures<T> {
 }
 
 impl<T> Futures<T> {
-    /// A slot of its own for the caller.
+    /// Reserves a slot for the caller.
     pub fn reserve(&mut self) -> u32 {
         self.free.pop().unwrap_or_else(|| {
             let slot = self.slots.len() as u32;
@@ -94,19 +94,20 @@ impl<T> Futures<T> {
         slot.state.queue();
     }
 
-    /// Drops what is in a slot, and gives the slot back.
+    /// Drops the slot's future and frees the slot.
     pub fn release(&mut self, slot: u32) {
         self.slots[slot as usize].future = None;
         self.free.push(slot);
     }
 
-    /// Polls what was started or woken, once each; appends what is done. `cx` is woken when there is more.
+    /// Polls each started or woken future once and appends the results to `done`. `cx` is woken when there is
+    /// more work.
     pub fn poll(&mut self, cx: &mut Context<'_>, done: &mut Vec<(u32, T)>) {
         self.woken.task.register(cx.waker());
         std::mem::swap(&mut *self.woken.slots(), &mut self.polling);
         for number in self.polling.drain(..) {
             let slot = &mut self.slots[number as usize];
-            // Before the poll: a future that wakes itself is to be polled again.
+            // Clear before polling, so that a future that wakes itself is polled again.
             slot.state.queued.store(false, Ordering::Release);
             // A slot may have been released since it was woken.
             let Some(future) = &mut slot.future else { continue };

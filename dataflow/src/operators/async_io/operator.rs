@@ -44,24 +44,24 @@ impl<O> AsyncOptions<O> {
         AsyncOptions { order, timeout_ms, capacity, retry: None }
     }
 
-    /// Results in the order of their records. A call with its retries may take `timeout` (zero for any time), and there
-    /// are at most `capacity` calls in flight or with results that wait for those before them.
+    /// Emits results in input order. `timeout` limits a call including its retries (zero for no limit). At
+    /// most `capacity` calls are in flight or waiting for earlier results.
     pub fn ordered(timeout: Duration, capacity: usize) -> Self {
         Self::new(Order::Ordered, timeout, capacity)
     }
 
-    /// Results as they come, but never across a watermark. A call with its retries may take `timeout` (zero for any
-    /// time), and there are at most `capacity` calls in flight or with results that wait for a watermark.
+    /// Emits results in completion order, but never across a watermark. `timeout` limits a call including its
+    /// retries (zero for no limit). At most `capacity` calls are in flight or waiting for a watermark.
     pub fn unordered(timeout: Duration, capacity: usize) -> Self {
         Self::new(Order::Unordered, timeout, capacity)
     }
 
-    /// Makes failed calls again.
+    /// Retries failed calls.
     pub fn with_retry(self, strategy: RetryStrategy<O>) -> Self {
         AsyncOptions { retry: Some(strategy), ..self }
     }
 
-    /// Refuses what cannot work.
+    /// Rejects invalid options.
     pub fn check(&self) -> Result<()> {
         if self.capacity == 0 {
             return Err(Error::graph("asynchronous calls have a capacity of 0; at least 1 is needed"));
@@ -72,9 +72,9 @@ impl<O> AsyncOptions<O> {
 
 /// A call that has no result yet.
 struct Call<I> {
-    /// Tells it from other calls that had or will have its slot.
+    /// Distinguishes calls that reuse the same slot.
     number: u64,
-    /// For retries, and for the function when the time is over.
+    /// Kept for retries and `on_timeout`.
     record: Option<I>,
     timestamp: i64,
     place: ResultSlot,
@@ -87,7 +87,7 @@ pub struct AsyncWait<I, O, F> {
     function: Rc<F>,
     options: AsyncOptions<O>,
     ctx: OperatorContext,
-    /// The attempts being made, by slot.
+    /// The attempts in flight, by slot.
     futures: Futures<Result<Vec<O>>>,
     /// By slot.
     calls: Vec<Option<Call<I>>>,
@@ -98,14 +98,14 @@ pub struct AsyncWait<I, O, F> {
     deadlines: VecDeque<(i64, u32, u64)>,
     /// When to retry, number and slot.
     retries: BinaryHeap<Reverse<(i64, u64, u32)>>,
-    /// Records that came while there was no room: the rest of a batch.
+    /// Records that arrived while at capacity: the rest of a batch.
     surplus: VecDeque<(I, i64, ResultSlot)>,
     results: Results<O>,
     /// Whether this operator blocks the task's input.
     blocked: bool,
     /// Whether there are calls that wait for their first poll.
     unpolled: bool,
-    /// Attempts that have ended; kept for its memory.
+    /// Completed attempts; kept to reuse the allocation.
     done: Vec<(u32, Result<Vec<O>>)>,
     records: PhantomData<fn(I) -> O>,
 }
@@ -141,7 +141,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> AsyncWait<I, O, F> {
         self.results.calls() - self.surplus.len() < self.options.capacity
     }
 
-    /// Makes the calls there is room for; tells whether there were any.
+    /// Starts as many queued calls as capacity allows; returns whether any started.
     fn start_surplus(&mut self, now_ms: i64) -> bool {
         let mut started = false;
         while self.has_room()
@@ -167,7 +167,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> AsyncWait<I, O, F> {
             Some(Call { number, record: kept, timestamp, place, attempt: 1, last_failure: None });
         self.in_flight += 1;
         if self.options.timeout_ms != i64::MAX {
-            // In order also when the clock is set back.
+            // Keeps deadlines ordered even if the clock goes back.
             let last_ms = self.deadlines.back().map_or(i64::MIN, |(deadline_ms, ..)| *deadline_ms);
             let deadline_ms = now_ms.saturating_add(self.options.timeout_ms).max(last_ms);
             self.deadlines.push_back((deadline_ms, slot, number));
@@ -185,7 +185,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> AsyncWait<I, O, F> {
         self.calls[slot as usize].take().expect("a call in flight has its slot")
     }
 
-    /// An attempt has ended: with the call's answer, or to be made again.
+    /// Handles a finished attempt: completes the call or schedules a retry.
     fn attempt_ended(&mut self, slot: u32, outcome: Result<Vec<O>>, now_ms: i64) -> Result<()> {
         let call = self.calls[slot as usize].as_mut().expect("an attempt belongs to a call");
         let retry = self.options.retry.as_ref();
@@ -206,7 +206,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> AsyncWait<I, O, F> {
         Ok(())
     }
 
-    /// Makes the calls again whose delay is over.
+    /// Retries the calls whose delay has elapsed.
     fn retry_due(&mut self, now_ms: i64) {
         while let Some(Reverse((due_ms, number, slot))) = self.retries.peek().copied() {
             let record = self.call(slot, number).map(|call| call.record.clone());
@@ -221,7 +221,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> AsyncWait<I, O, F> {
         }
     }
 
-    /// Ends the calls whose time is over.
+    /// Ends the calls that have timed out.
     fn expire(&mut self, now_ms: i64) -> Result<()> {
         while let Some((deadline_ms, slot, number)) = self.deadlines.front().copied() {
             if self.call(slot, number).is_some() {
@@ -247,7 +247,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> AsyncWait<I, O, F> {
         Ok(())
     }
 
-    /// Answered calls leave their deadlines behind one that is not: not without bound.
+    /// Bounds the stale deadlines of completed calls, which pile up behind a pending call.
     fn forget_ended(&mut self) {
         let bound = 64 + self.in_flight * 4;
         let calls = &self.calls;
@@ -261,7 +261,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> AsyncWait<I, O, F> {
         }
     }
 
-    /// Takes no input while there is no room for the next record.
+    /// Blocks the input while at capacity.
     fn update_blocked(&mut self) {
         let blocked = !self.has_room() || !self.surplus.is_empty();
         match (self.blocked, blocked) {
@@ -308,7 +308,7 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> Operator for AsyncWait<I, O,
 
     fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>, out: &mut Collector<O>) -> Result<Flow> {
         self.unpolled = false;
-        // Not in the loop: calls that fail at once and are made again at once must not keep the thread.
+        // Outside the loop, so that calls that fail and retry immediately cannot monopolize the thread.
         self.retry_due(now_ms);
         loop {
             let mut done = std::mem::take(&mut self.done);
@@ -317,7 +317,8 @@ impl<I: Record, O: 'static, F: AsyncFunction<I, O>> Operator for AsyncWait<I, O,
                 self.attempt_ended(slot, outcome, now_ms)?;
             }
             self.done = done;
-            // Behind the answers: one that is there is not too late, however long the task was held up.
+            // Expire after taking results: an available result never times out, however long the task
+            // stalled.
             self.expire(now_ms)?;
             let flow = self.results.emit(out)?;
             if !self.start_surplus(now_ms) {

@@ -1,4 +1,4 @@
-//! Results on their way out: in the order of the records or as they come, and never across a signal.
+//! The result queue: emits in input or completion order, and never across a signal.
 
 use std::collections::VecDeque;
 
@@ -27,8 +27,8 @@ impl<O: 'static> Answer<O> {
     }
 }
 
-/// Watermark and idleness that wait for the results before them. Of each kind only the last is of use, so this is
-/// bounded without bounding how many may come.
+/// Watermark and idleness signals waiting for earlier results. Only the latest of each kind matters, so the
+/// size is bounded however many arrive.
 #[derive(Clone, Copy, Default)]
 struct Waiting {
     watermark: Option<i64>,
@@ -48,7 +48,7 @@ impl Waiting {
         self.watermark.is_none() && self.idle.is_none()
     }
 
-    /// A watermark counts only on a channel that is not idle: so activity goes before it, idleness behind.
+    /// Watermarks on idle channels are ignored, so "active" is sent before the watermark and "idle" after it.
     fn emit<O: 'static>(&mut self, out: &mut Collector<O>) -> Result<Flow> {
         for turn in [Some(false), None, Some(true)] {
             let signal = match (turn, self.watermark) {
@@ -70,24 +70,24 @@ impl Waiting {
 
 /// The calls between two signals.
 struct Segment<O> {
-    /// Calls whose answers are missing.
+    /// Number of calls still pending.
     missing: usize,
-    /// In order: one place a call. Else: the answers that are there.
+    /// Ordered: one entry per call. Unordered: the completed calls.
     answers: VecDeque<Option<Answer<O>>>,
-    /// In order: number of the first place.
+    /// Ordered only: index of the first entry.
     first: u64,
-    /// What follows.
+    /// The signals that follow these calls.
     then: Waiting,
 }
 
-/// A call's place among the results.
+/// A call's position in the result queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ResultSlot {
     segment: u64,
     index: u64,
 }
 
-/// Answers and signals in the order they may leave.
+/// Results and signals in emission order.
 pub(super) struct Results<O> {
     order: Order,
     segments: VecDeque<Segment<O>>,
@@ -102,17 +102,17 @@ impl<O: 'static> Results<O> {
         Results { order, segments: VecDeque::new(), first: 0, calls: 0 }
     }
 
-    /// Calls whose answers were not emitted yet.
+    /// Number of calls whose results are not yet emitted.
     pub fn calls(&self) -> usize {
         self.calls
     }
 
-    /// Whether neither answers nor signals are left.
+    /// Whether no results or signals are queued.
     pub fn is_empty(&self) -> bool {
         self.segments.is_empty()
     }
 
-    /// A place for the next call.
+    /// Reserves a position for the next call.
     pub fn add(&mut self) -> ResultSlot {
         if self.segments.back().is_none_or(|segment| !segment.then.is_empty()) {
             let (answers, then) = (VecDeque::new(), Waiting::default());
@@ -129,12 +129,12 @@ impl<O: 'static> Results<O> {
         ResultSlot { segment: number, index }
     }
 
-    /// A signal that must not overtake the calls before it; only if there are any.
+    /// Queues a signal behind the earlier calls. The queue must not be empty.
     pub fn add_signal(&mut self, signal: Signal) {
         self.segments.back_mut().expect("there are calls before it").then.add(signal);
     }
 
-    /// The answer of a call.
+    /// Stores a call's results.
     pub fn answer(&mut self, place: ResultSlot, results: Vec<O>, timestamp: i64) {
         let segment = &mut self.segments[(place.segment - self.first) as usize];
         let answer = Some(Answer { results, timestamp });
@@ -145,7 +145,7 @@ impl<O: 'static> Results<O> {
         }
     }
 
-    /// Emits what may leave; [`Flow::Again`] if the outputs have no room for all of it.
+    /// Emits everything that is ready; returns [`Flow::Again`] if stopped by backpressure.
     pub fn emit(&mut self, out: &mut Collector<O>) -> Result<Flow> {
         while let Some(segment) = self.segments.front_mut() {
             while let Some(Some(_)) = segment.answers.front() {

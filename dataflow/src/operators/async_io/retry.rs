@@ -1,11 +1,11 @@
-//! When a call is made again.
+//! Retry strategies for asynchronous calls.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use flott_schema::{Error, Result};
 
-/// How often a call is made again, how long after, and why.
+/// The number, delays and conditions of retries.
 pub struct RetryStrategy<O> {
     retries: u32,
     initial_ms: f64,
@@ -26,13 +26,13 @@ fn ms(duration: Duration) -> f64 {
 }
 
 impl<O> RetryStrategy<O> {
-    /// Up to `retries` calls beyond the first one, each `delay` after the one before has failed.
+    /// Retries up to `retries` times, each `delay` after the previous failure.
     pub fn fixed_delay(retries: u32, delay: Duration) -> Self {
         Self::exponential_backoff(retries, delay, delay, 1.0)
     }
 
-    /// Up to `retries` calls beyond the first one: after `initial_delay`, then `multiplier` times as long each time, up
-    /// to `max_delay`.
+    /// Retries up to `retries` times. The delay starts at `initial_delay` and grows by a factor of
+    /// `multiplier` up to `max_delay`.
     pub fn exponential_backoff(
         retries: u32,
         initial_delay: Duration,
@@ -49,20 +49,20 @@ impl<O> RetryStrategy<O> {
         }
     }
 
-    /// Retries also what has succeeded with results that `predicate` holds for. The results of the last attempt are
-    /// taken as they are.
+    /// Also retries successful calls whose results match `predicate`. The results of the last attempt are
+    /// always accepted.
     pub fn if_result(mut self, predicate: impl Fn(&[O]) -> bool + Send + Sync + 'static) -> Self {
         self.if_result = Some(Arc::new(predicate));
         self
     }
 
-    /// Retries only the errors that `predicate` holds for, instead of all.
+    /// Retries only the errors that match `predicate`, instead of all.
     pub fn if_error(mut self, predicate: impl Fn(&Error) -> bool + Send + Sync + 'static) -> Self {
         self.if_error = Some(Arc::new(predicate));
         self
     }
 
-    /// Refuses delays that make no sense.
+    /// Rejects invalid delays.
     pub fn check(&self) -> Result<()> {
         if !(self.multiplier >= 1.0 && self.multiplier.is_finite()) {
             return Err(Error::graph(format!(
@@ -79,8 +79,8 @@ impl<O> RetryStrategy<O> {
         Ok(())
     }
 
-    /// Milliseconds until the next attempt after attempt `attempt` (from 1) ended with `outcome`; `None` when that is
-    /// the result.
+    /// Milliseconds until the retry after attempt `attempt` (from 1) ended with `outcome`; `None` if the
+    /// outcome is final.
     pub(super) fn delay_ms(&self, attempt: u32, outcome: &Result<Vec<O>>) -> Option<i64> {
         let wanted = match outcome {
             Ok(results) => self.if_result.as_ref().is_some_and(|predicate| predicate(results)),

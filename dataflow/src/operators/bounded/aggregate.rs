@@ -1,4 +1,4 @@
-//! One aggregate for each key: in part in front of the exchange, whole behind it.
+//! Per-key aggregation: partial before the exchange, final after it.
 
 use std::borrow::Borrow;
 use std::marker::PhantomData;
@@ -18,7 +18,7 @@ use crate::stage::Flow;
 use crate::state::KeyTable;
 use crate::time::AggregateFunction;
 
-/// Finds the key in a pair of key and value.
+/// Selects the key of a key-value pair.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyOfPair;
 
@@ -72,7 +72,7 @@ impl<T: 'static> AggregateFunction for CountRecords<T> {
     }
 }
 
-/// Accumulators with the largest timestamp of what went into them, by key.
+/// Accumulators by key, each with its largest input timestamp.
 struct Accumulators<K, A> {
     table: KeyTable<K, (A, i64)>,
     key_size: SizeEstimate<K>,
@@ -88,7 +88,7 @@ impl<K: Key, A: Record> Accumulators<K, A> {
         }
     }
 
-    /// Memory held, bytes; accumulators may grow, so they are looked at whenever they change.
+    /// Memory used, in bytes. Accumulators may grow, so every update feeds the size estimate.
     fn memory_bytes(&self) -> usize {
         let owned =
             self.key_size.mean_bytes() - size_of::<K>() + self.accumulator_size.mean_bytes() - size_of::<A>();
@@ -115,8 +115,8 @@ impl<K: Key, A: Record> Accumulators<K, A> {
 
 type Entries<K, A> = std::vec::IntoIter<(K, (A, i64))>;
 
-/// In front of the exchange: emits accumulators, most keys once. Keys that its memory has no room for are emitted
-/// record by record.
+/// Runs before the exchange and emits accumulators, for most keys once. Keys that do not fit in memory are
+/// emitted record by record.
 pub struct PreAggregate<S: KeySelector<A::In>, A: AggregateFunction> {
     selector: S,
     function: A,
@@ -204,13 +204,13 @@ where
     }
 }
 
-/// Behind the exchange: merges accumulators, and emits one result for each key.
+/// Runs after the exchange: merges accumulators and emits one result per key.
 pub struct FinalAggregate<K: Key, A: AggregateFunction> {
     function: A,
     accumulators: Accumulators<K, A::Accumulator>,
     limit_bytes: usize,
     hashes: Vec<u64>,
-    /// What did not fit into memory.
+    /// Accumulators that did not fit in memory.
     spilled: Option<Groups<KeyOfPair, (K, A::Accumulator), Arrival>>,
     emitting: Option<Entries<K, A::Accumulator>>,
     ending: Ending,
@@ -232,7 +232,7 @@ impl<K: Key, A: AggregateFunction> FinalAggregate<K, A> {
         }
     }
 
-    /// Moves the table to where there is room for it.
+    /// Moves the table's entries to `spilled`.
     fn spill(&mut self) -> Result<()> {
         let (ctx, limit_bytes) = (&self.ctx, self.limit_bytes);
         let spilled = self.spilled.get_or_insert_with(|| Groups::new(KeyOfPair, Arrival, ctx, limit_bytes));

@@ -1,4 +1,4 @@
-//! One result for a whole stream: in part in each task, whole in one task behind them.
+//! Aggregation of a whole stream: partial in each task, final in one downstream task.
 
 use flott_schema::Result;
 
@@ -9,8 +9,8 @@ use crate::operator::{Collector, Operator};
 use crate::stage::Flow;
 use crate::time::AggregateFunction;
 
-/// Reduces the records of its task into one, emitted at the end of the input; nothing if there were none. Serves as
-/// the part and as the whole.
+/// Reduces its task's records to one, emitted at the end of the input; emits nothing for empty input. Serves
+/// as both the partial and the final step.
 pub struct ReduceAll<T, F> {
     reduce: F,
     so_far: Option<(T, i64)>,

@@ -1,4 +1,4 @@
-//! Records held in order of arrival: in memory up to a limit, beyond it in a file.
+//! Buffers records in arrival order, spilling to a file beyond a memory limit.
 
 use flott_schema::Result;
 
@@ -20,7 +20,7 @@ pub struct SpillBuffer<T> {
     /// The first blocks.
     memory: Vec<Batch<T>>,
     memory_bytes: usize,
-    /// The blocks after them.
+    /// The remaining blocks.
     file: Option<SpillFile>,
     blocks: Vec<Block>,
     /// The block of the file that was read last.
@@ -62,7 +62,7 @@ impl<T: Record> SpillBuffer<T> {
         batch.into_iter().try_for_each(|(record, timestamp)| self.push(record, timestamp))
     }
 
-    /// Makes what was pushed so far readable.
+    /// Makes the records pushed so far readable.
     pub fn seal(&mut self) -> Result<()> {
         if self.tail.is_empty() {
             return Ok(());
@@ -89,12 +89,12 @@ impl<T: Record> SpillBuffer<T> {
         self.memory.len() + self.blocks.len()
     }
 
-    /// Whether some of it is in a file.
+    /// Whether any records have spilled to a file.
     pub fn is_spilled(&self) -> bool {
         self.file.is_some()
     }
 
-    /// A block, to be read where it is.
+    /// Borrows a block.
     #[inline]
     pub fn block(&mut self, index: usize) -> Result<&Batch<T>> {
         if index < self.memory.len() {
@@ -107,7 +107,7 @@ impl<T: Record> SpillBuffer<T> {
         Ok(batch)
     }
 
-    /// A block, to be read for the last time.
+    /// Takes a block, which must not be read again.
     pub fn take_block(&mut self, index: usize) -> Result<Batch<T>> {
         match self.memory.get_mut(index) {
             Some(batch) => Ok(std::mem::take(batch)),
@@ -120,7 +120,7 @@ impl<T: Record> SpillBuffer<T> {
         file.read(self.blocks[index - self.memory.len()])
     }
 
-    /// Drops the readable blocks, keeping what was pushed since.
+    /// Drops the sealed blocks, keeping the records pushed since.
     pub fn drop_sealed(&mut self) {
         let spare = self.memory.pop();
         self.memory.clear();
@@ -129,7 +129,7 @@ impl<T: Record> SpillBuffer<T> {
         self.loaded = None;
         self.file = None;
         if let (true, Some(mut spare)) = (self.tail.is_empty(), spare) {
-            // Small groups come by the million: they share one allocation.
+            // Reuse the allocation: there may be millions of small groups.
             spare.clear();
             self.tail = spare;
         }

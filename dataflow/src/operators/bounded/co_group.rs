@@ -1,4 +1,4 @@
-//! One function call for all records that two streams have of a key.
+//! Co-group: one function call per key, with its records from both streams.
 
 use std::cell::Cell;
 use std::cmp::Ordering;
@@ -18,7 +18,7 @@ use crate::operator::Collector;
 use crate::stage::Flow;
 use crate::two_input::TwoInputOperator;
 
-/// Calls a function for each key that one of two streams has.
+/// Calls a function for each key that occurs in either stream.
 pub struct CoGroup<SL: KeySelector<L>, SR: KeySelector<R>, L, R, O, F> {
     function: F,
     lefts: Groups<SL, L, Arrival>,

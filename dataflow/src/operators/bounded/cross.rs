@@ -1,4 +1,4 @@
-//! Every record of one stream with every record of another.
+//! The cross product of two streams.
 
 use flott_schema::Result;
 

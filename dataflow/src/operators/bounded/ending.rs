@@ -6,10 +6,10 @@ use crate::element::{MAX_WATERMARK, Signal};
 use crate::operator::Collector;
 use crate::stage::Flow;
 
-/// Records an operator handles before it lets others have the thread.
+/// Records an operator handles before it yields the thread.
 const QUANTUM: usize = 64 * 1024;
 
-/// Why an operator that gives its results at the end has nothing to hand in for a snapshot.
+/// The error for snapshotting an operator that emits only at the end of its input.
 #[cold]
 pub fn holds_input() -> Error {
     Error::user(
@@ -18,7 +18,7 @@ pub fn holds_input() -> Error {
     )
 }
 
-/// How much one call may still do.
+/// The remaining work budget of one call.
 pub struct Pace {
     left: usize,
 }
@@ -30,32 +30,32 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// So many records were handled; `true` when the call should end.
+    /// Counts handled records; returns `true` when the call should yield.
     #[inline]
     pub fn is_spent(&mut self, records: usize) -> bool {
         self.left = self.left.saturating_sub(records);
         self.left == 0
     }
 
-    /// So many records were emitted; `true` when the call should end.
+    /// Counts emitted records; returns `true` when the call should yield.
     #[inline]
     pub fn must_pause<T: 'static>(&mut self, records: usize, out: &Collector<T>) -> bool {
         self.is_spent(records) || out.is_congested()
     }
 }
 
-/// Takes an operator that emits at the end of its input through the signals. Watermarks and idleness stop here,
-/// because records with any timestamp are still to come; the final watermark goes on behind the results.
+/// Signal handling for an operator that emits at the end of its input. Watermarks and idleness are dropped,
+/// because records with any timestamp may follow; the final watermark is forwarded after the results.
 #[derive(Default)]
 pub struct Ending {
     emitted: bool,
     watermark_passed: bool,
-    /// The last call stopped to let others have the thread, not for want of room.
+    /// The last call stopped to yield the thread, not because of backpressure.
     is_paused: bool,
 }
 
 impl Ending {
-    /// Handles a signal; `emit` is called at the end of the input until it answers [`Flow::Done`].
+    /// Handles a signal; `emit` is called at the end of the input until it returns [`Flow::Done`].
     pub fn signal<T: 'static>(
         &mut self,
         signal: Signal,
@@ -84,7 +84,7 @@ impl Ending {
         out.signal(signal)
     }
 
-    /// The operator's next deadline: at once while it is paused, because nothing else would wake the task.
+    /// The operator's next deadline: immediate while paused, because nothing else would wake the task.
     pub fn next_deadline_ms(&self) -> i64 {
         if self.is_paused { i64::MIN } else { i64::MAX }
     }

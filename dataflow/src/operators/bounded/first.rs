@@ -1,5 +1,5 @@
-//! The first records of the stream or of each key, in order of arrival; distinct records are the first of each key.
-//! They are emitted at once.
+//! The first records of the stream or of each key, emitted immediately in arrival order. Distinct is the
+//! first record of each key.
 
 use std::borrow::Borrow;
 use std::rc::Rc;
@@ -40,11 +40,11 @@ impl<T: Key> KeySelector<T> for WholeRecord {
     }
 }
 
-/// List state of how many records a task may still let pass; frozen.
+/// Name of the list state for how many more records a task may forward; must not change.
 const LEFT: &str = "left";
 
-/// Lets the first `n` records of its task pass. A task that starts from a snapshot of several lets pass as many as any of them: where it counts
-/// there is one task.
+/// Forwards the first `n` records of its task. A task restored from several tasks' state takes the largest
+/// remaining count; the step that must be exact has only one task.
 pub struct FirstN<T> {
     left: usize,
     state: Option<Rc<dyn StateBackend>>,
@@ -90,24 +90,24 @@ impl<T: Record> Operator for FirstN<T> {
     }
 }
 
-/// Counts of the records seen of each key, up to a limit of memory.
+/// Record counts per key, up to a memory limit.
 struct Seen<S: KeySelector<T>, T> {
     selector: S,
     counts: MarkedTable<S::Key, u64>,
-    /// The counts in snapshots.
+    /// Writes the counts to snapshots.
     rows: Outgoing<(), S::Key, u64>,
     key_size: SizeEstimate<S::Key>,
     limit_bytes: usize,
     hashes: Vec<u64>,
 }
 
-/// What is known of a record's key.
+/// The result of looking up a record's key.
 enum Verdict {
-    /// Fewer than `n` records of it have been seen before.
+    /// Fewer than `n` records with this key have been seen.
     Wanted,
     /// `n` or more have been seen before.
     Surplus,
-    /// The table is full, and does not have it.
+    /// The table is full and does not contain the key.
     Unknown,
 }
 
@@ -127,7 +127,7 @@ impl<S: KeySelector<T>, T> Seen<S, T> {
         hash_keys(&self.selector, &batch.records, &mut self.hashes);
     }
 
-    /// Judges the record at `index` of the batch that was begun.
+    /// Classifies the record at `index` of the current batch.
     #[inline]
     fn judge(&mut self, index: usize, record: &T, n: usize) -> Verdict {
         let counts = &mut self.counts;
@@ -150,7 +150,7 @@ impl<S: KeySelector<T>, T> Seen<S, T> {
         }
     }
 
-    /// Copies counts for the snapshot at hand, about so many at most.
+    /// Copies up to about `budget` counts to the current snapshot.
     fn drain(&mut self, mut budget: usize) {
         let Seen { counts, rows, .. } = self;
         if rows.is_draining() && counts.drain(&(), rows, &mut budget) {
@@ -164,15 +164,15 @@ impl<S: KeySelector<T>, T> Seen<S, T> {
     }
 }
 
-/// In front of the exchange: keeps back most of what [`FirstOfKey`] will drop. Keys that its memory has no room for
-/// pass.
+/// Runs before the exchange and drops most records that [`FirstOfKey`] would drop. Keys that do not fit in
+/// memory pass through.
 pub struct PreCut<S: KeySelector<T>, T> {
     n: usize,
     seen: Seen<S, T>,
 }
 
 impl<S: KeySelector<T>, T> PreCut<S, T> {
-    /// Lets the first `n` records of each key pass.
+    /// Forwards the first `n` records of each key.
     pub fn new(selector: S, n: usize, ctx: &OperatorContext) -> Self {
         PreCut { n, seen: Seen::new(selector, ctx.task.settings.operator_memory_bytes) }
     }
@@ -193,9 +193,9 @@ impl<S: KeySelector<T>, T: Record> Operator for PreCut<S, T> {
     }
 }
 
-/// Lets the first `n` records of each key pass. In streaming execution its memory holds every key, as keyed state
-/// does. In batch execution the records of keys that its memory has no room for are kept, on disk if need be, and
-/// emitted at the end; there are no watermarks before the end that they could be late for.
+/// Forwards the first `n` records of each key. In streaming execution it keeps every key in memory, like
+/// keyed state. In batch execution, records of keys that do not fit are buffered, on disk if necessary, and
+/// emitted at the end. They cannot be late, as there are no earlier watermarks.
 pub struct FirstOfKey<S: KeySelector<T>, T> {
     n: usize,
     seen: Seen<S, T>,
@@ -260,7 +260,7 @@ impl<S: KeySelector<T>, T: Record> Operator for FirstOfKey<S, T> {
 
     fn signal(&mut self, signal: Signal, out: &mut Collector<T>) -> Result<Flow> {
         if signal == Signal::EndOfInput {
-            // Nobody polls a task that has ended.
+            // A finished task is no longer polled.
             self.seen.drain(usize::MAX);
         }
         let FirstOfKey { n, rest, current, ending, .. } = self;

@@ -1,7 +1,7 @@
-//! The records of a task, key by key.
+//! Groups a task's records by key.
 //!
-//! Keys need no order of their own: they are sorted by their stable hash, and those few that share a hash by their
-//! encoded form. So two inputs sorted this way can be read side by side.
+//! Keys need not be ordered: they are sorted by stable hash, and by encoded form on the rare collision. Two
+//! inputs sorted this way can be merged.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -39,7 +39,7 @@ fn compare_colliding<K: Key>(a: &K, b: &K) -> Ordering {
     encoded(a).cmp(&encoded(b))
 }
 
-/// Orders hashed records by key, those of one key by `within`.
+/// Orders hashed records by key, then by `within`.
 #[derive(Clone)]
 pub struct KeyOrder<S, C> {
     selector: S,
@@ -57,7 +57,8 @@ impl<T, S: KeySelector<T>, C: Comparator<T>> Comparator<(u64, T)> for KeyOrder<S
     }
 }
 
-/// Holds records and gives them back key by key. First `push_batch`, then `prepare` until it is done, then the rest.
+/// Buffers records and returns them grouped by key. Call `push_batch`, then `prepare` until it is done, then
+/// the read methods.
 pub struct Groups<S: KeySelector<T>, T, C> {
     selector: S,
     sorter: Sorter<(u64, T), KeyOrder<S, C>>,
@@ -95,7 +96,7 @@ impl<S: KeySelector<T>, T: Record, C: Comparator<T>> Groups<S, T, C> {
         self.sorter.push((hash, record), timestamp)
     }
 
-    /// Gets ready to be read.
+    /// Prepares for reading.
     pub fn prepare(&mut self, pace: &mut Pace) -> Result<Flow> {
         if !self.is_prepared {
             if self.sorter.prepare(pace)? == Flow::Again {
@@ -137,7 +138,7 @@ impl<S: KeySelector<T>, T: Record, C: Comparator<T>> Groups<S, T, C> {
         }
     }
 
-    /// Which of the next records of two inputs has the lower key; one that has ended is above all.
+    /// Compares the next keys of two inputs; an exhausted input sorts last.
     pub fn compare_heads<SR, R, CR>(&self, other: &Groups<SR, R, CR>) -> Option<Ordering>
     where
         SR: KeySelector<R, Key = S::Key>,
@@ -166,7 +167,7 @@ pub struct Group<'a, S: KeySelector<T>, T, C> {
 }
 
 impl<'a, S: KeySelector<T>, T: Record, C: Comparator<T>> Group<'a, S, T, C> {
-    /// Those of `key`; none if it is not next.
+    /// The records of `key`; empty unless it is the next key.
     pub fn new(groups: &'a mut Groups<S, T, C>, hash: u64, key: &'a S::Key) -> Self {
         Group { groups, hash, key }
     }

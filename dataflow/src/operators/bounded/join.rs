@@ -1,4 +1,4 @@
-//! Joins of two keyed streams: both are sorted by key and read side by side.
+//! Sort-merge joins of two keyed streams.
 
 use flott_schema::Result;
 
@@ -16,25 +16,25 @@ use crate::operator::Collector;
 use crate::stage::Flow;
 use crate::two_input::TwoInputOperator;
 
-/// Which records without a partner a join emits.
+/// Which unmatched records a join emits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unmatched {
-    /// Those of the left stream.
+    /// Unmatched left records.
     pub left: bool,
-    /// Those of the right stream.
+    /// Unmatched right records.
     pub right: bool,
 }
 
-/// Calls a function with each pair of records of the same key, and with those without a partner that are wanted.
+/// Calls a function with each pair of records with the same key, and with the requested unmatched records.
 pub struct Join<SL: KeySelector<L>, SR: KeySelector<R>, L, R, O, F> {
     function: F,
     unmatched: Unmatched,
     inputs: Inputs<SL, SR, L, R>,
     /// The key whose pairs are being emitted.
     pairs: Option<(u64, SL::Key)>,
-    /// Some of its left records.
+    /// A chunk of that key's left records.
     lefts: Batch<L>,
-    /// All of its right records.
+    /// All of that key's right records.
     rights: SpillBuffer<R>,
     product: Product,
     ending: Ending,
@@ -75,7 +75,7 @@ where
         }
     }
 
-    /// Emits until all is done or the outputs have no room.
+    /// Emits until done or backpressured.
     fn emit(&mut self, out: &mut Collector<O>, pace: &mut Pace) -> Result<Flow> {
         let Inputs { lefts, rights } = &mut self.inputs;
         if lefts.prepare(pace)? == Flow::Again || rights.prepare(pace)? == Flow::Again {
@@ -124,7 +124,7 @@ where
         let Join { function, inputs, pairs, lefts, rights, product, .. } = self;
         let Some((hash, key)) = pairs else { return Ok(Flow::Done) };
         loop {
-            // Adds nothing to those whose pairs are half emitted: they are as many as fit, or the last.
+            // Never extends a partly emitted chunk: such a chunk is either full or the last.
             while lefts.len() < FETCHED {
                 match inputs.lefts.take_of(*hash, key)? {
                     Some((record, timestamp)) => lefts.push(record, timestamp),
@@ -170,7 +170,7 @@ where
     }
 
     fn signal(&mut self, signal: Signal, out: &mut Collector<O>) -> Result<Flow> {
-        // Out of the way while the rest of the operator is at work.
+        // Moved out so that the closure can borrow `self`.
         let mut ending = std::mem::take(&mut self.ending);
         let flow = ending.signal(signal, out, |out, pace| self.emit(out, pace));
         self.ending = ending;

@@ -37,7 +37,7 @@ impl<T: Record, O: Record, F> MapPartition<T, O, F> {
     }
 }
 
-/// All blocks of a buffer, each for the last time.
+/// Consumes the blocks of a buffer.
 struct Blocks<T> {
     buffer: SpillBuffer<T>,
     next: usize,

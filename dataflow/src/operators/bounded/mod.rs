@@ -1,11 +1,11 @@
-//! The DataSet vocabulary: operators on streams that end, which give their results once.
+//! The DataSet operators: they read bounded streams and emit their results once.
 //!
-//! What lives here: one file a family of operators, and what they share: the end of a bounded input ([`ending`]),
-//! input held in memory and in files ([`buffer`], [`sorter`], [`spill`]), the records of a key ([`groups`]).
-//! They behave alike in streaming and in batch execution: what comes in is held, partly on disk, and the results are
-//! emitted at the end of the input, in pieces that respect the credits of the outputs. Who may call it: the API, which
-//! wraps the operators in factories. What must never happen here: memory that grows with the input, a file that
-//! outlives its operator, a result emitted behind the final watermark.
+//! What lives here: one file per operator family, and shared parts: end-of-input handling ([`ending`]), input
+//! buffered in memory and in files ([`buffer`], [`sorter`], [`spill`]), grouping by key ([`groups`]). The
+//! operators behave alike in streaming and batch execution: they buffer the input, partly on disk, and emit
+//! results when it ends, in chunks that respect output credit. Who may call it: the API, which wraps the
+//! operators in factories. What must never happen here: memory that grows with the input, a file that
+//! outlives its operator, a result emitted after the final watermark.
 
 pub mod aggregate;
 pub mod all;

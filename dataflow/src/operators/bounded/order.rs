@@ -1,11 +1,11 @@
-//! Orders of records.
+//! Sort orders for records.
 
 use std::cmp::Ordering;
 use std::marker::PhantomData;
 
 use crate::function::Function;
 
-/// Which end comes first.
+/// Sort direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// The smallest first.
@@ -15,7 +15,7 @@ pub enum Order {
 }
 
 impl Order {
-    /// Turns the result of a comparison round for descending order.
+    /// Reverses `ordering` for descending order.
     #[inline]
     pub fn apply(self, ordering: Ordering) -> Ordering {
         match self {
@@ -27,11 +27,11 @@ impl Order {
 
 /// A total order of `E`.
 pub trait Comparator<E>: Clone + Send + 'static {
-    /// Which of two comes first.
+    /// Compares two elements.
     fn compare(&self, a: &E, b: &E) -> Ordering;
 }
 
-/// The order in which records arrived: none comes first, and sorting is stable.
+/// Arrival order: all records compare equal, and the sort is stable.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival;
 
@@ -42,7 +42,7 @@ impl<E> Comparator<E> for Arrival {
     }
 }
 
-/// The order that a function gives.
+/// Orders by a comparison function.
 #[derive(Clone)]
 pub struct ByFunction<F>(pub F);
 
@@ -53,7 +53,7 @@ impl<E, F: Fn(&E, &E) -> Ordering + Function> Comparator<E> for ByFunction<F> {
     }
 }
 
-/// The order of a value computed from the record.
+/// Orders by a value computed from the record.
 pub struct ByValueOf<F, N> {
     value: F,
     order: Order,

@@ -1,4 +1,4 @@
-//! Every record of one side with every record of the other, in pieces.
+//! A resumable cross product.
 
 use flott_schema::Result;
 
@@ -8,7 +8,7 @@ use crate::batch::{Batch, Record};
 use crate::operator::Collector;
 use crate::stage::Flow;
 
-/// How far the product of a batch and a buffer has come.
+/// The position in the cross product of a batch and a buffer.
 #[derive(Default)]
 pub struct Product {
     block: usize,
@@ -17,8 +17,8 @@ pub struct Product {
 }
 
 impl Product {
-    /// Goes on: calls `pair` with each pair, the timestamp of its results being the larger one. After
-    /// [`Flow::Again`] it must be called with the same sides until it is done; then it is ready for other ones.
+    /// Calls `pair` with each remaining pair; results get the larger timestamp. After [`Flow::Again`], call
+    /// it with the same sides until it is done; it can then be reused for others.
     pub fn advance<L: Record, R: Record, O: 'static>(
         &mut self,
         lefts: &Batch<L>,

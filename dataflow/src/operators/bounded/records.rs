@@ -10,14 +10,14 @@ use crate::batch::NO_TIMESTAMP;
 /// Records fetched at a time.
 pub(super) const FETCHED: usize = 1024;
 
-/// Where records come from; asked once for many.
+/// Supplies records in chunks.
 pub(super) trait Fetch<T> {
     /// Appends the next records to `ready`, about [`FETCHED`]; none when there are no more.
     fn fetch(&mut self, ready: &mut VecDeque<(T, i64)>) -> Result<()>;
 }
 
-/// The records of a partition or of a key, once each, and owned. They may come from disk: only what the function keeps
-/// is in memory.
+/// A single pass over the owned records of a partition or key. They may come from disk: only those the
+/// function keeps stay in memory.
 pub struct Records<'a, T> {
     reading: &'a mut Reading<T>,
     source: &'a mut dyn Fetch<T>,
@@ -25,7 +25,7 @@ pub struct Records<'a, T> {
     timestamp: i64,
 }
 
-/// What stays between the calls of a function.
+/// Read state kept between function calls.
 pub(super) struct Reading<T> {
     ready: VecDeque<(T, i64)>,
     /// Why the records ended early.
@@ -39,17 +39,17 @@ impl<T> Default for Reading<T> {
 }
 
 impl<T> Reading<T> {
-    /// The records of `source`; `largest` follows the largest timestamp given out.
+    /// The records of `source`; `largest` tracks the largest timestamp returned.
     pub fn records<'a>(&'a mut self, source: &'a mut dyn Fetch<T>, largest: &'a Cell<i64>) -> Records<'a, T> {
         Records { reading: self, source, largest, timestamp: NO_TIMESTAMP }
     }
 
-    /// After the function: reports why it may have seen too little.
+    /// Call after the function: returns the error that cut its input short, if any.
     pub fn failed(&mut self) -> Result<()> {
         self.failure.take().map_or(Ok(()), Err)
     }
 
-    /// After the function: reads past what it left unread, and does what [`Self::failed`] does.
+    /// Call after the function: skips unread records, and reports errors like [`Self::failed`].
     pub fn finish(&mut self, source: &mut dyn Fetch<T>) -> Result<()> {
         self.failed()?;
         loop {
@@ -63,7 +63,7 @@ impl<T> Reading<T> {
 }
 
 impl<T> Records<'_, T> {
-    /// The timestamp of the record given last, epoch milliseconds.
+    /// The timestamp of the last record returned, in epoch milliseconds.
     pub fn timestamp(&self) -> Option<i64> {
         Some(self.timestamp).filter(|timestamp| *timestamp != NO_TIMESTAMP)
     }

@@ -16,7 +16,7 @@ use crate::key::KeySelector;
 use crate::operator::{Collector, Operator};
 use crate::stage::Flow;
 
-/// Calls a function for each key with all its records, in the order that `C` gives.
+/// Calls a function for each key with all its records, ordered by `C`.
 pub struct ReduceGroup<S: KeySelector<T>, T, O, C, F> {
     function: F,
     groups: Groups<S, T, C>,
@@ -92,11 +92,11 @@ where
     }
 }
 
-/// Emits the first `n` records of each key in the order that `C` gives.
+/// Emits the first `n` records of each key, ordered by `C`.
 pub struct FirstOfSorted<S: KeySelector<T>, T, C> {
     n: usize,
     groups: Groups<S, T, C>,
-    /// The key being emitted, and how many of its records are still wanted.
+    /// The key being emitted, and how many more of its records to emit.
     current: Option<(u64, S::Key, usize)>,
     ending: Ending,
 }
@@ -110,7 +110,7 @@ impl<S: KeySelector<T>, T: Record, C: Comparator<T>> FirstOfSorted<S, T, C> {
     }
 }
 
-/// Emits the first `n` records of each key of `groups`; `current` is where it stands.
+/// Emits the first `n` records of each key of `groups`, resuming at `current`.
 pub(super) fn emit_first<S: KeySelector<T>, T: Record, C: Comparator<T>>(
     groups: &mut Groups<S, T, C>,
     current: &mut Option<(u64, S::Key, usize)>,

@@ -1,4 +1,4 @@
-//! The results of a function that is called once for many records: held until the outputs have room.
+//! Buffers the results of a group or partition function under backpressure.
 
 use std::cell::Cell;
 
@@ -11,8 +11,8 @@ use crate::context::OperatorContext;
 use crate::operator::Collector;
 use crate::stage::Flow;
 
-/// Where a function on a partition or on the records of a key puts its results. There may be any number of them: what
-/// the outputs have no room for is held, on disk if need be.
+/// Collects any number of results from a function on a partition or a key's records. Results that the outputs
+/// cannot take yet are buffered, on disk if necessary.
 pub struct Results<'a, O> {
     spool: &'a mut Spool<O>,
     largest: &'a Cell<i64>,
@@ -32,7 +32,7 @@ impl<O: Record> Results<'_, O> {
     }
 }
 
-/// Results between the function and the outputs.
+/// Buffers results between the function and the outputs.
 pub(super) struct Spool<O> {
     buffer: SpillBuffer<O>,
     /// Blocks that have been emitted.
@@ -46,7 +46,7 @@ impl<O: Record> Spool<O> {
         Spool { buffer: SpillBuffer::new(ctx, limit_bytes), emitted: 0, failure: None }
     }
 
-    /// For one call of a function.
+    /// The collector for one function call.
     pub fn results<'a>(&'a mut self, largest: &'a Cell<i64>) -> Results<'a, O> {
         Results { spool: self, largest }
     }
@@ -58,7 +58,7 @@ impl<O: Record> Spool<O> {
         }
     }
 
-    /// Emits what fills a batch.
+    /// Emits only full batches.
     pub fn emit_full(&mut self, out: &mut Collector<O>, pace: &mut Pace) -> Result<Flow> {
         if let Some(failure) = self.failure.take() {
             return Err(failure);

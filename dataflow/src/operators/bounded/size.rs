@@ -1,4 +1,4 @@
-//! What records take in memory, roughly.
+//! Estimates of the memory size of records.
 
 use std::marker::PhantomData;
 
@@ -6,23 +6,23 @@ use serde::Serialize;
 
 use crate::codec::encode_value;
 
-/// One in so many values is measured.
+/// One in this many values is measured.
 const SAMPLED: u32 = 32;
 
-/// So many values of a slice are measured.
+/// Number of values measured per slice.
 pub const SAMPLED_OF_SLICE: usize = 8;
 
-/// The memory a value owns besides its own size, by its encoded size; `None` for what cannot be encoded, which is
-/// reported when it has to be.
+/// A value's heap memory, estimated from its encoded size. `None` if encoding fails; that error is reported
+/// when the value must really be encoded.
 fn owned_bytes<T: Serialize>(value: &T, encoded: &mut Vec<u8>) -> Option<usize> {
     encoded.clear();
     encode_value(value, encoded).ok()?;
-    // Twice the encoded size: spare capacity, the allocator's share, integers that encode shorter.
+    // Doubled for spare capacity, allocator overhead and integers that encode shorter.
     Some(encoded.len() * 2)
 }
 
-/// The mean memory that `values` own besides their own size, bytes, by a few of them spread evenly. Callers that ask
-/// again and again give another `turn` each time, so that others are looked at. Costs nothing for types that own nothing.
+/// The mean heap bytes of `values`, from a small, evenly spaced sample. Vary `turn` between calls to sample
+/// different values. Free for types without heap memory.
 pub fn mean_owned_bytes<T: Serialize>(values: &[T], turn: usize) -> usize {
     if values.is_empty() || !std::mem::needs_drop::<T>() {
         return 0;
@@ -31,7 +31,7 @@ pub fn mean_owned_bytes<T: Serialize>(values: &[T], turn: usize) -> usize {
     mean_owned_bytes_of(values.iter().skip(turn % step).step_by(step))
 }
 
-/// The mean memory that these values own besides their own size, bytes; all are measured.
+/// The mean heap bytes of `values`, measuring all of them.
 pub fn mean_owned_bytes_of<'a, T: Serialize + 'a>(values: impl Iterator<Item = &'a T>) -> usize {
     if !std::mem::needs_drop::<T>() {
         return 0;
@@ -47,8 +47,8 @@ pub fn mean_owned_bytes_of<'a, T: Serialize + 'a>(values: impl Iterator<Item = &
     sum.checked_div(count).unwrap_or(0)
 }
 
-/// Estimates the memory of values: their own size, and what they own by the encoded size of a sample. Types that own
-/// nothing are never sampled.
+/// Estimates the memory of values: inline size, plus heap size from the encoded size of a sample. Types
+/// without heap memory are never sampled.
 pub struct SizeEstimate<T> {
     owned_bytes: usize,
     until_sample: u32,
@@ -63,7 +63,7 @@ impl<T> Default for SizeEstimate<T> {
 }
 
 impl<T: Serialize> SizeEstimate<T> {
-    /// Looks at a value, so that the mean follows what comes.
+    /// Observes a value, so that the mean tracks the input.
     #[inline]
     pub fn observe(&mut self, value: &T) {
         if !std::mem::needs_drop::<T>() {
@@ -81,7 +81,7 @@ impl<T: Serialize> SizeEstimate<T> {
         size_of::<T>() + self.owned_bytes
     }
 
-    /// Looks at a value, and gives the mean size.
+    /// Observes a value and returns the mean size.
     #[inline]
     pub fn of(&mut self, value: &T) -> usize {
         self.observe(value);

@@ -1,4 +1,4 @@
-//! Sorting what each task holds.
+//! Sorts each task's partition.
 
 use flott_schema::Result;
 

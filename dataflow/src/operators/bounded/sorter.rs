@@ -1,4 +1,4 @@
-//! Sorting what may not fit into memory: sorted runs in files, merged as they are read (Knuth, TAOCP 3, 5.4).
+//! External merge sort: sorted runs in files, merged as they are read (Knuth, TAOCP 3, 5.4).
 //!
 //! The sort is stable: records that compare equal keep their order of arrival.
 
@@ -15,7 +15,7 @@ use crate::batch::{Batch, BatchIntoIter, Record};
 use crate::context::OperatorContext;
 use crate::stage::Flow;
 
-/// Bounds of a block of a run, bytes in memory.
+/// Bounds on the in-memory size of a run's blocks, in bytes.
 const BLOCK_BYTES_MIN: usize = 1 << 10;
 const BLOCK_BYTES_MAX: usize = 128 << 10;
 /// Bounds of the number of runs merged at a time.
@@ -35,7 +35,7 @@ pub struct Sorter<E, C> {
     entries_bytes: usize,
     /// Where runs are written while records come in.
     file: Option<SpillFile>,
-    /// The blocks of each run in it.
+    /// The blocks of each run in `file`.
     written: Vec<Vec<Block>>,
     /// Runs in order of arrival, once all records are in.
     runs: Vec<Run>,
@@ -93,7 +93,7 @@ impl<E: Record, C: Comparator<E>> Sorter<E, C> {
         if self.entries_bytes > self.limit_bytes { self.write_run() } else { Ok(()) }
     }
 
-    /// Whether some of it is in a file.
+    /// Whether any records have spilled to a file.
     pub fn is_spilled(&self) -> bool {
         self.file.is_some() || !self.runs.is_empty()
     }
@@ -118,7 +118,7 @@ impl<E: Record, C: Comparator<E>> Sorter<E, C> {
         Ok(())
     }
 
-    /// Gets ready for [`Self::take_next`]: sorts, and merges runs until they can be read together.
+    /// Prepares for [`Self::take_next`]: sorts, and merges runs until the rest can be read in one pass.
     pub fn prepare(&mut self, pace: &mut Pace) -> Result<Flow> {
         loop {
             match &mut self.phase {
@@ -158,7 +158,7 @@ impl<E: Record, C: Comparator<E>> Sorter<E, C> {
         Ok(())
     }
 
-    /// Starts to read, or to merge runs that are neighbours: the shortest, and no more than must be.
+    /// Starts reading, or starts merging the shortest adjacent runs, as few as necessary.
     fn next_pass(&mut self) -> Result<()> {
         if self.runs.is_empty() {
             self.phase = Phase::InMemory(std::mem::take(&mut self.entries).into_iter());
@@ -243,7 +243,7 @@ impl<E: Record> RunWriter<E> {
 
 /// One of the sorted sequences that are merged.
 struct Source<E> {
-    /// The record it stands at.
+    /// The current record.
     head: Option<(E, i64)>,
     current: Current<E>,
     file: Option<Rc<SpillFile>>,
@@ -288,10 +288,10 @@ impl<E: Record> Source<E> {
     }
 }
 
-/// Sorted sequences read as one: a binary heap of their heads.
+/// Merges sorted sequences with a binary heap of their heads.
 struct Merge<E> {
     sources: Vec<Source<E>>,
-    /// Sources that have a head, the least first.
+    /// Min-heap of the sources that have a head.
     heap: Vec<usize>,
 }
 
@@ -318,7 +318,7 @@ impl<E: Record> Merge<E> {
         Ok(record)
     }
 
-    /// Whether source `a` comes before source `b`; of equal heads the one that arrived first.
+    /// Whether source `a` sorts before source `b`; arrival order breaks ties.
     fn is_before(&self, a: usize, b: usize, order: &impl Comparator<E>) -> bool {
         match (&self.sources[a].head, &self.sources[b].head) {
             (Some((first, _)), Some((second, _))) => match order.compare(first, second) {

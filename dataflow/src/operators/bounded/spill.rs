@@ -1,7 +1,7 @@
-//! Temporary files for what does not fit into an operator's memory.
+//! Temporary files for data that exceeds an operator's memory.
 //!
-//! A file is a row of blocks, each the wire form of a batch. Where a block lies and its CRC-32C stay in memory: the
-//! file is worth nothing without its operator, and what stays in memory cannot be damaged with it.
+//! A file is a sequence of blocks, each an encoded batch. Block positions and CRC-32C checksums stay in
+//! memory: the file is useless without its operator anyway, and file corruption cannot affect them.
 
 use std::fs::File;
 use std::io::{ErrorKind as IoErrorKind, Write};
@@ -26,7 +26,7 @@ pub struct SpillFile {
     bytes: Vec<u8>,
 }
 
-/// Where a block lies in its file, and what it must contain.
+/// A block's position in its file, and its expected contents.
 #[derive(Clone, Copy, Debug)]
 pub struct Block {
     offset: u64,
@@ -63,14 +63,14 @@ impl SpillFile {
             let opened = flott_host::private_file().read(true).append(true).create_new(true).open(&path);
             match opened {
                 Ok(file) => return Ok(SpillFile { file, path, len: 0, bytes: Vec::new() }),
-                // Left behind by a process of the same number that was killed.
+                // Left behind by a killed process with the same PID.
                 Err(error) if error.kind() == IoErrorKind::AlreadyExists => {}
                 Err(error) => return Err(failed("creating", &path, error)),
             }
         }
     }
 
-    /// Where it lies.
+    /// The file's path.
     pub fn path(&self) -> &Path {
         &self.path
     }

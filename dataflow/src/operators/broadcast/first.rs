@@ -11,12 +11,12 @@ use crate::operators::bounded::ending::Pace;
 use crate::stage::Flow;
 use crate::two_input::TwoInputOperator;
 
-/// Lets an operator see its whole second input before the first one in batch execution, as Flink does: the records of
-/// a bounded stream are processed by all that was broadcast, not by what happened to be there. What has to wait goes
-/// to disk beyond the operator's memory. In streaming execution it does nothing.
+/// In batch execution, feeds an operator its whole second input before the first, as Flink does, so that
+/// every record sees the complete broadcast state. Buffered records spill to disk beyond the operator's
+/// memory. Does nothing in streaming execution.
 pub struct BroadcastFirst<Op: TwoInputOperator> {
     operator: Op,
-    /// What waits; `None` in streaming execution, and when nothing has to wait any more.
+    /// The buffered first input; `None` in streaming execution and once buffering is over.
     held: Option<SpillBuffer<Op::Left>>,
     /// The next block to process.
     next: usize,
@@ -42,7 +42,7 @@ where
         self.ended = true;
     }
 
-    /// Processes what waits, as long as the outputs have room.
+    /// Processes buffered records until backpressured.
     fn release(&mut self, out: &mut Collector<Op::Out>) -> Result<Flow> {
         self.paused = false;
         let Some(held) = self.held.as_mut().filter(|_| self.ended) else { return Ok(Flow::Done) };
@@ -98,14 +98,15 @@ where
 
     fn signal(&mut self, signal: Signal, out: &mut Collector<Op::Out>) -> Result<Flow> {
         match signal {
-            // The final watermark says that neither input has more; it may come before the end of an input is told.
+            // The final watermark means both inputs are exhausted; it may arrive before an input's end is
+            // reported.
             Signal::Watermark(MAX_WATERMARK) | Signal::EndOfInput => {
                 self.second_input_ended();
                 if self.release(out)? == Flow::Again {
                     return Ok(Flow::Again);
                 }
             }
-            // What waits must not become late.
+            // Buffered records must not become late.
             Signal::Watermark(_) if self.held.is_some() => return Ok(Flow::Done),
             _ => {}
         }

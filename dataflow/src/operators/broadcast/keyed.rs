@@ -1,4 +1,4 @@
-//! Broadcast state beside a keyed stream.
+//! Broadcast state with a keyed stream.
 
 use std::marker::PhantomData;
 use std::task::Context;
@@ -21,8 +21,7 @@ use crate::stage::Flow;
 use crate::state::{KeyedScope, KeyedState, StateStore, Timer};
 use crate::two_input::TwoInputOperator;
 
-/// Processes records by what a broadcast stream has said, with state and timers of the record's key (Flink's
-/// `KeyedBroadcastProcessFunction`).
+/// Processes records using broadcast state, keyed state and timers (Flink's `KeyedBroadcastProcessFunction`).
 pub trait KeyedBroadcastProcessFunction<K, I, B, O>: Function {
     /// Called once before the first record: registers keyed states.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
@@ -32,27 +31,27 @@ pub trait KeyedBroadcastProcessFunction<K, I, B, O>: Function {
     /// Processes a record; broadcast state can be read.
     fn process(&mut self, record: I, ctx: &mut KeyedReadOnlyContext<'_, K, O>) -> Result<()>;
 
-    /// Processes a record of the broadcast stream, in every task; broadcast state can be changed. What is written
-    /// must depend on the record and the broadcast state alone, so that all tasks write the same.
+    /// Processes a broadcast record in every task; may update broadcast state. Updates must depend only on
+    /// the record and the broadcast state, so that all tasks stay identical.
     fn process_broadcast(&mut self, record: B, ctx: &mut KeyedBroadcastContext<'_, K, O>) -> Result<()>;
 
-    /// A timer of a key has fired; broadcast state can be read.
+    /// Called when a key's timer fires; broadcast state can be read.
     fn on_timer(&mut self, _timer: Timer, _ctx: &mut KeyedReadOnlyContext<'_, K, O>) -> Result<()> {
         Ok(())
     }
 
-    /// A snapshot is taken: sets list states.
+    /// Called on each snapshot to set list states.
     fn snapshot(&mut self, _ctx: &mut SnapshotContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// What a function can do with a record of the keyed stream or a timer.
+/// The context for a record of the keyed stream or a timer.
 pub struct KeyedReadOnlyContext<'a, K, O> {
     inner: KeyedContext<'a, K, O>,
     states: &'a BroadcastStates,
@@ -66,12 +65,12 @@ impl<'a, K: Key, O: 'static> KeyedReadOnlyContext<'a, K, O> {
         self.inner.key()
     }
 
-    /// Has `on_timer` called for the current key when the watermark reaches `timestamp_ms`.
+    /// Schedules `on_timer` for the current key when the watermark reaches `timestamp_ms`.
     pub fn register_event_timer(&mut self, timestamp_ms: i64) {
         self.inner.register_event_timer(timestamp_ms);
     }
 
-    /// Has `on_timer` called for the current key when the clock reaches `timestamp_ms`.
+    /// Schedules `on_timer` for the current key when the clock reaches `timestamp_ms`.
     pub fn register_processing_timer(&mut self, timestamp_ms: i64) {
         self.inner.register_processing_timer(timestamp_ms);
     }
@@ -86,8 +85,8 @@ impl<'a, K: Key, O: 'static> KeyedReadOnlyContext<'a, K, O> {
         self.inner.delete_processing_timer(timestamp_ms);
     }
 
-    /// A map of broadcast state; fails if the broadcast stream was not given it. The context stays free, so results
-    /// can be emitted and keyed state changed while the map is read.
+    /// A broadcast state map; fails if it was not declared on the broadcast stream. It does not borrow the
+    /// context, so results can be emitted and keyed state updated while reading it.
     #[inline]
     pub fn broadcast_state<BK: Key, V: Record>(
         &self,
@@ -104,8 +103,8 @@ impl<K: Key, O> KeyedScope for KeyedReadOnlyContext<'_, K, O> {
     }
 }
 
-/// What a function can do with a record of the broadcast stream. There is no current key, and so neither keyed state
-/// nor timers, except by [`Self::apply_to_keyed_state`].
+/// The context for a broadcast record. There is no current key, and so no keyed state or timers, except
+/// through [`Self::apply_to_keyed_state`].
 pub struct KeyedBroadcastContext<'a, K, O> {
     states: &'a mut BroadcastStates,
     keyed: &'a mut KeyedState<K>,
@@ -115,7 +114,7 @@ pub struct KeyedBroadcastContext<'a, K, O> {
 impl<K: Key, O: 'static> KeyedBroadcastContext<'_, K, O> {
     record_methods!(O);
 
-    /// A map of broadcast state, to be changed; fails if the broadcast stream was not given it.
+    /// A mutable broadcast state map; fails if it was not declared on the broadcast stream.
     pub fn broadcast_state<BK: Key, V: Record>(
         &mut self,
         state: &BroadcastState<BK, V>,
@@ -123,7 +122,8 @@ impl<K: Key, O: 'static> KeyedBroadcastContext<'_, K, O> {
         self.states.get_mut(state)
     }
 
-    /// Calls `apply` for each key of this task that has state or a timer, with its states; ends with the first error.
+    /// Calls `apply` with the state of each key in this task that has state or a timer; stops at the first
+    /// error.
     pub fn apply_to_keyed_state(
         &mut self,
         mut apply: impl FnMut(&K, &mut OtherKeyContext<'_, '_, O>) -> Result<()>,
@@ -138,7 +138,7 @@ impl<K: Key, O: 'static> KeyedBroadcastContext<'_, K, O> {
     }
 }
 
-/// The states of one key among all, for [`KeyedBroadcastContext::apply_to_keyed_state`].
+/// The state of one key visited by [`KeyedBroadcastContext::apply_to_keyed_state`].
 pub struct OtherKeyContext<'a, 'b, O> {
     store: &'a mut StateStore,
     inner: &'a mut ProcessContext<'b, O>,
@@ -190,7 +190,7 @@ where
 
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
         self.states.restore(ctx)?;
-        // A broadcast record may ask for all keys.
+        // A broadcast record may access all keys.
         self.core.open_resident(|ctx| self.function.open(ctx))
     }
 

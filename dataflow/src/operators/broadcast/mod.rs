@@ -1,11 +1,13 @@
-//! The broadcast state pattern: one input goes to every task and fills maps there, the other is processed by them.
+//! The broadcast state pattern: one input goes to every task and fills maps, which are used to process the
+//! other.
 //!
-//! What lives here: the maps ([`state`]), the functions over streams without keys ([`plain`]) and with keys
-//! ([`keyed`]), and what has the broadcast side come first in batch execution ([`first`]). Who may call it: the API. What must never happen here: a map that differs between the tasks. That is
-//! why only the broadcast side, of which every task sees all records, can write.
+//! What lives here: the maps ([`state`]), the functions for non-keyed ([`plain`]) and keyed streams
+//! ([`keyed`]), and the wrapper that reads the broadcast side first in batch execution ([`first`]). Who may
+//! call it: the API. What must never happen here: a map that differs between tasks. Hence only the broadcast
+//! side, which every task sees in full, can write.
 
-/// What all contexts of this folder can do with a record, by their field `inner`. Inherent methods instead of a
-/// `Deref`, so that `ctx.collect(format!("{}", ctx.key()))` compiles.
+/// Methods shared by all contexts in this module, delegating to their `inner` field. Inherent methods instead
+/// of a `Deref`, so that `ctx.collect(format!("{}", ctx.key()))` compiles.
 macro_rules! record_methods {
     ($out:ident) => {
         /// Emits a record with the timestamp of the current one.

@@ -1,4 +1,4 @@
-//! Broadcast state beside a stream without keys.
+//! Broadcast state with a non-keyed stream.
 
 use std::marker::PhantomData;
 
@@ -17,7 +17,7 @@ use crate::operators::process::{PlainCore, ProcessContext};
 use crate::stage::Flow;
 use crate::two_input::TwoInputOperator;
 
-/// Processes records by what a broadcast stream has said (Flink's `BroadcastProcessFunction`).
+/// Processes records using broadcast state (Flink's `BroadcastProcessFunction`).
 pub trait BroadcastProcessFunction<I, B, O>: Function {
     /// Called once before the first record.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
@@ -27,22 +27,22 @@ pub trait BroadcastProcessFunction<I, B, O>: Function {
     /// Processes a record; broadcast state can be read.
     fn process(&mut self, record: I, ctx: &mut ReadOnlyContext<'_, O>) -> Result<()>;
 
-    /// Processes a record of the broadcast stream, in every task; broadcast state can be changed. What is written
-    /// must depend on the record and the state alone, so that all tasks write the same.
+    /// Processes a broadcast record in every task; may update broadcast state. Updates must depend only on
+    /// the record and the state, so that all tasks stay identical.
     fn process_broadcast(&mut self, record: B, ctx: &mut BroadcastContext<'_, O>) -> Result<()>;
 
-    /// A snapshot is taken: sets list states.
+    /// Called on each snapshot to set list states.
     fn snapshot(&mut self, _ctx: &mut SnapshotContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// What a function can do with a record of the stream that is not broadcast.
+/// The context for a record of the non-broadcast stream.
 pub struct ReadOnlyContext<'a, O> {
     inner: ProcessContext<'a, O>,
     states: &'a BroadcastStates,
@@ -51,8 +51,8 @@ pub struct ReadOnlyContext<'a, O> {
 impl<'a, O: 'static> ReadOnlyContext<'a, O> {
     record_methods!(O);
 
-    /// A map of broadcast state; fails if the broadcast stream was not given it. The context stays free, so results
-    /// can be emitted while the map is read. It can be read:
+    /// A broadcast state map; fails if it was not declared on the broadcast stream. It does not borrow the
+    /// context, so results can be emitted while reading it. The map can be read:
     ///
     /// ```
     /// # use flott_dataflow::operators::broadcast::{BroadcastState, ReadOnlyContext};
@@ -62,7 +62,7 @@ impl<'a, O: 'static> ReadOnlyContext<'a, O> {
     /// }
     /// ```
     ///
-    /// and not changed:
+    /// but not modified:
     ///
     /// ```compile_fail,E0596
     /// # use flott_dataflow::operators::broadcast::{BroadcastState, ReadOnlyContext};
@@ -80,7 +80,7 @@ impl<'a, O: 'static> ReadOnlyContext<'a, O> {
     }
 }
 
-/// What a function can do with a record of the broadcast stream.
+/// The context for a broadcast record.
 pub struct BroadcastContext<'a, O> {
     inner: ProcessContext<'a, O>,
     states: &'a mut BroadcastStates,
@@ -89,7 +89,7 @@ pub struct BroadcastContext<'a, O> {
 impl<O: 'static> BroadcastContext<'_, O> {
     record_methods!(O);
 
-    /// A map of broadcast state, to be changed; fails if the broadcast stream was not given it.
+    /// A mutable broadcast state map; fails if it was not declared on the broadcast stream.
     pub fn broadcast_state<K: Key, V: Record>(
         &mut self,
         state: &BroadcastState<K, V>,

@@ -34,7 +34,7 @@ impl<K: Key, V: Record> BroadcastState<K, V> {
         &self.name
     }
 
-    /// The map to be made in each task.
+    /// Declares the map for each task to create.
     pub fn declare(&self) -> DeclaredState {
         DeclaredState { name: self.name.clone(), make: || Box::new(BroadcastMap::<K, V>::default()) }
     }
@@ -52,7 +52,7 @@ impl<K, V> fmt::Debug for BroadcastState<K, V> {
     }
 }
 
-/// A [`BroadcastState`] without its types.
+/// A type-erased [`BroadcastState`].
 #[derive(Clone)]
 pub struct DeclaredState {
     name: Arc<str>,
@@ -103,7 +103,7 @@ impl<K: Key, V> BroadcastMap<K, V> {
         self.table.is_empty()
     }
 
-    /// Sets the value under `key`, giving the one before.
+    /// Sets the value under `key`, returning the previous one.
     pub fn put(&mut self, key: K, value: V) -> Option<V> {
         let hash = stable_hash(&key);
         match self.table.find(hash, &key) {
@@ -115,12 +115,12 @@ impl<K: Key, V> BroadcastMap<K, V> {
         }
     }
 
-    /// Removes and gives the value under `key`.
+    /// Removes and returns the value under `key`.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         self.table.remove(stable_hash(key), key).map(|(_, value)| value)
     }
 
-    /// Forgets all entries.
+    /// Removes all entries.
     pub fn clear(&mut self) {
         self.table = KeyTable::default();
     }
@@ -130,11 +130,11 @@ fn list_name(map: &str) -> String {
     format!("broadcast.{map}")
 }
 
-/// A map without its types.
+/// A type-erased map.
 trait AnyMap {
     fn as_any(&self) -> &dyn Any;
     fn as_any_mut(&mut self) -> &mut dyn Any;
-    /// Text of the type of its entries.
+    /// The entry type, as text.
     fn item_type(&self) -> String;
     /// The entries in postcard's format: `(key, value)`.
     fn items(&self) -> Result<Vec<Vec<u8>>>;
@@ -184,7 +184,7 @@ impl BroadcastStates {
         BroadcastStates { maps, operator: operator.clone() }
     }
 
-    /// Hands in all maps, each as the list state `broadcast.` and its name.
+    /// Snapshots each map as a list state, its name prefixed with `broadcast.`.
     pub fn snapshot(&self, ctx: &OperatorContext) -> Result<()> {
         let Some(state) = &ctx.state else { return Ok(()) };
         self.maps.iter().try_for_each(|(name, map)| {
@@ -192,7 +192,7 @@ impl BroadcastStates {
         })
     }
 
-    /// Fills the maps with what was restored.
+    /// Fills the maps from the restored state.
     pub fn restore(&mut self, ctx: &OperatorContext) -> Result<()> {
         let Some(state) = &ctx.state else { return Ok(()) };
         self.maps
@@ -207,7 +207,7 @@ impl BroadcastStates {
         self.maps[index].1.as_any().downcast_ref().ok_or_else(|| self.of_another_type(state))
     }
 
-    /// The map of `state`, to be changed.
+    /// The mutable map of `state`.
     #[inline]
     pub fn get_mut<K: Key, V: Record>(
         &mut self,
@@ -222,7 +222,7 @@ impl BroadcastStates {
 
     #[inline]
     fn index(&self, name: &Arc<str>) -> Result<usize> {
-        // Clones of one `BroadcastState` share the name, so pointers usually decide.
+        // Clones of a `BroadcastState` share the name, so comparing pointers usually suffices.
         let same = self.maps.iter().position(|(other, _)| Arc::ptr_eq(other, name));
         match same.or_else(|| self.maps.iter().position(|(other, _)| other == name)) {
             Some(index) => Ok(index),

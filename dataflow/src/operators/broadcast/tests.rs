@@ -1,4 +1,4 @@
-//! Broadcast state: who may write, who reads, and what reaches the states of all keys.
+//! Tests of broadcast state: write access, reads, and access to the state of all keys.
 
 use flott_schema::Result;
 use flott_schema::graph::ExecutionMode;
@@ -14,7 +14,7 @@ use crate::operators::open::OpenContext;
 use crate::stage::Flow;
 use crate::state::{Timer, ValueState};
 
-/// A threshold for a kind of reading; `None` takes it back.
+/// A threshold for a kind of reading; `None` removes it.
 type Rule = (String, Option<i64>);
 /// Kind and value.
 type Reading = (String, i64);
@@ -108,7 +108,7 @@ fn a_state_of_other_types_is_an_error_and_one_of_the_same_name_and_types_is_the_
     );
 }
 
-/// Counts readings per kind above a broadcast limit; a broadcast of the limit tells every count so far.
+/// Counts readings per kind above a broadcast limit; each broadcast emits all counts so far.
 #[derive(Clone, Default)]
 struct CountAbove {
     limit: Option<BroadcastState<u8, i64>>,
@@ -202,7 +202,7 @@ fn a_broadcast_record_reaches_the_state_of_every_key_and_nothing_of_keys_without
     told.sort();
     assert_eq!(told.len(), 45);
     assert_eq!(told[0], ("kind 11: 5 until the limit became 45".into(), 600));
-    // Taken is gone: the next limit finds no counts.
+    // The counts were cleared, so the next limit finds none.
     count.push_right(50, 601).unwrap();
     assert_eq!(count.take(), []);
 }
@@ -215,7 +215,7 @@ fn an_error_for_one_key_fails_the_broadcast_record() {
     assert_eq!(count.push_right(45, 3).unwrap_err().to_string(), "a broken key");
 }
 
-/// Says of each number how many were broadcast before it.
+/// Emits each number with the count of broadcast records before it.
 #[derive(Clone)]
 struct Seen(BroadcastState<u8, u64>);
 
@@ -271,7 +271,7 @@ fn in_batch_execution_all_that_is_broadcast_comes_first_and_what_waits_keeps_its
         let spilled = std::fs::read_dir(scratch.path()).unwrap().count() > 0;
         assert_eq!(spilled, memory_bytes == 0);
         seen.task().input_ended(1).unwrap();
-        // In front of what waits nothing may overtake.
+        // New records must not overtake buffered ones.
         seen.push_all((1500..1600).map(|n| (n, n as i64))).unwrap();
         assert_eq!(seen.task().next_deadline_ms(), i64::MIN);
         seen.poll().unwrap();
@@ -291,7 +291,7 @@ fn the_end_releases_what_waits_in_pieces_that_the_outputs_have_room_for() {
     seen.push_all((0..640).map(|n| (n, 0))).unwrap();
     let congestion = seen.context().task.congestion.clone();
     congestion.block();
-    // The final watermark may come before the end of the second input is told.
+    // The final watermark may arrive before the second input's end is reported.
     assert_eq!(seen.task().signal(Signal::Watermark(i64::MAX)).unwrap(), Flow::Again);
     assert_eq!((seen.take(), seen.task().next_deadline_ms()), (vec![], i64::MAX));
     congestion.unblock();

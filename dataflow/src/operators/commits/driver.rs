@@ -1,4 +1,4 @@
-//! Makes the commits that may be made: futures on the task's thread, which the task's poll drives.
+//! Runs due commits as futures on the task's thread, driven by the task's poll.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,27 +15,28 @@ use crate::context::{CommitMetrics, OperatorContext, count};
 use crate::operators::async_io::futures::Futures;
 use crate::sink::{BoxedCommitter, Commit, CommitId, CommitResult, Committed, NotCommitted};
 
-/// Characters of a committable in an error, if nobody describes it.
+/// Characters shown in an error for a committable that has no description.
 const SHOWN: usize = 200;
-/// Rounds of answers that are taken in one poll: then others of the slot have their turn.
+/// Rounds of results handled per poll before yielding to the slot's other tasks.
 const ROUNDS: usize = 16;
-/// Time between two warnings of commits that are repeated.
+/// Interval between warnings about retried commits.
 const WARNING_INTERVAL_MS: i64 = 10_000;
 
-/// An asynchronous committer, and the calls that are under way. A call takes a `W`: one committable, or all of a checkpoint.
+/// An asynchronous committer and its calls in flight. A call takes a `W`: one committable, or all of a
+/// checkpoint.
 pub struct Driver<C, W> {
     committer: BoxedCommitter<W>,
-    /// Copies what a call takes: the committables stay until they are committed.
+    /// Copies a call's argument, since committables stay queued until committed.
     copy: fn(&[C]) -> Result<W>,
     futures: Futures<CommitResult>,
-    /// The commit that was begun last.
+    /// The most recently started commit.
     begun: Option<CommitId>,
     next_warning_ms: i64,
     name: Arc<str>,
     timeout_ms: i64,
 }
 
-/// Of one committable.
+/// Copies a single committable.
 pub fn copy_one<C: Serialize + DeserializeOwned>(committables: &[C]) -> Result<C> {
     match committables {
         [committable] => copy(committable),
@@ -43,7 +44,7 @@ pub fn copy_one<C: Serialize + DeserializeOwned>(committables: &[C]) -> Result<C
     }
 }
 
-/// Of all that belong to a checkpoint.
+/// Copies all committables of a checkpoint.
 pub fn copy_all<C: Serialize + DeserializeOwned>(committables: &[C]) -> Result<Vec<C>> {
     committables.iter().map(copy).collect()
 }
@@ -83,7 +84,7 @@ impl<C: Serialize, W: 'static> Driver<C, W> {
         self.committer.erased().at_once()
     }
 
-    /// Begins what may begin, and takes the answers that are here. `cx` is woken for the next ones.
+    /// Starts the eligible commits and handles available results. `cx` is woken for further results.
     pub fn poll(
         &mut self,
         queue: &mut Queue<C>,
@@ -152,7 +153,7 @@ impl<C: Serialize, W: 'static> Driver<C, W> {
                 Err(NotCommitted::AgainLater(error)) => (error, false),
                 Err(NotCommitted::ForGood(error)) => (error, true),
             };
-            // Only now, since it may be long.
+            // Described only on failure, since the text may be long.
             let what = self.describe(queue, slot);
             match queue.failed(slot, now_ms) {
                 Verdict::Repeated if !is_final => {
@@ -177,7 +178,7 @@ impl<C: Serialize, W: 'static> Driver<C, W> {
         Ok(())
     }
 
-    /// Names the work in a slot for people.
+    /// A human-readable description of the commit in a slot.
     fn describe(&self, queue: &Queue<C>, slot: u32) -> String {
         let Some((id, committables)) = queue.at(slot) else { return "a committable".into() };
         let described = (self.copy)(committables).ok();

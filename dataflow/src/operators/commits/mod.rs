@@ -1,9 +1,10 @@
-//! What a sink has prepared and not yet committed.
+//! Output that a sink has prepared but not yet committed.
 //!
-//! What lives here: which commits may be made ([`queue`], which decides and does nothing), the calls that make them ([`driver`]), their way into
-//! snapshots ([`open`]), and the commits of a sink's own tasks; those of its global committer are in `global_commits`. Who may call it: the stages of a
-//! sink, and the task when a snapshot is complete. What must never happen here: a commit of what no complete snapshot holds; one in front of those of
-//! an earlier checkpoint; a committable that is neither committed nor in state.
+//! What lives here: commit scheduling ([`queue`], which only decides), the commit calls ([`driver`]),
+//! snapshots of pending commits ([`open`]), and the commits of a sink's own tasks; global commits are in
+//! `global_commits`. Who may call it: a sink's stages, and the task when a snapshot completes. What must
+//! never happen here: committing output that is in no completed snapshot; committing ahead of an earlier
+//! checkpoint; a committable that is neither committed nor in state.
 
 pub mod driver;
 pub mod open;
@@ -25,14 +26,14 @@ use crate::types::Shape;
 use driver::{Driver, copy_one};
 use open::{OpenCommits, waiting_type};
 
-/// List state of what is to be committed, with its checkpoints; frozen.
+/// Name of the list state of pending committables with their checkpoints; must not change.
 pub const UNCOMMITTED: &str = "uncommitted";
-/// The same without them, as it was written before; frozen.
+/// Name of the legacy list state of committables without checkpoints; must not change.
 pub const COMMITTABLES: &str = "committables";
-/// List state of the writers; frozen.
+/// Name of the writers' list state; must not change.
 pub const WRITER: &str = "writer";
 
-/// Names the states of a sink with committables of this type.
+/// Declares the states of a sink with committables of this type.
 pub fn declare<T: DeserializeOwned + 'static>(ctx: &OperatorContext) -> Result<()> {
     let Some(state) = &ctx.state else { return Ok(()) };
     state.list_as(COMMITTABLES, &Shape::of::<T>().canonical_text())?;
@@ -40,7 +41,7 @@ pub fn declare<T: DeserializeOwned + 'static>(ctx: &OperatorContext) -> Result<(
     state.list(WRITER).map(drop)
 }
 
-/// The committer of a sink's task, and what waits for it.
+/// A sink task's committer and its pending committables.
 pub struct Commits<C: Committer> {
     committer: C,
     open: OpenCommits<C::Committable, C::Committable>,
@@ -52,13 +53,13 @@ impl<C: Committer> Commits<C>
 where
     C::Committable: Serialize + DeserializeOwned + 'static,
 {
-    /// Nothing waits.
+    /// Starts with no pending commits.
     pub fn new(committer: C, ctx: &OperatorContext) -> Self {
         let open = OpenCommits::new(ctx, UNCOMMITTED, false);
         Commits { committer, open, last_writer: Vec::new() }
     }
 
-    /// Commits what the snapshot holds that the task starts from, or begins to; gives the state of the writers in it.
+    /// Commits the restored committables, or starts to. Returns the restored writer states.
     pub fn open(&mut self, ctx: &OperatorContext) -> Result<Vec<Vec<u8>>> {
         if let Some(committer) = self.committer.asynchronous() {
             self.open.driven_by(Driver::open(committer, copy_one, ctx)?);
@@ -83,12 +84,12 @@ where
         state.list(WRITER)
     }
 
-    /// Whether the writer has to wait for what comes out of a snapshot.
+    /// Whether the writer must wait for restored commits.
     pub fn holds_writer(&self) -> bool {
         self.open.holds_writer()
     }
 
-    /// Keeps what was prepared at a barrier, and hands in all that waits.
+    /// Queues the committables prepared at a barrier, and snapshots all pending ones.
     pub fn prepared(
         &mut self,
         checkpoint: u64,
@@ -99,20 +100,20 @@ where
         self.hand_in(checkpoint, writer)
     }
 
-    /// Keeps what was prepared at the end of the input, until a last snapshot is asked for.
+    /// Holds the committables prepared at the end of the input until the final snapshot.
     pub fn prepared_last(&mut self, prepared: Vec<C::Committable>, writer: Vec<Vec<u8>>) {
         self.open.add_last(prepared);
         self.last_writer = writer;
     }
 
-    /// Commits what was prepared at the end of the input, and what waits, or begins to: no snapshot is going to come.
+    /// Commits the final committables and all pending ones, or starts to. Used when no snapshot will follow.
     pub fn commit_all(&mut self, prepared: Vec<C::Committable>) -> Result<()> {
         self.open.add_last(prepared);
         let all = committables(self.open.all_due());
         if self.open.is_driven() {
             return Ok(());
         }
-        // Also with nothing: it is the end.
+        // Commit even an empty list, since this is the end.
         self.open.committed(all.len());
         self.committer.commit(all)
     }
@@ -123,7 +124,7 @@ where
     }
 }
 
-/// Of all checkpoints together.
+/// Flattens the committables of all checkpoints.
 fn committables<C>(due: Vec<(CommitId, Vec<C>)>) -> Vec<C> {
     due.into_iter().flat_map(|(_, committables)| committables).collect()
 }

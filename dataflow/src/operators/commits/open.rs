@@ -1,4 +1,4 @@
-//! The commits that a task has open: how they get into snapshots and out of them, and what they hold up.
+//! A task's pending commits: how they are snapshotted and restored, and when they block the task.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -20,42 +20,42 @@ use crate::sink::CommitId;
 use crate::snapshot::{ListMode, StateBackend};
 use crate::types::Shape;
 
-/// A committable that waits, in snapshots; frozen.
+/// A pending committable as stored in snapshots; the format must not change.
 #[derive(Serialize, Deserialize)]
 pub struct Waiting<C> {
     pub id: CommitId,
     pub committable: C,
 }
 
-/// Text of the type of [`Waiting`] committables.
+/// The type of [`Waiting`] committables, as text.
 pub fn waiting_type<C: DeserializeOwned + 'static>() -> String {
     Shape::of::<Waiting<C>>().canonical_text()
 }
 
-/// Commits that are open. `W` is what one call of an asynchronous committer takes.
+/// Pending commits. `W` is the argument of one call to an asynchronous committer.
 pub struct OpenCommits<C, W> {
     queue: Queue<C>,
-    /// Prepared at the end of an input, and not yet behind a barrier.
+    /// Prepared at the end of an input, and not yet assigned to a checkpoint.
     last: Vec<C>,
     job: JobId,
-    /// None: what is due is taken and committed at once.
+    /// If `None`, due committables are committed synchronously.
     driver: Option<Driver<C, W>>,
-    /// The list in snapshots.
+    /// Name of the list state.
     list: &'static str,
-    /// Text of its type, once it is known.
+    /// The list's item type as text, computed lazily.
     item_type: OnceCell<String>,
     state: Option<Rc<dyn StateBackend>>,
     metrics: Arc<OperatorMetrics>,
     congestion: Arc<Congestion>,
     max_checkpoints: usize,
-    /// Whether so many checkpoints wait that the task takes no input.
+    /// Whether the task's input is blocked by too many uncommitted checkpoints.
     full: bool,
-    /// The committer has failed the task: what is due is left to the next start.
+    /// The committer has failed the task; due commits are left to the next attempt.
     has_failed: bool,
 }
 
 impl<C: Serialize + DeserializeOwned + 'static, W: 'static> OpenCommits<C, W> {
-    /// None yet; they go into the list of this name.
+    /// An empty set, snapshotted as the list state `list`.
     pub fn new(ctx: &OperatorContext, list: &'static str, together: bool) -> Self {
         OpenCommits {
             queue: Queue::new(together, ctx.task.commits),
@@ -73,7 +73,7 @@ impl<C: Serialize + DeserializeOwned + 'static, W: 'static> OpenCommits<C, W> {
         }
     }
 
-    /// Has an asynchronous committer do the work from now on.
+    /// Delegates commits to an asynchronous committer from now on.
     pub fn driven_by(&mut self, driver: Driver<C, W>) {
         self.driver = Some(driver);
     }
@@ -83,37 +83,39 @@ impl<C: Serialize + DeserializeOwned + 'static, W: 'static> OpenCommits<C, W> {
         self.driver.is_some()
     }
 
-    /// Of a checkpoint of this job.
+    /// The commit id for a checkpoint of this job.
     pub fn id(&self, checkpoint: u64) -> CommitId {
         CommitId { job: self.job, checkpoint }
     }
 
-    /// Keeps what was prepared for a checkpoint.
+    /// Queues the committables prepared for a checkpoint.
     pub fn add(&mut self, checkpoint: u64, prepared: Vec<C>) {
         count(&self.metrics.commits.total, prepared.len());
         self.queue.add(self.id(checkpoint), prepared);
         self.count_pending();
     }
 
-    /// Keeps what was prepared at the end of an input, which belongs to the next checkpoint.
+    /// Holds the committables prepared at the end of an input for the next checkpoint.
     pub fn add_last(&mut self, prepared: Vec<C>) {
         self.last.extend(prepared);
     }
 
-    /// Begins with what a snapshot holds. Gives what is to be committed at once, as [`OpenCommits::due`] does.
+    /// Queues restored committables. Returns those to commit synchronously, like [`OpenCommits::due`].
     pub fn restore(&mut self, restored: Vec<(CommitId, C)>) -> Vec<(CommitId, Vec<C>)> {
         count(&self.metrics.commits.total, restored.len());
         self.queue.restore(self.job, restored);
         self.take_due()
     }
 
-    /// This checkpoint is complete. Gives what is to be committed at once: nothing if an asynchronous committer does the work.
+    /// Marks a checkpoint complete. Returns the committables to commit synchronously: none with an
+    /// asynchronous committer.
     pub fn due(&mut self, checkpoint: u64) -> Vec<(CommitId, Vec<C>)> {
         self.queue.due(checkpoint);
         self.take_due()
     }
 
-    /// No checkpoint is going to come: all is due, also what waits since a savepoint.
+    /// Makes everything due, including commits pending since a savepoint. Used when no checkpoint will
+    /// follow.
     pub fn all_due(&mut self) -> Vec<(CommitId, Vec<C>)> {
         self.settle_last(CommitId::NO_CHECKPOINT);
         self.due(u64::MAX)
@@ -135,7 +137,7 @@ impl<C: Serialize + DeserializeOwned + 'static, W: 'static> OpenCommits<C, W> {
         self.state.as_ref()
     }
 
-    /// What the snapshot holds that the task starts from.
+    /// The committables in the restored snapshot.
     pub fn stored(&self) -> Result<Vec<(CommitId, C)>> {
         let Some(state) = &self.state else { return Ok(Vec::new()) };
         let stored = state.list_as(self.list, self.item_type())?;
@@ -143,7 +145,7 @@ impl<C: Serialize + DeserializeOwned + 'static, W: 'static> OpenCommits<C, W> {
         stored.iter().map(decode).collect()
     }
 
-    /// Hands in all that is open to the snapshot of a checkpoint.
+    /// Writes all pending commits to a checkpoint's snapshot.
     pub fn hand_in(&mut self, checkpoint: u64) -> Result<()> {
         self.settle_last(checkpoint);
         let Some(state) = &self.state else { return Ok(()) };
@@ -160,7 +162,7 @@ impl<C: Serialize + DeserializeOwned + 'static, W: 'static> OpenCommits<C, W> {
         self.item_type.get_or_init(waiting_type::<C>)
     }
 
-    /// So many were committed at once.
+    /// Counts synchronous commits.
     pub fn committed(&self, committables: usize) {
         count(&self.metrics.commits.successful, committables);
     }
@@ -169,13 +171,13 @@ impl<C: Serialize + DeserializeOwned + 'static, W: 'static> OpenCommits<C, W> {
         self.metrics.commits.pending.store(self.queue.len() as u64, Ordering::Relaxed);
     }
 
-    /// Goes on with what is due.
+    /// Drives the due commits.
     pub fn poll(&mut self, now_ms: i64, cx: &mut Context<'_>) -> Result<()> {
         if let Some(driver) = &mut self.driver
             && self.queue.checkpoints_due() > 0
             && !self.has_failed
         {
-            // It may panic as well.
+            // Set first, since the driver may also panic.
             self.has_failed = true;
             driver.poll(&mut self.queue, &self.metrics.commits, now_ms, cx)?;
             self.has_failed = false;
@@ -195,27 +197,27 @@ impl<C: Serialize + DeserializeOwned + 'static, W: 'static> OpenCommits<C, W> {
         self.full = full;
     }
 
-    /// Whether the writer has to wait for what comes out of a snapshot.
+    /// Whether the writer must wait for restored commits.
     pub fn holds_writer(&self) -> bool {
         self.queue.has_restored() && self.driver.as_ref().is_some_and(Driver::restored_first)
     }
 
-    /// Whether anything is open.
+    /// Whether any commit is pending.
     pub fn has_uncommitted(&self) -> bool {
         self.queue.len() > 0 || !self.last.is_empty()
     }
 
-    /// Whether something waits for a checkpoint.
+    /// Whether any committable waits for a checkpoint.
     pub fn awaits_snapshot(&self) -> bool {
         self.queue.awaits_checkpoint() || !self.last.is_empty()
     }
 
-    /// Whether something is due, and somebody commits it.
+    /// Whether commits are due and the committer has not failed.
     pub fn is_committing(&self) -> bool {
         self.queue.checkpoints_due() > 0 && !self.has_failed
     }
 
-    /// When `poll` has something to do that wakes nobody.
+    /// When `poll` next has work that no waker will signal.
     pub fn next_deadline_ms(&self) -> i64 {
         let driver = self.driver.as_ref().filter(|_| !self.has_failed);
         driver.map_or(i64::MAX, |driver| self.queue.next_deadline_ms(driver.at_once()))

@@ -1,4 +1,4 @@
-//! Which commits are open, which may be under way and which wait for their next attempt: decided without a clock and without doing anything.
+//! Tracks which commits are pending, may start or await a retry. Pure logic, with no clock or side effects.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,23 +6,23 @@ use flott_schema::ids::JobId;
 
 use crate::sink::{CommitId, CommitSettings};
 
-/// What is committed by one call: a committable, or all that was prepared for a checkpoint.
+/// The unit of one commit call: one committable, or all of a checkpoint.
 struct Work<C> {
     committables: Vec<C>,
-    /// Attempts that have been begun.
+    /// Number of attempts started.
     attempts: u32,
 }
 
-/// What was prepared for one checkpoint.
+/// The committables of one checkpoint.
 struct Group<C> {
     id: CommitId,
     restored: bool,
-    /// Its checkpoint is complete, or none is going to come.
+    /// Its checkpoint is complete, or no checkpoint will follow.
     due: bool,
     ready: VecDeque<Work<C>>,
-    /// By slot, with the time at which the attempt is given up.
+    /// Attempts in flight by slot, with their deadlines.
     under_way: BTreeMap<u32, (i64, Work<C>)>,
-    /// By the time of the next attempt, and a number.
+    /// Scheduled retries, by time and sequence number.
     later: BTreeMap<(i64, u64), Work<C>>,
 }
 
@@ -52,42 +52,46 @@ pub struct Attempt<'a, C> {
     pub number: u32,
 }
 
-/// What a failed attempt comes to.
+/// The outcome of a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There will be another.
+    /// The commit will be retried.
     Repeated,
-    /// That was the last of so many.
+    /// No retries are left.
     GivenUp { attempts: u32 },
 }
 
-/// Committables in the order of their checkpoints, those out of a snapshot first. Only the first checkpoint's are committed.
+/// Committables in checkpoint order, restored ones first. Only the first checkpoint's are committed at any
+/// time.
 ///
-/// Those of checkpoints that do not complete wait here for the next one that does. Nothing limits them here: a sink that took no input would hold up the
-/// barrier that it waits for. The job does: it fails when more checkpoints in a row have failed than `execution.checkpointing.tolerable-failed-checkpoints`
-/// allows, and what is open is dropped with its tasks. Without checkpoints everything waits for the end of the input, because nothing else may show it.
+/// Committables of failed checkpoints wait for the next one that completes. The queue does not bound them: a
+/// sink that blocked its input would hold up the barrier it waits for. The job does: it fails after more
+/// consecutive failed checkpoints than `execution.checkpointing.tolerable-failed-checkpoints` allows, and
+/// pending commits are dropped with its tasks. Without checkpoints everything waits for the end of the input,
+/// the only point where output may become visible.
 pub struct Queue<C> {
     groups: VecDeque<Group<C>>,
-    /// Whether what belongs to one checkpoint is committed by one call.
+    /// Whether one call commits all committables of a checkpoint.
     together: bool,
     settings: CommitSettings,
-    /// Number of the next pause.
+    /// Sequence number of the next retry.
     next: u64,
     len: usize,
 }
 
 impl<C> Queue<C> {
-    /// Nothing is open.
+    /// An empty queue.
     pub fn new(together: bool, settings: CommitSettings) -> Self {
         Queue { groups: VecDeque::new(), together, settings, next: 0, len: 0 }
     }
 
-    /// What was prepared for a checkpoint that is to come.
+    /// Adds the committables prepared for a pending checkpoint.
     pub fn add(&mut self, id: CommitId, prepared: Vec<C>) {
         self.add_to(id, false, prepared);
     }
 
-    /// What a snapshot holds; called before anything else is added. Numbers of checkpoints grow, also from a job to the one that starts from it.
+    /// Adds restored committables; call before adding others. Checkpoint ids keep increasing, even in a job
+    /// restored from another.
     pub fn restore(&mut self, own: JobId, mut restored: Vec<(CommitId, C)>) {
         restored.sort_by_key(|(id, _)| {
             (id.job == own && id.checkpoint != CommitId::NO_CHECKPOINT, id.checkpoint)
@@ -114,14 +118,14 @@ impl<C> Queue<C> {
         }
     }
 
-    /// The group of a checkpoint, at its place. A global committer may get a checkpoint's committables behind those of the next one: an input that is
-    /// late brings them when the checkpoint was given up.
+    /// Finds or inserts a checkpoint's group, in order. A global committer may get a checkpoint's
+    /// committables after those of the next: a lagging input delivers them after the checkpoint was aborted.
     fn group(&mut self, id: CommitId, restored: bool) -> &mut Group<C> {
         let order = |id: CommitId| match id.checkpoint {
             CommitId::NO_CHECKPOINT => u64::MAX,
             checkpoint => checkpoint,
         };
-        // What is due may be under way, and stays in front.
+        // Due groups may be in flight, so they stay in front.
         let before = |group: &Group<C>| restored || group.due || order(group.id) <= order(id);
         let last = self.groups.iter().rposition(before);
         let is_there = |at: &usize| (self.groups[*at].id, self.groups[*at].restored) == (id, restored);
@@ -133,12 +137,12 @@ impl<C> Queue<C> {
         &mut self.groups[at]
     }
 
-    /// This checkpoint is complete; what belongs to earlier ones is due as well.
+    /// Marks the committables of this completed checkpoint and all earlier ones as due.
     pub fn due(&mut self, checkpoint: u64) {
         self.groups.iter_mut().for_each(|group| group.due |= group.id.checkpoint <= checkpoint);
     }
 
-    /// Takes all that is due, by checkpoint, for somebody who commits at once.
+    /// Takes all due committables, by checkpoint, for a synchronous committer.
     pub fn take_due(&mut self) -> Vec<(CommitId, Vec<C>)> {
         let mut taken = Vec::new();
         while let Some(group) = self.groups.pop_front_if(|group| group.due) {
@@ -149,7 +153,8 @@ impl<C> Queue<C> {
         taken
     }
 
-    /// Begins the next attempt that may begin, if there are fewer than `at_once` under way; it has `slot` until its answer is here.
+    /// Starts the next eligible attempt if fewer than `at_once` are in flight. It occupies `slot` until it
+    /// completes.
     pub fn begin(&mut self, now_ms: i64, at_once: usize, slot: u32) -> Option<Attempt<'_, C>> {
         let group = self.groups.front_mut().filter(|group| group.due && group.under_way.len() < at_once)?;
         let repeated = group.later.first_entry().filter(|first| first.key().0 <= now_ms);
@@ -161,13 +166,13 @@ impl<C> Queue<C> {
         Some(Attempt { id, restored, committables: &work.committables, number })
     }
 
-    /// The work under way in `slot`.
+    /// The commit in flight in `slot`.
     pub fn at(&self, slot: u32) -> Option<(CommitId, &[C])> {
         let group = self.groups.front()?;
         group.under_way.get(&slot).map(|(_, work)| (group.id, &work.committables[..]))
     }
 
-    /// The work in `slot` is committed; `true` if it was the last of its checkpoint.
+    /// Marks the commit in `slot` as done; returns `true` if it was its checkpoint's last.
     pub fn committed(&mut self, slot: u32) -> bool {
         let Some(group) = self.groups.front_mut() else { return false };
         let count = group.under_way.remove(&slot).map_or(0, |(_, work)| work.committables.len());
@@ -179,7 +184,7 @@ impl<C> Queue<C> {
         last
     }
 
-    /// The attempt in `slot` has failed, and another may help.
+    /// Records a retryable failure of the attempt in `slot`.
     pub fn failed(&mut self, slot: u32, now_ms: i64) -> Verdict {
         let Some(group) = self.groups.front_mut() else { return Verdict::Repeated };
         let Some((_, work)) = group.under_way.remove(&slot) else { return Verdict::Repeated };
@@ -190,13 +195,13 @@ impl<C> Queue<C> {
         if attempts > self.settings.retries { Verdict::GivenUp { attempts } } else { Verdict::Repeated }
     }
 
-    /// The slot of an attempt whose time is over.
+    /// The slot of an attempt that has timed out.
     pub fn expired(&self, now_ms: i64) -> Option<u32> {
         let under_way = &self.groups.front()?.under_way;
         under_way.iter().find(|(_, (until_ms, _))| *until_ms <= now_ms).map(|(slot, _)| *slot)
     }
 
-    /// When there is something to do that no answer tells of, for somebody who has up to `at_once` under way.
+    /// When work is next due that no commit result will trigger, with up to `at_once` commits in flight.
     pub fn next_deadline_ms(&self, at_once: usize) -> i64 {
         let Some(group) = self.groups.front().filter(|group| group.due) else { return i64::MAX };
         let has_room = group.under_way.len() < at_once;
@@ -224,12 +229,12 @@ impl<C> Queue<C> {
         self.groups.iter().take_while(|group| group.due).count()
     }
 
-    /// Whether something out of a snapshot is open.
+    /// Whether any restored commit is pending.
     pub fn has_restored(&self) -> bool {
         self.groups.front().is_some_and(|group| group.restored)
     }
 
-    /// Whether something waits for a checkpoint.
+    /// Whether any committable waits for a checkpoint.
     pub fn awaits_checkpoint(&self) -> bool {
         self.groups.back().is_some_and(|group| !group.due)
     }

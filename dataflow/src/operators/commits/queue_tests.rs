@@ -1,4 +1,4 @@
-//! Which commits may be made, and when.
+//! Tests of commit scheduling.
 
 use super::*;
 
@@ -19,7 +19,7 @@ fn queue(together: bool) -> Queue<char> {
     Queue::new(together, settings())
 }
 
-/// Begins what may begin, in slots from `slot` on; gives it with the number of the attempt.
+/// Starts all eligible commits in slots from `slot` on; returns them with their attempt numbers.
 fn begin(queue: &mut Queue<char>, now_ms: i64, at_once: usize, slot: u32) -> Vec<(String, u32)> {
     let mut begun = Vec::new();
     for slot in slot.. {
@@ -56,7 +56,7 @@ fn checkpoints_are_committed_one_behind_the_other_and_only_when_they_are_complet
     assert_eq!((open(&queue).as_str(), queue.len()), ("d", 1));
 }
 
-/// One input of a global committer goes on behind a checkpoint that was given up, another is late with it.
+/// One input of a global committer moves past an aborted checkpoint while another lags behind.
 #[test]
 fn what_belongs_to_one_checkpoint_is_committed_by_one_call_in_whatever_order_it_comes() {
     let mut queue = queue(true);
@@ -118,7 +118,7 @@ fn an_attempt_without_an_answer_expires() {
 fn what_a_snapshot_holds_comes_first_in_the_order_of_its_checkpoints() {
     let mut queue = queue(true);
     let other = CommitId { job: JobId(1), checkpoint: 9 };
-    // Two tasks have handed it in.
+    // The combined state of two tasks.
     let stored =
         [(id(11), 'd'), (other, 'b'), (id(10), 'c'), (id(CommitId::NO_CHECKPOINT), 'a'), (id(11), 'e')];
     queue.restore(JOB, stored.into());

@@ -1,4 +1,5 @@
-//! Sinks whose committer asks a server: one that is down, forgets, answers late or never, or refuses.
+//! Tests of sinks that commit to a server that is down, loses state, responds late or never, or rejects
+//! commits.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -20,14 +21,14 @@ use crate::sink::{Async, AsyncCommitter, Commit, CommitResult, Committed, NotCom
 use crate::snapshot::Snapshots;
 use crate::stage::{Flow, Stage};
 
-/// What clients share.
+/// The mock server shared by all clients.
 #[derive(Default)]
 struct Server {
     visible: BTreeSet<u64>,
-    /// Committed by whom, in this order: writer, checkpoint, record.
+    /// Commits in order, as (writer, checkpoint, record).
     log: Vec<(u32, u64, u64)>,
     down: bool,
-    /// It does what it is told, and says nothing.
+    /// Applies commits without responding.
     silent: bool,
     refuses: Option<u64>,
     restored: usize,
@@ -149,7 +150,7 @@ impl Sinking {
         self.ctx.task.snapshots.poll_commits(self.now_ms.get(), &mut Context::from_waker(Waker::noop()))
     }
 
-    /// Sleeps until there is something to do, and does it.
+    /// Advances to the next deadline and polls.
     fn wait(&self) -> Result<()> {
         let due_ms = self.ctx.task.snapshots.next_deadline_ms();
         assert!(due_ms > self.now_ms.get() && due_ms < i64::MAX, "{due_ms}");
@@ -161,7 +162,7 @@ impl Sinking {
         self.ctx.task.snapshots.is_committing()
     }
 
-    /// Committables: all, done, done before, repeated, failed, open.
+    /// Committable counts: total, successful, already committed, retried, failed, pending.
     fn counts(&self) -> [u64; 6] {
         let metrics = &self.ctx.metrics.commits;
         let counters = [
@@ -189,7 +190,7 @@ fn an_outage_that_ends_delays_commits_and_nothing_else() {
     world.borrow_mut().down = true;
     sink.completed(1).unwrap();
     sink.wait().unwrap();
-    // Records and barriers go on.
+    // Records and barriers keep flowing.
     sink.push(2);
     let snapshot = sink.barrier(2);
     assert_eq!(snapshot.operators.values().next().unwrap().lists[UNCOMMITTED].items.len(), 2);
@@ -215,7 +216,7 @@ fn an_outage_that_does_not_end_fails_the_task_with_its_reason() {
     let error = sink.wait().unwrap_err().to_string();
     let expected = "sink 'orders' could not commit 5 of checkpoint 1 in 4 attempts: connection refused";
     assert_eq!(error, expected);
-    // The task fails, and does not wait for this one.
+    // The task fails without waiting for this commit.
     assert!(!sink.is_committing() && sink.ctx.task.snapshots.has_uncommitted());
     assert_eq!(sink.ctx.task.snapshots.next_deadline_ms(), i64::MAX);
 }
@@ -251,7 +252,7 @@ fn a_committable_that_is_refused_is_named() {
             format!("sink 'orders' cannot commit {name} of checkpoint 1: transaction was aborted")
         );
         assert_eq!(sink.counts()[4], 1);
-        // Whoever starts again from there finds it, until the server has changed its mind.
+        // Every restore from this snapshot hits the same commit until the server accepts it.
         let again = restored(&world, std::slice::from_ref(&snapshot), 0, 1);
         assert!(again.poll().unwrap_err().to_string().contains(name));
         world.borrow_mut().refuses = None;
@@ -292,7 +293,7 @@ fn what_was_open_is_committed_first_after_a_restart_with_other_tasks() {
     }
 }
 
-/// Whether each task has committed one checkpoint behind the other.
+/// Whether each task committed its checkpoints in order.
 fn in_order(world: &World) -> bool {
     let log = &world.borrow().log;
     let of_task =
@@ -345,7 +346,7 @@ fn a_writer_that_cleans_up_waits_for_what_comes_out_of_the_snapshot() {
     let mut cx = Context::from_waker(Waker::noop());
     sink.poll().unwrap();
     assert!(sink.ctx.task.congestion.is_input_blocked());
-    // An operator in front emits nevertheless.
+    // An upstream operator emits anyway.
     sink.push(2);
     assert_eq!(sink.signal(Signal::Barrier(Barrier::of_checkpoint(2))), Flow::Again);
     world.borrow_mut().down = false;
@@ -377,7 +378,7 @@ fn the_end_of_the_input_waits_for_open_commits_without_snapshots() {
     assert_eq!(visible(&world), [7, 8]);
 }
 
-/// They stand in savepoints; the form of their items: `global_commits_tests.rs`.
+/// These names are stored in savepoints; `global_commits_tests.rs` checks the item format.
 #[test]
 fn the_names_of_lists_never_change() {
     assert_eq!([UNCOMMITTED, COMMITTABLES, WRITER], ["uncommitted", "committables", "writer"]);
@@ -387,16 +388,16 @@ fn the_names_of_lists_never_change() {
 enum Step {
     Record,
     Barrier,
-    /// The last snapshot completes; tasks with this bit not set do not hear of it.
+    /// The last snapshot completes; only tasks whose bit is set are notified.
     Complete(u8),
-    /// The server is there or not, and says what it does or not.
+    /// Sets whether the server is up and whether it responds.
     Server {
         down: bool,
         silent: bool,
     },
     /// Time passes for all tasks.
     Wait,
-    /// Everything is lost and starts from the last complete snapshot with so many tasks.
+    /// All tasks crash and restore the last completed snapshot at this parallelism.
     Crash(u32),
 }
 

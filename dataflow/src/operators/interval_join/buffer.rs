@@ -1,12 +1,12 @@
-//! The records of one key that may still find a partner.
+//! The records of one key that may still find a match.
 
 use std::collections::VecDeque;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// Records in order of their timestamps; of equal ones, in order of arrival. Records that come in order are appended;
-/// one out of order is put in its place, which moves the records that overtook it.
+/// Records sorted by timestamp, then by arrival. In-order records are appended; inserting an out-of-order one
+/// shifts the later records.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent, bound(serialize = "T: Serialize", deserialize = "T: DeserializeOwned"))]
 pub struct Buffer<T> {
@@ -30,7 +30,7 @@ impl<T> Buffer<T> {
         self.records.insert(place, (timestamp, record));
     }
 
-    /// The records from `first` to `last`, both included.
+    /// The records from `first` to `last`, inclusive.
     #[inline]
     pub fn range(&self, first: i64, last: i64) -> impl Iterator<Item = (i64, &T)> {
         let start = self.records.partition_point(|(timestamp, _)| *timestamp < first);
@@ -40,7 +40,7 @@ impl<T> Buffer<T> {
             .take_while(move |(timestamp, _)| *timestamp <= last)
     }
 
-    /// Drops the records that are kept no longer when the watermark stands at `watermark_ms`.
+    /// Drops the records that have expired at `watermark_ms`.
     #[inline]
     pub fn expire(&mut self, kept_ms: i64, watermark_ms: i64) {
         if self.next_expiry_ms(kept_ms).is_some_and(|expires| expires <= watermark_ms) {
@@ -88,7 +88,7 @@ pub struct Buffers<L, R> {
     pub left: Buffer<L>,
     /// Records of the second input.
     pub right: Buffer<R>,
-    /// When the next clean-up is registered; `i64::MAX` for none.
+    /// Time of the next cleanup timer; `i64::MAX` for none.
     pub cleanup_ms: i64,
 }
 
@@ -99,15 +99,15 @@ impl<L, R> Default for Buffers<L, R> {
 }
 
 impl<L, R> Buffers<L, R> {
-    /// The watermark has come to `watermark_ms`: drops what is kept no longer.
+    /// Drops the records of both sides that have expired at `watermark_ms`.
     pub fn expire(&mut self, kept: Kept, watermark_ms: i64) {
         self.left.expire(kept.left_ms, watermark_ms);
         self.right.expire(kept.right_ms, watermark_ms);
     }
 
-    /// A record comes while the watermark stands at `watermark_ms`: drops what was kept no longer when it came there.
-    /// Records that expire with their own timestamp are not touched: their clean-up is exact, and those that came
-    /// since, at the watermark, may still meet.
+    /// Called when a record arrives: drops the records that expired when the watermark reached
+    /// `watermark_ms`. Skips records that expire at their own timestamp: their cleanup is exact, and those
+    /// that arrived since, exactly at the watermark, may still match.
     #[inline]
     pub fn expire_overdue(&mut self, kept: Kept, watermark_ms: i64) {
         if kept.left_ms > 0 {
@@ -118,13 +118,13 @@ impl<L, R> Buffers<L, R> {
         }
     }
 
-    /// The buffer of left records, and that of their partners.
+    /// The left buffer, and the right one to match against.
     #[inline]
     pub fn seen_from_left(&mut self) -> (&mut Buffer<L>, &Buffer<R>) {
         (&mut self.left, &self.right)
     }
 
-    /// The buffer of right records, and that of their partners.
+    /// The right buffer, and the left one to match against.
     #[inline]
     pub fn seen_from_right(&mut self) -> (&mut Buffer<R>, &Buffer<L>) {
         (&mut self.right, &self.left)

@@ -1,4 +1,4 @@
-//! What is done with a pair.
+//! Functions applied to joined pairs.
 
 use std::marker::PhantomData;
 
@@ -8,7 +8,7 @@ use crate::function::Function;
 use crate::operator::{Collector, OutputTag};
 use crate::operators::open::OpenContext;
 
-/// Any number of records out for each pair, with side outputs (Flink's `ProcessJoinFunction`).
+/// Emits any number of records per pair, with side outputs (Flink's `ProcessJoinFunction`).
 pub trait ProcessJoinFunction<L, R, O>: Function {
     /// Called once before the first pair.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
@@ -18,13 +18,13 @@ pub trait ProcessJoinFunction<L, R, O>: Function {
     /// Processes a pair.
     fn process(&mut self, left: &L, right: &R, ctx: &mut JoinContext<'_, O>) -> Result<()>;
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
 }
 
-/// One record out for each pair, by a closure.
+/// Maps each pair to one record with a closure.
 pub struct JoinWith<O, F> {
     join: F,
     out: PhantomData<fn() -> O>,
@@ -51,7 +51,7 @@ impl<L, R, O: 'static, F: FnMut(&L, &R) -> O + Function> ProcessJoinFunction<L, 
     }
 }
 
-/// What a function can do with a pair. The timestamp of results is the larger one of the pair.
+/// The context for a joined pair. Results get the larger of the pair's timestamps.
 pub struct JoinContext<'a, O> {
     out: &'a mut Collector<O>,
     left_ms: i64,

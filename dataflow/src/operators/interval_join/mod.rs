@@ -14,7 +14,7 @@ pub use operator::{IntervalJoin, JoinOptions};
 
 use flott_schema::{Error, Result};
 
-/// How far a right record's timestamp may lie from a left one's: `left + lower_ms ..= left + upper_ms`.
+/// The range of right timestamps that match a left one: `left + lower_ms ..= left + upper_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interval {
     /// Smallest distance.
@@ -24,22 +24,22 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// Both bounds included.
+    /// Both bounds are inclusive.
     pub fn new(lower_ms: i64, upper_ms: i64) -> Self {
         Interval { lower_ms, upper_ms }
     }
 
-    /// The lower bound does not belong to the interval.
+    /// Makes the lower bound exclusive.
     pub fn lower_exclusive(self) -> Self {
         Interval { lower_ms: self.lower_ms.saturating_add(1), ..self }
     }
 
-    /// The upper bound does not belong to the interval.
+    /// Makes the upper bound exclusive.
     pub fn upper_exclusive(self) -> Self {
         Interval { upper_ms: self.upper_ms.saturating_sub(1), ..self }
     }
 
-    /// Refuses an interval that no pair can be in.
+    /// Rejects an empty interval.
     pub fn check(self) -> Result<()> {
         if self.lower_ms > self.upper_ms {
             return Err(Error::graph(format!(
@@ -51,12 +51,12 @@ impl Interval {
         Ok(())
     }
 
-    /// The interval as the right input sees it: how far left records may lie.
+    /// The interval of matching left timestamps, relative to a right record.
     fn mirrored(self) -> Self {
         Interval { lower_ms: self.upper_ms.saturating_neg(), upper_ms: self.lower_ms.saturating_neg() }
     }
 
-    /// How long after its timestamp a record of this side may still find a partner.
+    /// How long after its timestamp a record of this side may still match.
     fn kept_ms(self) -> i64 {
         self.upper_ms.max(0)
     }

@@ -20,13 +20,13 @@ use crate::state::{KeyedState, TimeDomain, ValueState};
 use crate::two_input::TwoInputOperator;
 use crate::window::clocks::{Progress, SavedClocks, save};
 
-/// In front of the names of states and timers in snapshots; frozen.
+/// Prefix of state and timer names in snapshots; must not change.
 const STATES: &str = "join/";
 
-/// A step of clean-ups is this share of the time records are kept: they may stay so much longer.
+/// The cleanup step is the retention time divided by this; records may stay up to one step longer.
 const STEP_SHARE: i64 = 8;
 
-/// What is joined, and where late records go.
+/// The join interval, and where late records go.
 pub struct JoinOptions<L, R> {
     /// The bounds.
     pub interval: Interval,
@@ -48,10 +48,10 @@ impl<L, R> Clone for JoinOptions<L, R> {
 
 /// Joins the records of two inputs by key and interval, in event time.
 ///
-/// A record waits in its key's buffer until the watermark says that no partner can come. The buffers of a key are
-/// cleaned up whenever a record of the key comes, and by a timer if none comes: at most one a key and step, where a
-/// step is a share of the time that records are kept. So a watermark costs nothing for keys that have nothing to clean
-/// up, and a record rarely a timer.
+/// A record stays in its key's buffer until the watermark rules out further matches. A key's buffers are
+/// cleaned up on each of its records, and otherwise by a timer: at most one per key and step, a step being a
+/// fraction of the retention time. So a watermark costs nothing for keys with nothing to clean up, and a
+/// record rarely needs a timer.
 pub struct IntervalJoin<SL: KeySelector<L>, SR, L, R, O, F> {
     left: Side<SL, L>,
     right: Side<SR, R>,
@@ -60,17 +60,17 @@ pub struct IntervalJoin<SL: KeySelector<L>, SR, L, R, O, F> {
     out: PhantomData<fn() -> O>,
 }
 
-/// What one input needs.
+/// The configuration of one input.
 struct Side<S, T> {
     selector: S,
-    /// Where partners lie, seen from this side.
+    /// The matching interval, relative to this side.
     interval: Interval,
     late: Option<OutputTag<T>>,
     /// For error messages.
     name: &'static str,
 }
 
-/// The records of both inputs that may still find a partner.
+/// The records of both inputs that may still find a match.
 struct Waiting<K, L, R> {
     state: KeyedState<K>,
     buffers: ValueState<Buffers<L, R>>,
@@ -120,7 +120,7 @@ impl<K: Key, L: Record, R: Record> Waiting<K, L, R> {
         Ok(())
     }
 
-    /// Registers the state, and gets back what was restored.
+    /// Registers and restores the state.
     fn open(&mut self) -> Result<()> {
         self.state.attach(&self.ctx, STATES)?;
         self.register()?;
@@ -128,15 +128,15 @@ impl<K: Key, L: Record, R: Record> Waiting<K, L, R> {
         self.state.restore()
     }
 
-    /// A barrier.
+    /// Freezes the state at a barrier.
     fn freeze(&mut self) -> Result<()> {
         save(&self.ctx, Progress { watermark_ms: self.watermark_ms, ..Progress::NONE })?;
         self.state.freeze();
         Ok(())
     }
 
-    /// Joins a batch of one side with what waits on the other, and has it wait. `sides` gives the buffer of this side
-    /// and that of the partners; `pair` gets the record, its timestamp, the partner and its timestamp.
+    /// Joins a batch with the other side's buffered records, then buffers it. `sides` returns this side's
+    /// buffer and the other's; `pair` gets the record, its timestamp, the match and its timestamp.
     fn join<S, T, P, O>(
         &mut self,
         side: &Side<S, T>,
@@ -200,14 +200,14 @@ impl<K: Key, L: Record, R: Record> Waiting<K, L, R> {
         ))
     }
 
-    /// Moves the watermark, and cleans up the keys whose time has come.
+    /// Advances the watermark and cleans up the keys that are due.
     fn advance(&mut self, watermark_ms: i64) -> Result<()> {
         if watermark_ms <= self.watermark_ms {
             return Ok(());
         }
         self.watermark_ms = watermark_ms;
         if watermark_ms == MAX_WATERMARK && self.ctx.state.is_none() {
-            // Nothing can come that is not late: everything goes at once.
+            // Any further record would be late, so drop all state at once.
             self.state = KeyedState::default();
             return self.register();
         }
@@ -223,7 +223,7 @@ impl<K: Key, L: Record, R: Record> Waiting<K, L, R> {
                 next
             });
             match next {
-                // It may be registered already.
+                // The timer may already be registered.
                 Some(due_ms) => self.state.register_timer(TimeDomain::Event, due_ms, slot),
                 None => self.buffers.clear(self.state.store()),
             }
@@ -286,7 +286,7 @@ where
     fn signal(&mut self, signal: Signal, out: &mut Collector<O>) -> Result<Flow> {
         match signal {
             Signal::Watermark(watermark) => self.waiting.advance(watermark)?,
-            // Nobody polls a task that has ended.
+            // A finished task is no longer polled.
             Signal::EndOfInput => drop(self.waiting.state.drain(usize::MAX)),
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! The interval join against Flink's rules, written down naively.
+//! Checks the interval join against a naive model of Flink's rules.
 
 use proptest::prelude::*;
 
@@ -121,7 +121,7 @@ fn bounds_at_the_ends_of_time_join_everything_until_the_end() {
     assert_eq!(join.take_signals().last(), Some(&Signal::EndOfInput));
 }
 
-/// The operator itself, to look at what it holds.
+/// Uses the operator directly, to inspect its state.
 #[test]
 fn state_is_cleaned_up_by_the_watermark_also_of_keys_that_see_no_record_again() {
     let (interval, settings) = (Interval::new(-80, 0), Settings::default());
@@ -146,7 +146,8 @@ fn state_is_cleaned_up_by_the_watermark_also_of_keys_that_see_no_record_again() 
     join.process_left(batch(100), &mut out).unwrap();
     join.process_right(batch(100), &mut out).unwrap();
     assert_eq!(join.held(), (200, 400));
-    // Left records find nobody behind their own time; right ones wait 80 ms, and a step of 10 longer at most.
+    // Left records match nothing after their own timestamp; right ones stay 80 ms, plus at most one 10 ms
+    // step.
     let _ = join.signal(Signal::Watermark(100), &mut out).unwrap();
     assert_eq!(join.held(), (200, 200));
     let _ = join.signal(Signal::Watermark(190), &mut out).unwrap();
@@ -160,7 +161,7 @@ fn state_is_cleaned_up_by_the_watermark_also_of_keys_that_see_no_record_again() 
 enum Step {
     Left(Vec<(u8, i64)>),
     Right(u8, i64),
-    /// Moves the watermark forward by so much.
+    /// Advances the watermark by this much.
     Watermark(i64),
 }
 
@@ -183,8 +184,8 @@ struct Waiting {
     removed_at: i64,
 }
 
-/// Flink's rules: a record joins what waits on the other side and has its key, then waits itself, until a watermark
-/// at or behind the time that its last partner could have.
+/// Flink's rules: a record joins the other side's buffered records of its key, then is buffered until the
+/// watermark reaches the timestamp of its last possible match.
 struct Model {
     interval: Interval,
     left: Vec<Waiting>,
@@ -291,7 +292,7 @@ proptest! {
             Model { interval, left: Vec::new(), right: Vec::new(), watermark: None, late: 0 };
         let mut id = 0;
         for (steps, restart) in steps {
-            // The rows of this barrier are handed in while the following steps change the buffers.
+            // This barrier's rows are drained while the following steps change the buffers.
             let barrier = (restart == 0).then(|| join.barrier().unwrap());
             for step in steps.into_iter().take(20) {
                 let now = model.watermark.unwrap_or(0);

@@ -1,4 +1,5 @@
-//! A function that uses all kinds of state and timers, with snapshots at any time, against a run that knows none.
+//! Checks a function that uses all kinds of state and timers, with arbitrary snapshots, against a run without
+//! any.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::key::ByRef;
 use crate::snapshot::TableSpec;
 use crate::state::{ListState, MapState, ReducingState, StateTtl, ValueState};
 
-/// What to do with the states of a key.
+/// An operation on a key's states.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Order {
     key: String,
@@ -23,7 +24,7 @@ struct Order {
 }
 
 const KINDS: u8 = 18;
-/// Orders from this kind on use states that expire.
+/// Operations from this kind up use states with a TTL.
 const EXPIRING: u8 = 12;
 const DUMP: u8 = KINDS;
 
@@ -157,7 +158,7 @@ enum Step {
     Watermark(i64),
     Time(i64),
     Barrier,
-    /// From the last snapshot: what came behind it comes again.
+    /// Restores the last snapshot and replays the later input.
     Restore(u32),
 }
 
@@ -199,10 +200,10 @@ fn apply_alone(alone: &mut Harness<Order, (), String>, step: &Step) {
     }
 }
 
-/// Stamp 0 says that there is no time to live.
+/// Nonzero, because timestamp 0 means no TTL.
 const START_MS: i64 = 1_000;
 
-/// What is needed to go back to a barrier.
+/// The data needed to roll back to a barrier.
 struct Mark {
     checkpoint: u64,
     now_ms: i64,
@@ -327,7 +328,7 @@ fn the_stored_forms_of_states_and_timers_are_frozen() {
         let row = |table: &str, key: Vec<u8>, value: &[u8]| (table.to_string(), group, key, value.to_vec());
         let expected = [
             row("event-timers", timer(5), &[]),
-            // One entry: its text, no stamp.
+            // One entry: its text, no TTL timestamp.
             row("list", key.clone(), b"\x01\x06item 7\x00"),
             row("map", key.clone(), b"\x01\x02\x07entry 9\x00"),
             row("processing-timers", timer(101), &[]),
@@ -369,7 +370,7 @@ fn the_names_and_types_of_tables_are_frozen() {
     assert_eq!(described, expected);
 }
 
-/// Keeps a text, with or without time to live.
+/// Stores a string, with or without a TTL.
 #[derive(Clone)]
 struct Keeps {
     ttl: bool,
@@ -423,7 +424,7 @@ fn time_to_live_can_be_given_to_a_state_that_is_restored_and_taken_from_it() {
             tasks.take_records().remove(0)
         };
         assert_eq!(look(&mut tasks, 5_000), "Some(\"kept\") 1");
-        // Life begins where it is given.
+        // The TTL starts when it is enabled.
         has_ttl.set(true);
         tasks.restart(1).unwrap();
         assert_eq!(look(&mut tasks, 5_039), "Some(\"kept\") 1");
@@ -431,7 +432,7 @@ fn time_to_live_can_be_given_to_a_state_that_is_restored_and_taken_from_it() {
         has_ttl.set(false);
         let (parts, checkpoint_ms) = (tasks.snapshot().unwrap(), 5_039);
         if matches!(kind, MemoryKind::AllRows | MemoryKind::Changes) {
-            // It was given 40 ms ago; a key that is fetched has life from when it is.
+            // The TTL was enabled 40 ms ago; for a fetched key it starts at the fetch.
             assert_eq!(look(&mut tasks, 5_040), "None 0");
         }
         tasks.restore_at(&parts, 1, checkpoint_ms).unwrap();
@@ -453,7 +454,7 @@ fn rows_that_are_in_no_table_any_more_expire_by_the_time_that_the_backend_is_tol
         tasks.push_all(|order| order.key.clone(), [order(&key.to_string(), 0, 7)]).unwrap();
     }
     assert_eq!(rows(&mut tasks), 200);
-    // What the table holds goes as well, a little at a time.
+    // Expired rows in memory are also removed, incrementally.
     for (now_ms, left) in [(1_039, 200), (1_040, 100), (1_041, 0)] {
         tasks.set_time(now_ms).unwrap();
         (0..8).for_each(|_| tasks.push_all(|order| order.key.clone(), [order("x", 1, 0)]).unwrap());
@@ -530,7 +531,7 @@ fn a_tenth_of_the_keys_in_memory_give_the_same_and_nothing_is_fetched_twice_in_v
     }
     let (fetched, written) = tasks.states()[0].fetched_and_written();
     assert!(fetched > 1_000 && written > 500, "{fetched} {written}");
-    // A key without any state, asked for again and again.
+    // Repeated lookups of a key without state.
     let absent = || [order("absent", 1, 0), order("absent", 16, 0)];
     tasks.push_all(|order| order.key.clone(), absent()).unwrap();
     let before = tasks.states()[0].fetched_and_written().0;

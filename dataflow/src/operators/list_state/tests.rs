@@ -1,4 +1,4 @@
-//! Functions that keep lists of their own.
+//! Tests of functions with operator list state.
 
 use super::*;
 use crate::harness::memory::{MemoryKind, MemoryState};

@@ -1,4 +1,4 @@
-//! A rolling reduce against a map, with snapshots at any time.
+//! Checks a rolling reduce against a map, with arbitrary snapshots.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ enum Step {
     Batch(Vec<(u16, u64)>),
     Barrier,
     Poll,
-    /// From the last complete snapshot: what came behind it comes again.
+    /// Restores the last completed snapshot and replays the later input.
     Restore(u32),
 }
 
@@ -67,7 +67,7 @@ fn check(kind: MemoryKind, steps: Vec<Step>) -> std::result::Result<(), TestCase
     for step in steps {
         match step {
             Step::Batch(batch) => push(&mut sums, &mut model, batch)?,
-            // Not waited for: the snapshot is completed by what follows.
+            // Not awaited: later steps complete the snapshot.
             Step::Barrier => at_barrier = Some((sums.barrier().unwrap(), model.clone())),
             Step::Poll => sums.tasks().iter_mut().for_each(|task| task.poll().unwrap()),
             Step::Restore(parallelism) => {
@@ -172,7 +172,7 @@ fn a_large_table_is_handed_in_piece_by_piece_while_records_change_it() {
         let checkpoint = sums.barrier().unwrap();
         let mut pieces = 0;
         while !sums.states()[0].is_complete(checkpoint) {
-            // New keys make the table grow, old ones are changed before and behind the place that the copying has reached.
+            // New keys grow the table; old ones are updated on both sides of the drain cursor.
             let changed = (0..50).map(|n| ((format!("key {}", pieces * 7_919 + n * 997), 1), 0));
             sums.push_all(|record| record.0.clone(), changed).unwrap();
             pieces += 1;

@@ -72,7 +72,7 @@ fn what_is_no_integer_is_added_as_its_type_adds() {
     assert_eq!(reduced(&[second, second], sum(|value| value)), second * 2);
 }
 
-/// Equal, NaN with itself too.
+/// Equality that treats NaN as equal to itself.
 fn same(one: f64, other: f64) -> bool {
     one == other || one.is_nan() && other.is_nan()
 }

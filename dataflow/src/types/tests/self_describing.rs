@@ -1,4 +1,4 @@
-//! Types that decide by the data what they are.
+//! Types whose structure depends on the data.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Types that refuse samples.
+//! Types that reject samples.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};

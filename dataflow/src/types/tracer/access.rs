@@ -1,4 +1,4 @@
-//! serde's accesses: elements of sequences and tuples, entries of maps, fields of structs, variants of enums.
+//! serde's access traits: sequence and tuple elements, map entries, struct fields, enum variants.
 
 use std::any::type_name;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -79,8 +79,8 @@ impl<'de> MapAccess<'de> for EntriesAccess<'_> {
     }
 }
 
-/// Gives a struct its fields: by name, so that fields no value can be built for come last and aliases are found; by
-/// position to types that read no names.
+/// Feeds a struct its fields by name, so that unbuildable fields come last and aliases are detected; or by
+/// position if the type reads no names.
 pub(super) fn visit_fields<'de, V: Visitor<'de>>(
     tracer: &mut Tracer,
     frame: Frame,
@@ -107,7 +107,7 @@ pub(super) fn visit_fields<'de, V: Visitor<'de>>(
     }
 }
 
-/// Declared order, but known fields that cannot be built (yet) last, unless the run aims at them.
+/// Declared order, but with fields known to be unbuildable so far last, unless the run targets them.
 fn field_order(tracer: &Tracer, frame: Frame) -> Vec<usize> {
     let goal = tracer.path_slot(frame);
     let hopeless = |slot: &usize| {
@@ -122,7 +122,7 @@ fn field_order(tracer: &Tracer, frame: Frame) -> Vec<usize> {
     order
 }
 
-/// The field given last was given before under another name: the later of the two slots is an alias.
+/// Handles a field that was already supplied under another name: marks the later slot as an alias.
 fn mark_alias(tracer: &mut Tracer, frame: Frame, tags: &[(usize, u64)], main_name: &'static str) -> bool {
     let Some(((last, tag), before)) = tags.split_last() else { return false };
     let Some((other, _)) = before.iter().find(|(_, other)| other == tag) else { return false };
@@ -138,9 +138,9 @@ struct FieldsAccess<'t> {
     frame: Frame,
     fields: &'static [&'static str],
     order: Vec<usize>,
-    /// Fields given so far.
+    /// Number of fields supplied so far.
     next: usize,
-    /// The identity of each field given, where it is known.
+    /// The identity of each supplied field, if known.
     tags: Vec<(usize, u64)>,
 }
 
@@ -166,8 +166,8 @@ impl<'de> MapAccess<'de> for FieldsAccess<'_> {
     }
 }
 
-/// Identity of a field or variant in derived code, where names (aliases among them) are mapped to an enum `__Field`.
-/// Hand-written code may use anything there, of which nothing can be said.
+/// Identity of a field or variant in derived code, which maps names and aliases to an enum `__Field`. Unknown
+/// for hand-written code, which may use any type.
 fn tag_of<T>(field: &T) -> Option<u64> {
     if !type_name::<T>().contains("::__Field") {
         return None;
@@ -177,7 +177,7 @@ fn tag_of<T>(field: &T) -> Option<u64> {
     Some(hasher.finish())
 }
 
-/// One variant of an enum, by name, or by index to types that know no names.
+/// One variant of an enum, by name, or by index if the type reads no names.
 pub(super) struct VariantsAccess<'t> {
     pub tracer: &'t mut Tracer,
     pub frame: Frame,
@@ -281,7 +281,7 @@ impl<'de> VariantAccess<'de> for ContentAccess<'_> {
 }
 
 impl Tracer {
-    /// How many elements to give a sequence or a map: one to look into it, else none; more after refusals.
+    /// The length for a sequence or map: one to explore it, else zero; more after rejections.
     pub(super) fn choose_length(&self, frame: Frame) -> usize {
         let more = frame.variation as usize;
         let slots = 0..self.grammar.nodes[frame.node].edges.len();

@@ -1,4 +1,4 @@
-//! serde's `Deserializer` at one edge: notes what is asked for, answers with a sample or a smallest value.
+//! serde's `Deserializer` at one edge: records each request and returns a sample or a minimal value.
 
 use std::any::type_name;
 
@@ -11,12 +11,12 @@ use super::grammar::{Key, Kind, Target};
 use super::{Occurrence, Tracer, samples};
 use crate::types::shape::Shape;
 
-/// Reason of a part that decides by the data what it is.
+/// Reason for a part whose structure depends on the data.
 const SELF_DESCRIBING: &str =
     "it asks the data what it is, as untagged and tagged enums, flattened structs and JSON values do";
-/// Reason of a part that reads names and is not a struct's or an enum's own.
+/// Reason for a part that reads identifiers outside a struct or enum.
 const IDENTIFIER: &str = "it reads names of fields that are only known from the data";
-/// Reason of a part that the type skips.
+/// Reason for a part that the type skips.
 const IGNORED: &str = "its content is ignored";
 
 pub(super) struct Tracing<'t> {
@@ -25,7 +25,7 @@ pub(super) struct Tracing<'t> {
 }
 
 impl Tracing<'_> {
-    /// Notes a scalar; answers with the variation and the number of the scalar, which choose the sample.
+    /// Records a scalar; returns the variation and the scalar's index, which select the sample.
     fn leaf(self, shape: Shape) -> Result<(u32, u32), TraceError> {
         if self.tracer.stopped {
             return Err(TraceError::Stop);
@@ -68,7 +68,7 @@ macro_rules! numbers {
 impl<'de> Deserializer<'de> for Tracing<'_> {
     type Error = TraceError;
 
-    /// As the engine's own encoding of state and keys.
+    /// Matches the engine's own encoding of state and keys.
     fn is_human_readable(&self) -> bool {
         false
     }

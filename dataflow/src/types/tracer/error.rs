@@ -5,16 +5,16 @@ use std::fmt::Display;
 use serde::de;
 use thiserror::Error;
 
-/// What travels up through the traced type's own code; never leaves the tracer.
+/// The error propagated through the traced type's code; never leaves the tracer.
 #[derive(Debug, Error)]
 pub(super) enum TraceError {
     /// The tracer ended the run.
     #[error("the trace ends here")]
     Stop,
-    /// The type refused a sample.
+    /// The type rejected a sample.
     #[error("the sample was refused")]
     Refused,
-    /// A struct met a field for the second time under another name; holds the main name.
+    /// A struct received the same field again under an alias; holds the main name.
     #[error("field `{0}` was given twice")]
     Duplicate(&'static str),
 }

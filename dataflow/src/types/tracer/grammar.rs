@@ -1,4 +1,4 @@
-//! What a trace has learnt: the types met (nodes), their parts (edges), and what is still unknown.
+//! The graph that a trace builds: the types seen (nodes), their parts (edges), and which are still unknown.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -10,10 +10,10 @@ pub(super) type EdgeId = (NodeId, usize);
 
 /// The edge to the traced type itself.
 pub(super) const ROOT_EDGE: EdgeId = (0, 0);
-/// Height of what cannot be built, or not yet.
+/// Height of a value that cannot be built, or not yet.
 pub(super) const INFINITE: u32 = u32::MAX;
 
-/// Reason of a part whose structure differs from run to run.
+/// Reason for a part whose structure differs from run to run.
 const VARIES: &str = "its structure depends on the value of another part";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -40,8 +40,8 @@ impl Kind {
     }
 }
 
-/// What makes two requests the same type. The visitor's Rust type tells apart types that share a serde name
-/// (`Node<u32>` and `Node<String>`); variants of an enum are told apart by the edge they hang on.
+/// The identity of a type across requests. The visitor's Rust type distinguishes types that share a serde
+/// name (`Node<u32>` and `Node<String>`); enum variants are distinguished by their parent edge.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Key {
     pub kind: Kind,
@@ -58,20 +58,20 @@ pub(super) struct Node {
     /// Names of the slots, where they have names.
     pub names: Vec<String>,
     pub edges: Vec<Edge>,
-    /// Fields are given by position and variants by index, because the type knows no names.
+    /// Fields are supplied by position and variants by index, because the type reads no names.
     pub positional: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Edge {
     pub target: Option<Target>,
-    /// Samples refused here.
+    /// Number of samples rejected at this edge.
     pub attempts: u32,
     /// No value could be built here.
     pub blocked: bool,
-    /// No part of its own: another name of an earlier slot, or a variant that the type does not know.
+    /// Not a distinct part: an alias of an earlier slot, or a variant that the type does not know.
     pub absent: bool,
-    /// Identity of the variant behind this name.
+    /// Identity of the variant that this name maps to.
     pub tag: Option<u64>,
 }
 
@@ -100,7 +100,7 @@ impl Default for Grammar {
 }
 
 impl Edge {
-    /// Whether nothing is known yet and something may be learnt.
+    /// Whether the edge is unexplored and can still be explored.
     fn is_open(&self) -> bool {
         self.target.is_none() && !self.blocked && !self.absent
     }
@@ -131,7 +131,7 @@ impl Grammar {
         &mut self.nodes[node].edges[slot]
     }
 
-    /// The node of `key`, made when it is met for the first time.
+    /// The node of `key`, created on first use.
     pub(super) fn node(&mut self, key: Key) -> NodeId {
         let nodes = &mut self.nodes;
         *self.ids.entry(key).or_insert_with(|| {
@@ -146,7 +146,7 @@ impl Grammar {
         })
     }
 
-    /// Notes the target of an edge; true when that is news.
+    /// Records the target of an edge; returns whether that is new information.
     pub(super) fn record(&mut self, edge: EdgeId, target: Target) -> bool {
         let varies = || Target::Leaf(Shape::Unknown(VARIES.to_owned()));
         let known = &mut self.edge_mut(edge).target;
@@ -158,18 +158,18 @@ impl Grammar {
         true
     }
 
-    /// Slots that are parts of their own.
+    /// The slots that are not `absent`.
     pub(super) fn live_slots(&self, node: NodeId) -> impl Iterator<Item = usize> + '_ {
         let edges = self.nodes[node].edges.iter().enumerate();
         edges.filter(|(_, edge)| !edge.absent).map(|(slot, _)| slot)
     }
 
-    /// First slot of a node of which nothing is known.
+    /// A node's first unexplored slot.
     pub(super) fn first_open(&self, node: NodeId) -> Option<usize> {
         self.nodes[node].edges.iter().position(Edge::is_open)
     }
 
-    /// The shortest way from the root to an unknown edge that is not in `given_up`; the last step is that edge.
+    /// The shortest path from the root to an unknown edge not in `given_up`, ending with that edge.
     pub(super) fn path_to_open(&self, given_up: &HashSet<EdgeId>) -> Option<Vec<EdgeId>> {
         let mut reached_by: HashMap<NodeId, EdgeId> = HashMap::new();
         let mut queue = VecDeque::from([ROOT_EDGE.0]);
@@ -195,8 +195,8 @@ impl Grammar {
         None
     }
 
-    /// Depth of the smallest value of each node. What may be empty has height 0, so the smallest values are finite
-    /// even where types are recursive.
+    /// Depth of each node's smallest value. Types that may be empty have height 0, so the smallest values are
+    /// finite even for recursive types.
     pub(super) fn heights(&self) -> Vec<u32> {
         let mut heights = vec![INFINITE; self.nodes.len()];
         loop {

@@ -1,18 +1,18 @@
-//! How the shape of a type is found without a value: its `Deserialize` is run, several times, against a deserialiser
-//! that writes down what is asked for and answers with samples.
+//! Derives a type's shape without a value, by running its `Deserialize` several times against a deserialiser
+//! that records each request and returns samples.
 //!
-//! - `grammar`: what has been learnt: a graph of the types met, and the way to what is still unknown
-//! - `deserializer`, `access`: serde's side: answers a request, notes it in the grammar
+//! - `grammar`: the graph of the types seen so far, and paths to its unknown parts
+//! - `deserializer`, `access`: the serde side, which answers requests and records them in the grammar
 //! - `samples`: the values that are tried
 //! - `unfold`: grammar -> [`Shape`]
 //!
-//! One run follows one path to something unknown and builds the smallest values elsewhere. It stops at the first thing
-//! that cannot go on (a recursion without a known end, a sample that is refused) after having learnt from it, and the
-//! next run does better. Every run learns something or gives up one goal, so the number of runs is finite.
-//! (Tracing by serde's data model, several runs for the variants of enums: as in serde-reflection. The graph keyed by
-//! visitor types, the smallest values by height and the retried samples are our own.)
+//! Each run follows one path to an unknown part and builds minimal values elsewhere. It stops at the first
+//! obstacle (recursion without a known base case, a rejected sample) and records it for the next run. Every
+//! run learns something or gives up one goal, so the number of runs is finite. (Tracing by serde's data
+//! model, with several runs for enum variants, follows serde-reflection. The graph keyed by visitor types,
+//! the minimal values by height and the retried samples are our own.)
 //!
-//! What must never happen here: a panic that leaves [`trace`], a loop without a bound.
+//! What must never happen here: a panic that escapes [`trace`], an unbounded loop.
 
 mod access;
 mod deserializer;
@@ -32,11 +32,11 @@ use grammar::{EdgeId, Grammar, INFINITE, Key, NodeId, ROOT_EDGE, Target};
 
 use super::shape::Shape;
 
-/// Samples refused at one place before its values count as impossible to build.
+/// Samples rejected at one edge before it counts as unbuildable.
 const ATTEMPTS_MAX: u32 = 32;
-/// Values asked for in all runs together; a type beyond this keeps unknown parts.
+/// Maximum values requested over all runs; a larger type keeps unknown parts.
 const STEPS_MAX: u64 = 1 << 20;
-/// Types nested in one value; keeps the call stack small.
+/// Maximum nesting depth of one value; keeps the call stack small.
 const DEPTH_MAX: usize = 96;
 
 /// The shape of `T`; see [`Shape::of`].
@@ -55,32 +55,32 @@ pub(super) fn trace<T: DeserializeOwned>() -> Shape {
     unfold::unfold(&tracer.grammar)
 }
 
-/// State of a trace: what was learnt, and where the run at hand stands.
+/// State of a trace: the grammar so far, and the position of the current run.
 #[derive(Default)]
 struct Tracer {
     grammar: Grammar,
-    /// Goals that a run aimed at without learning anything since the last run that did.
+    /// Goals tried without progress since the last run that made any.
     given_up: HashSet<EdgeId>,
     steps: u64,
-    // The run at hand.
+    // State of the current run.
     heights: Vec<u32>,
     /// Edges from the root to the goal of this run.
     path: Vec<EdgeId>,
     nodes: Vec<NodeId>,
     edges: Vec<EdgeId>,
-    /// Scalars answered so far.
+    /// Number of scalars returned so far.
     leaves: u32,
     stopped: bool,
     learnt: bool,
 }
 
-/// An occurrence of an edge in a run: what the deserialiser that stands there knows.
+/// An occurrence of an edge in a run: the deserialiser's context there.
 #[derive(Clone, Copy)]
 struct Occurrence {
     edge: EdgeId,
-    /// Which samples to use: the refusals counted on the way here.
+    /// Selects the samples: the number of rejections along the path here.
     variation: u32,
-    /// Position in the path of the run, where this occurrence lies on it.
+    /// Position on the run's path, if this occurrence is on it.
     path: Option<usize>,
 }
 
@@ -90,7 +90,7 @@ struct Frame {
     node: NodeId,
     variation: u32,
     path: Option<usize>,
-    /// Stands inside another occurrence of the same node.
+    /// Whether it is nested in another occurrence of the same node.
     nested: bool,
 }
 
@@ -119,7 +119,7 @@ impl Tracer {
         }
     }
 
-    /// The innermost place that was being read holds the type that panicked.
+    /// Blocks the innermost edge being read, which holds the type that panicked.
     fn block_panicking_edge(&mut self) {
         if let Some(edge) = self.edges.last().copied() {
             let edge = self.grammar.edge_mut(edge);
@@ -128,19 +128,20 @@ impl Tracer {
         }
     }
 
-    /// Ends the run: whatever the type asks for now is refused.
+    /// Ends the run: all further requests fail.
     fn stop(&mut self) -> TraceError {
         self.stopped = true;
         TraceError::Stop
     }
 
-    /// Ends the run after something was learnt from it.
+    /// Ends a run that made progress.
     fn stop_learnt(&mut self) -> TraceError {
         self.learnt = true;
         self.stop()
     }
 
-    /// Reads the value at `slot` of `frame`. A refusal by the type is counted here, at the innermost edge it passes.
+    /// Reads the value at `slot` of `frame`. A rejection by the type is counted here, at the innermost edge
+    /// it passes.
     fn visit_edge<R>(
         &mut self,
         frame: Frame,
@@ -181,7 +182,7 @@ impl Tracer {
         self.stop_learnt()
     }
 
-    /// Notes what stands at the end of an edge.
+    /// Records the target of an edge.
     fn record(&mut self, edge: EdgeId, target: Target) {
         self.learnt |= self.grammar.record(edge, target);
     }
@@ -228,7 +229,7 @@ impl Tracer {
         self.path_slot(frame).is_some() || (!frame.nested && self.grammar.first_open(frame.node).is_some())
     }
 
-    /// The variant to build: what the run aims at, else an unknown one, else the one with the smallest values.
+    /// The variant to build: the run's target, else an unknown one, else the one with the smallest values.
     fn choose_variant(&self, frame: Frame) -> Option<usize> {
         let open = || if frame.nested { None } else { self.grammar.first_open(frame.node) };
         self.path_slot(frame).or_else(open).or_else(|| {

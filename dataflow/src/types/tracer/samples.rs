@@ -1,4 +1,4 @@
-//! The values that are tried, in order. A type that refuses one gets the next; common formats of text are among them.
+//! Sample values, including common text formats. They are tried in order until the type accepts one.
 
 const INTEGERS: [u8; 8] = [1, 0, 2, 10, 100, 7, 64, 127];
 
@@ -43,8 +43,8 @@ pub(super) fn bytes(variation: u32, leaf: u32) -> &'static [u8] {
     &ZEROS[..BYTES_LENGTHS[pick(variation, leaf, BYTES_LENGTHS.len())]]
 }
 
-/// First the samples in order, the same for every scalar of a value; then mixed by the scalar's number in the run, for
-/// types that want their parts to differ (a start before an end).
+/// First the samples in order, the same for every scalar of a value; then shuffled by the scalar's index in
+/// the run, for types whose parts must differ (a start before an end).
 fn pick(variation: u32, leaf: u32, count: usize) -> usize {
     if (variation as usize) < count {
         return variation as usize;

@@ -1,21 +1,21 @@
 //! Grammar -> [`Shape`]: the graph of types becomes a tree, with [`Shape::Recursive`] where a cycle closes.
 //!
-//! A named type of a cycle is given in full once in each unfolding of that cycle; types outside of cycles are given in
-//! full wherever they stand. Mutually recursive types would otherwise multiply.
+//! A named type in a cycle is expanded once per unfolding of that cycle, since mutually recursive types would
+//! otherwise multiply. Types outside cycles are expanded at every occurrence.
 
 use std::collections::HashSet;
 
 use super::grammar::{Edge, EdgeId, Grammar, Kind, NodeId, ROOT_EDGE, Target};
 use crate::types::shape::{Shape, VariantShape};
 
-/// Parts in one shape; what lies beyond is unknown.
+/// Maximum parts in one shape; further ones are unknown.
 const PARTS_MAX: usize = 1 << 16;
 
-/// Reason of a part whose type read nothing acceptable.
+/// Reason for a part whose type accepted no sample.
 const REFUSED: &str = "its type refuses every sample value, or panics on it";
-/// Reason of a part that no run got to.
+/// Reason for a part that no run reached.
 const UNREACHED: &str = "it stands behind a value for which no sample was found";
-/// Reason of a part beyond [`PARTS_MAX`].
+/// Reason for a part beyond [`PARTS_MAX`].
 const TOO_LARGE: &str = "the type has too many parts";
 
 pub(super) fn unfold(grammar: &Grammar) -> Shape {
@@ -27,9 +27,9 @@ struct Unfolding<'g> {
     grammar: &'g Grammar,
     /// The cycle each node belongs to.
     cycles: Vec<Option<usize>>,
-    /// Nodes that enclose the part at hand.
+    /// Nodes that enclose the current part.
     open: Vec<NodeId>,
-    /// Cycles that enclose the part at hand, and their named types given so far.
+    /// Cycles that enclose the current part, and their named types expanded so far.
     entered: Vec<(usize, HashSet<NodeId>)>,
     parts: usize,
 }
@@ -61,7 +61,7 @@ impl Unfolding<'_> {
         }
         let given = match self.entered.last_mut() {
             Some((_, given)) if node.kind.has_name() => !given.insert(id),
-            // What has no name is cut only where the cycle has no name to cut it at.
+            // Cut at an unnamed type only if the cycle has no named one.
             _ => self
                 .open
                 .iter()
@@ -95,7 +95,7 @@ impl Unfolding<'_> {
             Kind::TupleStruct => Shape::TupleStruct { name, elements: self.elements(id) },
             Kind::Struct => Shape::Struct { name, fields: self.fields(id) },
             Kind::Enum => Shape::Enum { name, variants: self.variants(id) },
-            // The root is no target of an edge, and contents of variants are taken up by their enum.
+            // No edge targets the root, and variant contents are handled by their enum.
             Kind::Root
             | Kind::UnitVariant
             | Kind::NewtypeVariant

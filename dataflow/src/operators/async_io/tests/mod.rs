@@ -1,4 +1,4 @@
-//! Asynchronous calls against a service whose answers the test decides on.
+//! Tests of asynchronous calls against a mock service.
 
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
@@ -22,7 +22,7 @@ mod model;
 
 type Answer = Result<Vec<String>>;
 
-/// Calls that wait for the test.
+/// A service whose calls stay pending until the test answers them.
 #[derive(Clone, Default)]
 struct Service(Arc<Mutex<Calls>>);
 
@@ -55,7 +55,7 @@ impl Service {
         self.answer(record, Err(Error::user("service is down")));
     }
 
-    /// The records of the calls not answered yet, cancelled ones left out.
+    /// The records of pending calls, excluding cancelled ones.
     fn open(&self) -> Vec<u32> {
         self.calls()
             .open
@@ -142,7 +142,7 @@ fn unordered_results_come_as_they_are_there_but_never_across_a_watermark() {
     harness.watermark(2).unwrap();
     push(&mut harness, [3, 4]);
     harness.watermark(4).unwrap();
-    // Calls behind a watermark are made meanwhile.
+    // Calls after a watermark start without waiting for it.
     assert_eq!(service.open(), [1, 2, 3, 4]);
     service.ok(4);
     service.ok(2);
@@ -315,7 +315,7 @@ fn a_function_may_answer_for_a_call_that_takes_too_long() {
     assert!(blocked(&harness));
     harness.set_time(1_000).unwrap();
     assert_eq!(harness.take(), [("late 1".into(), 1), ("r2".into(), 2)]);
-    // The next record has its own time, from when its call was made.
+    // The next record's timeout runs from the start of its own call.
     assert_eq!((service.open(), harness.task().next_deadline_ms()), (vec![3], 2_000));
     service.ok(3);
     push(&mut harness, [9]);
@@ -453,7 +453,7 @@ fn answered_calls_behind_one_that_hangs_leave_nothing_behind() {
     assert!(operator.deadlines_kept() < 200, "{}", operator.deadlines_kept());
 }
 
-/// Polls the task as a worker does, until it has passed on `signal`.
+/// Polls the task as a worker does, until it has forwarded `signal`.
 async fn drive(harness: &mut Calling, signal: Signal) -> Result<()> {
     std::future::poll_fn(|cx| {
         let now_ms = harness.context().task.now_ms();

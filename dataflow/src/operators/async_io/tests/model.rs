@@ -1,4 +1,4 @@
-//! Random sequences of records, watermarks, answers and failures: what comes out, and in what order.
+//! Checks the output and its order for random sequences of records, watermarks, responses and failures.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,7 +21,7 @@ use crate::stage::{Flow, Stage};
 enum Step {
     Push(usize),
     Watermark,
-    /// Answers one of the open calls: well, badly, or not at all until its time is over.
+    /// Completes a pending call with success or failure; unanswered calls time out.
     Answer(usize, bool),
     Wait(i64),
 }
@@ -36,7 +36,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..150)
 }
 
-/// What came out, records and watermarks in their order.
+/// The emitted records and watermarks, in order.
 #[derive(Clone, Default)]
 struct Log(Rc<RefCell<Vec<Event>>>);
 
@@ -84,7 +84,7 @@ impl Stage<Batch<String>> for Log {
     }
 }
 
-/// The operator in front of a log.
+/// The operator, emitting into a log.
 struct Logged {
     stage: OperatorStage<AsyncWait<u32, String, Service>>,
     ctx: OperatorContext,
@@ -114,7 +114,7 @@ impl Logged {
         self.ctx.task.congestion.is_input_blocked()
     }
 
-    /// The watermark says how many records came before it.
+    /// Sends a watermark whose value is the number of records before it.
     fn watermark(&mut self) {
         assert_eq!(self.stage.signal(Signal::Watermark(i64::from(self.pushed))).unwrap(), Flow::Done);
     }

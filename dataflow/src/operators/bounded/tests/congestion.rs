@@ -1,4 +1,4 @@
-//! Long emissions.
+//! Tests of long emissions under backpressure.
 
 use super::*;
 use crate::operator::Collector;
@@ -56,7 +56,7 @@ fn outputs_that_are_congested_now_and_then_get_everything_once() {
         if is_congested {
             map.context().task.congestion.block();
         }
-        // The outputs are free from the second piece on; a task asks again when it is told so.
+        // The outputs are unblocked from the second chunk on; a task repeats the signal on `Flow::Again`.
         let flow = map.task().signal(Signal::EndOfInput).unwrap();
         if is_congested {
             map.context().task.congestion.unblock();

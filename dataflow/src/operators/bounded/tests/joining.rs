@@ -1,4 +1,4 @@
-//! Joins, co-groups and cross products against nested loops.
+//! Checks joins, co-groups and cross products against nested loops.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ fn joined(lefts: &[Left], rights: &[Right], unmatched: Unmatched, memory_bytes: 
     })
 }
 
-/// By nested loops; timestamps as the helper of these tests gives them.
+/// The nested-loop result, with the timestamps that the test helper assigns.
 fn expected(lefts: &[Left], rights: &[Right], unmatched: Unmatched) -> Vec<(Pair, i64)> {
     let mut pairs = Vec::new();
     for (left, time) in lefts.iter().zip(0..) {

@@ -1,4 +1,4 @@
-//! Operators on the records of each key against maps.
+//! Checks per-key operators against a map-based model.
 
 use std::collections::{BTreeMap, BTreeSet};
 

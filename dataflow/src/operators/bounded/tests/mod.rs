@@ -1,4 +1,4 @@
-//! Tests of the bounded operators, one file a subject.
+//! Tests of the bounded operators, one file per subject.
 
 mod congestion;
 mod joining;
@@ -20,7 +20,7 @@ use crate::operator::Operator;
 use crate::stage::Flow;
 use crate::two_input::TwoInputOperator;
 
-/// Room for everything the tests hold.
+/// Enough memory for all test data.
 const PLENTY: usize = 64 << 20;
 
 fn settings(memory_bytes: usize, scratch: &Path) -> Settings {
@@ -33,7 +33,7 @@ fn settings(memory_bytes: usize, scratch: &Path) -> Settings {
     }
 }
 
-/// A context for what is tested without a harness.
+/// A context for tests without a harness.
 fn context(scratch: &Path) -> OperatorContext {
     let task = crate::context::TaskContext::new("job", "vertex", 0, 1, 128, settings(PLENTY, scratch));
     OperatorContext::new(std::rc::Rc::new(task), "Tested Operator", "uid")
@@ -91,8 +91,8 @@ where
     results
 }
 
-/// Ends the input while the outputs are congested: everything must come, in small pieces, and the final watermark
-/// behind it.
+/// Ends the input under backpressure: all results must arrive in small chunks, followed by the final
+/// watermark.
 fn drain<L: Record, R: Record, O: Record>(harness: &mut Harness<L, R, O>) -> Vec<(O, i64)> {
     harness.context().task.congestion.block();
     assert_eq!(harness.task().signal(Signal::Watermark(MAX_WATERMARK)).unwrap(), Flow::Done);

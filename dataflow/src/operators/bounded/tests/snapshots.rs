@@ -1,4 +1,4 @@
-//! What of these operators goes into snapshots, and what refuses to.
+//! Tests of which bounded operators support snapshots and which reject them.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Temporary files: whose they are, when they go, and what happens when they are damaged.
+//! Tests of spill files: permissions, cleanup and corruption.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -82,7 +82,7 @@ fn a_scratch_folder_that_cannot_be_is_an_error_that_names_it() {
     assert!(error.to_string().contains(&file.display().to_string()), "{error}");
 }
 
-/// Flips a bit at the end of every temporary file: in a block that is read when others were read already.
+/// Flips a bit at the end of every spill file, in a block that is read after others.
 fn damage(scratch: &TempDir) {
     let files = files(scratch);
     assert!(!files.is_empty(), "there is a file to damage");
