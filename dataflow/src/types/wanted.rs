@@ -1,29 +1,29 @@
-//! How a type asks for its fields: by their names or in a row.
+//! How a type deserializes its fields: by name or by position.
 
 use std::fmt;
 
 use serde::de::{DeserializeOwned, Deserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
-/// How a type wants its fields.
+/// The form in which a type expects its fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wanted {
-    /// By these names, aliases among them.
+    /// By these names, including aliases.
     Names(&'static [&'static str]),
-    /// So many in a row.
+    /// A fixed number, by position.
     Row,
-    /// As many as there are: a list, a map, a flattened struct.
+    /// Any number: a list, a map, a flattened struct.
     Any,
 }
 
 impl Wanted {
-    /// The names; none if it wants none.
+    /// The field names; empty unless fields are read by name.
     pub fn names(self) -> &'static [&'static str] {
         if let Wanted::Names(names) = self { names } else { &[] }
     }
 }
 
-/// How `T` wants its fields: it is asked to decode, and what it asks for is the answer.
+/// Finds how `T` expects its fields, by recording what it requests from a deserializer.
 pub fn wanted<T: DeserializeOwned>() -> Wanted {
     match T::deserialize(Question) {
         Err(Asked(Wanted::Names([]))) | Ok(_) => Wanted::Any,

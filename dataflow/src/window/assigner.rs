@@ -12,48 +12,48 @@ use crate::state::TimeDomain;
 pub trait WindowAssigner<T>: Function {
     /// The kind of window.
     type Window: Window;
-    /// The trigger of windows whose job names none.
+    /// The type of the default trigger.
     type Trigger: Trigger<T, Self::Window>;
 
-    /// Whether windows can merge; then [`Self::merge`] says which.
+    /// Whether windows can merge; if so, [`Self::merge`] decides which.
     const MERGES: bool = false;
-    /// Whether [`Self::slices`] gives something.
+    /// Whether [`Self::slices`] returns `Some`.
     const SLICED: bool = false;
 
-    /// The clock of the windows.
+    /// The time domain of the windows.
     fn domain(&self) -> TimeDomain;
 
-    /// The trigger of windows whose job names none.
+    /// The trigger used when the job sets none.
     fn default_trigger(&self) -> Self::Trigger;
 
-    /// Appends the windows of a record. The timestamp is the record's in event time, else the time of the clock.
+    /// Appends the windows of a record. The timestamp is the record's in event time, else the processing
+    /// time.
     fn assign(&mut self, record: &T, timestamp_ms: i64, windows: &mut Vec<Self::Window>) -> Result<()>;
 
-    /// The window that two windows of a key become, if they merge.
+    /// The result of merging two windows of a key, if they merge.
     fn merge(&self, _one: &Self::Window, _other: &Self::Window) -> Option<Self::Window> {
         None
     }
 
-    /// For windows that lie at fixed places in time, and whose default trigger fires once at their end: how they are
-    /// put together from slices.
+    /// The slice layout, for aligned windows whose default trigger fires once at their end.
     fn slices(&self) -> Option<Slices<Self::Window>> {
         None
     }
 
-    /// Refuses what cannot work.
+    /// Rejects invalid parameters.
     fn check(&self) -> Result<()> {
         Ok(())
     }
 
-    /// For people.
+    /// A human-readable description.
     fn describe(&self) -> String;
 }
 
-/// Where the windows of an assigner lie, and how to make one.
+/// An assigner's slice layout and window constructor.
 #[derive(Debug)]
 pub struct Slices<W> {
     pub(super) layout: SliceLayout,
-    /// From start and end.
+    /// Builds a window from its start and end.
     pub(super) window: fn(i64, i64) -> W,
 }
 

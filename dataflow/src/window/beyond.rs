@@ -1,7 +1,7 @@
-//! Rows of windows that the backend has and memory has not.
+//! Window rows that are in the backend but not in memory.
 //!
-//! Where rows can be fetched, a table is a cache: what has grown too large forgets rows, those written first that the backend has not as
-//! they are. A row in memory counts more than the backend's. What is gone is told to the backend before it is asked for anything.
+//! If the backend can fetch rows, a table is a cache: over budget it evicts rows and writes dirty ones first.
+//! A row in memory overrides the backend's. Deletions are flushed before any read from the backend.
 
 use std::ops::ControlFlow;
 
@@ -19,18 +19,18 @@ use crate::snapshot::{ScanPlace, ScanRange, WantedKey};
 use crate::state::rows::{TypedRows, group_of};
 use crate::state::time_pages::{Horizon, TimePages};
 
-/// Rows that are gone, of which the backend need not be told at once, and the share of the budget that they may take until the next barrier.
+/// How many deletions may be buffered, and the share of the budget they may use until the next barrier.
 const GONE_MAX: usize = if cfg!(test) { 4 } else { 4096 };
 const GONE_SHARE: usize = 16;
-/// Rows written at once.
+/// Rows per write.
 const WRITTEN_AT_ONCE: usize = 16 * 1024;
-/// Rows read at once, and bytes of their values. Few rows in tests, so that firings stop between them.
+/// Rows and value bytes per page read. Few rows in tests, so that firings pause between pages.
 const PAGE_ROWS: usize = if cfg!(test) { 3 } else { 4096 };
 const PAGE_BYTES: usize = 4 << 20;
-/// Rows that are read before the next prefix is sought instead.
+/// Rows to read before seeking to the next prefix instead.
 const READ_BEFORE_SEEK: usize = if cfg!(test) { 2 } else { 32 };
 
-/// Key groups.
+/// A set of key groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Groups(Vec<u64>);
 
@@ -59,7 +59,7 @@ impl Groups {
         self.0.iter_mut().zip(&others.0).for_each(|(word, other)| *word |= other);
     }
 
-    /// The first run of key groups from `start` on that are all in it.
+    /// The first contiguous range in the set, at or after `start`.
     fn run_from(&self, start: u32) -> Option<KeyGroupRange> {
         let end = self.0.len() as u32 * 64;
         let is_in = |group: &u32| self.contains(*group as u16);
@@ -69,7 +69,7 @@ impl Groups {
     }
 }
 
-/// A way through the rows of a prefix in some key groups.
+/// A cursor over the rows of a prefix in some key groups.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scan {
     groups: Groups,
@@ -79,7 +79,7 @@ pub(crate) struct Scan {
 }
 
 impl Scan {
-    /// All rows of these key groups that `prefix` stands in front of.
+    /// All rows of these key groups that start with `prefix`.
     pub(crate) fn of<P: Prefix>(groups: Groups, prefix: &P) -> Result<Self> {
         let mut bytes = Vec::new();
         prefix.push(&mut bytes)?;
@@ -105,7 +105,7 @@ where
     K: Key,
     V: Clone + Send + Serialize + DeserializeOwned + 'static,
 {
-    /// Whether rows may be forgotten.
+    /// Whether rows may be evicted.
     pub(crate) fn can_fetch(&self) -> bool {
         self.table.as_ref().is_some_and(|(state, _)| state.can_fetch())
     }
@@ -121,12 +121,12 @@ where
         group_of(hash, self.max_parallelism)
     }
 
-    /// Whether a row was used since it was last passed by.
+    /// Whether a row was used since the eviction clock last passed it.
     pub(super) fn pass(&self, mark: &mut u8) -> bool {
         self.epochs.pass(mark)
     }
 
-    /// A row leaves memory; gives it back if the backend has not got it as it is, to be written.
+    /// Evicts a row; returns it for writing if it is dirty.
     pub(super) fn forget(&mut self, mut mark: u8, row: Row<P, K, V>) -> Option<Row<P, K, V>> {
         if self.epochs.is_frozen(mark) {
             self.epochs.copied(&mut mark);
@@ -139,9 +139,9 @@ where
         (!self.epochs.is_clean(mark)).then_some(row)
     }
 
-    /// Writes rows, and tells what is gone.
+    /// Writes rows and buffered deletions.
     pub(crate) fn write_out(&mut self, rows: Vec<Row<P, K, V>>) -> Result<()> {
-        // Frozen rows that were copied are older than what is written.
+        // Copies of frozen rows are older than these writes.
         self.send_copied();
         let Some((state, table)) = &self.table else { return Ok(()) };
         let mut rows = std::mem::take(&mut self.gone).into_iter().chain(rows).peekable();
@@ -156,7 +156,7 @@ where
         Ok(())
     }
 
-    /// Tells what is gone, if that is much.
+    /// Flushes buffered deletions if there are many.
     pub(crate) fn tell_gone(&mut self) -> Result<()> {
         if self.gone.len() <= GONE_MAX || !self.can_fetch() {
             return Ok(());
@@ -165,7 +165,7 @@ where
         if gone_bytes > self.budget_bytes() / GONE_SHARE { self.write_out(Vec::new()) } else { Ok(()) }
     }
 
-    /// Gets rows; `found` is given the position of each that there is, and its value.
+    /// Fetches rows; calls `found` with the position and value of each one that exists.
     pub(crate) fn fetch<'a>(
         &mut self,
         wanted: impl ExactSizeIterator<Item = (&'a P, &'a K)>,
@@ -191,7 +191,7 @@ where
         })
     }
 
-    /// Gives the next rows on a scan's way: a page of them, counting those for which `row` says so.
+    /// Reads the next page of a scan. Only rows for which `row` returns true count towards it.
     pub(crate) fn page(
         &mut self,
         scan: &mut Scan,
@@ -203,7 +203,7 @@ where
         })
     }
 
-    /// Has the next rows on a scan's way be gone; gives their number.
+    /// Deletes the next page of a scan; returns the row count.
     pub(crate) fn remove_page(&mut self, scan: &mut Scan) -> Result<usize> {
         let mut count = 0;
         self.raw_page(scan, |rows, mut key, _| {
@@ -215,7 +215,8 @@ where
         Ok(count)
     }
 
-    /// Gives the keys of the next rows in the order of time, where `lead`, a time and a window stand in front of the key. Gives the next horizon.
+    /// Reads the next keys in time order, from rows prefixed by `lead`, a time and a window. Returns the next
+    /// horizon.
     pub(crate) fn keys_in_time<W: Window>(
         &mut self,
         lead: &[u8],
@@ -242,7 +243,7 @@ where
         self.write_out(Vec::new())?;
         let Some((state, table)) = self.table.clone() else { return Ok(()) };
         let (mut rows_left, mut bytes_left) = (PAGE_ROWS, PAGE_BYTES);
-        // Rows that do not count are not read for ever either.
+        // Also bound the rows that do not count towards the page.
         let mut looked_at_left = PAGE_ROWS * 8;
         let mut group = scan.place.as_ref().map_or(0, |place| u32::from(place.key_group));
         while let Some(key_groups) = scan.groups.run_from(group) {
@@ -267,8 +268,8 @@ where
         Ok(())
     }
 
-    /// Finds what stands in front of the backend's rows: `found` is given each key group and prefix that there are rows of. Where prefixes have
-    /// many rows these are not all looked at.
+    /// Calls `found` with each key group and prefix that has rows in the backend. Skips ahead when a prefix
+    /// has many rows.
     pub(crate) fn prefixes(
         &self,
         key_groups: KeyGroupRange,

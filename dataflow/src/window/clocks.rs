@@ -1,7 +1,8 @@
-//! How far the clocks of a window operator had come, in snapshots.
+//! The time progress of a window operator, as stored in snapshots.
 //!
-//! The tasks of an operator need not have come equally far, and rows may be restored in another task than the one that wrote them. So each
-//! task says how far it was, for which key groups; whether a window has fired is then known for each restored row.
+//! The tasks of an operator may differ in progress, and rows may be restored in a different task than wrote
+//! them. So each task saves its progress with its key groups, which shows for each restored row whether its
+//! window has fired.
 
 use std::collections::BTreeMap;
 
@@ -17,22 +18,21 @@ use crate::snapshot::ListMode;
 /// Name of the list state; frozen.
 const CLOCKS: &str = "clocks";
 
-/// How far a task was; frozen.
+/// A task's saved progress; the format is frozen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct SavedClock {
-    /// Its key groups: the first, and the one behind the last.
+    /// The task's key groups: start and exclusive end.
     key_groups: (u32, u32),
     progress: Progress,
 }
 
-/// How far a task has come.
+/// A task's progress in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Progress {
-    /// The watermark.
     pub watermark_ms: i64,
-    /// What the clock of the windows has come to, with all that was due done.
+    /// The time on the window clock up to which all due work is done.
     pub clock_ms: i64,
-    /// End of the last window that has fired for all keys; where windows lie at fixed places.
+    /// End of the last window that has fired for all keys; for aligned windows.
     pub fired_end: i64,
 }
 
@@ -41,7 +41,7 @@ impl Progress {
     pub(crate) const NONE: Self =
         Progress { watermark_ms: i64::MIN, clock_ms: i64::MIN, fired_end: i64::MIN };
 
-    /// A job that was drained, and starts again nevertheless, begins with a new event time.
+    /// Event time starts over when a drained job is restarted.
     fn as_saved(self) -> Self {
         match self {
             Progress { clock_ms: MAX_WATERMARK, .. } => Progress::NONE,
@@ -51,19 +51,19 @@ impl Progress {
     }
 }
 
-/// How far the tasks were that wrote the snapshot.
+/// The progress of the tasks that wrote the snapshot.
 #[derive(Clone, Default)]
 pub(crate) struct SavedClocks(Vec<SavedClock>);
 
 impl SavedClocks {
-    /// From the snapshot that the operator starts from.
+    /// Loads the clocks from the restored snapshot.
     pub(crate) fn load(ctx: &OperatorContext) -> Result<Self> {
         let Some(state) = &ctx.state else { return Ok(SavedClocks(Vec::new())) };
         let items = state.list(CLOCKS)?;
         items.iter().map(|item| decode_value(item)).collect::<Result<_>>().map(SavedClocks)
     }
 
-    /// How far all tasks were.
+    /// The minimum over all tasks.
     pub(crate) fn least(&self) -> Progress {
         let least = |time: fn(&Progress) -> i64| {
             self.0.iter().map(|saved| time(&saved.progress)).min().unwrap_or(i64::MIN)
@@ -75,19 +75,19 @@ impl SavedClocks {
         }
     }
 
-    /// How far the task was that had a key group.
+    /// The progress of the task that owned a key group.
     pub(super) fn of_group(&self, group: u32) -> Progress {
         let saved = self.0.iter().find(|saved| (saved.key_groups.0..saved.key_groups.1).contains(&group));
         saved.map_or(Progress::NONE, |saved| saved.progress)
     }
 }
 
-/// Hands in how far this task is.
+/// Saves this task's progress.
 pub(crate) fn save(ctx: &OperatorContext, progress: Progress) -> Result<()> {
     save_further(ctx, progress, &BTreeMap::new())
 }
 
-/// Hands in how far this task is; for some key groups, windows up to these ends have fired though they have not for the others.
+/// Saves this task's progress. Some key groups are ahead: their windows have fired up to the given ends.
 pub(crate) fn save_further(
     ctx: &OperatorContext,
     progress: Progress,

@@ -1,12 +1,12 @@
-//! The records of a window, as its function gets them.
+//! The records of a window, as passed to its function.
 
 use std::collections::VecDeque;
 use std::fmt;
 
-/// The records of a window, in the order they came in; of a sliding window, slice by slice.
+/// The records of a window in arrival order; slice by slice for a sliding window.
 ///
-/// Going over them by reference is always free. Taking them (`into_vec`, `for record in elements`) is free where the
-/// window needs them no longer, and copies them where it does.
+/// Iterating by reference is always free. Taking ownership (`into_vec`, `for record in elements`) copies the
+/// records only if the window still needs them.
 pub struct Elements<'a, T>(Kind<'a, T>);
 
 /// The records of the slices of a window, each with the end of its slice.
@@ -25,12 +25,12 @@ impl<'a, T> Elements<'a, T> {
         Elements(Kind::One(record))
     }
 
-    /// Records that nobody else needs.
+    /// Takes ownership of the records.
     pub fn owned(records: Vec<T>) -> Self {
         Elements(Kind::Owned(records))
     }
 
-    /// Records that stay where they are.
+    /// Borrows the records.
     pub fn borrowed(records: &'a [T]) -> Self {
         Elements(Kind::Borrowed(records))
     }
@@ -65,7 +65,7 @@ impl<'a, T> Elements<'a, T> {
         }
     }
 
-    /// Whether there are none; happens where an evictor has removed all.
+    /// Whether there are no records; an evictor may have removed them all.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -7,16 +7,16 @@ use crate::batch::NO_TIMESTAMP;
 use crate::function::Function;
 use crate::time::millis;
 
-/// Removes records from a window that fires, before its function sees them or after. What is removed is gone for
-/// later firings too. A window with an evictor keeps all of its records: nothing is aggregated ahead.
+/// Removes records from a firing window, before or after its function runs. Later firings do not see removed
+/// records either. A window with an evictor keeps all of its records: there is no pre-aggregation.
 pub trait Evictor<T, W>: Function {
-    /// Before the function: removes from `elements`, which are in the order they came in.
+    /// Runs before the function and removes from `elements`, which are in arrival order.
     fn evict_before(&mut self, elements: &mut Vec<Timestamped<T>>, window: &W);
 
-    /// After the function.
+    /// Runs after the function.
     fn evict_after(&mut self, _elements: &mut Vec<Timestamped<T>>, _window: &W) {}
 
-    /// Whether this is an evictor at all; only [`NoEvictor`] is not.
+    /// False only for [`NoEvictor`].
     const EVICTS: bool = true;
 }
 
@@ -33,7 +33,7 @@ impl<T, W> Evictor<T, W> for NoEvictor {
     const EVICTS: bool = false;
 }
 
-/// When an evictor does its work.
+/// When an evictor runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum When {
     #[default]
@@ -41,7 +41,7 @@ enum When {
     After,
 }
 
-/// Implements [`Evictor`] by a method `evict` and a field `when`.
+/// Implements [`Evictor`] from an `evict` method and a `when` field.
 macro_rules! evict_once {
     ([$($generics:tt)*] $evictor:ty) => {
         impl<$($generics)*> Evictor<T, W> for $evictor {
@@ -60,7 +60,7 @@ macro_rules! evict_once {
     };
 }
 
-/// Keeps the last records, up to a number.
+/// Keeps the last records, up to a maximum count.
 #[derive(Clone, Copy, Debug)]
 pub struct CountEvictor {
     max: usize,
@@ -85,7 +85,7 @@ impl CountEvictor {
 
 evict_once!([T, W] CountEvictor);
 
-/// Keeps the records that are less than a span of time older than the youngest.
+/// Keeps the records that are less than a given duration older than the newest.
 #[derive(Clone, Copy, Debug)]
 pub struct TimeEvictor {
     span_ms: i64,
@@ -93,7 +93,7 @@ pub struct TimeEvictor {
 }
 
 impl TimeEvictor {
-    /// Keeps the records less than `span` older than the youngest.
+    /// Keeps the records less than `span` older than the newest.
     pub fn of(span: Duration) -> Self {
         TimeEvictor { span_ms: millis(span), when: When::Before }
     }
@@ -114,7 +114,7 @@ impl TimeEvictor {
 
 evict_once!([T, W] TimeEvictor);
 
-/// Keeps the records that differ little enough from the last one.
+/// Keeps the records whose delta to the last one is below a threshold.
 pub struct DeltaEvictor<T, F> {
     threshold: f64,
     delta: F,

@@ -3,11 +3,9 @@
 use crate::batch::Record;
 use crate::time::AggregateFunction;
 
-/// Folds records of type `T` into an accumulator. Accumulators merge, in the order of time.
+/// Folds records of type `T` into an accumulator. Accumulators merge in time order.
 pub(crate) trait Fold<T>: 'static {
-    /// What is kept.
     type Accumulator: Record;
-    /// What comes out.
     type Result;
 
     fn start(&mut self, record: T) -> Self::Accumulator;
@@ -17,7 +15,7 @@ pub(crate) trait Fold<T>: 'static {
     fn final_result(&mut self, accumulator: Self::Accumulator) -> Self::Result;
 }
 
-/// Folds with a reduce function of the job.
+/// Folds with the job's reduce function.
 pub(crate) struct Reducing<F>(pub(crate) F);
 
 impl<T: Record, F: FnMut(&mut T, &mut T) + 'static> Fold<T> for Reducing<F> {
@@ -50,7 +48,7 @@ impl<T: Record, F: FnMut(&mut T, &mut T) + 'static> Fold<T> for Reducing<F> {
     }
 }
 
-/// Folds with an aggregate function of the job.
+/// Folds with the job's aggregate function.
 pub(crate) struct Aggregating<A>(pub(crate) A);
 
 impl<A: AggregateFunction> Fold<A::In> for Aggregating<A> {

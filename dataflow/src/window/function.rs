@@ -1,4 +1,4 @@
-//! Functions over the records of a window, with state of the key and of the window.
+//! Functions over the records of a window, with per-key and per-window state.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +14,15 @@ use crate::operator::Collector;
 use crate::operators::open::OpenContext;
 use crate::state::{KeyTable, KeyedState, StateStore};
 
-/// Any number of results for the records of a key and window (Flink's `ProcessWindowFunction`). Results carry the
-/// window's max timestamp; side outputs are reached through `out.side(..)`.
+/// Emits any number of results for the records of a key and window (Flink's `ProcessWindowFunction`). Results
+/// carry the window's max timestamp; use `out.side(..)` for side outputs.
 pub trait ProcessWindowFunction<K, I, O, W>: Function {
     /// Called once before the first window: registers states.
     fn open(&mut self, _ctx: &mut WindowOpenContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// A window has fired. Behind a reduce or aggregate `elements` holds its result alone.
+    /// Called when a window fires. After a reduce or aggregate, `elements` holds only its result.
     fn process(
         &mut self,
         key: &K,
@@ -31,12 +31,12 @@ pub trait ProcessWindowFunction<K, I, O, W>: Function {
         out: &mut Collector<O>,
     ) -> Result<()>;
 
-    /// The window is dropped; called for keys that have used its per-window state, which is to be cleared here.
+    /// Called when the window is dropped, for keys that used per-window state. Clear that state here.
     fn clear(&mut self, _key: &K, _ctx: &mut WindowContext<'_, K, W>) -> Result<()> {
         Ok(())
     }
 
-    /// Called once at the end, also after a failure.
+    /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
     }
@@ -60,7 +60,7 @@ impl WindowOpenContext<'_> {
         OpenContext::keyed(self.operator, self.global)
     }
 
-    /// For states that each window of a key has for itself. Windows that merge cannot have any.
+    /// For per-window states of a key. Merging windows cannot have any.
     pub fn window(&mut self) -> Result<OpenContext<'_>> {
         let operator = self.operator;
         let store = self.window.as_deref_mut().ok_or_else(|| {
@@ -73,7 +73,7 @@ impl WindowOpenContext<'_> {
     }
 }
 
-/// What a window function can see of the window that fired.
+/// A window function's view of the window that fired.
 pub struct WindowContext<'a, K, W> {
     key: &'a K,
     window: &'a W,
@@ -97,12 +97,12 @@ impl<K: Key, W: Window> WindowContext<'_, K, W> {
         self.clocks.now_ms
     }
 
-    /// The states of the key, to be given to handles registered with [`WindowOpenContext::global`].
+    /// The per-key states; pass them to handles registered with [`WindowOpenContext::global`].
     pub fn global_state(&mut self) -> &mut StateStore {
         self.states.enter_key(self.key, self.clocks.now_ms)
     }
 
-    /// The states of the key and window, to be given to handles registered with [`WindowOpenContext::window`].
+    /// The states of the key and window; pass them to handles registered with [`WindowOpenContext::window`].
     ///
     /// # Panics
     /// If the windows merge; then no handle can have been registered.
@@ -123,15 +123,15 @@ struct WindowStates<K, W> {
     left: usize,
 }
 
-/// In front of the names of states of the key, and of the key and window, in snapshots; frozen.
+/// Name prefixes of per-key and per-window states in snapshots; frozen.
 const KEY_STATES: &str = "key/";
 const WINDOW_STATES: &str = "window/";
 
 /// The states of a function, for snapshots.
 pub(crate) trait FunctionStates {
-    /// A barrier: what there is belongs to the snapshot.
+    /// Freezes the current state for the snapshot at a barrier.
     fn freeze(&mut self);
-    /// Hands in about so many rows; whether those were all.
+    /// Copies out about `rows` rows; returns whether none remain.
     fn drain(&mut self, rows: usize) -> bool;
 }
 
@@ -148,7 +148,7 @@ impl<K: Key, W: Window> FunctionStates for WindowStates<K, W> {
     }
 }
 
-/// How often keys that have no state any more are looked for.
+/// How often to sweep for keys with no state left.
 const SWEEP_EVERY: usize = 256;
 
 impl<K: Key, W: Window> WindowStates<K, W> {
@@ -163,18 +163,18 @@ impl<K: Key, W: Window> WindowStates<K, W> {
         }
     }
 
-    /// Has the states go into snapshots; called before they are registered.
+    /// Includes the states in snapshots; called before they are registered.
     fn attach(&mut self, ctx: &OperatorContext) -> Result<()> {
         self.global.attach(ctx, KEY_STATES)?;
         self.global.fetch_keys();
         match &mut self.window {
-            // What decides the key group is the key.
+            // The key alone determines the key group.
             Some(states) => states.attach_by(ctx, WINDOW_STATES, |(key, _)| stable_hash(key)),
             None => Ok(()),
         }
     }
 
-    /// Gets restored states back, and which windows have some.
+    /// Restores the states, and the set of windows that have state.
     fn restore(&mut self) -> Result<()> {
         self.global.restore()?;
         let WindowStates { window: Some(states), used, .. } = self else { return Ok(()) };
@@ -289,7 +289,7 @@ impl<K: Key, W: Window, F> Runner<K, W, F> {
                 self.function.clear(key, ctx)?;
                 self.states.leave();
             }
-            // Asking for the state in `clear` has noted the window again.
+            // Accessing the state in `clear` marked the window as used again.
             self.states.used.remove(&(window.max_timestamp(), window));
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// A finite set of records that belong together, named by what sets it apart from other windows.
+/// Identifies a finite set of records that belong together.
 pub trait Window: Clone + Ord + fmt::Debug + Send + Serialize + DeserializeOwned + 'static {
     /// The largest timestamp that belongs to the window, epoch milliseconds; results carry it.
     fn max_timestamp(&self) -> i64;
@@ -16,7 +16,7 @@ pub trait Window: Clone + Ord + fmt::Debug + Send + Serialize + DeserializeOwned
 pub struct TimeWindow {
     /// First millisecond, since the epoch.
     pub start_ms: i64,
-    /// The millisecond behind the last, since the epoch.
+    /// Exclusive end, epoch milliseconds.
     pub end_ms: i64,
 }
 

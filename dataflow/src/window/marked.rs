@@ -1,4 +1,4 @@
-//! A table of keys whose rows snapshots take.
+//! A key table whose rows are included in snapshots.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -14,19 +14,21 @@ use crate::state::epochs::PASSED_MAX;
 /// Which entries to evict.
 #[derive(Clone, Copy)]
 pub(crate) enum Victims {
-    /// So many, by the clock.
+    /// This many, chosen by the clock algorithm.
     LeastUsed(usize),
-    /// All from this position on; those in front keep theirs.
+    /// All from this position on; earlier entries keep their positions.
     From(usize),
 }
 
-/// A [`KeyTable`], and a mark for each entry where snapshots are taken: beside it, so that entries stay as dense as they are without.
+/// A [`KeyTable`] plus, if snapshots are taken, one mark per entry. Marks are stored separately to keep the
+/// entries dense.
 pub(crate) struct MarkedTable<K, V> {
     keys: KeyTable<K, V>,
     marks: Vec<u8>,
-    /// Entries that may be frozen stand below. Removal moves an entry from the end to a gap, so downwards none is missed.
+    /// Entries that may be frozen are below this index. Removal moves the last entry into the gap, so a
+    /// downward scan misses none.
     below: usize,
-    /// Where the clock's hand stands that chooses what is forgotten.
+    /// The hand of the eviction clock.
     hand: usize,
 }
 
@@ -37,7 +39,7 @@ impl<K: Key, V> Default for MarkedTable<K, V> {
 }
 
 impl<K: Key, V> MarkedTable<K, V> {
-    /// The table, to be read.
+    /// Read-only access to the table.
     #[inline(always)]
     pub(crate) fn keys(&self) -> &KeyTable<K, V> {
         &self.keys
@@ -58,7 +60,7 @@ where
     K: Key,
     V: Clone + Send + Serialize + DeserializeOwned + 'static,
 {
-    /// The value of an entry, to be changed.
+    /// The value of an entry, for an update.
     #[inline(always)]
     pub(crate) fn value_mut<P: Prefix>(
         &mut self,
@@ -69,7 +71,7 @@ where
         self.entry_mut(entry, prefix, rows).1
     }
 
-    /// The key and value of an entry, to be changed.
+    /// The key and value of an entry, for an update.
     #[inline(always)]
     pub(crate) fn entry_mut<P: Prefix>(
         &mut self,
@@ -84,7 +86,7 @@ where
         (key, value)
     }
 
-    /// The key and value of an entry, to be used in a way that leaves the value as it is.
+    /// The key and value of an entry; the caller must leave the value unchanged.
     #[inline]
     pub(crate) fn unchanged_mut(&mut self, entry: usize) -> (&K, &mut V) {
         self.keys.entry_mut(entry)
@@ -148,7 +150,8 @@ where
         entries
     }
 
-    /// Evicts entries, and writes the dirty ones. Adds their key groups to `stored`. Each goes only if `goes` agrees, which gets its hash too.
+    /// Evicts entries, and writes the dirty ones. Adds their key groups to `stored`. `goes` also receives
+    /// each entry's hash, and can veto its eviction.
     pub(crate) fn evict<P: Prefix>(
         &mut self,
         victims: Victims,
@@ -161,7 +164,7 @@ where
             Victims::LeastUsed(count) => (0, self.len().saturating_sub(count)),
             Victims::From(position) => (position, position),
         };
-        // As often around as an entry may be passed by before it goes.
+        // One revolution for each time the hand may pass an entry before evicting it.
         let mut steps = self.len() * PASSED_MAX;
         let mut dirty = Vec::new();
         while self.len() > goal && steps > 0 {
@@ -188,18 +191,18 @@ where
         rows.write_out(dirty)
     }
 
-    /// Empty, and without the room it has taken.
+    /// Releases the memory of an empty table.
     pub(crate) fn reset(&mut self) {
         debug_assert!(self.is_empty(), "only an empty table is reset");
         *self = Self::default();
     }
 
-    /// The rows have been frozen.
+    /// Called after the rows are frozen.
     pub(crate) fn begin_drain(&mut self) {
         self.below = self.keys.len();
     }
 
-    /// Copies frozen rows, looking at so many at most; whether those were all.
+    /// Copies frozen rows, visiting a limited number; returns whether none remain.
     pub(crate) fn drain<P: Prefix>(
         &mut self,
         prefix: &P,

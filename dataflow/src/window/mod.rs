@@ -1,10 +1,10 @@
-//! Windows: finite sets of records of an endless stream.
+//! Windows: finite sets of records of an unbounded stream.
 //!
-//! What lives here: the kinds of window, assigners (which windows a record belongs to), triggers (when a window gives
-//! results), evictors (which of its records count), functions (what it gives), and two families of operators:
-//! *slicing* for windows at fixed places in time with nothing special about them, *general* for all others. Who may
-//! call it: job authors, through the API. What must never happen here: a virtual call or an allocation per record;
-//! a step of work per window that holds no record.
+//! What lives here: the kinds of window, assigners (which windows a record belongs to), triggers (when a
+//! window fires), evictors (which of its records count), functions (what it emits), and two families of
+//! operators: *slicing* for plain aligned windows, *general* for all others. Who may call it: job authors,
+//! through the API. What must never happen here: a virtual call or an allocation per record; any work per
+//! empty window.
 //!
 //! ```
 //! use std::time::Duration;
@@ -68,11 +68,11 @@ pub use triggers::{
 use crate::context::count;
 use crate::operator::{Collector, OutputTag};
 
-/// What becomes of records that come behind the watermark.
+/// How to handle records that arrive behind the watermark.
 pub(crate) struct LateRule<T> {
-    /// How long behind the end of a window a record still counts, milliseconds.
+    /// Allowed lateness after the end of a window, milliseconds.
     pub lateness_ms: i64,
-    /// Where later records go; without it they are dropped and counted.
+    /// The side output for later records; without it they are dropped and counted.
     pub output: Option<OutputTag<T>>,
 }
 
@@ -83,7 +83,7 @@ impl<T> Clone for LateRule<T> {
 }
 
 impl<T: 'static> LateRule<T> {
-    /// A record came too late for all of its windows.
+    /// Handles a record that is too late for all of its windows.
     fn refuse<O: 'static>(&self, record: T, timestamp_ms: i64, out: &mut Collector<O>) {
         match &self.output {
             Some(tag) => out.side_at(tag, record, timestamp_ms),
@@ -91,7 +91,7 @@ impl<T: 'static> LateRule<T> {
         }
     }
 
-    /// Whether a window has been dropped when the clock of its domain has come to `clock_ms`.
+    /// Whether a window has expired at `clock_ms` in its time domain.
     #[inline]
     fn is_over(&self, max_timestamp_ms: i64, clock_ms: i64) -> bool {
         max_timestamp_ms.saturating_add(self.lateness_ms) <= clock_ms

@@ -1,10 +1,11 @@
-//! What a sliding window keeps of one key: an accumulator for each slice, aggregated so that the oldest can be
-//! dropped and the total be had in constant time, amortised.
+//! The per-key state of a sliding window: one accumulator per slice, aggregated so that dropping the oldest
+//! and reading the total take amortised constant time.
 //!
-//! The method is two stacks in one queue (Tangwongsan, Hirzel, Schneider: In-order sliding-window aggregation in
-//! worst-case constant time, 2021, there called two-stacks lite): the front part of the queue holds totals from a
-//! slice to the end of the front part, the back part holds the accumulators of its slices, and their total is kept
-//! beside. When the front part is used up, the back part is turned into totals and becomes the front part.
+//! The method is two stacks in one queue ("two-stacks lite" in Tangwongsan, Hirzel, Schneider: In-order
+//! sliding-window aggregation in worst-case constant time, 2021). The front part holds totals from each slice
+//! to the end of that part. The back part holds the accumulators of its slices, and their total is stored
+//! separately. When the front part is empty, the queue flips: the back part is converted to totals and
+//! becomes the front part.
 
 use std::collections::VecDeque;
 
@@ -12,10 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::prefetch;
 
-/// Below this many slices a window, turning is so cheap that it may happen for all keys at once.
+/// Below this many slices per window, flips are cheap enough to happen for all keys at once.
 const STAGGER_FROM: u64 = 32;
 
-/// The slices of one key. It stands in snapshots as it is.
+/// The slices of one key. Serialized as is in snapshots.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct TwoStacks<A> {
     /// End of the slice, and a total (front part) or accumulator (back part).
@@ -24,13 +25,13 @@ pub(crate) struct TwoStacks<A> {
     front: usize,
     /// The total of the back part.
     back: Option<A>,
-    /// The length at which the queue is turned for the first time; 0 when that has happened. It differs between
-    /// keys, so that their later turns fall on different firings too.
+    /// The queue length at the first flip; 0 afterwards. It varies by key, which also spreads later flips
+    /// over different firings.
     first_turn: usize,
 }
 
 impl<A: Clone> TwoStacks<A> {
-    /// `hash` is that of the key.
+    /// `hash` is the key's hash.
     pub(super) fn new(hash: u64, slices_per_window: u64) -> Self {
         let first_turn = match slices_per_window {
             STAGGER_FROM.. => 1 + ((u128::from(hash) * u128::from(slices_per_window)) >> 64) as usize,
@@ -39,7 +40,7 @@ impl<A: Clone> TwoStacks<A> {
         TwoStacks { slices: VecDeque::new(), front: 0, back: None, first_turn }
     }
 
-    /// Appends a slice that ends behind the others.
+    /// Appends a slice that ends after the others.
     pub(super) fn push(&mut self, end: i64, accumulator: A, merge: &mut impl FnMut(&mut A, &A)) {
         match &mut self.back {
             Some(back) => merge(back, &accumulator),
@@ -51,7 +52,7 @@ impl<A: Clone> TwoStacks<A> {
         }
     }
 
-    /// Drops the slices that end at or before `start`; whether any are left.
+    /// Drops the slices that end at or before `start`; returns whether any are left.
     pub(super) fn evict(&mut self, start: i64, merge: &mut impl FnMut(&mut A, &A)) -> bool {
         let mut back_changed = false;
         while self.slices.front().is_some_and(|(end, _)| *end <= start) {
@@ -67,7 +68,7 @@ impl<A: Clone> TwoStacks<A> {
         !self.slices.is_empty()
     }
 
-    /// Makes all slices the front part, which must be empty.
+    /// Flips all slices into the front part, which must be empty.
     fn turn(&mut self, merge: &mut impl FnMut(&mut A, &A)) {
         let slices = self.slices.make_contiguous();
         for index in (1..slices.len()).rev() {
@@ -82,8 +83,8 @@ impl<A: Clone> TwoStacks<A> {
         }
     }
 
-    /// Changes the accumulator of the slice that ends at `end` with `add`, or inserts what `start` gives: a record
-    /// has come behind the watermark. `merge` is as for the other methods.
+    /// For a late record: merges `accumulator` into the slice that ends at `end`, or inserts that slice.
+    /// `merge` is as for the other methods.
     pub(super) fn add_late(&mut self, end: i64, accumulator: A, merge: &mut impl FnMut(&mut A, &A)) {
         let position = self.slices.partition_point(|(other, _)| *other < end);
         if position >= self.front {
@@ -112,19 +113,19 @@ impl<A: Clone> TwoStacks<A> {
         }
     }
 
-    /// Fetches what `push` will change.
+    /// Prefetches the memory that `push` will change.
     #[inline]
     pub(super) fn prefetch_back(&self) {
         self.slices.back().inspect(|slice| prefetch(*slice));
     }
 
-    /// Fetches what `evict` and `totals` will read.
+    /// Prefetches the memory that `evict` and `totals` will read.
     #[inline]
     pub(super) fn prefetch_front(&self) {
         self.slices.front().inspect(|slice| prefetch(*slice));
     }
 
-    /// The totals of the front part and of the back part; at least one is there unless the queue is empty.
+    /// The totals of the front and back parts; at least one is `Some` unless the queue is empty.
     pub(super) fn totals(&self) -> (Option<&A>, Option<&A>) {
         let front = if self.front > 0 { self.slices.front().map(|(_, total)| total) } else { None };
         (front, self.back.as_ref())
@@ -139,11 +140,11 @@ mod tests {
 
     #[derive(Clone, Debug)]
     enum Step {
-        /// A slice so far behind the last one.
+        /// A slice this far after the last one.
         Push(i64),
-        /// A record in a slice so far before the last one.
+        /// A record in a slice this far before the last one.
         Late(i64),
-        /// The window moves on to begin so far before the last slice.
+        /// The window advances to start this far before the last slice.
         Evict(i64),
     }
 
@@ -156,7 +157,8 @@ mod tests {
         prop::collection::vec(step, 0..300)
     }
 
-    /// Sets, so that a record counted twice or in the wrong window is found; in order, unless records come late.
+    /// Accumulates sets, to detect a record counted twice or in the wrong window. They are ordered unless
+    /// records are late.
     fn merge(a: &mut Vec<u32>, b: &Vec<u32>) {
         a.extend(b);
     }

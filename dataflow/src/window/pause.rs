@@ -1,22 +1,22 @@
-//! Why a firing has stopped, and when it goes on.
+//! Why a firing has paused, and when it resumes.
 
 use crate::operator::Collector;
 use crate::stage::Flow;
 
-/// What an operator that has answered [`Flow::Again`] waits for.
+/// What an operator waits for after returning [`Flow::Again`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Pause {
     /// Nothing.
     #[default]
     Not,
-    /// Room in the outputs; the task is woken when there is.
+    /// Output capacity; the task is woken when there is some.
     ForRoom,
-    /// Its next turn: others were to have the thread in between.
+    /// Its next turn, after yielding the thread.
     ForTurn,
 }
 
 impl Pause {
-    /// After a call that answered `flow`.
+    /// The pause after a call that returned `flow`.
     pub(super) fn after<O: 'static>(flow: Flow, out: &Collector<O>) -> Self {
         match flow {
             Flow::Done => Pause::Not,
@@ -25,8 +25,8 @@ impl Pause {
         }
     }
 
-    /// The operator's next deadline, if it is `due_ms` without a pause: a deadline that has passed would keep a task
-    /// busy that waits for room.
+    /// Adjusts the operator's deadline `due_ms` for the pause: a past deadline would make a backpressured
+    /// task spin.
     pub(super) fn deadline_ms(self, due_ms: i64) -> i64 {
         match self {
             Pause::Not => due_ms,

@@ -1,7 +1,7 @@
-//! Rows of windows on their way into snapshots and back.
+//! Saves window rows to snapshots and restores them.
 //!
-//! A row is a window, slice or nothing in front (its [`Prefix`]), a key, and what is kept of it. A barrier changes the epoch of a table; its
-//! rows are then copied out piece by piece, and one that is written or removed before its turn is copied first.
+//! A row consists of a [`Prefix`] (a window, a slice or nothing), a key and its state. A barrier switches a
+//! table's epoch. Its rows are then copied out incrementally, or just before an update or removal.
 
 use std::rc::Rc;
 
@@ -20,18 +20,18 @@ use crate::state::rows::{TypedRows, Written, push_key, push_ordered, take_ordere
 use crate::state::{TimeDomain, Tracking};
 use crate::types::Shape;
 
-/// Rows handed over at once.
+/// Rows per chunk sent to the snapshot.
 const PIECE: usize = 4096;
-/// Rows looked at in one call, so that the task goes on meanwhile.
+/// Rows visited per call, so that the task keeps processing in between.
 pub(crate) const LOOKED_AT_ONCE: usize = 16 * 1024;
 
-/// What stands in front of the key in a row.
+/// The part of a row that precedes the key.
 pub(crate) trait Prefix: Clone + Send + 'static {
-    /// Appends its stored form.
+    /// Appends the encoded prefix.
     fn push(&self, bytes: &mut Vec<u8>) -> Result<()>;
-    /// Reads it off the front.
+    /// Decodes a prefix from the front of `bytes`.
     fn take(bytes: &mut &[u8]) -> Result<Self>;
-    /// Text of the type of what stands in front of a value, and that.
+    /// The type of the row key, as text.
     fn key_type<K: Key>() -> String {
         Shape::of::<K>().canonical_text()
     }
@@ -59,7 +59,7 @@ impl Prefix for i64 {
     }
 }
 
-/// A window: by its max timestamp, then by itself.
+/// A window, ordered by max timestamp, then by the window itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OfWindow<W>(pub(crate) W);
 
@@ -79,7 +79,7 @@ impl<W: Window> Prefix for OfWindow<W> {
     }
 }
 
-/// A timer of a key and window: by its clock and time, then by the window.
+/// A timer of a key and window, ordered by time domain, time and window.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OfTimer<W> {
     pub(crate) domain: TimeDomain,
@@ -88,7 +88,7 @@ pub(crate) struct OfTimer<W> {
 }
 
 impl<W> OfTimer<W> {
-    /// What stands in front of the time.
+    /// The byte that precedes the time.
     pub(crate) fn lead(domain: TimeDomain) -> u8 {
         match domain {
             TimeDomain::Event => 0,
@@ -119,7 +119,7 @@ impl<W: Window> Prefix for OfTimer<W> {
     }
 }
 
-/// A row; without a value: it is gone.
+/// A row; one without a value is a deletion.
 pub(crate) struct Row<P, K, V> {
     pub(crate) prefix: P,
     pub(crate) key: K,
@@ -139,16 +139,16 @@ pub(crate) fn encode<P: Prefix, K: Key, V: Serialize>(
     Ok((group, Written::Row))
 }
 
-/// The rows of a table that snapshots take.
+/// Tracks a table's rows for snapshots.
 pub(crate) struct Outgoing<P, K, V> {
     pub(super) epochs: Epochs,
     pub(super) table: Option<(Rc<dyn StateBackend>, TableId)>,
     pub(super) max_parallelism: u32,
-    /// Takes the rows of the snapshot at hand.
+    /// Receives the rows of the current snapshot.
     sink: Option<Box<dyn FrozenSink>>,
     /// Frozen rows that were copied out.
     pub(super) copied: Vec<Row<P, K, V>>,
-    /// Rows that are gone since the last barrier, and that the backend has.
+    /// Rows deleted since the last barrier that are still in the backend.
     pub(super) gone: Vec<Row<P, K, V>>,
 }
 
@@ -171,7 +171,7 @@ where
     K: Key,
     V: Clone + Send + Serialize + DeserializeOwned + 'static,
 {
-    /// Registers the table `name`, if snapshots are taken, and gives its restored rows to `restore`.
+    /// Registers the table `name`, if snapshots are taken, and passes its restored rows to `restore`.
     pub(crate) fn open(
         &mut self,
         ctx: &OperatorContext,
@@ -187,7 +187,7 @@ where
         })
     }
 
-    /// Registers the table `name`, if snapshots are taken; its restored rows stay where they are.
+    /// Registers the table `name`, if snapshots are taken, without loading its restored rows.
     pub(crate) fn register(&mut self, ctx: &OperatorContext, name: &str) -> Result<()> {
         let Some(state) = &ctx.state else { return Ok(()) };
         let table = state.table(TableSpec {
@@ -218,7 +218,7 @@ where
         self.epochs.stored()
     }
 
-    /// A row is about to be written: `row` gives a copy of it, if a snapshot still needs it as it is.
+    /// Called before a row is written; `row` copies it if a snapshot still needs the old value.
     #[inline(always)]
     pub(crate) fn write(&mut self, mark: &mut u8, row: impl FnOnce() -> Row<P, K, V>) {
         if self.epochs.write(mark) {
@@ -226,7 +226,7 @@ where
         }
     }
 
-    /// A row is about to be removed; `row` is asked for it with its value, and without.
+    /// Called before a row is removed; `row` builds it with or without its value.
     pub(crate) fn remove(&mut self, mut mark: u8, mut row: impl FnMut(bool) -> Row<P, K, V>) {
         if self.epochs.is_frozen(mark) {
             self.copied.push(row(true));
@@ -237,14 +237,14 @@ where
         }
     }
 
-    /// Notes that a row is gone which the backend may have; for rows without a mark.
+    /// Records the deletion of a row that the backend may have; for rows without a mark.
     pub(crate) fn note_gone(&mut self, prefix: P, key: K) {
         if self.epochs.wants_changes() {
             self.gone.push(Row { prefix, key, value: None });
         }
     }
 
-    /// A barrier, when no row is frozen: rows become frozen, those that are gone go ahead.
+    /// Freezes rows at a barrier and sends the deletions first. No row may still be frozen.
     pub(crate) fn freeze(&mut self) {
         let Some((backend, table)) = &self.table else { return };
         self.sink = Some(backend.freeze(*table));
@@ -257,7 +257,7 @@ where
         self.sink.is_some()
     }
 
-    /// Whether a row is to be copied before it changes.
+    /// Whether a row must be copied before it changes.
     #[inline]
     pub(crate) fn is_frozen(&self, mark: u8) -> bool {
         self.epochs.is_frozen(mark)
@@ -272,7 +272,7 @@ where
         }
     }
 
-    /// Hands in a row that has no mark.
+    /// Adds a row without a mark to the snapshot.
     pub(crate) fn add(&mut self, row: Row<P, K, V>) {
         self.copied.push(row);
         if self.copied.len() >= PIECE {
@@ -296,7 +296,7 @@ where
         }
     }
 
-    /// No row is frozen any more.
+    /// Called once no frozen rows remain.
     pub(crate) fn finish(&mut self) {
         self.send_copied();
         self.epochs.all_copied();

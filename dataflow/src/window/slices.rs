@@ -1,12 +1,13 @@
-//! Arithmetic of time windows that slide: window starts, and the slices that windows share.
+//! Arithmetic of sliding time windows: window starts, and the slices that windows share.
 //!
-//! A slice is a span between two neighbouring window edges (starts or ends), so a record lies in one slice, and a
-//! window is a run of whole slices: one or two slices a slide, whatever the size (the pairs of Krishnamurthy, Wu,
+//! A slice is the span between two adjacent window edges (starts or ends), so a record lies in one slice, and
+//! a window is a run of whole slices: one or two per slide, whatever the size ("pairs" in Krishnamurthy, Wu,
 //! Franklin: On-the-fly sharing for streamed aggregation, 2006).
 
 use flott_schema::{Error, Result};
 
-/// Time stamps farther from the epoch than this (73 million years) are refused: window ends must not overflow.
+/// Timestamps farther from the epoch than this (73 million years) are rejected: window ends must not
+/// overflow.
 const FARTHEST_MS: i64 = 1 << 61;
 /// Longest size and slide.
 const LONGEST_MS: i64 = 1 << 59;
@@ -17,7 +18,7 @@ pub fn window_start(timestamp_ms: i64, offset_ms: i64, size_ms: i64) -> i64 {
     timestamp_ms - (timestamp_ms - offset_ms).rem_euclid(size_ms)
 }
 
-/// Refuses a timestamp whose windows cannot be computed.
+/// Rejects a timestamp whose windows cannot be computed.
 #[inline]
 pub(super) fn check_timestamp(timestamp_ms: i64) -> Result<()> {
     if timestamp_ms.unsigned_abs() > FARTHEST_MS as u64 {
@@ -45,7 +46,7 @@ pub struct SliceLayout {
     size: i64,
     slide: i64,
     offset: i64,
-    /// Where, behind a window start, the slice is cut by a window end: `size % slide`, 0 if ends fall on starts.
+    /// How far after a window start a window end cuts the slice: `size % slide`, 0 if ends fall on starts.
     cut: i64,
 }
 
@@ -56,7 +57,7 @@ pub(super) struct Slice {
     pub end: i64,
     /// End of the last window that holds the slice; `None` for a gap between windows.
     pub last_window_end: Option<i64>,
-    /// Counts slices, for caches.
+    /// The slice's sequence number, for caches.
     pub number: i64,
 }
 
@@ -105,7 +106,7 @@ impl SliceLayout {
         }
     }
 
-    /// The end of the first window that ends at or behind `time`.
+    /// The end of the first window that ends at or after `time`.
     pub(super) fn window_end_from(&self, time: i64) -> i64 {
         let behind = (i128::from(time) - i128::from(self.offset + self.cut)).rem_euclid(self.slide.into());
         let end = if behind == 0 { time.into() } else { i128::from(time) - behind + i128::from(self.slide) };
@@ -123,7 +124,7 @@ fn clamped(time: i128) -> i64 {
     time.clamp(i64::MIN.into(), i64::MAX.into()) as i64
 }
 
-/// Refuses what Flink refuses: sizes and slides that are not positive, offsets that are not smaller.
+/// Like Flink, rejects sizes and slides that are not positive, and offsets that are not smaller.
 pub(super) fn check_layout(assigner: &str, size_ms: i64, slide_ms: i64, offset_ms: i64) -> Result<()> {
     for (what, value) in [("size", size_ms), ("slide", slide_ms)] {
         if !(1..=LONGEST_MS).contains(&value) {

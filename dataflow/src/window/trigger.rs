@@ -1,4 +1,4 @@
-//! Triggers: when a window gives its results.
+//! Triggers: when a window emits its results.
 
 use crate::batch::Record;
 use crate::function::Function;
@@ -10,16 +10,16 @@ use crate::state::TimeDomain;
 pub enum TriggerResult {
     /// Nothing happens.
     Continue,
-    /// The window gives its results and keeps its records.
+    /// The window emits its results and keeps its records.
     Fire,
     /// The window drops its records.
     Purge,
-    /// The window gives its results and drops its records.
+    /// The window emits its results and drops its records.
     FireAndPurge,
 }
 
 impl TriggerResult {
-    /// Whether results are given.
+    /// Whether results are emitted.
     pub fn fires(self) -> bool {
         matches!(self, TriggerResult::Fire | TriggerResult::FireAndPurge)
     }
@@ -30,11 +30,12 @@ impl TriggerResult {
     }
 }
 
-/// Decides for each key and window when results are given.
+/// Decides for each key and window when results are emitted.
 ///
-/// One trigger object serves all keys and windows of a task: what it must remember of one of them lives in `State`.
+/// One trigger object serves all keys and windows of a task: keep data about a single key and window in
+/// `State`.
 pub trait Trigger<T, W>: Function {
-    /// What is remembered per key and window; made when first asked for.
+    /// The state per key and window; created on first access.
     type State: Record + Default;
 
     /// A record was added to `window`.
@@ -71,8 +72,8 @@ pub trait Trigger<T, W>: Function {
         false
     }
 
-    /// Windows have merged into `window`: set its timers and its state from the states of those merged, which were
-    /// cleared before.
+    /// Windows have merged into `window`: set its timers and state from their states. The old windows have
+    /// already been cleared.
     fn on_merge(
         &mut self,
         _merged: Vec<Self::State>,
@@ -86,14 +87,15 @@ pub trait Trigger<T, W>: Function {
         ctx.clear_state();
     }
 
-    /// If `Some`: on this clock the trigger sets no timer but one at the window's max timestamp, and sets that for
-    /// every key it sees. Then the engine keeps one timer a window instead of one a window and key.
+    /// `Some` promises that the trigger's only timer in this time domain is at the window's max timestamp,
+    /// and is set for every key it sees. The engine then keeps one timer per window instead of one per window
+    /// and key.
     fn only_timer_is_window_end(&self) -> Option<TimeDomain> {
         None
     }
 }
 
-/// A timer that a trigger has asked for.
+/// A trigger's request to register or delete a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimerRequest {
     Register(TimeDomain, i64),
@@ -126,7 +128,7 @@ impl<'a, S: Default> TriggerContext<'a, S> {
         TriggerContext { state, requests, shared, clocks }
     }
 
-    /// The state; made if there is none.
+    /// The state, created if absent.
     pub fn state(&mut self) -> &mut S {
         self.state.get_or_insert_default()
     }
@@ -141,13 +143,13 @@ impl<'a, S: Default> TriggerContext<'a, S> {
         *self.state = None;
     }
 
-    /// Has `on_event_time` called when the watermark reaches `time_ms`.
+    /// Schedules `on_event_time` for when the watermark reaches `time_ms`.
     #[inline]
     pub fn register_event_timer(&mut self, time_ms: i64) {
         self.request(TimeDomain::Event, time_ms, TimerRequest::Register);
     }
 
-    /// Has `on_processing_time` called when the clock has passed `time_ms`.
+    /// Schedules `on_processing_time` for when the clock has passed `time_ms`.
     #[inline]
     pub fn register_processing_timer(&mut self, time_ms: i64) {
         self.request(TimeDomain::Processing, time_ms, TimerRequest::Register);
@@ -184,12 +186,12 @@ impl<'a, S: Default> TriggerContext<'a, S> {
         self.clocks.now_ms
     }
 
-    /// Whether the input has ended: the watermark is the last one.
+    /// Whether the input has ended: the watermark is final.
     pub fn has_ended(&self) -> bool {
         self.clocks.watermark_ms == crate::element::MAX_WATERMARK
     }
 
-    /// The context for a trigger inside this one, whose state is a part of this one's.
+    /// The context for a nested trigger, whose state is part of this trigger's.
     pub fn nested<'b, N: Default>(
         &'b mut self,
         part: impl FnOnce(&'b mut S) -> &'b mut Option<N>,

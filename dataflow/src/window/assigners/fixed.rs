@@ -1,4 +1,4 @@
-//! Tumbling and sliding windows: of one size, at fixed places in time.
+//! Tumbling and sliding windows: fixed size, aligned in time.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::time::millis;
 use crate::window::slices::{SliceLayout, check_layout, check_timestamp, window_start};
 use crate::window::{EventTimeTrigger, ProcessingTimeTrigger, Slices, TimeWindow, WindowAssigner};
 
-/// Defines a tumbling assigner of one clock.
+/// Defines a tumbling assigner for one time domain.
 macro_rules! tumbling {
     ($(#[$doc:meta])* $name:ident, $domain:expr, $trigger:ident) => {
         $(#[$doc])*
@@ -25,7 +25,7 @@ macro_rules! tumbling {
                 $name { size_ms: millis(size), offset_ms: 0 }
             }
 
-            /// Windows start this much later. A day by the clock of UTC-5 has an offset of 5 hours.
+            /// Windows start this much later. Daily windows in UTC-5 have an offset of 5 hours.
             pub fn offset(self, offset: Duration) -> Self {
                 self.offset_ms(millis(offset))
             }
@@ -74,15 +74,15 @@ macro_rules! tumbling {
 }
 
 tumbling! {
-    /// Event time cut into windows of one size, one behind the other.
+    /// Consecutive fixed-size windows in event time.
     TumblingEventTimeWindows, TimeDomain::Event, EventTimeTrigger
 }
 tumbling! {
-    /// Processing time cut into windows of one size, one behind the other.
+    /// Consecutive fixed-size windows in processing time.
     TumblingProcessingTimeWindows, TimeDomain::Processing, ProcessingTimeTrigger
 }
 
-/// Defines a sliding assigner of one clock.
+/// Defines a sliding assigner for one time domain.
 macro_rules! sliding {
     ($(#[$doc:meta])* $name:ident, $domain:expr, $trigger:ident) => {
         $(#[$doc])*
@@ -151,11 +151,11 @@ macro_rules! sliding {
 }
 
 sliding! {
-    /// Windows of one size over event time that overlap.
+    /// Overlapping fixed-size windows in event time.
     SlidingEventTimeWindows, TimeDomain::Event, EventTimeTrigger
 }
 sliding! {
-    /// Windows of one size over processing time that overlap.
+    /// Overlapping fixed-size windows in processing time.
     SlidingProcessingTimeWindows, TimeDomain::Processing, ProcessingTimeTrigger
 }
 

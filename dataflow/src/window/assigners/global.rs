@@ -5,14 +5,14 @@ use flott_schema::Result;
 use crate::state::TimeDomain;
 use crate::window::{GlobalTrigger, GlobalWindow, WindowAssigner};
 
-/// All records of a key in one window, which gives results when its trigger says so.
+/// Puts all records of a key in one window, which emits results when its trigger fires.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GlobalWindows {
     trigger: GlobalTrigger,
 }
 
 impl GlobalWindows {
-    /// Never fires without a trigger of the job.
+    /// Never fires unless the job sets a trigger.
     pub fn create() -> Self {
         GlobalWindows { trigger: GlobalTrigger::Never }
     }
@@ -28,7 +28,7 @@ impl<T> WindowAssigner<T> for GlobalWindows {
     type Trigger = GlobalTrigger;
 
     fn domain(&self) -> TimeDomain {
-        // No record is ever late for it.
+        // No record is ever late for the global window.
         TimeDomain::Processing
     }
 

@@ -32,7 +32,7 @@ fn merged(one: &TimeWindow, other: &TimeWindow) -> Option<TimeWindow> {
     one.intersects(other).then(|| one.cover(other))
 }
 
-/// Defines a pair of session assigners of one clock: with a fixed gap, and with a gap by record.
+/// Defines two session assigners for one time domain: fixed gap and per-record gap.
 macro_rules! sessions {
     ($clock:literal, $fixed:ident, $dynamic:ident, $domain:expr, $trigger:ident) => {
         #[doc = concat!("Sessions in ", $clock, " time with one gap for all records.")]
@@ -42,12 +42,12 @@ macro_rules! sessions {
         }
 
         impl $fixed {
-            /// A session ends when no record of its key comes for this long.
+            /// A session ends when no record of its key arrives for this long.
             pub fn with_gap(gap: Duration) -> Self {
                 $fixed { gap_ms: millis(gap) }
             }
 
-            /// The gap behind a record is what `gap(record)` says.
+            /// The gap after a record is `gap(record)`.
             pub fn with_dynamic_gap<T, F: Fn(&T) -> Duration + Function>(gap: F) -> $dynamic<T, F> {
                 $dynamic { gap, record: PhantomData }
             }

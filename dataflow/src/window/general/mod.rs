@@ -1,8 +1,8 @@
-//! Windows of every kind: any assigner, trigger and evictor, either clock.
+//! Windows of every kind: any assigner, trigger and evictor, in either time domain.
 //!
-//! What lives here: the operator, which goes through batches and moves the clocks, and two ways to hold windows:
-//! [`ByWindow`], a table of keys for each window, and [`Merging`], a list of windows for each key, for windows that
-//! merge. Who may call it: the API. What must never happen here: a timer per key where one per window will do.
+//! What lives here: the operator, which processes batches and advances the clocks, and two window stores:
+//! [`ByWindow`], a table of keys per window, and [`Merging`], a list of windows per key, for merging windows.
+//! Who may call it: the API. What must never happen here: a timer per key where one per window will do.
 
 mod by_window;
 mod merging;
@@ -32,9 +32,9 @@ use crate::operators::bounded::ending::Pace;
 use crate::stage::Flow;
 use crate::state::TimeDomain;
 
-/// Holds the windows that are not over.
+/// Holds the windows that have not expired.
 pub(crate) trait Holder<K, T, A: WindowAssigner<T>, Tr, L: WindowLogic<K, T, A::Window>> {
-    /// Adds a record to a window; gives it back if the window is over.
+    /// Adds a record to a window; returns the record if the window has expired.
     fn add<S: KeySelector<T, Key = K>>(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -57,11 +57,11 @@ pub(crate) trait Holder<K, T, A: WindowAssigner<T>, Tr, L: WindowLogic<K, T, A::
         assigned: &[(usize, A::Window)],
     ) -> Result<()>;
 
-    /// A record was added to a window so many times: evicts what exceeds the budget.
+    /// Called after `added` insertions into windows; evicts state if over budget.
     fn end(&mut self, rules: &mut Rules<T, A, Tr, L>, added: usize) -> Result<()>;
 
-    /// Gets what is due next on a clock up to `until_ms`, if it is not in memory, nor anything that is due before.
-    /// Says whether there was anything to get.
+    /// Fetches the evicted state that is due next in a time domain, up to `until_ms`, unless something in
+    /// memory is due earlier. Returns whether there was any.
     fn bring(
         &mut self,
         _rules: &mut Rules<T, A, Tr, L>,
@@ -71,18 +71,18 @@ pub(crate) trait Holder<K, T, A: WindowAssigner<T>, Tr, L: WindowLogic<K, T, A::
         Ok(false)
     }
 
-    /// All that was due on the clock of the windows is done.
+    /// Called once all work due on the window clock is done.
     fn caught_up(&mut self, _rules: &Rules<T, A, Tr, L>) {}
 
-    /// No timer of a trigger that is not in memory fires before this.
+    /// A lower bound on the next evicted trigger timer.
     fn next_timer_ms(&self, _domain: TimeDomain) -> i64 {
         i64::MAX
     }
 
-    /// When `on_due` may next have something to do, on the clock of the windows.
+    /// When `on_due` may next have work, on the window clock.
     fn next_due_ms(&self) -> Option<i64>;
 
-    /// Does something that is due at `due_ms`, if there is something; stops when the outputs have no room or `pace` is spent.
+    /// Does work due at `due_ms`, if any; stops on backpressure or when `pace` is spent.
     fn on_due(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -91,7 +91,7 @@ pub(crate) trait Holder<K, T, A: WindowAssigner<T>, Tr, L: WindowLogic<K, T, A::
         out: &mut Collector<L::Out>,
     ) -> Result<()>;
 
-    /// A timer of a trigger has fired.
+    /// Called when a trigger's timer fires.
     fn on_timer(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -99,7 +99,7 @@ pub(crate) trait Holder<K, T, A: WindowAssigner<T>, Tr, L: WindowLogic<K, T, A::
         out: &mut Collector<L::Out>,
     ) -> Result<()>;
 
-    /// Registers the state, and takes over what was restored from tasks that were as far as `saved` says.
+    /// Registers and restores the state. `saved` is the progress of the tasks that wrote it.
     fn open(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -107,20 +107,20 @@ pub(crate) trait Holder<K, T, A: WindowAssigner<T>, Tr, L: WindowLogic<K, T, A::
         saved: &SavedClocks,
     ) -> Result<()>;
 
-    /// A barrier: what is held is frozen.
+    /// Freezes the state at a barrier.
     fn freeze(&mut self) -> Result<()>;
 
     /// Whether frozen rows are still to be copied.
     fn is_draining(&self) -> bool;
 
-    /// Copies some of them, looking at so many rows at most.
+    /// Copies frozen rows, visiting at most `budget` rows.
     fn drain(&mut self, budget: usize);
 }
 
-/// A record on its way into a window.
+/// A record being added to a window.
 pub(crate) struct Adding<'a, S, T, W> {
     selector: &'a S,
-    /// The hashes of the batch, and the record's place in it.
+    /// The hashes of the batch, and the record's index in it.
     hashes: &'a [u64],
     index: usize,
     record: T,
@@ -145,7 +145,7 @@ pub(crate) struct GeneralWindows<S, T, A: WindowAssigner<T>, Tr, L, H> {
     hashes: Vec<u64>,
     windows: Vec<A::Window>,
     pause: Pause,
-    /// Whether states of the function are still to be handed in for a snapshot.
+    /// Whether the function's states have yet to be copied out for a snapshot.
     function_drains: bool,
 }
 
@@ -175,7 +175,7 @@ where
         self.holder.is_draining() || self.function_drains
     }
 
-    /// Copies rows for the snapshot at hand, about so many at most.
+    /// Copies up to about `rows` rows for the current snapshot.
     fn drain(&mut self, rows: usize) {
         self.holder.drain(rows);
         if self.function_drains {
@@ -216,7 +216,7 @@ where
         Ok(())
     }
 
-    /// Fires what is due on one clock. Timers come before windows that are due at the same time.
+    /// Fires everything due in one time domain. Timers fire before windows due at the same time.
     fn advance(&mut self, domain: TimeDomain, until_ms: i64, out: &mut Collector<L::Out>) -> Result<Flow> {
         let GeneralWindows { rules, holder, .. } = self;
         let pace = &mut Pace::default();
@@ -235,7 +235,7 @@ where
             match (timer, due_ms) {
                 (Some(timer), _) => holder.on_timer(rules, timer, out)?,
                 (None, Some(due_ms)) => holder.on_due(rules, due_ms, pace, out)?,
-                // The timer had been deleted, in front of those that are not in memory.
+                // The timer ahead of the evicted ones had been deleted.
                 (None, None) if holder.bring(rules, domain, until_ms)? => {}
                 (None, None) => break,
             }
@@ -247,8 +247,8 @@ where
         Ok(Flow::Done)
     }
 
-    /// Fires what is due in processing time: a timer fires when its millisecond is over, so that no record follows
-    /// that belongs to it.
+    /// Fires everything due in processing time. A timer fires once its millisecond has passed, so that no
+    /// record of that millisecond follows it.
     fn advance_processing(&mut self, until_ms: i64, out: &mut Collector<L::Out>) -> Result<Flow> {
         self.rules.passed_ms = self.rules.passed_ms.max(until_ms);
         self.advance(TimeDomain::Processing, self.rules.passed_ms, out)
@@ -287,7 +287,7 @@ where
 
     fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
         self.drain(usize::MAX);
-        // In the middle of a firing, the clock has not come as far as that.
+        // During a firing, the saved clock must stay before the unfinished work.
         let undone_ms = self.holder.next_due_ms().map_or(i64::MAX, |due_ms| due_ms - 1);
         let clock_ms = self.rules.clock_ms().min(undone_ms);
         let watermark_ms = self.rules.watermark_ms;
@@ -335,7 +335,7 @@ where
                 self.rules.watermark_ms = self.rules.watermark_ms.max(watermark_ms);
                 self.advance(TimeDomain::Event, self.rules.watermark_ms, out)?
             }
-            // What waits for the clock fires now: the clock will not come to it any more.
+            // Fire pending processing-time work now: the clock will never reach it.
             Signal::EndOfInput => {
                 self.drain(usize::MAX);
                 self.rules.timers.end_processing();

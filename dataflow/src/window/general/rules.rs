@@ -1,4 +1,4 @@
-//! What holds for all windows of an operator: assigner, trigger, logic, lateness, clocks.
+//! The parts shared by all windows of an operator: assigner, trigger, logic, lateness, clocks.
 
 use std::marker::PhantomData;
 
@@ -16,31 +16,31 @@ use crate::window::logic::WindowLogic;
 use crate::window::trigger::{Clocks, TimerRequest, Trigger, TriggerContext, TriggerResult};
 use crate::window::{LateRule, Window, WindowAssigner};
 
-/// Assigner, trigger and logic, with what they share.
+/// Assigner, trigger and logic, with their shared state.
 pub(crate) struct Rules<T, A, Tr, L> {
     pub(super) assigner: A,
     trigger: Tr,
     pub(super) logic: L,
     pub(super) late: LateRule<T>,
-    /// The clock of the windows.
+    /// The time domain of the windows.
     pub(super) domain: TimeDomain,
-    /// Whether the engine keeps one timer a window for the trigger, at the window's end.
+    /// Whether the engine keeps one timer per window for the trigger, at the window's end.
     pub(super) shares_end_timer: bool,
     pub(super) watermark_ms: i64,
     pub(super) now_ms: i64,
-    /// The last millisecond of processing time that is over.
+    /// The last fully elapsed millisecond of processing time.
     pub(super) passed_ms: i64,
     pub(super) timers: TriggerTimers,
     pub(super) requests: Vec<TimerRequest>,
     record: PhantomData<fn(T)>,
 }
 
-/// What is kept of a key and window. It stands in snapshots as it is.
+/// The state of a key and window. Serialized as is in snapshots.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Kept<S, TS> {
-    /// What the logic keeps; none after a purge.
+    /// The logic's state; none after a purge.
     pub(super) contents: Option<S>,
-    /// What the trigger keeps.
+    /// The trigger's state.
     pub(super) trigger: Option<TS>,
     /// The trigger's timers, except one that the engine keeps for the whole window.
     pub(super) timers: OwnTimers,
@@ -82,7 +82,7 @@ where
         Clocks { watermark_ms: self.watermark_ms, now_ms: self.now_ms }
     }
 
-    /// What the clock of the windows has come to.
+    /// The window clock: the current time in the windows' time domain.
     #[inline]
     pub(super) fn clock_ms(&self) -> i64 {
         match self.domain {
@@ -91,17 +91,17 @@ where
         }
     }
 
-    /// The time of a record on the clock of the windows.
+    /// The time of a record on the window clock.
     #[inline]
     pub(super) fn time_of(&self, timestamp_ms: i64) -> i64 {
         match self.domain {
             TimeDomain::Event => timestamp_ms,
-            // A clock that was set back does not bring windows back.
+            // Setting the clock back must not reopen windows.
             TimeDomain::Processing => self.now_ms.max(self.passed_ms.saturating_add(1)),
         }
     }
 
-    /// Whether the lateness allowed behind `time_ms` is over.
+    /// Whether the allowed lateness after `time_ms` has passed.
     #[inline]
     pub(super) fn is_over(&self, time_ms: i64) -> bool {
         self.late.is_over(time_ms, self.clock_ms())
@@ -113,7 +113,7 @@ where
         (time_ms < i64::MAX).then_some(time_ms)
     }
 
-    /// Asks the trigger something about a window. What it wants of timers is in `requests` afterwards.
+    /// Calls the trigger for a window, and collects its timer requests in `requests`.
     #[inline]
     pub(super) fn ask<R>(
         &mut self,
@@ -126,7 +126,7 @@ where
         question(&mut self.trigger, &mut TriggerContext::new(state, &mut self.requests, shared, clocks))
     }
 
-    /// Tells the trigger that a timer of its own has fired.
+    /// Notifies the trigger that one of its timers has fired.
     pub(super) fn ask_on_timer(
         &mut self,
         window: &A::Window,
@@ -139,13 +139,13 @@ where
         })
     }
 
-    /// Tells the trigger that the clock has come to the end of the window.
+    /// Notifies the trigger that the clock has reached the end of the window.
     pub(super) fn ask_at_end(&mut self, window: &A::Window, state: &mut Option<Tr::State>) -> TriggerResult {
         let timer = FiredTimer { domain: self.domain, time_ms: window.max_timestamp(), slot: 0 };
         self.ask_on_timer(window, state, timer)
     }
 
-    /// Adds a record to what is kept of its key and window.
+    /// Adds a record to the state of its key and window.
     #[inline]
     pub(super) fn add<K>(&mut self, contents: &mut Option<L::State>, record: T, timestamp_ms: i64)
     where
@@ -157,7 +157,7 @@ where
         }
     }
 
-    /// Does what the trigger has decided. `last`: the window is dropped after this.
+    /// Applies the trigger's result. `last`: the window is dropped after this.
     pub(super) fn settle<K>(
         &mut self,
         result: TriggerResult,
@@ -187,7 +187,7 @@ where
         Ok(())
     }
 
-    /// Windows have been dropped up to the clock.
+    /// Notifies the logic that windows have been dropped up to the current time.
     pub(super) fn expire<K>(&mut self) -> Result<()>
     where
         L: WindowLogic<K, T, A::Window>,

@@ -1,4 +1,4 @@
-//! The timers of triggers, on both clocks.
+//! Trigger timers, in both time domains.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,8 +6,8 @@ use super::FiredTimer;
 use crate::state::{TimeDomain, Timers};
 use crate::window::trigger::TimerRequest;
 
-/// The timers of one key and window, as snapshots hold them. Most have none, or one.
-// The box makes the many without any a third as large.
+/// The timers of one key and window, as stored in snapshots. Usually none or one.
+// Boxing cuts the common empty case to a third of the size.
 #[allow(clippy::box_collection)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OwnTimers(Option<Box<Vec<(TimeDomain, i64)>>>);
@@ -17,7 +17,7 @@ impl OwnTimers {
         self.0.get_or_insert_default().push((domain, time_ms));
     }
 
-    /// A timer has fired or was deleted.
+    /// Removes a fired or deleted timer.
     pub(super) fn remove(&mut self, domain: TimeDomain, time_ms: i64) {
         let Some(timers) = &mut self.0 else { return };
         timers.retain(|timer| *timer != (domain, time_ms));
@@ -39,12 +39,12 @@ impl OwnTimers {
     }
 }
 
-/// Timers, each for a slot: a number that the holder of windows gives to a key and window.
+/// Timers by slot: a number that the window holder assigns to a key and window.
 #[derive(Default)]
 pub(crate) struct TriggerTimers {
     event: Timers,
     processing: Timers,
-    /// The clock has come to its end: processing-time timers are not taken any more.
+    /// Processing time has ended: new processing-time timers are rejected.
     ended: bool,
 }
 
@@ -56,7 +56,8 @@ impl TriggerTimers {
         }
     }
 
-    /// Does what a trigger has asked for; `count` is the number of timers of the slot, `own` are those of its key and window.
+    /// Applies a trigger's requests. `count` is the slot's timer count, `own` the timers of its key and
+    /// window.
     pub(super) fn apply(
         &mut self,
         requests: &mut Vec<TimerRequest>,
@@ -83,23 +84,23 @@ impl TriggerTimers {
         }
     }
 
-    /// Registers restored timers for the slot that their key and window have now; gives their number.
+    /// Registers restored timers under the new slot of their key and window; returns their count.
     pub(super) fn restore(&mut self, slot: u32, own: &OwnTimers) -> u32 {
         own.iter().map(|(domain, time_ms)| u32::from(self.of(domain).register(time_ms, slot))).sum()
     }
 
-    /// Forgets the timers of a slot, whose key and window leave memory; gives their number.
+    /// Removes the timers of a slot whose key and window are evicted; returns their count.
     pub(super) fn forget(&mut self, slot: u32, own: &OwnTimers) -> u32 {
         own.iter().map(|(domain, time_ms)| u32::from(self.of(domain).delete(time_ms, slot))).sum()
     }
 
-    /// The next timer at or before `until_ms`, removed; to be taken off its slot's count.
+    /// Pops the next timer at or before `until_ms`; the caller decrements its slot's count.
     pub(super) fn pop_due(&mut self, domain: TimeDomain, until_ms: i64) -> Option<FiredTimer> {
         let (time_ms, slot) = self.of(domain).pop_due(until_ms)?;
         Some(FiredTimer { domain, time_ms, slot })
     }
 
-    /// Slots of the next timers up to `until_ms`, so many at most.
+    /// The slots of a limited number of the next timers, up to `until_ms`.
     pub(super) fn due_slots(
         &mut self,
         domain: TimeDomain,
@@ -109,7 +110,7 @@ impl TriggerTimers {
         self.of(domain).due_slots(until_ms, count)
     }
 
-    /// When the next timer of a clock fires, or `i64::MAX`.
+    /// When the next timer of a time domain fires, or `i64::MAX`.
     pub(super) fn next_ms(&self, domain: TimeDomain) -> i64 {
         match domain {
             TimeDomain::Event => self.event.next_ms(),
@@ -117,7 +118,7 @@ impl TriggerTimers {
         }
     }
 
-    /// Refuses processing-time timers from now on, so that those there are can all be fired.
+    /// Rejects new processing-time timers, so that all existing ones can be fired.
     pub(super) fn end_processing(&mut self) {
         self.ended = true;
     }

@@ -1,4 +1,4 @@
-//! Keys that memory has not, by when something of theirs is due: the next of them are in memory, the others stay with the backend.
+//! A queue of evicted keys by due time: its head is in memory, the rest stays in the backend.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,17 @@ use flott_schema::Result;
 
 use crate::state::time_pages::Horizon;
 
-/// Keys noted at once, at most and at least. Few in tests, so that horizons move.
+/// Maximum and minimum keys per page. Few in tests, so that horizons move.
 const PAGE_MAX: usize = if cfg!(test) { 6 } else { 4096 };
 const PAGE_MIN: usize = if cfg!(test) { 2 } else { 128 };
 /// The share of the budget that a page may take.
 const PAGE_SHARE: usize = 32;
 
-/// Keys by time and key group. A key may be named in vain: nothing of it is due any more, or it is in memory.
+/// Keys by time and key group. An entry may be stale: its key is no longer due, or is in memory.
 pub(super) struct Wakes<K> {
     keys: BTreeMap<Horizon, Vec<K>>,
     count: usize,
-    /// The backend has what is to be noted from here on.
+    /// Entries from here on are only in the backend.
     horizon: Option<Horizon>,
 }
 
@@ -26,18 +26,18 @@ impl<K> Default for Wakes<K> {
     }
 }
 
-/// Reads a page of keys from a horizon on, and gives the next horizon.
+/// Reads a page of keys starting at a horizon; returns the next horizon.
 pub(super) type ReadKeys<'a, K> =
     &'a mut dyn FnMut(Horizon, usize, &mut dyn FnMut(Horizon, K)) -> Result<Option<Horizon>>;
 
 impl<K: Clone> Wakes<K> {
-    /// Keys that a page may have where the operator may keep so many bytes.
+    /// Keys per page for an operator with this memory budget.
     pub(super) fn page(budget_bytes: usize) -> usize {
         let key_bytes = size_of::<K>() + size_of::<Horizon>() + 32;
         (budget_bytes / PAGE_SHARE / key_bytes).clamp(PAGE_MIN, PAGE_MAX)
     }
 
-    /// The backend has all from this time on.
+    /// Sets the horizon: all entries from this time on are in the backend.
     pub(super) fn begin_at(&mut self, time_ms: i64) {
         self.horizon = Some((time_ms, 0));
     }
@@ -53,7 +53,7 @@ impl<K: Clone> Wakes<K> {
         self.next().map_or(i64::MAX, |(time_ms, _)| time_ms)
     }
 
-    /// Something of a key that leaves memory is due then; the backend knows.
+    /// Records when an evicted key is due; the backend has this too.
     pub(super) fn note(&mut self, at: Horizon, key: &K, page: usize) {
         if self.horizon.is_some_and(|horizon| at >= horizon) {
             return;
@@ -69,7 +69,7 @@ impl<K: Clone> Wakes<K> {
         }
     }
 
-    /// Takes the next keys, so many at most, of which something is due up to `until_ms`.
+    /// Takes a limited number of the next keys that are due by `until_ms`.
     pub(super) fn take(
         &mut self,
         until_ms: i64,

@@ -1,4 +1,4 @@
-//! What happens with the results of windows.
+//! Emits the results of windows.
 
 use std::marker::PhantomData;
 
@@ -12,7 +12,7 @@ use crate::window::function::{Firing, FunctionStates, ProcessWindowFunction, Run
 use crate::window::trigger::Clocks;
 use crate::window::{Elements, Window};
 
-/// What happens with one value, the result of an aggregation.
+/// Handles the single result of an aggregation.
 pub(crate) trait Emit<K, R, W>: 'static {
     type Out: Record;
 
@@ -45,7 +45,7 @@ impl<K, R: Record, W> Emit<K, R, W> for Plain {
     }
 }
 
-/// Emits what a closure `(key, window, result)` makes of results.
+/// Maps results with a closure `(key, window, result)` and emits them.
 pub(crate) struct With<F>(pub(crate) F);
 
 impl<K, R, W, O: Record, F: FnMut(&K, &W, R) -> O + 'static> Emit<K, R, W> for With<F> {
@@ -58,7 +58,7 @@ impl<K, R, W, O: Record, F: FnMut(&K, &W, R) -> O + 'static> Emit<K, R, W> for W
     }
 }
 
-/// Gives results to a process function. `O` is what that emits.
+/// Passes results to a process function whose output is `O`.
 pub(crate) struct Process<K, W, O, F> {
     runner: Runner<K, W, F>,
     out: PhantomData<fn() -> O>,
@@ -101,7 +101,7 @@ where
     }
 }
 
-/// What happens with the records of a window.
+/// Handles the records of a window.
 pub(crate) trait EmitElements<K, T, W>: 'static {
     type Out: Record;
 

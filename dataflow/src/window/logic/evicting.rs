@@ -11,7 +11,7 @@ use crate::window::function::{Firing, FunctionStates};
 use crate::window::trigger::Clocks;
 use crate::window::{Elements, Evictor, Timestamped};
 
-/// Keeps the records of a key and window with their timestamps, and has an evictor choose from them.
+/// Keeps the records of a key and window with their timestamps, and applies an evictor to them.
 pub(crate) struct Evicting<Ev, E> {
     pub(crate) evictor: Ev,
     pub(crate) emit: E,

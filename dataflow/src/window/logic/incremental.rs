@@ -1,4 +1,4 @@
-//! Windows that keep one value a key, aggregated record by record.
+//! Windows that keep one value per key, aggregated incrementally.
 
 use flott_schema::Result;
 
@@ -10,7 +10,7 @@ use crate::window::function::{Firing, FunctionStates};
 use crate::window::panes::TwoStacks;
 use crate::window::trigger::Clocks;
 
-/// Keeps an accumulator a key and window.
+/// Keeps one accumulator per key and window.
 pub(crate) struct Incremental<F, E> {
     pub(crate) fold: F,
     pub(crate) emit: E,

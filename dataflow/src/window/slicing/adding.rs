@@ -1,8 +1,8 @@
-//! The way of the records of a batch into the tables of their slices.
+//! Adds the records of a batch to the tables of their slices.
 //!
-//! Records in order come in long runs of one slice, each added by one tight loop. Records out of order change between
-//! neighbouring slices all the time: they are first gathered in a pile for each slice, so that the loop stays tight,
-//! and one table after the other is touched.
+//! In-order records form long runs of one slice, each added by a tight loop. Out-of-order records keep
+//! alternating between adjacent slices, so they are first grouped into one pile per slice. This keeps the
+//! loop tight and touches one table at a time.
 
 use std::borrow::Borrow;
 use std::vec::{Drain, IntoIter};
@@ -20,9 +20,9 @@ use crate::state::MISSING;
 use crate::window::Window;
 use crate::window::logic::SlicedLogic;
 
-/// Records whose keys are looked up together: what they touch stays in the first-level cache.
+/// Records whose keys are looked up together; their working set fits in the L1 cache.
 const PIECE: usize = 128;
-/// Runs shorter than this on average are better gathered.
+/// Below this mean run length, grouping into piles is better.
 const SHORT_RUN: usize = 4;
 
 /// Records of one slice.
@@ -39,7 +39,7 @@ impl<T> Default for Pile<T> {
     }
 }
 
-/// Owned records, of which those still to come can be seen.
+/// An iterator over owned records that exposes the remaining ones.
 trait Remaining<T>: Iterator<Item = T> {
     fn remaining(&self) -> &[T];
 }
@@ -79,7 +79,7 @@ where
         Ok(())
     }
 
-    /// Gives the number of runs.
+    /// Returns the number of runs.
     fn add_runs(
         &mut self,
         records: Vec<T>,
@@ -114,7 +114,7 @@ where
         Ok(runs)
     }
 
-    /// Gives the number of runs.
+    /// Returns the number of runs.
     fn add_scattered(
         &mut self,
         records: Vec<T>,
@@ -220,7 +220,7 @@ fn add_run<S, T, W, L>(
     }
 }
 
-/// Adds a record whose key is looked up alone.
+/// Adds a record with an unbatched key lookup.
 #[cold]
 pub(super) fn add_to<S, T, W, L>(
     selector: &S,

@@ -1,4 +1,4 @@
-//! Slices that nobody needs any more.
+//! Drops expired slices.
 
 use flott_schema::Result;
 
@@ -18,7 +18,8 @@ where
     W: Window,
     L: SlicedLogic<S::Key, T, W>,
 {
-    /// Drops slices that no late record can need any more. If it stops half-way, what is left in the backend is dropped later, or after a restart.
+    /// Drops slices that no late record can need any more. If interrupted, the remaining backend rows are
+    /// dropped later or after a restart.
     pub(super) fn drop_over(&mut self, pace: &mut Pace) -> Result<Flow> {
         loop {
             while let Some(scan) = &mut self.dropping {

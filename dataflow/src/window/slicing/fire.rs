@@ -1,4 +1,4 @@
-//! Windows fire when the clock has come to their end.
+//! Fires windows when the clock reaches their end.
 
 use std::vec::IntoIter;
 
@@ -18,24 +18,24 @@ use crate::window::logic::SlicedLogic;
 use crate::window::pause::Pause;
 use crate::window::saving::Row;
 
-/// With more keys than this, what they keep is not in the cache when their turn comes.
+/// Above this many keys, a key's state is not in the CPU cache when it is needed.
 const LARGE: usize = 16 * 1024;
-/// How many keys ahead it is fetched then.
+/// The prefetch distance in that case, in keys.
 const AHEAD: usize = 12;
-/// Entries moved into `live` at once, where that may have to make room for them.
+/// Entries moved into `live` at once, when `live` may have to evict for them.
 const MOVED_AT_ONCE: usize = 4096;
 
-/// A window that is giving its results; the outputs may have no room for all of them at once.
+/// A window that is emitting its results; backpressure may pause it.
 pub(super) struct Emission<K, V, P> {
     pub(super) window_end: i64,
     pub(super) left: Left<K, V, P>,
 }
 
-/// What it has still to give.
+/// What remains to be emitted.
 pub(super) enum Left<K, V, P> {
-    /// What the backend has of a slice, and then the table. If it is not to be kept, a page is removed when it has been read.
+    /// A slice's backend rows, then its table. Unless the slice is kept, each page is deleted once read.
     Stored { table: u32, keeps: bool, scan: Scan, page: IntoIter<(K, V)> },
-    /// These, which are needed no longer.
+    /// These entries, which are not needed afterwards.
     Drained(IntoIter<(K, V)>),
     /// The entries of a table from an index on.
     Kept { table: u32, next: usize },
@@ -47,14 +47,14 @@ pub(super) enum Left<K, V, P> {
     LiveStored(LiveStored<K, P>),
 }
 
-/// A firing that has come to the keys of `live` that are not in memory.
+/// A firing that has reached the evicted keys of `live`.
 pub(super) struct LiveStored<K, P> {
     pub(super) scan: Scan,
-    /// Read, and not given yet; they stand in the backend as they are.
+    /// Read but not yet emitted; unchanged from the backend.
     pub(super) page: IntoIter<(K, P)>,
-    /// Given, and changed, to be written.
+    /// Emitted and changed, but not yet written.
     pub(super) given: Vec<Row<(), K, P>>,
-    /// Where there are rows after it.
+    /// Key groups that still have rows after the firing.
     survivors: Groups,
 }
 
@@ -65,7 +65,7 @@ where
     W: Window,
     L: SlicedLogic<S::Key, T, W>,
 {
-    /// The clock has come to `clock_ms`: fires what is complete, and drops what is over.
+    /// Advances to `clock_ms`: fires complete windows and drops expired slices.
     pub(super) fn advance(&mut self, clock_ms: i64, out: &mut Collector<L::Out>) -> Result<Flow> {
         if clock_ms > self.clock_ms {
             self.clock_ms = clock_ms;
@@ -93,7 +93,7 @@ where
         Ok(flow)
     }
 
-    /// The end of the next window that holds anything.
+    /// The end of the next non-empty window.
     pub(super) fn next_window_end(&self) -> Option<i64> {
         if let Some(emission) = &self.emission {
             return Some(emission.window_end);
@@ -125,7 +125,7 @@ where
         Ok(self.begin_table(table, keeps))
     }
 
-    /// The slice of a table in memory fires.
+    /// Starts firing a slice's in-memory table.
     fn begin_table(&mut self, table: u32, keeps: bool) -> Left<S::Key, L::State, L::Panes> {
         match keeps {
             true => Left::Kept { table, next: 0 },
@@ -133,7 +133,8 @@ where
         }
     }
 
-    /// Keeps a slice that windows have fired with. There may be one already, of keys that were restored from a task further on.
+    /// Keeps a slice that windows have fired with. It may already exist, with keys restored from a task that
+    /// was ahead.
     fn keep_past(&mut self, end: i64, number: u32) {
         let Some(other) = self.past.insert(end, number) else { return };
         let SlicingWindows { tables, rows, logic, .. } = self;
@@ -191,8 +192,8 @@ where
         Ok(Flow::Done)
     }
 
-    /// Moves what the backend has of a slice into `live`. What was moved is removed at once unless it is to be kept, so that the rest is what is
-    /// still to be moved.
+    /// Moves a slice's backend rows into `live`. Unless the slice is kept, moved rows are deleted at once, so
+    /// that only unmoved rows remain.
     fn gather_stored(&mut self, end: i64, table: u32, keeps: bool, pace: &mut Pace) -> Result<Flow> {
         let Some(Emission { left: Left::Open { moving }, .. }) = &mut self.emission else {
             return Ok(Flow::Done);
@@ -219,7 +220,7 @@ where
         Ok(Flow::Done)
     }
 
-    /// The next rows of a slice that the backend has and memory has not.
+    /// Reads the next rows of a slice that exist only in the backend.
     fn read_slice(&mut self, table: u32, keeps: bool, scan: &mut Scan) -> Result<Vec<(S::Key, L::State)>> {
         let SlicingWindows { tables, rows, .. } = self;
         let keys = tables.get(table);
@@ -261,7 +262,7 @@ where
             if large && let Some(ahead) = found.get(index + AHEAD).filter(|entry| **entry != MISSING) {
                 L::prefetch_push(&live.keys().entries()[*ahead as usize].1);
             }
-            // The keys of a slice differ, so none has been inserted since it was missed.
+            // A slice's keys are distinct, so none was inserted since its lookup missed.
             let entry = match found[index] {
                 MISSING => {
                     let hash = hashes[index];
@@ -274,7 +275,7 @@ where
         Ok(())
     }
 
-    /// Gives results as long as the outputs have room.
+    /// Emits results while the outputs have capacity.
     fn emit(&mut self, pace: &mut Pace, out: &mut Collector<L::Out>) -> Result<Flow> {
         if let Some(Emission { window_end, left: Left::Open { .. } }) = self.emission {
             if self.gather(window_end, pace)? == Flow::Again {
@@ -308,7 +309,7 @@ where
                     if pace.must_pause(1, out) {
                         return Ok(Flow::Again);
                     }
-                    // A result leaves the state as it is.
+                    // Emitting does not change the state.
                     let (key, state) = keys.unchanged_mut(*next);
                     logic.emit(Firing { key, window, clocks }, state, out)?;
                     *next += 1;
@@ -351,7 +352,7 @@ where
         self.emit_live_stored(pace, out)
     }
 
-    /// Gives the results of what the backend has of the slice that fires; then gives what is left: its table.
+    /// Emits results from the firing slice's backend rows, then returns what remains: its table.
     fn emit_stored(
         &mut self,
         window_end: i64,
@@ -391,7 +392,7 @@ where
         }
     }
 
-    /// Gives the results of the keys of `live` that are not in memory, and writes what becomes of them.
+    /// Emits results for the evicted keys of `live`, and writes their updated rows.
     fn emit_live_stored(&mut self, pace: &mut Pace, out: &mut Collector<L::Out>) -> Result<Flow> {
         let clocks = self.clocks();
         let SlicingWindows { emission, logic, live, live_rows, live_stored, ahead, layout, window, .. } =

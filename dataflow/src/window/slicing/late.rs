@@ -81,7 +81,7 @@ where
         logic.add_late(live.value_mut(entry, &(), live_rows), slice_end, state);
     }
 
-    /// Fires the windows of a key again that hold the slice, have fired, and are not over.
+    /// Refires a key's windows that contain the slice, have fired, and have not expired.
     fn fire_again(
         &mut self,
         slice_end: i64,

@@ -1,12 +1,12 @@
-//! Windows at fixed places in time, put together from slices.
+//! Aligned windows, built from slices.
 //!
-//! A record is added to the table of one slice, however many windows share it. When a window fires, the slices it
-//! ends with move into `live`, which holds for each key the slices of the window; the result of a key is then at hand
-//! in constant time, amortised (see `panes`). Windows that do not overlap fire straight from the table of their only
-//! slice. What is late but allowed changes what has been moved already, and makes the windows concerned fire again.
+//! A record is added to the table of one slice, however many windows share it. When a window fires, its last
+//! slices move into `live`, which holds each key's slices of the window; a key's result then takes amortised
+//! constant time (see `panes`). Non-overlapping windows fire straight from the table of their only slice. A
+//! record within the allowed lateness updates slices already moved, and refires the affected windows.
 //!
-//! Where the backend can give rows back, tables and `live` are caches: they forget what exceeds the budget (`room`), the misses of a run of
-//! records are fetched together, and a firing goes through what is not in memory a page at a time.
+//! If the backend can fetch rows, the tables and `live` are caches: over budget they evict rows (`room`), a
+//! run of records fetches its misses together, and a firing reads evicted rows a page at a time.
 
 mod adding;
 mod drop;
@@ -45,7 +45,7 @@ use crate::operator::{Collector, Operator};
 use crate::stage::Flow;
 use crate::state::TimeDomain;
 
-/// The operator. `clock_ms` below is the watermark, or in processing time the last millisecond that is over.
+/// The operator. `clock_ms` below is the watermark, or in processing time the last fully elapsed millisecond.
 pub(crate) struct SlicingWindows<S: KeySelector<T>, T, W, L: SlicedLogic<S::Key, T, W>> {
     selector: S,
     logic: L,
@@ -55,7 +55,7 @@ pub(crate) struct SlicingWindows<S: KeySelector<T>, T, W, L: SlicedLogic<S::Key,
     late: LateRule<T>,
     ctx: OperatorContext,
     hashes: Vec<u64>,
-    /// Scratch: entries of a piece of a batch, or of a slice.
+    /// Scratch: entries of a chunk of a batch, or of a slice.
     found: Vec<u32>,
     tables: Tables<S::Key, L::State>,
     /// The rows of the tables in snapshots.
@@ -64,16 +64,16 @@ pub(crate) struct SlicingWindows<S: KeySelector<T>, T, W, L: SlicedLogic<S::Key,
     open: BTreeMap<i64, u32>,
     /// Slices that windows have fired with, kept for late records, by end.
     past: BTreeMap<i64, u32>,
-    /// What the window that fires next has of slices that are not open any more; unused if windows do not overlap.
+    /// The slices of the next window to fire that are no longer open; unused if windows do not overlap.
     live: MarkedTable<S::Key, L::Panes>,
     live_rows: Outgoing<(), S::Key, L::Panes>,
-    /// Key groups of which the backend has live rows that are not in memory.
+    /// Key groups with evicted `live` rows.
     live_stored: Groups,
     room: Room,
-    /// A slice that is over, while its rows are removed from the backend.
+    /// An expired slice whose rows are being deleted from the backend.
     dropping: Option<Scan>,
     ahead: Ahead<S::Key>,
-    /// Whether states of the function are still to be handed in for a snapshot.
+    /// Whether the function's states have yet to be copied out for a snapshot.
     function_drains: bool,
     places: Places,
     clock_ms: i64,
@@ -149,7 +149,7 @@ where
         }
     }
 
-    /// What becomes of records with this time.
+    /// Finds where records with this timestamp go.
     #[inline]
     fn find_place(&mut self, time_ms: i64) -> Result<SliceTarget> {
         check_timestamp(time_ms)?;
@@ -198,7 +198,7 @@ where
         match self.domain {
             TimeDomain::Event => self.add_batch(records, &timestamps, out)?,
             TimeDomain::Processing => {
-                // A clock that was set back does not bring windows back.
+                // Setting the clock back must not reopen windows.
                 let now_ms = self.ctx.task.now_ms().max(self.clock_ms.saturating_add(1));
                 self.add_batch(records, &Timestamps::Same(now_ms), out)?;
             }
@@ -215,7 +215,7 @@ where
                 self.watermark_ms = self.watermark_ms.max(watermark_ms);
                 (domain == TimeDomain::Event).then_some(watermark_ms)
             }
-            // The last windows give what they have, though their time is not over.
+            // Fire the last windows, although they have not ended.
             (Signal::EndOfInput, TimeDomain::Processing) => Some(MAX_WATERMARK),
             _ => None,
         };

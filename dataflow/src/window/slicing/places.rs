@@ -1,27 +1,27 @@
-//! Remembers what becomes of records of the slices seen lately.
+//! Caches where the records of recently seen slices go.
 
 use crate::window::slices::Slice;
 
-/// Slices remembered; a power of two. Records out of order change between neighbouring slices all the time.
+/// Cached slices; a power of two. Out-of-order records keep alternating between adjacent slices.
 pub(super) const REMEMBERED: usize = 32;
 
-/// What becomes of the records of a slice.
+/// Where the records of a slice go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     /// They are added to a table.
     Open { table: u32 },
-    /// Some windows with the slice have fired; `last_window_end` is that of the last window with it.
+    /// Some of the slice's windows have fired; the last window containing it ends at `last_window_end`.
     Behind { last_window_end: i64 },
-    /// All windows with the slice are over.
+    /// All of the slice's windows have expired.
     TooLate,
     /// No window holds the slice.
     Gap,
 }
 
-/// A slice and the fate of its records; stays true until the clock moves.
+/// A slice and where its records go; valid until the clock advances.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SliceTarget {
-    /// Tells it from its neighbours.
+    /// Distinguishes the slice from its neighbours.
     number: u8,
     start: i64,
     pub(super) end: i64,
@@ -29,7 +29,7 @@ pub(super) struct SliceTarget {
 }
 
 impl SliceTarget {
-    /// Contains no time.
+    /// A target that matches no timestamp.
     pub(super) fn nowhere() -> Self {
         SliceTarget { number: 0, start: 0, end: 0, fate: Fate::Gap }
     }
@@ -71,7 +71,7 @@ fn number_of(slice: &Slice) -> usize {
     slice.number as usize % REMEMBERED
 }
 
-/// The places of neighbouring slices.
+/// The cached targets of adjacent slices.
 pub(super) struct Places([SliceTarget; REMEMBERED]);
 
 impl Default for Places {

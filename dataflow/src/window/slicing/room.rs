@@ -1,7 +1,8 @@
-//! Slices that memory has no room for.
+//! Evicts and fetches slices that do not fit in memory.
 //!
-//! When the tables exceed the budget, they forget: first the slices kept for late records, then those that were not used lately, the one that is
-//! needed latest first; then, of the others and of `live`, keys that were not used lately. What is forgotten is fetched when it is needed.
+//! Over budget, the tables evict in this order: slices kept for late records; slices not used recently,
+//! starting with the one needed last; then keys not used recently, from the other slices and `live`. Evicted
+//! rows are fetched on demand.
 
 use std::borrow::Borrow;
 use std::ops::Bound;
@@ -21,14 +22,14 @@ use crate::window::marked::Victims;
 /// Bytes of an entry's share of the buckets, and of its mark.
 const INDEX_BYTES: usize = 9;
 
-/// What is known of the room that the tables take.
+/// Memory accounting for the tables.
 #[derive(Default)]
 pub(super) struct Room {
-    /// Whether rows may be forgotten.
+    /// Whether rows may be evicted.
     pub(super) is_bounded: bool,
     /// Whether the backend may have rows that are not in memory.
     pub(super) is_partial: bool,
-    /// Records that come before the room is looked at again.
+    /// Records until the next budget check.
     records_left: usize,
     turn: usize,
 }
@@ -40,7 +41,7 @@ where
     W: Window,
     L: SlicedLogic<S::Key, T, W>,
 {
-    /// So many records were added: forgets what there is no room for.
+    /// Called after records were added; evicts rows if over budget.
     #[inline]
     pub(super) fn keep_within_budget(&mut self, records: usize) -> Result<()> {
         if !self.room.is_bounded {
@@ -55,7 +56,7 @@ where
         Ok(())
     }
 
-    /// Forgets what there is no room for, if `held` states of slices are in memory besides the tables.
+    /// Evicts rows if over budget, counting `held` slice states in memory outside the tables.
     #[cold]
     pub(super) fn make_room(&mut self, held: usize) -> Result<()> {
         let budget_bytes = self.rows.budget_bytes();
@@ -79,9 +80,9 @@ where
             let freed = self.forget_slice(number, excess_bytes.div_ceil(entry_bytes))?;
             excess_bytes = excess_bytes.saturating_sub(freed * entry_bytes);
         }
-        // Each of the others its share.
+        // Evict proportionally from the rest.
         let live = match &self.emission {
-            // What is given one after the other stays where it is.
+            // Do not evict entries that a firing is iterating over.
             Some(Emission { left: Left::Live { .. } | Left::LiveStored(_), .. }) => 0,
             _ => self.live.len(),
         };
@@ -110,7 +111,7 @@ where
         Ok(())
     }
 
-    /// About what an entry of a slice takes, and one of `live`, bytes: vectors grow to twice what is needed.
+    /// Estimated bytes per slice entry and per `live` entry. Vectors grow to twice their length.
     fn entry_bytes(&mut self) -> (usize, usize) {
         self.room.turn = self.room.turn.wrapping_add(1);
         let turn = self.room.turn;
@@ -122,10 +123,10 @@ where
         (entry_bytes, live_bytes)
     }
 
-    /// The tables that may forget: those of past slices, those of slices not used since this was asked last, and the others; each the latest
-    /// first.
+    /// The tables to evict from: past slices, slices unused since the last call, and the rest; each list
+    /// latest first.
     fn candidates(&mut self) -> (Vec<u32>, Vec<u32>, Vec<u32>) {
-        // What is given one after the other stays where it is.
+        // Do not evict entries that a firing is iterating over.
         let firing = match &self.emission {
             Some(Emission { left: Left::Kept { table, .. } | Left::Stored { table, .. }, .. }) => {
                 Some(*table)
@@ -141,7 +142,7 @@ where
         (past, cold, hot)
     }
 
-    /// Gives how many entries were forgotten.
+    /// Returns the number of evicted entries.
     fn forget_slice(&mut self, number: u32, count: usize) -> Result<usize> {
         let SlicingWindows { tables, rows, .. } = self;
         let SliceTable { end, keys, stored, .. } = tables.get_untouched(number);
@@ -150,7 +151,8 @@ where
         Ok(before - keys.len())
     }
 
-    /// Gets what a late record of a key may change or make fire again: the slices of the windows that hold the slice.
+    /// Fetches the state that a key's late record may update or refire: the slices of all windows that
+    /// contain its slice.
     pub(super) fn fetch_late(
         &mut self,
         slice_end: i64,
@@ -181,7 +183,7 @@ where
     }
 }
 
-/// Gets the rows of a slice that these records add to and that are not in memory; `hashes` begin with those of the records.
+/// Fetches the evicted rows of a slice that these records update; `hashes` starts with the records' hashes.
 #[cold]
 pub(super) fn fetch_missing<S, T, K, V>(
     selector: &S,
@@ -203,7 +205,7 @@ where
     let mut missing: Vec<(u64, K)> =
         missing.map(|(record, hash)| (*hash, key_of(selector, record))).collect();
     missing.sort_unstable_by_key(|(hash, _)| *hash);
-    // Of keys with the same hash, one may be left twice: it is found the second time.
+    // A hash collision may leave a duplicate key: it is found the second time.
     missing.dedup_by(|a, b| a == b);
     if missing.is_empty() {
         return Ok(());

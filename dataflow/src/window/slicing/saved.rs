@@ -1,5 +1,5 @@
-//! What snapshots hold of sliced windows: the slices of table `slices`; in `live`, for each key, the slices of the windows that fire next;
-//! in `ahead` the keys that have fired further than the others.
+//! The snapshot tables of sliced windows: `slices` holds the slices, `live` each key's slices of the next
+//! windows to fire, and `ahead` the keys that have fired further than the others.
 
 use std::collections::BTreeMap;
 
@@ -18,15 +18,15 @@ use crate::window::clocks::{Progress, SavedClocks, save_further};
 use crate::window::logic::SlicedLogic;
 use crate::window::saving::{LOOKED_AT_ONCE, Outgoing, Row};
 
-/// Keys for which windows have fired that have not fired for others. There are some behind a start from a snapshot that was taken in the
-/// middle of a firing, or from tasks that were not equally far.
+/// Keys whose windows have fired further than the others'. They occur after restoring a snapshot taken during
+/// a firing, or by tasks with unequal progress.
 pub(super) struct Ahead<K> {
     /// The end of the last window that has fired.
     keys: KeyTable<K, i64>,
     rows: Outgoing<(), K, i64>,
     /// Keys in the last snapshot.
     stored: Vec<K>,
-    /// The same of all keys of a key group that were restored, where these are not in memory. It is saved with the clocks.
+    /// The same per key group, for restored keys that are not in memory. Saved with the clocks.
     groups: BTreeMap<u16, i64>,
 }
 
@@ -53,7 +53,7 @@ impl<K: Key> Ahead<K> {
         end.is_some_and(|end| *end >= window_end)
     }
 
-    /// The window has fired for all keys.
+    /// Records that the window has fired for all keys.
     pub(super) fn passed(&mut self, window_end: i64) {
         if self.keys.entries().iter().all(|(_, end)| *end <= window_end) && !self.keys.is_empty() {
             self.keys = KeyTable::default();
@@ -66,7 +66,8 @@ impl<K: Key> Ahead<K> {
         *self.keys.get_or_insert_with(hash, &key, || end) = end;
     }
 
-    /// A barrier: all is handed in, as little as it is. `firing`: keys for which a window has fired that fires now.
+    /// Writes all entries at a barrier, since there are few. `firing`: the keys that the current firing has
+    /// already emitted.
     fn hand_in<'a>(&mut self, firing: impl Iterator<Item = (&'a K, i64)>)
     where
         K: 'a,
@@ -84,7 +85,7 @@ impl<K: Key> Ahead<K> {
     }
 }
 
-/// What a window has fired for that is still firing.
+/// The keys that an unfinished firing has already emitted.
 struct Given<K> {
     window_end: i64,
     /// All keys of these key groups.
@@ -99,7 +100,7 @@ where
     W: Window,
     L: SlicedLogic<S::Key, T, W>,
 {
-    /// Registers the state, and takes over what was restored: as far as it can be fetched later, only what there is.
+    /// Registers and restores the state. Rows that can be fetched later are only located, not loaded.
     pub(super) fn open_state(&mut self, ctx: &OperatorContext) -> Result<()> {
         let saved = SavedClocks::load(ctx)?;
         let max_parallelism = ctx.task.max_parallelism;
@@ -163,7 +164,7 @@ where
                 })?;
             }
             if !live.is_empty() || !live_stored.is_empty() {
-                // The next window lies behind this one.
+                // The next window comes after this one.
                 self.fired_end = live_end;
                 if layout.window_end_from(live_end) != live_end {
                     return Err(Error::user(format!(
@@ -198,11 +199,11 @@ where
         Ok(())
     }
 
-    /// A barrier.
+    /// Freezes the state at a barrier.
     pub(super) fn freeze(&mut self) -> Result<()> {
         self.drain(usize::MAX);
         self.function_drains = false;
-        // In the middle of a firing, the window before is the last one that has fired for all keys.
+        // During a firing, the previous window is the last one that has fired for all keys.
         let fired_end = match self.emission {
             Some(_) => self.fired_end.saturating_sub(self.layout.slide()),
             None => self.fired_end,
@@ -249,7 +250,7 @@ where
         Ok(())
     }
 
-    /// In the middle of a firing: of the keys of `live` that are not in memory, those that the window has fired for.
+    /// The evicted keys of `live` that the current firing has already emitted.
     fn given_of_stored(&mut self) -> Result<Given<S::Key>> {
         let SlicingWindows { emission, live_rows, ctx, .. } = self;
         let mut all = Given { window_end: i64::MIN, groups: Vec::new(), keys: Vec::new() };
@@ -257,11 +258,11 @@ where
         all.window_end = *window_end;
         let LiveStored { page, given, .. } = left;
         live_rows.write_out(std::mem::take(given))?;
-        // It only stops in front of a key.
+        // A firing only pauses just before a key.
         let Some((next, _)) = page.as_slice().first() else { return Ok(all) };
         let at = live_rows.group_of(stable_hash(next));
         all.groups = (ctx.task.key_groups().start as u16..at).collect();
-        // Of the key group at hand, those before the next key.
+        // In the current key group, the keys before the next one.
         let mut groups = Groups::default();
         groups.insert(at);
         let mut before = Scan::of(groups, &())?;
@@ -283,14 +284,14 @@ where
         self.rows.is_draining() || self.live_rows.is_draining() || self.function_drains
     }
 
-    /// Copies some of them.
+    /// Copies some frozen rows.
     pub(super) fn drain_some(&mut self) {
         if self.is_draining() {
             self.drain(LOOKED_AT_ONCE);
         }
     }
 
-    /// Copies rows, looking at so many at most.
+    /// Copies frozen rows, visiting at most `budget` rows.
     pub(super) fn drain(&mut self, mut budget: usize) {
         let SlicingWindows { tables, rows, live, live_rows, .. } = self;
         if rows.is_draining() && tables.drain(rows, &mut budget) {

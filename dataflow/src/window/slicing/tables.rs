@@ -15,16 +15,16 @@ pub(super) struct SliceTable<K, V> {
     /// End of the slice.
     pub(super) end: i64,
     pub(super) keys: MarkedTable<K, V>,
-    /// Key groups of which the backend has rows that are not in memory.
+    /// Key groups with evicted rows.
     pub(super) stored: Groups,
-    /// Used since room was last made.
+    /// Used since the last eviction.
     pub(super) touched: bool,
 }
 
-/// Rows of slices on their way into snapshots.
+/// Tracks slice rows for snapshots.
 pub(super) type SliceRows<K, V> = Outgoing<i64, K, V>;
 
-/// Tables by number, so that finding one again costs nothing.
+/// Tables indexed by number, for cheap lookup.
 pub(super) struct Tables<K, V> {
     tables: Vec<Option<SliceTable<K, V>>>,
     free: Vec<u32>,
@@ -42,7 +42,7 @@ where
     K: Key,
     V: Record,
 {
-    /// The number of a new empty table, for the slice that ends at `end`.
+    /// Adds an empty table for the slice that ends at `end`; returns its number.
     pub(super) fn add(&mut self, end: i64) -> u32 {
         let keys = self.spare.pop().unwrap_or_default();
         let table = SliceTable { end, keys, stored: Groups::default(), touched: true };
@@ -70,17 +70,17 @@ where
         table
     }
 
-    /// Key groups of a table that the backend has rows of which are not in memory.
+    /// A table's key groups with evicted rows.
     pub(super) fn stored(&self, number: u32) -> &Groups {
         &self.tables[number as usize].as_ref().expect("the number of a table in use").stored
     }
 
-    /// Whether a table was used since that was last noted.
+    /// Whether a table was used since its flag was last cleared.
     pub(super) fn is_touched(&self, number: u32) -> bool {
         self.tables[number as usize].as_ref().is_some_and(|table| table.touched)
     }
 
-    /// A table, to be changed in a way that is no use of it.
+    /// Mutable access that does not mark the table as used.
     pub(super) fn get_untouched(&mut self, number: u32) -> &mut SliceTable<K, V> {
         self.tables[number as usize].as_mut().expect("the number of a table in use")
     }
@@ -90,7 +90,7 @@ where
         self.tables.iter_mut().flatten()
     }
 
-    /// Gives up a table, giving its entries; of rows that are not in memory nobody will know any more.
+    /// Removes a table and returns its entries; its evicted rows are no longer tracked.
     pub(super) fn remove(&mut self, number: u32, rows: &mut SliceRows<K, V>) -> Vec<(K, V)> {
         let SliceTable { end, mut keys, .. } =
             self.tables[number as usize].take().expect("the number of a table in use");
@@ -98,7 +98,7 @@ where
         if self.free.len() == self.tables.len() && self.tables.len() > 64 {
             (self.tables, self.free) = (Vec::new(), Vec::new());
         }
-        // Emptying costs a pass over the buckets: not worth it where they were made for many more entries.
+        // Clearing costs a pass over the buckets: not worth it if they were sized for many more entries.
         let fits = keys.keys().memory_bytes() <= (keys.len() + 64) * (64 + 2 * size_of::<(K, V)>());
         let entries = keys.take_entries(&end, rows);
         if fits && self.spare.len() < SPARE {
@@ -107,12 +107,12 @@ where
         entries
     }
 
-    /// A barrier.
+    /// Called at a barrier.
     pub(super) fn begin_drain(&mut self) {
         self.tables.iter_mut().flatten().for_each(|table| table.keys.begin_drain());
     }
 
-    /// Copies frozen rows, looking at so many at most; whether those were all.
+    /// Copies frozen rows, visiting at most `budget` rows; returns whether none remain.
     pub(super) fn drain(&mut self, rows: &mut SliceRows<K, V>, budget: &mut usize) -> bool {
         let tables = &mut self.tables.iter_mut().flatten();
         tables.all(|table| table.keys.drain(&table.end, rows, budget))

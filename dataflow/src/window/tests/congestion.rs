@@ -53,7 +53,7 @@ fn a_firing_stops_when_the_outputs_are_congested_and_goes_on_where_it_stopped() 
         let (mut sent_before, mut calls) = (0, 0);
         while driver.task().signal(Signal::Watermark(1099)).unwrap() == Flow::Again {
             let (sent, watermarks) = driver.sent();
-            // The batch being filled when the last credit went, and one more at most.
+            // The batch being filled when credit ran out, and at most one more.
             assert!(sent - sent_before <= 4, "{name}: {} batches at once", sent - sent_before);
             assert!(watermarks.is_empty(), "{name}: the watermark overtook results");
             sent_before = sent;
@@ -64,7 +64,7 @@ fn a_firing_stops_when_the_outputs_are_congested_and_goes_on_where_it_stopped() 
         assert_eq!(driver.sent().1, [1099], "{name}");
         assert!(calls >= 20, "{name}: {calls} calls");
         if name == "sliding" {
-            // Windows that end at 100 to 1000 ms hold all keys; that which ends at 1100 ms holds none.
+            // Windows that end at 100 to 1000 ms hold all keys; the one that ends at 1100 ms holds none.
             assert_eq!(results.len(), 10_000);
             results.retain(|(_, timestamp)| *timestamp == 999);
         }

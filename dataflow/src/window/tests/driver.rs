@@ -24,7 +24,7 @@ use crate::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, Sp
 use crate::stage::Flow;
 use crate::task::Task;
 
-/// A source without records: the driver feeds the operator behind it.
+/// An empty source: the driver feeds the downstream operator.
 struct Nothing<T>(PhantomData<fn() -> T>);
 
 impl<T> Clone for Nothing<T> {
@@ -83,7 +83,7 @@ struct Sent<T> {
     watermarks: Vec<i64>,
     idle: Vec<bool>,
     batches: usize,
-    /// Batches that may still be sent before the task is held back.
+    /// Batches that may still be sent before backpressure.
     credit: usize,
 }
 
@@ -130,7 +130,7 @@ impl<T: Record> ChannelWriter for CapturingWriter<T> {
     }
 }
 
-/// Drives a task that reads `I` and sends `O`; or several, if it is told how records find them.
+/// Drives a task that reads `I` and sends `O`; or several tasks, given a routing function.
 pub struct Driver<I, O> {
     tasks: Vec<Running>,
     program: Program,
@@ -140,17 +140,17 @@ pub struct Driver<I, O> {
     now_ms: i64,
     sent: Shared<O>,
     late: Shared<I>,
-    /// Of all tasks there have been.
+    /// Metrics of all tasks, past and present.
     metrics: Vec<Arc<OperatorMetrics>>,
     /// The stable hash of a record's key.
     route: Option<fn(&I) -> u64>,
     /// The last barrier.
     checkpoint: u64,
-    /// When it came.
+    /// The time of the last barrier.
     barrier_ms: i64,
-    /// What it has, once that was needed.
+    /// The last barrier's snapshot, collected on demand.
     parts: Option<Vec<MemorySnapshot>>,
-    /// What was done since.
+    /// Actions since the last barrier.
     log: Vec<Logged<I, O>>,
 }
 
@@ -161,7 +161,7 @@ struct Running {
     state: Option<Rc<MemoryState>>,
 }
 
-/// What was done with a driver.
+/// A driver action.
 #[derive(Clone)]
 enum Logged<I, O> {
     Push(Vec<(I, i64)>),
@@ -174,7 +174,7 @@ enum Logged<I, O> {
 /// Results and late records since the last barrier.
 type Results<I, O> = (Vec<(O, i64)>, Vec<(I, i64)>);
 
-/// What came out between the last barrier and a crash, and what came out when that was repeated behind it.
+/// The output between the last barrier and a crash, and the output of the replay.
 pub struct Repeated<I, O> {
     pub before: Results<I, O>,
     pub after: Results<I, O>,
@@ -200,9 +200,9 @@ fn sent<T>() -> Shared<T> {
 pub struct Conditions {
     pub mode: ExecutionMode,
     pub batch_size: usize,
-    /// Batches that may be sent at a time; 0 for any number.
+    /// Batches that may be sent at a time; 0 for no limit.
     pub credit: usize,
-    /// What snapshots take, if there are any.
+    /// The kind of snapshots, if any.
     pub snapshots: Option<MemoryKind>,
 }
 
@@ -223,7 +223,7 @@ impl<I: Record, O: Record> Driver<I, O> {
         Self::try_under(conditions, build).unwrap()
     }
 
-    /// Like [`Self::new`], for programs that are refused.
+    /// Like [`Self::new`], for programs that are rejected.
     pub fn refused(build: impl FnOnce(&DataStream<I>) -> DataStream<O>) -> String {
         let refused = Self::try_under(Conditions::default(), build);
         refused.err().expect("the program is refused").message().to_string()
@@ -284,7 +284,7 @@ impl<I: Record, O: Record> Driver<I, O> {
         Ok(driver)
     }
 
-    /// Starts so many tasks, from a snapshot or from nothing.
+    /// Starts `parallelism` tasks, from a snapshot or from scratch.
     fn start(&mut self, parallelism: u32, parts: Option<&[MemorySnapshot]>) -> Result<()> {
         self.tasks.clear();
         for subtask in 0..parallelism {
@@ -323,17 +323,17 @@ impl<I: Record, O: Record> Driver<I, O> {
         Ok(())
     }
 
-    /// From now on records go to the task of their key, of which this gives the stable hash.
+    /// Routes records to tasks by key; `route` returns the key's stable hash.
     pub fn routed(self, route: fn(&I) -> u64) -> Self {
         Driver { route: Some(route), ..self }
     }
 
-    /// Whether there was one.
+    /// Whether a barrier was sent.
     pub fn has_barrier(&self) -> bool {
         self.checkpoint > 0
     }
 
-    /// A barrier in every task; what is frozen stays where it is until something copies it.
+    /// Sends a barrier to every task, without draining the frozen rows.
     pub fn barrier(&mut self) {
         self.checkpoint += 1;
         self.barrier_ms = self.now_ms;
@@ -345,10 +345,10 @@ impl<I: Record, O: Record> Driver<I, O> {
         self.signal_all(Signal::Barrier(Barrier::of_checkpoint(self.checkpoint)));
     }
 
-    /// All tasks are gone; so many start from the last barrier, and do all again that was done since.
+    /// Drops all tasks, starts `parallelism` new ones from the last barrier, and replays the log.
     pub fn crash(&mut self, parallelism: u32) -> Repeated<I, O> {
         let parts = self.parts.take().unwrap_or_else(|| self.snapshot());
-        // What the old tasks have sent since it was last taken is repeated as well.
+        // The replay also repeats the old tasks' output that was not yet taken.
         let unseen: Results<I, O> = (self.take_sent(), std::mem::take(&mut self.late.get().records));
         let log = std::mem::take(&mut self.log);
         self.now_ms = self.barrier_ms;
@@ -357,7 +357,7 @@ impl<I: Record, O: Record> Driver<I, O> {
         self.repeat(log, unseen)
     }
 
-    /// The tasks hand in what they have to for the last barrier, and go on.
+    /// Completes the last barrier's snapshot; the tasks keep running.
     pub fn snapshot_and_go_on(&mut self) {
         self.parts = Some(self.snapshot());
     }
@@ -372,7 +372,7 @@ impl<I: Record, O: Record> Driver<I, O> {
         self.start(1, other.parts.as_deref())
     }
 
-    /// What the tasks hand in for the last barrier.
+    /// Collects the tasks' snapshots for the last barrier.
     fn snapshot(&mut self) -> Vec<MemorySnapshot> {
         let mut parts = Vec::new();
         for running in &mut self.tasks {
@@ -444,7 +444,7 @@ impl<I: Record, O: Record> Driver<I, O> {
         }
     }
 
-    /// The runner waits until the outputs have room again.
+    /// The runner waits until the outputs have credit again.
     fn make_room(&mut self) {
         let mut sent = self.sent.get();
         if self.conditions.credit > 0 && sent.credit == 0 {
@@ -467,7 +467,7 @@ impl<I: Record, O: Record> Driver<I, O> {
                     self.conditions.credit > 0,
                     "a task waits for room though it has all the room it wants"
                 );
-                // As the runner does: whatever waits is polled in between.
+                // Like the runner, poll pending work in between.
                 let cx = &mut Context::from_waker(Waker::noop());
                 let _ = self.tasks[index].task.poll(self.now_ms, cx).unwrap();
                 self.make_room();
@@ -479,7 +479,7 @@ impl<I: Record, O: Record> Driver<I, O> {
         self.signal(Signal::Watermark(watermark));
     }
 
-    /// A watermark; gives what came out since the last call of this kind.
+    /// Sends a watermark; returns the output since it was last taken.
     pub fn watermark(&mut self, watermark: i64) -> Vec<(O, i64)> {
         self.signal(Signal::Watermark(watermark));
         self.take()
@@ -504,7 +504,7 @@ impl<I: Record, O: Record> Driver<I, O> {
         }
     }
 
-    /// Moves the clock, and lets each task do one step of what is due then.
+    /// Moves the clock, and lets each task do one step of due work.
     pub fn step(&mut self, now_ms: i64) {
         self.now_ms = now_ms;
         let cx = &mut Context::from_waker(Waker::noop());
@@ -514,21 +514,21 @@ impl<I: Record, O: Record> Driver<I, O> {
         }
     }
 
-    /// The input ends.
+    /// Ends the input.
     pub fn end(&mut self) -> Vec<(O, i64)> {
         self.signal(Signal::Watermark(MAX_WATERMARK));
         self.signal(Signal::EndOfInput);
         self.take()
     }
 
-    /// What came out since the last call.
+    /// The output since the last call.
     pub fn take(&mut self) -> Vec<(O, i64)> {
         let taken = self.take_sent();
         self.log(|| Logged::Took(taken.clone()));
         taken
     }
 
-    /// The same, and the outputs stay as full as they are.
+    /// The same, without returning credit to the outputs.
     pub fn take_leaving_no_room(&mut self) -> Vec<(O, i64)> {
         std::mem::take(&mut self.sent.get().records)
     }
@@ -559,7 +559,7 @@ impl<I: Record, O: Record> Driver<I, O> {
         self.metrics.iter().map(dropped).sum()
     }
 
-    /// The changes between idle and active that were passed on.
+    /// The idleness changes that were forwarded.
     pub fn idle(&self) -> Vec<bool> {
         self.sent.get().idle.clone()
     }
@@ -580,7 +580,7 @@ impl<I: Record, O: Record> Driver<I, O> {
     }
 }
 
-/// In an order that does not depend on the operator.
+/// Sorts results, so that their order does not depend on the operator.
 pub fn sorted<T: Ord>(results: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut results: Vec<T> = results.into_iter().collect();
     results.sort();

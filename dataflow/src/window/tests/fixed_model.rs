@@ -29,7 +29,7 @@ pub enum Step {
     Watermark(i64),
 }
 
-/// Records around a time that moves on, some far behind; watermarks that lag behind the time, more or less.
+/// Records around an advancing time, some very late, and watermarks with varying lag.
 pub fn steps() -> impl Strategy<Value = Vec<Step>> {
     let record = (0u8..4, prop_oneof![8 => 0i64..15, 2 => -60i64..0, 1 => 15i64..200]);
     let step = prop_oneof![
@@ -192,7 +192,7 @@ impl<T, W: Window> Trigger<T, W> for TimerPerKey {
     }
 }
 
-/// The ways to do the same.
+/// Equivalent ways to compute the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
     SlicedAggregate,
@@ -236,7 +236,8 @@ fn build(stream: &DataStream<Rec>, windows: Windows, way: Way) -> DataStream<Fir
     }
 }
 
-/// Feeds steps to a driver and calls `model` for each record and watermark; both give what fired, and the late.
+/// Feeds steps to a driver and calls `model` for each record and watermark; both return firings and late
+/// records.
 pub fn check(
     driver: Driver<Rec, Fired>,
     steps: &[Step],

@@ -1,4 +1,4 @@
-//! Window functions: what they are given, their states, and the ways to combine them with aggregation.
+//! Window functions: their inputs, their states, and the ways to combine them with aggregation.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::window::{
 
 const TEN: Duration = Duration::from_millis(10);
 
-/// Emits how often it was called for the key, how often for the key and window, and what it was given.
+/// Emits its call counts per key and per key and window, and its input.
 #[derive(Clone, Default)]
 struct Calls {
     of_key: ValueState<u32>,
@@ -59,7 +59,7 @@ impl<I: Into<Seen> + Clone> ProcessWindowFunction<u8, I, Called, TimeWindow> for
     }
 }
 
-/// The numbers of one element, whatever it is.
+/// The numbers in one element of any type.
 struct Seen(Vec<u32>);
 
 impl From<Rec> for Seen {

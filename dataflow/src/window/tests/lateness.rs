@@ -1,4 +1,4 @@
-//! Late records: dropped and counted, sent aside, or counted in.
+//! Late records: dropped and counted, sent to a side output, or included.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What is over takes no memory: keys are counted as long as any operator holds one.
+//! Expired windows use no memory: the tests count the keys that operators still hold.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::window::{
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Counted {
     id: u32,
-    /// Never looked at, only held.
+    /// Held, never read.
     #[serde(skip)]
     _copies: Arc<()>,
 }
@@ -100,7 +100,7 @@ fn windows_that_are_over_hold_no_keys() {
         for round in 0..20i64 {
             let now = round * 100;
             driver.time(now);
-            // Two records a key, so that every kind of window fires.
+            // Two records per key, so that every kind of window fires.
             for _ in 0..2 {
                 driver.push((0..50).map(|key| ((0, key + round as u32), now + i64::from(key) % 7)));
             }

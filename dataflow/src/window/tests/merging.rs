@@ -1,4 +1,4 @@
-//! Assigners of the job that merge windows by rules of their own.
+//! User-defined assigners with custom merge rules.
 
 use flott_schema::Result;
 

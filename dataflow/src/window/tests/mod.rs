@@ -1,4 +1,4 @@
-//! Windows as a program names them: behaviour kind by kind, and against naive models.
+//! Windows through the API: the behaviour of each kind, and comparisons with naive models.
 
 mod congestion;
 mod driver;

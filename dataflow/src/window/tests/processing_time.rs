@@ -1,4 +1,4 @@
-//! Windows that follow the clock on the wall.
+//! Processing-time windows.
 
 use std::task::{Context, Waker};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Barriers and crashes between the steps of a test: whatever happens, results are those of an operator to which nothing happens.
+//! Barriers and crashes between test steps: results must match those of an undisturbed operator.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -23,19 +23,19 @@ use crate::window::{
     TumblingProcessingTimeWindows, WindowContext, WindowOpenContext,
 };
 
-/// What happens behind a step.
+/// What happens after a step.
 #[derive(Clone, Copy, Debug)]
 pub enum Act {
     Nothing,
     Barrier,
-    /// All tasks start again from the last barrier, or from one that comes right now, as so many.
+    /// Restart with `tasks` tasks from the last barrier, or from a new one if `now`.
     Crash {
         tasks: u32,
         now: bool,
     },
 }
 
-/// What happens behind each step, over and over.
+/// The actions after each step, repeated cyclically.
 pub fn acts() -> impl Strategy<Value = Vec<Act>> {
     let act = prop_oneof![
         6 => Just(Act::Nothing),
@@ -45,7 +45,7 @@ pub fn acts() -> impl Strategy<Value = Vec<Act>> {
     prop::collection::vec(act, 1..20)
 }
 
-/// How snapshots are taken, and how much stays in memory where that is limited.
+/// Snapshot kinds, some with a memory budget.
 pub fn kinds() -> impl Strategy<Value = MemoryKind> {
     let fetching = |budget_bytes| Just(MemoryKind::Fetching { budget_bytes });
     prop_oneof![
@@ -57,7 +57,7 @@ pub fn kinds() -> impl Strategy<Value = MemoryKind> {
     ]
 }
 
-/// Does what is planned, and checks that a repetition gives what came out before.
+/// Performs the action, and checks that a replay reproduces the earlier output.
 pub fn act<I, O>(driver: &mut Driver<I, O>, act: Act) -> std::result::Result<(), TestCaseError>
 where
     I: Record + Ord + Debug,
@@ -159,7 +159,7 @@ fn builds() -> Vec<(&'static str, Build)> {
     ]
 }
 
-/// Gives the key, how often it was called for the key, how often for the key and window, and how many records it was given.
+/// Emits the key, its call counts per key and per key and window, and the number of input records.
 #[derive(Clone, Default)]
 pub struct Counting {
     of_key: ValueState<u32>,
@@ -201,7 +201,7 @@ enum Input {
     /// Keys, and times relative to now.
     Records(Vec<(u8, i64)>),
     Watermark(i64),
-    /// The clock moves on.
+    /// The clock advances.
     Time(i64),
 }
 
@@ -346,7 +346,7 @@ proptest! {
         for (by, crash, tasks) in restarts {
             now += by;
             results.0.extend(plain.time(now));
-            // One step: the outputs have no room for the rest.
+            // One step: the outputs have no credit for the rest.
             acting.step(now);
             results.1.extend(acting.take_leaving_no_room());
             acting.barrier();

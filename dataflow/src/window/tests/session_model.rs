@@ -13,7 +13,7 @@ use crate::api::DataStream;
 use crate::key::stable_hash;
 use crate::window::{CountEvictor, EventTimeSessionWindows, TimeWindow, WindowAssigner};
 
-/// The gap is that of the rules, or depends on the record's number.
+/// The gap is fixed, or depends on the record's number.
 #[derive(Clone, Copy, Debug)]
 struct Rules {
     gap: i64,

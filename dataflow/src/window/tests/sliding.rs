@@ -1,4 +1,4 @@
-//! What sliding windows cost, and what they do with long silences.
+//! The cost of sliding windows, and how they handle long gaps.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -101,7 +101,7 @@ fn a_record_is_added_once_and_a_result_costs_a_constant_number_of_merges() {
     results += driver.end().len() as u64;
     assert_eq!(results, (8000 + 3599) * 10);
     assert_eq!(counted.adds.load(Ordering::Relaxed), 8000 * 40);
-    // One to put front and back together, two or three for each slice and key.
+    // One merge to combine front and back, two or three per slice and key.
     let merges = counted.merges.load(Ordering::Relaxed);
     assert!(merges <= results + 3 * 8000 * 10, "{merges} merges for {results} results");
 }

@@ -1,4 +1,4 @@
-//! Windows of more keys than memory has room for give what others give.
+//! Windows that spill produce the same results as windows in memory.
 
 use std::time::Duration;
 
@@ -246,7 +246,7 @@ fn the_per_key_state_of_a_window_function_is_evicted_and_comes_back() {
     let mut driver = Driver::<Rec, Vec<u32>>::under(conditions, |stream| {
         keyed(stream).window(TumblingEventTimeWindows::of(TEN)).process(Counting::default())
     });
-    // One record a window: only the function's state grows.
+    // One record per window: only the function's state grows.
     for number in 0..600u32 {
         let (key, start) = (number % 200, i64::from(number) * 10);
         driver.push([((key as u8, number), start)]);

@@ -172,7 +172,7 @@ fn a_timeout_fires_what_the_inner_trigger_is_still_waiting_for() {
     driver.push(records(5..=5, 0));
     assert_eq!(driver.time(110), []);
     assert_eq!(numbers(driver.time(111)), [vec![4, 5]]);
-    // Timeouts count from the first record behind the last firing.
+    // Timeouts count from the first record after the last firing.
     driver.push(records(6..=6, 0));
     assert_eq!(driver.time(121), []);
     assert_eq!(numbers(driver.end()), [vec![6]]);
@@ -188,7 +188,7 @@ fn a_timeout_can_begin_anew_with_every_record_and_leave_the_inner_state() {
     driver.push(records(2..=2, 0));
     assert_eq!(driver.time(18), []);
     assert_eq!(numbers(driver.time(19)), [vec![1, 2]]);
-    // The third record counts for the inner trigger, which has not forgotten the first two.
+    // The third record counts for the inner trigger, which kept its count of the first two.
     driver.push(records(3..=3, 0));
     assert_eq!(numbers(driver.take()), [vec![1, 2, 3]]);
     assert_eq!(driver.deadline(), i64::MAX);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::time::millis;
 use crate::window::{Trigger, TriggerContext, TriggerResult, Window};
 
-/// The next multiple of `interval_ms` behind `time_ms`, but not behind the end of the window.
+/// The next multiple of `interval_ms` after `time_ms`, capped at the end of the window.
 fn next_firing(time_ms: i64, interval_ms: i64, end_ms: i64) -> i64 {
     (time_ms - time_ms.rem_euclid(interval_ms)).saturating_add(interval_ms).min(end_ms)
 }
@@ -24,7 +24,7 @@ impl ContinuousEventTimeTrigger {
     }
 
     fn set_next<W: Window>(&self, time_ms: i64, window: &W, ctx: &mut TriggerContext<'_, i64>) {
-        // Behind the last watermark nothing changes any more, so only the end of the window is left to fire.
+        // Nothing changes after the final watermark, so only the end of the window is left to fire.
         let next = match ctx.has_ended() {
             true => window.max_timestamp(),
             false => next_firing(time_ms, self.interval_ms, window.max_timestamp()),

@@ -1,4 +1,4 @@
-//! Fires after so many records.
+//! Fires after a given number of records.
 
 use crate::window::{Trigger, TriggerContext, TriggerResult};
 

@@ -6,8 +6,8 @@ use crate::batch::Record;
 use crate::function::Function;
 use crate::window::{Trigger, TriggerContext, TriggerResult};
 
-/// Fires when `delta(last record that fired, record)` is above a threshold. The first record of a key and window is
-/// what the next ones are compared with.
+/// Fires when `delta(last record that fired, record)` is above a threshold. The first record of a key and
+/// window is the initial baseline.
 pub struct DeltaTrigger<T, F> {
     threshold: f64,
     delta: F,

@@ -1,6 +1,6 @@
 //! The built-in triggers.
 //!
-//! What lives here: one file a trigger or a pair of them. Who may call it: job authors, through
+//! What lives here: one file per trigger or pair of triggers. Who may call it: job authors, through
 //! `WindowedStream::trigger`; assigners, for their default. What must never happen here: state outside
 //! `Trigger::State`, because one trigger object serves all keys and windows.
 

@@ -38,7 +38,7 @@ impl<Tr> ProcessingTimeoutTrigger<Tr> {
     }
 }
 
-/// What a [`ProcessingTimeoutTrigger`] remembers.
+/// The state of a [`ProcessingTimeoutTrigger`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct TimeoutState<S> {
     deadline_ms: Option<i64>,

@@ -1,4 +1,4 @@
-//! For each window a table of the keys that it has records of. `paging` keeps the tables within the memory budget.
+//! One table of keys per window. `paging` keeps the tables within the memory budget.
 
 mod paging;
 
@@ -29,7 +29,7 @@ use crate::window::{Window, WindowAssigner};
 
 /// Name of the table in snapshots; frozen.
 const TABLE: &str = "windows";
-/// Entries with timers of the same time that are fetched together.
+/// How many entries with timers due at the same time are fetched together.
 const DUE_AT_ONCE: usize = if cfg!(test) { 3 } else { 512 };
 const NO_SLOT: u32 = u32::MAX;
 
@@ -39,7 +39,7 @@ fn no_slot() -> u32 {
     NO_SLOT
 }
 
-/// Windows with their keys. `S` is what the logic keeps of a key and window, `TS` what the trigger keeps.
+/// Windows with their keys. `S` is the logic's state per key and window, `TS` the trigger's.
 pub(crate) struct ByWindow<K, W, S, TS> {
     rows: Rows<K, W, S, TS>,
     paging: Paging,
@@ -48,7 +48,7 @@ pub(crate) struct ByWindow<K, W, S, TS> {
     numbers: BTreeMap<W, u32>,
     /// The window of the last record, which is most likely that of the next one.
     latest: Option<(W, u32)>,
-    /// When windows fire (if they do so all keys at once) and when they are dropped.
+    /// When windows fire (if all their keys fire at once) and when they are dropped.
     due: BTreeSet<(i64, W)>,
     sweep: Option<Sweep>,
     slots: Slots<K, W>,
@@ -60,7 +60,8 @@ struct Sweep {
     number: u32,
     fires: bool,
     drops: bool,
-    /// Entries that were in memory at first and stay. They are not evicted meanwhile, or the scan would find them again.
+    /// Entries in memory at the start, which stay there: if they were evicted, the scan would find them
+    /// again.
     resident: usize,
     /// Entries in memory that have yet to fire.
     page: Range<usize>,
@@ -73,20 +74,21 @@ struct WindowTable<K, W, S, TS> {
     /// Key groups with evicted entries.
     stored: Groups,
     evicted: KeyTable<K, Evicted>,
-    /// The clock has passed the end, and the trigger knows.
+    /// The clock has passed the end, and the trigger was notified.
     ended: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Entry<S, TS> {
     kept: Kept<S, TS>,
-    /// Where its timers are counted.
+    /// The slot that counts this entry's timers.
     #[serde(skip, default = "no_slot")]
     slot: u32,
-    /// The window has fired for this key, though not for others: it was restored from a task that was further on.
+    /// The window has fired for this key but not for others: the entry was restored from a task that was
+    /// ahead.
     #[serde(skip)]
     has_fired: bool,
-    /// It was found too large to be evicted, and has not fired or been purged since.
+    /// The entry was found too large to evict, and has not fired or been purged since.
     #[serde(skip)]
     is_large: bool,
 }
@@ -120,7 +122,7 @@ struct Slots<K, W> {
 }
 
 struct Slot<K, W> {
-    /// `None` when the key and window are gone; timers that nobody has deleted are then ignored.
+    /// `None` once the key and window are removed; leftover timers are then ignored.
     owner: Option<(K, W)>,
     timers: u32,
 }
@@ -144,7 +146,7 @@ impl<K: Clone, W: Clone> Slots<K, W> {
         &mut self.slots[slot as usize].timers
     }
 
-    /// The key and window are gone.
+    /// Releases the slot of a removed key and window.
     fn release(&mut self, slot: u32) {
         self.slots[slot as usize].owner = None;
         self.free_unused(slot);
@@ -163,7 +165,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         self.windows[number as usize].as_mut().expect("the number of a window that is open")
     }
 
-    /// The number of a window, which is made if it is new.
+    /// Returns a window's number, creating the window if needed.
     #[inline]
     fn number_of<T, A, Tr, L>(&mut self, rules: &Rules<T, A, Tr, L>, window: &W) -> u32
     where
@@ -239,7 +241,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         Ok(())
     }
 
-    /// Adds an entry of the snapshot that the operator starts from.
+    /// Adds an entry from the restored snapshot.
     fn restore<T, A, Tr, L>(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -284,7 +286,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         }
     }
 
-    /// Does what the trigger wants of timers.
+    /// Applies the trigger's timer requests.
     #[inline]
     fn apply_requests<T, A, Tr, L>(
         slots: &mut Slots<K, W>,
@@ -306,7 +308,8 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         rules.timers.apply(&mut rules.requests, entry.slot, slots.timers(entry.slot), &mut entry.kept.timers);
     }
 
-    /// Does what the trigger has decided for a key, whose entry was marked as changed, and forgets the key if nothing is left of it.
+    /// Applies the trigger's result to a key whose entry is marked dirty, and removes the key if no state is
+    /// left.
     fn settle<T, A, Tr, L>(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -473,7 +476,7 @@ where
         if self.table(number).keys.keys().find(stable_hash(&key), &key).is_none() {
             let due = rules.timers.due_slots(timer.domain, timer.time_ms, DUE_AT_ONCE);
             self.fetch_slots(due.chain([timer.slot]).collect())?;
-            // They must not be dropped with a page that has fired without them.
+            // The fetched entries must not be dropped with a page that fired without them.
             if let Some(sweep) = self.sweep.as_mut().filter(|sweep| sweep.drops) {
                 sweep.page.end =
                     self.windows[sweep.number as usize].as_ref().map_or(0, |table| table.keys.len());

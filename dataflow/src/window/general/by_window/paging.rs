@@ -1,7 +1,7 @@
 //! Evicts entries over the memory budget, and fetches them again.
 //!
-//! An entry comes back before its next record, when a timer of its trigger fires, or with a page of its window when that fires or is dropped. Timers
-//! stay in memory.
+//! An entry is fetched before its next record, when one of its trigger's timers fires, or with a page of its
+//! window when the window fires or is dropped. Timers stay in memory.
 
 use std::borrow::Borrow;
 
@@ -20,7 +20,8 @@ use crate::window::saving::OfWindow;
 
 /// An entry's share of buckets and marks.
 const INDEX_BYTES: usize = 12;
-/// An entry that is larger when encoded stays in memory, outside of the budget: each of its records would read and write all of it.
+/// An entry whose encoding is larger stays in memory, outside the budget: otherwise each record would read
+/// and write the whole entry.
 const ENTRY_BYTES_MAX: usize = if cfg!(test) { 128 } else { 64 << 10 };
 
 /// When the budget is checked, and whether it was ever exceeded.
@@ -35,7 +36,7 @@ pub(super) struct Paging {
 }
 
 impl Paging {
-    /// None above [`ENTRY_BYTES_MAX`], where it stops encoding.
+    /// Stops encoding and returns `None` above [`ENTRY_BYTES_MAX`].
     fn encoded_bytes(&mut self, entry: &impl Serialize) -> Option<usize> {
         self.scratch.resize(ENTRY_BYTES_MAX, 0);
         postcard::to_slice(entry, &mut self.scratch).ok().map(|encoded| encoded.len())
@@ -49,7 +50,7 @@ pub(super) struct Evicted {
 }
 
 impl<K: Key, W: Window, S: Record, TS: Record + Default> WindowTable<K, W, S, TS> {
-    /// Takes a row of the backend, unless its key is in memory, which is newer.
+    /// Inserts a backend row, unless its key has a newer entry in memory.
     fn load(&mut self, key: K, mut entry: Entry<S, TS>, rows: &Rows<K, W, S, TS>) {
         let hash = stable_hash(&key);
         if self.keys.keys().find(hash, &key).is_none() {
@@ -108,7 +109,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         })
     }
 
-    /// Loads the next page of a window's rows; gives how many it has read.
+    /// Loads the next page of a window's rows; returns the number read.
     pub(super) fn load_page(&mut self, number: u32, scan: &mut Scan) -> Result<usize> {
         let Some(table) = &mut self.windows[number as usize] else { return Ok(0) };
         let mut read = 0;
@@ -120,7 +121,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         Ok(read)
     }
 
-    /// Evicts entries of a window. Large ones go only with the page that they came in.
+    /// Evicts entries of a window. Large ones are evicted only with the page that loaded them.
     pub(super) fn evict(&mut self, number: u32, victims: Victims) -> Result<()> {
         let Some(WindowTable { window, keys, stored, evicted, .. }) = &mut self.windows[number as usize]
         else {
@@ -145,7 +146,8 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         })
     }
 
-    /// After so many entries were added, loaded or grown: over the budget, evicts the same share of every window, down to seven eighths.
+    /// Called after `touched` entries were added, loaded or grown. If over budget, evicts the same share of
+    /// every window, down to seven eighths.
     pub(super) fn keep_within_budget(&mut self, touched: usize) -> Result<()> {
         if !self.rows.can_fetch() {
             return Ok(());
@@ -157,9 +159,9 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         let entries: usize = self.windows.iter().flatten().map(|table| table.keys.len()).sum();
         let entry_bytes = self.entry_bytes(entries);
         let allowed = self.rows.budget_bytes() / entry_bytes;
-        // A check visits every window and encodes its sample: enough work comes between two of them to pay for that.
+        // A check visits every window and encodes its sample, so space the checks to amortize that cost.
         let least = ((self.windows.len() + entries) / 16).max(entry_bytes / 256);
-        // A few entries say little about the size of those to come.
+        // A few entries are a poor estimate of the size of later ones.
         self.paging.until_check = if entries < SAMPLED_OF_SLICE { least } else { least.max(allowed / 8) };
         if entries <= allowed {
             return self.rows.tell_gone();
@@ -167,7 +169,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         let (excess, mut owed) = (entries - (allowed - allowed / 8), 0);
         for number in 0..self.windows.len() as u32 {
             owed += excess * self.windows[number as usize].as_ref().map_or(0, |table| table.keys.len());
-            // A sweep goes through its window by position.
+            // A sweep iterates over its window by position.
             if owed >= entries && self.sweep.as_ref().is_none_or(|sweep| sweep.number != number) {
                 self.evict(number, Victims::LeastUsed(owed / entries))?;
             }
@@ -176,7 +178,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         Ok(())
     }
 
-    /// Mean size of an entry, by a sample. Vectors grow to twice what they hold.
+    /// Mean size of an entry, from a sample. Vectors grow to twice their length.
     fn entry_bytes(&mut self, entries: usize) -> usize {
         self.paging.checks = self.paging.checks.wrapping_add(1);
         let step = entries.div_ceil(SAMPLED_OF_SLICE).max(1);

@@ -1,7 +1,8 @@
-//! What leads to the rows of windows that merge, where those are with the backend: the windows of a key, and the timers of triggers by time.
+//! Indexes of the backend's rows of merging windows: windows by key, and trigger timers by time.
 //!
-//! A row of a window begins with its end, so the windows that end next are found by themselves. A key's list is handed in with each row of
-//! the key; it may name windows that are gone, and never lacks one. Timers stand in the rows of their windows, and here once more.
+//! A window's row starts with its end time, so finding the windows that end next needs no index. A key's list
+//! is written with each row of the key; it may name removed windows, but never misses one. Timers are stored
+//! in their windows' rows and duplicated here.
 
 use std::collections::BTreeMap;
 
@@ -21,14 +22,14 @@ use crate::window::saving::{OfTimer, OfWindow, Outgoing, Row};
 /// Names of the tables; frozen.
 const LISTS: &str = "windows-of-keys";
 const TIMERS: &str = "trigger-timers";
-/// Name of the list state that says that there is an index; frozen.
+/// Name of the list state that marks the index as present; frozen.
 const INDEXED: &str = "indexed";
 
-/// The index. Tables are registered in any case, so that a snapshot with an index is read where none is kept.
+/// The tables are always registered, so that an operator without an index can read a snapshot that has one.
 pub(super) struct Index<K, W> {
     pub(super) lists: Outgoing<(), K, Vec<W>>,
     pub(super) timers: Outgoing<OfTimer<W>, K, ()>,
-    /// Whether rows may be with the backend alone.
+    /// Whether rows may exist only in the backend.
     is_kept: bool,
 }
 
@@ -39,7 +40,7 @@ impl<K, W> Default for Index<K, W> {
 }
 
 impl<K: Key, W: Window> Index<K, W> {
-    /// Whether what the operator starts from has an index.
+    /// Returns whether the restored state has an index.
     pub(super) fn open(&mut self, ctx: &OperatorContext) -> Result<bool> {
         self.lists.register(ctx, LISTS)?;
         self.timers.register(ctx, TIMERS)?;
@@ -48,7 +49,7 @@ impl<K: Key, W: Window> Index<K, W> {
         Ok(!state.list(INDEXED)?.is_empty())
     }
 
-    /// A barrier.
+    /// Called at a barrier.
     pub(super) fn freeze(&mut self) -> Result<()> {
         self.lists.freeze();
         self.timers.freeze();
@@ -58,26 +59,26 @@ impl<K: Key, W: Window> Index<K, W> {
         }
     }
 
-    /// All frozen rows were handed in.
+    /// Called once all frozen rows are copied out.
     pub(super) fn finish(&mut self) {
         self.lists.finish();
         self.timers.finish();
     }
 
-    /// Tells what is gone, if that is much.
+    /// Flushes buffered deletions if there are many.
     pub(super) fn tell_gone(&mut self) -> Result<()> {
         self.lists.tell_gone()?;
         self.timers.tell_gone()
     }
 
-    /// Timers of a window are no more.
+    /// Records the deletion of a window's timers.
     pub(super) fn note_timers_gone(&mut self, key: &K, window: &W, own: &OwnTimers) {
         if self.is_kept && !own.is_empty() {
             rows_of(key, window, own).for_each(|row| self.timers.note_gone(row.prefix, row.key));
         }
     }
 
-    /// For each of these keys its windows, with the key's position.
+    /// Returns the windows of these keys, each with its key's position.
     pub(super) fn windows_of(&mut self, keys: &[(u64, K)]) -> Result<Vec<(OfWindow<W>, usize)>> {
         let mut windows = Vec::with_capacity(keys.len());
         self.lists.fetch(keys.iter().map(|(_, key)| (&(), key)), |_, position, list| {
@@ -86,7 +87,7 @@ impl<K: Key, W: Window> Index<K, W> {
         Ok(windows)
     }
 
-    /// Makes an index of rows that were written without.
+    /// Indexes rows that were written without an index.
     pub(super) fn build<S: Record, TS: Record>(
         &mut self,
         rows: &mut Outgoing<OfWindow<W>, K, Kept<S, TS>>,

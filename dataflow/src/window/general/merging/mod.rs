@@ -1,7 +1,8 @@
-//! For each key a list of windows, which merge when a record brings them together.
+//! One list of windows per key; windows merge when a record bridges them.
 //!
-//! What lives here: the windows in memory. Beside them `paging`, which has keys leave memory and come back, and `index`, what leads to their rows.
-//! Who may call it: the operator. What must never happen here: a key in memory with some of its windows and not with all.
+//! What lives here: the in-memory windows; `paging`, which evicts and fetches keys; and `index`, which
+//! locates their rows. Who may call it: the operator. What must never happen here: a key in memory with only
+//! some of its windows.
 
 mod index;
 mod paging;
@@ -30,21 +31,21 @@ use crate::window::{Window, WindowAssigner};
 
 const NONE: u32 = u32::MAX;
 
-/// Windows of keys. `S` is what the logic keeps of a key and window, `TS` what the trigger keeps.
+/// Windows by key. `S` is the logic's state per key and window, `TS` the trigger's.
 pub(crate) struct Merging<K, W, S, TS> {
     rows: Outgoing<OfWindow<W>, K, Kept<S, TS>>,
     index: Index<K, W>,
-    /// If not all need be in memory.
+    /// Set if keys can be evicted.
     paging: Option<Paging<K>>,
-    /// Windows from this number to that may be frozen.
+    /// The range of window numbers that may be frozen.
     frozen: (usize, usize),
     windows: Vec<OpenWindow<K, W, S, TS>>,
     free: Vec<u32>,
     keys: KeyTable<K, First>,
-    /// When windows fire or are dropped. An entry counts if it is the one that its window is waiting for: a window
-    /// that grows is not moved in the queue, but looked at when its old end has come.
+    /// When windows fire or are dropped. An entry is stale unless its window is waiting for it: a window that
+    /// grows is not moved in the queue, but rechecked at its old end.
     due: BTreeMap<i64, Vec<u32>>,
-    /// Windows that a record makes merge.
+    /// The windows that a record merges.
     met: Vec<u32>,
 }
 
@@ -57,17 +58,17 @@ struct First {
 }
 
 struct OpenWindow<K, W, S, TS> {
-    /// `None` when the window is gone; timers that nobody has deleted are then ignored.
+    /// `None` once the window is removed; leftover timers are then ignored.
     of: Option<(K, W)>,
     kept: Kept<S, TS>,
     /// The next window of the key.
     next: u32,
     timers: u32,
-    /// The entry in the queue that counts; `i64::MAX` if there is none.
+    /// The time of the live queue entry; `i64::MAX` if there is none.
     waits_for_ms: i64,
-    /// The clock has passed the end, and the trigger knows.
+    /// The clock has passed the end, and the trigger was notified.
     ended: bool,
-    /// Of its row in snapshots.
+    /// The snapshot mark of the window's row.
     mark: u8,
 }
 
@@ -92,11 +93,11 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         &mut self.windows[number as usize]
     }
 
-    /// Finds the windows of the key that merge with `window`, into `met`; gives what they merge into.
+    /// Collects the key's windows that merge with `window` into `met`; returns the merged window.
     fn meet<T, A: WindowAssigner<T, Window = W>>(&mut self, assigner: &A, first: u32, window: W) -> W {
         self.met.clear();
         let mut merged = window;
-        // What has grown may meet windows that it did not meet before.
+        // The grown window may now reach further windows.
         loop {
             let met_before = self.met.len();
             let (mut number, mut count) = (first, 0);
@@ -124,7 +125,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         merged
     }
 
-    /// A new window of a key, in front of its other windows.
+    /// Adds a window at the head of a key's list.
     fn add_window(&mut self, hash: u64, key: K, window: W) -> u32 {
         let held = OpenWindow {
             of: Some((key.clone(), window)),
@@ -148,7 +149,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         match self.keys.find(hash, &key) {
             Some(entry) => {
                 let first = self.keys.value_mut(entry).number;
-                // What is frozen is without this one.
+                // The frozen state must not include the new window.
                 self.copy_key(first);
                 self.keys.value_mut(entry).number = number;
                 self.held(number).next = first;
@@ -160,7 +161,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         number
     }
 
-    /// A window is about to change.
+    /// Called before a window changes.
     #[inline]
     fn touch(&mut self, number: u32) {
         self.copy_key(number);
@@ -171,7 +172,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         rows.write(mark, || row(key, window, Some(kept)));
     }
 
-    /// The row of a window is no more, because the window is not, or is another one.
+    /// Deletes the row of a window that was removed or became another window.
     fn forget_row(&mut self, number: u32) {
         self.copy_key(number);
         let Merging { rows, index, windows, .. } = self;
@@ -183,7 +184,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         *mark = rows.fresh();
     }
 
-    /// Forgets a window, whose timers the trigger has deleted and whose row is forgotten.
+    /// Removes a window whose trigger timers and row are already deleted.
     fn remove_window(&mut self, number: u32) {
         let held = self.held(number);
         let Some((key, _)) = held.of.take() else { return };
@@ -212,7 +213,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         }
     }
 
-    /// Has the trigger delete the timers and the state it keeps of a window.
+    /// Clears the trigger's timers and state for a window.
     fn clear_trigger<T, A, Tr, L>(&mut self, rules: &mut Rules<T, A, Tr, L>, number: u32)
     where
         T: Record,
@@ -226,7 +227,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         self.held(number).kept.trigger = None;
     }
 
-    /// Merges the windows met into `merged`; gives the number of that.
+    /// Merges the windows in `met` into `merged`; returns its number.
     fn merge<T, A, Tr, L>(&mut self, rules: &mut Rules<T, A, Tr, L>, merged: &W) -> u32
     where
         T: Record,
@@ -264,7 +265,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         survivor
     }
 
-    /// Queues a window for what it waits for next.
+    /// Queues a window for its next due time.
     fn wait<T, A, Tr, L>(&mut self, rules: &Rules<T, A, Tr, L>, number: u32)
     where
         T: Record,
@@ -285,7 +286,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         }
     }
 
-    /// Adds a window that was kept as a row.
+    /// Adds a window from a stored row.
     fn restore<T, A, Tr, L>(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -346,7 +347,7 @@ where
         self.keys.prefetch_ahead(hashes, index);
         let first = self.keys.get(hash, selector.key(&record).borrow()).map_or(NONE, |first| first.number);
         let merged = self.meet(&rules.assigner, first, window);
-        // Late by itself is not too late: what counts is the window it becomes part of.
+        // Lateness depends on the merged window, not on the record's own.
         if rules.is_over(merged.max_timestamp()) {
             return Ok(Some(record));
         }

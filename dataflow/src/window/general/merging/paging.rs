@@ -1,7 +1,8 @@
-//! Keys whose windows memory has no room for.
+//! Evicts and fetches keys whose windows do not fit in memory.
 //!
-//! A key is in memory with all of its windows, or not at all. When the budget is spent, keys that were not used lately are forgotten, what the
-//! backend has not as it is written first. A key comes back before its next record is added, or when something of it is due.
+//! A key is in memory with all of its windows, or not at all. Over budget, keys that were not used recently
+//! are evicted, and dirty rows are written first. A key is fetched before its next record is added, or when
+//! one of its windows or timers is due.
 
 use std::borrow::Borrow;
 
@@ -25,38 +26,38 @@ use crate::window::saving::{OfTimer, OfWindow, Row};
 use crate::window::trigger::{TimerRequest, Trigger};
 use crate::window::{Window, WindowAssigner};
 
-/// Keys of which something is due that are fetched together, at most.
+/// Maximum number of due keys fetched together.
 const DUE_AT_ONCE: usize = if cfg!(test) { 3 } else { 512 };
 /// Bytes of an entry's share of the buckets, of the queue and of its mark.
 const INDEX_BYTES: usize = 24;
-/// Entries of the queue that do not count any more, before it is made anew.
+/// Stale entries allowed in the queue before it is rebuilt.
 const STALE_MAX: usize = if cfg!(test) { 4 } else { 1024 };
 
-/// What is known of keys that are not in memory.
+/// Tracks the keys that are not in memory.
 pub(super) struct Paging<K> {
     /// Whether there may be such keys.
     is_partial: bool,
     key_groups: KeyGroupRange,
-    /// How long behind its end a window is dropped.
+    /// How long after its end a window is dropped.
     lateness_ms: i64,
-    /// How far the tasks were that wrote what was restored.
+    /// The progress of the tasks that wrote the restored state.
     saved: SavedClocks,
-    /// Of windows that are not in memory, those have ended whose end and key group come before.
+    /// An evicted window has ended if its end and key group sort before this.
     ended: Horizon,
-    /// By the ends of windows that have not ended.
+    /// Keys by window end, for windows that have not ended.
     ends: Wakes<K>,
-    /// By the ends of windows that are to be dropped later than they end.
+    /// Keys by window end, for windows that are dropped later than they end.
     drops: Wakes<K>,
-    /// By the timers of triggers, of each clock.
+    /// Keys by trigger timer, per time domain.
     timers: [Wakes<K>; 2],
-    /// Records that come before the room is looked at again.
+    /// Records until the next budget check.
     records_left: usize,
-    /// About what a window takes.
+    /// Estimated size of a window.
     entry_bytes: usize,
     turn: usize,
-    /// Where the clock's hand stands that chooses what is forgotten.
+    /// The hand of the eviction clock.
     hand: usize,
-    /// Entries of the queue that do not count any more.
+    /// Stale entries in the queue.
     stale: usize,
 }
 
@@ -79,12 +80,12 @@ impl<K: Key> Paging<K> {
         }
     }
 
-    /// Whether a window with this end, and a key of this group, has ended if it is not in memory.
+    /// Whether an evicted window with this end and key group has ended.
     fn has_ended(&self, at: Horizon) -> bool {
         at < self.ended || at.0 <= self.saved.of_group(at.1.into()).clock_ms
     }
 
-    /// Where nothing that is not in memory ends any more up to `clock_ms`, it has ended.
+    /// Advances `ended` through `clock_ms`, stopping at the next pending end of an evicted window.
     fn move_ended(&mut self, clock_ms: i64) {
         let clock = (clock_ms.saturating_add(1), 0);
         self.ended = self.ended.max(self.ends.next().map_or(clock, |next| next.min(clock)));
@@ -97,7 +98,7 @@ fn drops_later<T, A, Tr, L>(rules: &Rules<T, A, Tr, L>) -> bool {
 }
 
 impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
-    /// Where rows can be fetched: nothing is loaded.
+    /// Opens without loading anything; for backends that can fetch rows.
     pub(super) fn open_paging<T, A, Tr, L>(
         &mut self,
         rules: &Rules<T, A, Tr, L>,
@@ -125,21 +126,21 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         Ok(())
     }
 
-    /// When something that is not in memory may next be due on the clock of the windows.
+    /// The earliest time on the window clock at which an evicted window may be due.
     pub(super) fn next_beyond_ms(&self) -> Option<i64> {
         let paging = self.paging.as_ref()?;
-        // One that would be dropped behind the end of time never is.
+        // A window whose drop time overflows is never dropped.
         let drop_ms = paging.drops.next().and_then(|(time_ms, _)| time_ms.checked_add(paging.lateness_ms));
         let drop_ms = drop_ms.filter(|drop_ms| *drop_ms < i64::MAX);
         paging.ends.next().map(|(time_ms, _)| time_ms).into_iter().chain(drop_ms).min()
     }
 
-    /// No timer of a key that is not in memory fires before this.
+    /// A lower bound on the next timer of an evicted key.
     pub(super) fn next_timer_beyond_ms(&self, domain: TimeDomain) -> i64 {
         self.paging.as_ref().map_or(i64::MAX, |paging| paging.timers[domain as usize].next_ms())
     }
 
-    /// Gets the windows of the keys of a batch.
+    /// Fetches the windows of a batch's keys.
     pub(super) fn load_keys<T, A, Tr, L, Se>(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -164,18 +165,18 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         if count == 0 {
             return Ok(());
         }
-        // Keys of this batch may have to go for that; they are missing then too.
+        // This may evict keys of this batch, which then count as misses too.
         self.make_room(rules, count)?;
         let missing = with_hashes().filter(|(record, hash)| is_missing(&self.keys, record, *hash));
         let mut missing: Vec<(u64, K)> =
             missing.map(|(record, hash)| (hash, key_of(selector, record))).collect();
         missing.sort_unstable_by_key(|(hash, _)| *hash);
-        // Of keys with the same hash, one may be left twice: its windows are found the second time.
+        // A hash collision may leave a duplicate key: its windows are found the second time.
         missing.dedup_by(|a, b| a == b);
         self.load(rules, missing)
     }
 
-    /// Gets what is due next, if it is not in memory, nor anything that is due before.
+    /// Fetches the evicted keys that are due next, unless something in memory is due earlier.
     pub(super) fn load_due<T, A, Tr, L>(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -189,7 +190,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
     {
         let mut is_any = false;
         while self.paging.as_ref().is_some_and(|paging| paging.is_partial) {
-            // Not when keys have been taken and are not loaded yet.
+            // Must not run between taking keys and loading them.
             if rules.shares_end_timer {
                 self.move_ended(rules.clock_ms());
             }
@@ -209,7 +210,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         Ok(is_any)
     }
 
-    /// Takes keys of which something is due up to `until_ms`, if it is for the first of them up to `before_ms`.
+    /// Takes keys that are due by `until_ms`, if the first is due by `before_ms`.
     fn take_due<T, A, Tr, L>(
         &mut self,
         rules: &Rules<T, A, Tr, L>,
@@ -254,7 +255,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         }
     }
 
-    /// Gets the windows of keys that are not in memory.
+    /// Fetches the windows of evicted keys.
     fn load<T, A, Tr, L>(&mut self, rules: &mut Rules<T, A, Tr, L>, keys: Vec<(u64, K)>) -> Result<()>
     where
         T: Record,
@@ -287,14 +288,14 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         Ok(())
     }
 
-    /// All that was due on the clock of the windows is done.
+    /// Called once all work due on the window clock is done.
     pub(super) fn move_ended(&mut self, clock_ms: i64) {
         if let Some(paging) = &mut self.paging {
             paging.move_ended(clock_ms);
         }
     }
 
-    /// So many records were added: forgets what there is no room for.
+    /// Called after records were added; evicts keys if over budget.
     pub(super) fn keep_within_budget<T, A, Tr, L>(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -319,7 +320,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         self.index.tell_gone()
     }
 
-    /// Forgets what there is no room for, if so many windows more are to be in memory.
+    /// Evicts keys so that `more` additional windows fit in the budget.
     #[cold]
     fn make_room<T, A, Tr, L>(&mut self, rules: &mut Rules<T, A, Tr, L>, more: usize) -> Result<()>
     where
@@ -334,7 +335,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         paging.entry_bytes = entry_bytes;
         let spare_bytes =
             if used_bytes <= budget_bytes { budget_bytes - used_bytes } else { budget_bytes / 8 };
-        // A record adds one window at most, or something to one.
+        // A record creates or grows at most one window.
         paging.records_left = spare_bytes / entry_bytes;
         if used_bytes <= budget_bytes {
             return Ok(());
@@ -344,7 +345,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         self.forget(rules, excess_bytes.div_ceil(entry_bytes))
     }
 
-    /// About what a window takes, bytes: vectors grow to twice what is needed.
+    /// Estimated size of a window, bytes. Vectors grow to twice their length.
     fn entry_bytes(&mut self) -> usize {
         let Some(paging) = &mut self.paging else { return 1 };
         paging.turn = paging.turn.wrapping_add(1);
@@ -358,7 +359,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         2 * size_of::<OpenWindow<K, W, S, TS>>() + 2 * size_of::<(K, First)>() + INDEX_BYTES + owned_bytes
     }
 
-    /// Forgets about so many windows.
+    /// Evicts about `count` windows.
     fn forget<T, A, Tr, L>(&mut self, rules: &mut Rules<T, A, Tr, L>, count: usize) -> Result<()>
     where
         T: Record,
@@ -366,7 +367,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         Tr: Trigger<T, W, State = TS>,
     {
         let mut forgotten = Forgotten { rows: Vec::new(), lists: Vec::new(), timers: Vec::new(), count: 0 };
-        // As often around as a window may be passed by before it goes.
+        // One revolution for each time the hand may pass a window before evicting it.
         let mut steps = self.windows.len() * PASSED_MAX;
         while forgotten.count < count && steps > 0 {
             steps -= 1;
@@ -396,7 +397,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         Ok(())
     }
 
-    /// Forgets the key of a window, with all of its windows, unless something of it is due now.
+    /// Evicts a window's key with all of its windows, unless the key has work due now.
     fn forget_key<T, A, Tr, L>(
         &mut self,
         rules: &mut Rules<T, A, Tr, L>,
@@ -418,7 +419,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         let Some(paging) = &self.paging else { return };
         let stays = self.chain(first).any(|held| {
             let Some((_, window)) = &held.of else { return false };
-            // Else it would come back as what it is not.
+            // Otherwise the window would be reloaded with the wrong `ended` flag.
             let is_misjudged =
                 rules.shares_end_timer && held.ended != paging.has_ended((window.max_timestamp(), group));
             is_misjudged
@@ -472,7 +473,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         }
     }
 
-    /// Copies the frozen windows of the key of a window, before one of them changes or another one joins them.
+    /// Copies the frozen windows of a window's key, before one changes or a new one is added.
     pub(super) fn copy_key(&mut self, number: u32) {
         if self.paging.is_none() || !self.rows.is_draining() {
             return;
@@ -502,7 +503,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         self.keys.value_mut(entry).is_listed = true;
     }
 
-    /// Does what the trigger wants of the timers of a window.
+    /// Applies the trigger's timer requests for a window.
     #[inline]
     pub(super) fn apply_requests<T, A, Tr, L>(&mut self, rules: &mut Rules<T, A, Tr, L>, number: u32) {
         if rules.requests.is_empty() {
@@ -524,7 +525,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         rules.timers.apply(&mut rules.requests, number, timers, &mut kept.timers);
     }
 
-    /// The windows of a key from one on.
+    /// A key's windows, starting at `first`.
     fn chain(&self, first: u32) -> impl Iterator<Item = &OpenWindow<K, W, S, TS>> {
         let mut next = first;
         std::iter::from_fn(move || {
@@ -535,11 +536,11 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
     }
 }
 
-/// What was forgotten, and is to be written.
+/// Evicted rows that have yet to be written.
 struct Forgotten<K, W, S, TS> {
     rows: Vec<Row<OfWindow<W>, K, Kept<S, TS>>>,
     lists: Vec<Row<(), K, Vec<W>>>,
     timers: Vec<Row<OfTimer<W>, K, ()>>,
-    /// Windows, the others among them.
+    /// Evicted windows, including clean ones.
     count: usize,
 }
