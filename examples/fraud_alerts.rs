@@ -1,8 +1,8 @@
-//! Fraud alerts: a small charge that tries a stolen card, then a large one soon after. What "small", "large" and "soon"
-//! mean is said by rules that are broadcast to all tasks while the job runs.
+//! Fraud alerts: a small charge that tests a stolen card, then a large one soon after. Rules that are
+//! broadcast to all tasks while the job runs define "small", "large" and "soon".
 //!
-//! Transactions come out of order. Each waits in keyed state for an event-time timer at its own time; when the timer
-//! fires, everything before it has been seen, of the transactions and of the rules.
+//! Transactions arrive out of order. Each waits in keyed state for an event-time timer at its own timestamp;
+//! when the timer fires, all earlier transactions and rules have arrived.
 //!
 //! ```text
 //! cargo run --release --example fraud_alerts

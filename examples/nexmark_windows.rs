@@ -53,7 +53,7 @@ fn main() -> flott::Result<()> {
         .uid("Reduce in SlidingEventTimeWindows(10000, 2000) of Nexmark bids #1")
         .key_by(|hot| hot.end_ms)
         .window(TumblingEventTimeWindows::of(two_seconds))
-        // Of auctions with equally many bids the one with the lower number.
+        // Ties go to the lower auction number.
         .max_by(|hot| (hot.bids, std::cmp::Reverse(hot.auction)))
         .uid("MaxBy in TumblingEventTimeWindows(2000) of Nexmark bids #1")
         .map(|hot| format!("{} s: auction {} with {} bids", hot.end_ms / 1000, hot.auction, hot.bids))

@@ -1,7 +1,7 @@
-//! Page views by page and minute, from events that come out of order and late.
+//! Page views by page and minute, from out-of-order and late events.
 //!
-//! A view may be up to five seconds out of order. One that comes after its minute has been counted has the minute counted
-//! again, if it is no more than four minutes behind; one that is later still goes to a side output.
+//! A view may be up to five seconds out of order. A view that arrives after its minute was counted updates
+//! the count if it is at most four minutes late; later views go to a side output.
 //!
 //! ```text
 //! cargo run --release --example page_views [-- --input FILE]
@@ -19,7 +19,7 @@ struct View {
     page: String,
 }
 
-/// Says how far event time has come with every record, not only now and then: so the late views of this small file are
+/// Emits a watermark with every record, not just periodically, so that the late views of this small file are
 /// late on every machine.
 #[derive(Clone, Default)]
 struct WithEveryRecord;
@@ -41,7 +41,7 @@ fn main() -> flott::Result<()> {
         _ => return Err(flott::Error::bad_input("usage: page_views [--input FILE]")),
     };
     let env = flott::env()?;
-    // Watermarks stand between batches.
+    // Watermarks are only sent between batches.
     env.configure(|options| options.settings.batch_size = 1);
 
     let late = OutputTag::<View>::new("late");

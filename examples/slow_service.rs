@@ -1,5 +1,5 @@
-//! Payments, each checked by a service that takes half a millisecond, half of them of one shop: what back-pressure and skew look
-//! like on the dashboard.
+//! Shows backpressure and skew on the dashboard: a service takes half a millisecond to check each payment,
+//! and half of the payments belong to one shop.
 //!
 //! ```text
 //! flott run -d -p 2 target/release/examples/slow_service [--fail-at N]
@@ -32,14 +32,14 @@ fn fail_at() -> flott::Result<Option<u64>> {
     }
 }
 
-/// More come than can be checked.
+/// Payments arrive faster than they can be checked.
 fn payment(number: u64) -> Payment {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let shop = if number.is_multiple_of(2) { 0 } else { number % 50 };
     Payment { number, shop, at_ms: i64::try_from(now.as_millis()).unwrap_or(i64::MAX) }
 }
 
-/// Asks the service about each payment.
+/// Calls the service for each payment.
 #[derive(Clone)]
 struct Check {
     fail_at: Option<u64>,

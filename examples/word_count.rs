@@ -1,7 +1,8 @@
 //! Counts the words of a file or folder.
 //!
-//! A word is a run of letters and digits, in lower case. What is written is `word<TAB>count`, largest count first, ties by word.
-//! Streaming and batch execution give the same; a count is final when all input has been read.
+//! A word is a run of letters and digits, in lower case. The output is `word<TAB>count`, largest count first,
+//! ties by word. Streaming and batch execution produce the same result; a count is final when all input has
+//! been read.
 //!
 //! `cargo run --release --example word_count -- --input docs --top 20`
 
@@ -73,7 +74,7 @@ fn words(line: &str) -> impl Iterator<Item = String> {
     line.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_lowercase)
 }
 
-/// Lines of any file: bytes that are not UTF-8 are no letters, so they separate words.
+/// Lines of any file: invalid UTF-8 bytes are not letters, so they separate words.
 #[derive(Clone)]
 struct Text;
 
