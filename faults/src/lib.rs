@@ -1,29 +1,30 @@
-//! Fault injection: points in the way of a snapshot at which a test kills the process, or lets a write fail.
+//! Fault injection: points on the snapshot path where a test can kill the process or fail a write.
 //!
-//! * [`point`], [`write`], [`halves`]: what stands in the code
-//! * `plan`: what `FLOTT_FAULTS` says, and what follows from it at a point; pure
-//! * `strike`: who this process is, what it does at a point, and the marks that it leaves
+//! * [`point`], [`write`], [`halves`]: the hooks placed in the code
+//! * `plan`: parses `FLOTT_FAULTS` and decides the action at a point; pure
+//! * `strike`: finds this process's role, injects faults and writes markers
 //!
-//! Who may call it: every room. What must never happen here: a build for users that can be told to fail. So all of it is behind
-//! `debug_assertions`, and in a release a point is nothing at all. A feature would have the same effect, and the whole engine compiled anew
-//! between a test and a run. It depends on nothing of Flott, so that every room may call it.
+//! Who may call it: every room. What must never happen here: fault injection in a build for users. So
+//! everything is behind `debug_assertions`, and points are no-ops in release builds. A feature would do the
+//! same, but would recompile the whole engine between a test and a run. The crate depends on nothing in
+//! Flott, so that every room may call it.
 
 #[cfg(any(test, debug_assertions))]
 mod plan;
 #[cfg(debug_assertions)]
 mod strike;
 
-/// The variable with the plan, see `plan`. Without it nothing happens anywhere.
+/// The environment variable that holds the plan, see `plan`. If it is unset, no faults are injected.
 pub const VARIABLE: &str = "FLOTT_FAULTS";
 
-/// A step at which the process may be killed or held up.
+/// A point at which the process may be killed or delayed.
 #[inline]
 pub fn point(name: &'static str) {
-    // A step that cannot fail leaves errors alone.
+    // An infallible step ignores injected errors.
     let _ = write(name);
 }
 
-/// A step that writes: the same, and it may fail as a write fails, with the error that the plan says.
+/// A point at a write, which may also fail with the error that the plan specifies.
 #[inline]
 pub fn write(name: &'static str) -> std::io::Result<()> {
     #[cfg(debug_assertions)]
@@ -35,7 +36,8 @@ pub fn write(name: &'static str) -> std::io::Result<()> {
     }
 }
 
-/// Bytes to be written in two steps, with a point between them; all of them first, where no faults are injected.
+/// Splits bytes into two writes with a point between them. In builds without fault injection the first part
+/// has all bytes.
 #[inline]
 pub fn halves(bytes: &[u8]) -> (&[u8], &[u8]) {
     let first = if cfg!(debug_assertions) { bytes.len() / 2 } else { bytes.len() };

@@ -1,6 +1,6 @@
-//! What is to happen where.
+//! Fault plans: which fault to inject at which point.
 //!
-//! A plan is a list of words, divided by commas or white space:
+//! A plan is a list of words, separated by commas or whitespace:
 //!
 //! ```text
 //! seed=7                    what chances come from; default 0
@@ -10,25 +10,25 @@
 //! [ROLE/]POINT=ACTION:P     with this probability at each passage
 //! ```
 //!
-//! Roles: `coordinator`, `worker`, `executor`, `program`. Actions: `kill` (SIGKILL), `enospc` and `eio` (a write that fails so), `delay` and a number of
-//! milliseconds.
+//! Roles: `coordinator`, `worker`, `executor`, `program`. Actions: `kill` (SIGKILL), `enospc` and `eio` (a
+//! write fails with that error), `delay` and a number of milliseconds.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What happens.
+/// The fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Kill,
-    /// A write fails with this error of the operating system.
+    /// A write fails with this OS error.
     Fail(i32),
     Delay(Duration),
 }
 
-/// When it happens.
+/// When to inject the fault.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum When {
-    /// At this passage, from 1.
+    /// On this hit of the point, counting from 1.
     Once(u64),
     Chance(f64),
 }
@@ -41,7 +41,7 @@ pub(crate) struct Rule {
     pub(crate) when: When,
 }
 
-/// What is to happen where.
+/// Which fault to inject at which point.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
@@ -50,12 +50,12 @@ pub(crate) struct Plan {
     rules: Vec<Rule>,
 }
 
-/// The errors of Linux that a disk gives; the same on all its platforms.
+/// Linux's disk error codes; the same on all its platforms.
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 
 impl Plan {
-    /// Takes words in addition to those taken before. An error names the word that makes no sense.
+    /// Parses more words into the plan. An error names the invalid word.
     pub(crate) fn take(&mut self, text: &str) -> Result<(), String> {
         for word in text.split([',', ' ', '\n']).filter(|word| !word.is_empty()) {
             let wrong = |why: &str| format!("'{word}' in the plan of faults: {why}");
@@ -73,7 +73,7 @@ impl Plan {
         Ok(())
     }
 
-    /// What happens at the given passage of a point, from 1, in a process of this role.
+    /// The rule for the given hit of a point, counting from 1, in a process with this role.
     pub(crate) fn decide(&self, role: &str, point: &str, passage: u64) -> Option<&Rule> {
         self.rules.iter().enumerate().find_map(|(index, rule)| {
             let is_meant = rule.point == point && rule.role.as_deref().is_none_or(|meant| meant == role);
@@ -141,7 +141,7 @@ mod tests {
         plan
     }
 
-    /// The actions at the first passages of point `a` in an executor.
+    /// The actions at the first hits of point `a` in an executor.
     fn actions(plan: &Plan) -> Vec<Option<Action>> {
         (1..=4).map(|passage| plan.decide("executor", "a", passage).map(|rule| rule.action)).collect()
     }

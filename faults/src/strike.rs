@@ -1,4 +1,4 @@
-//! What a process does at its points.
+//! Injects the planned faults into this process.
 
 use std::collections::HashMap;
 use std::fs::{self, OpenOptions};
@@ -9,10 +9,10 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use crate::VARIABLE;
 use crate::plan::{Action, Plan, Rule, When};
 
-/// Passages by life of the plan and point.
+/// Hit counts by the plan's `life` and point.
 static PASSAGES: Mutex<Option<HashMap<(u64, &'static str), u64>>> = Mutex::new(None);
 
-/// Passes a point.
+/// Handles one hit of a point.
 pub(crate) fn at(point: &'static str) -> io::Result<()> {
     static BASE: OnceLock<Option<Plan>> = OnceLock::new();
     let base = BASE.get_or_init(|| {
@@ -46,7 +46,7 @@ fn pass(mut plan: Plan, point: &'static str) -> io::Result<()> {
     match rule.action {
         Action::Kill => {
             #[cfg(unix)]
-            // SAFETY: touches no memory; a process may send itself any signal. This one is not survived.
+            // SAFETY: touches no memory; a process may send itself any signal. This one is fatal.
             unsafe {
                 libc::kill(libc::getpid(), libc::SIGKILL);
             }
@@ -60,7 +60,7 @@ fn pass(mut plan: Plan, point: &'static str) -> io::Result<()> {
     }
 }
 
-/// Leaves a mark of what is about to happen. False: it has happened already, in this process or in another one.
+/// Writes a marker for the upcoming fault. Returns false if this or another process has already injected it.
 fn mark(plan: &Plan, rule: &Rule, role: &str) -> bool {
     let Some(folder) = &plan.folder else { return true };
     let Plan { life, .. } = plan;
@@ -77,12 +77,12 @@ fn mark(plan: &Plan, rule: &Rule, role: &str) -> bool {
     true
 }
 
-/// In one piece, so that lines of several processes stay whole.
+/// Uses a single write, so that lines from several processes do not interleave.
 fn append(path: &Path, line: &str) -> io::Result<()> {
     OpenOptions::new().append(true).create(true).open(path)?.write_all(line.as_bytes())
 }
 
-/// What this process is, by what it was started with.
+/// This process's role, inferred from how it was started.
 fn role() -> &'static str {
     static ROLE: OnceLock<&str> = OnceLock::new();
     ROLE.get_or_init(|| match std::env::args().nth(1).as_deref() {
@@ -93,7 +93,7 @@ fn role() -> &'static str {
     })
 }
 
-/// A plan that cannot be followed is no plan: a test that believes in it would prove nothing.
+/// Exits on an invalid plan: a test that relied on it would prove nothing.
 fn refuse(error: &str) -> ! {
     eprintln!("flott: {VARIABLE}: {error}");
     std::process::exit(2)

@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 
 pub use system::*;
 
-/// Whether workers run here, and so the programs built for this host.
+/// Whether this host can run workers, and so whether workers can run programs built for it.
 pub const RUNS_WORKERS: bool = cfg!(target_os = "linux");
 
 /// A request to end the process.

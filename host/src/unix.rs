@@ -26,7 +26,7 @@ impl EndSignals {
         })
     }
 
-    /// Waits for the next one.
+    /// Waits for the next signal.
     pub async fn next(&mut self) -> EndSignal {
         tokio::select! {
             _ = self.interrupt.recv() => EndSignal::Interrupt,
@@ -57,7 +57,7 @@ pub fn private_file() -> OpenOptions {
     options
 }
 
-/// Creates a folder, and those above it, for its owner alone.
+/// Creates a folder and its parents, private to the owner.
 pub fn create_private_folder(folder: &Path) -> io::Result<()> {
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
@@ -94,22 +94,23 @@ pub fn copy_access(old: &Metadata, new: &File) -> io::Result<()> {
 /// Raises the limit of open files as far as allowed, and returns it.
 pub fn raise_open_files() -> io::Result<u64> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the limit is written, and nothing else.
+    // SAFETY: only writes `limit`.
     checked(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) })?;
     // macOS reports no hard limit, and refuses more than OPEN_MAX.
     let most = if cfg!(target_os = "macos") { limit.rlim_max.min(10_240) } else { limit.rlim_max };
     if limit.rlim_cur < most {
         limit.rlim_cur = most;
-        // SAFETY: the limit is read, and nothing else.
+        // SAFETY: only reads `limit`.
         checked(unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &limit) })?;
     }
     Ok(limit.rlim_cur)
 }
 
-/// Has the child sent SIGTERM when this process dies. Only Linux can.
+/// Makes the child receive SIGTERM when this process dies. Linux only.
 pub fn end_with_this_process(command: &mut Command) {
     #[cfg(target_os = "linux")]
-    // SAFETY: between fork and exec it makes one system call with numbers, and allocates nothing.
+    // SAFETY: between fork and exec the closure makes one system call with integer arguments, and does not
+    // allocate.
     unsafe {
         let prepare =
             || checked(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGTERM as libc::c_ulong, 0, 0, 0));
@@ -118,11 +119,11 @@ pub fn end_with_this_process(command: &mut Command) {
     let _ = command;
 }
 
-/// Sends a signal on to a child that has not been waited for.
+/// Forwards a signal to a child that has not been reaped.
 pub fn pass_on(signal: EndSignal, child: u32) {
     let Ok(child) = libc::pid_t::try_from(child) else { return };
     let number = if signal == EndSignal::Interrupt { libc::SIGINT } else { libc::SIGTERM };
-    // SAFETY: takes numbers only.
+    // SAFETY: takes only integers.
     unsafe { libc::kill(child, number) };
 }
 

@@ -22,7 +22,7 @@ impl EndSignals {
         Ok(EndSignals { interrupt: ctrl_c()?, terminate: ctrl_break()? })
     }
 
-    /// Waits for the next one.
+    /// Waits for the next signal.
     pub async fn next(&mut self) -> EndSignal {
         tokio::select! {
             _ = self.interrupt.recv() => EndSignal::Interrupt,
@@ -77,7 +77,7 @@ pub fn file_identity(file: &Metadata) -> u64 {
     file.creation_time()
 }
 
-/// Users have no numbers.
+/// Windows has no numeric user IDs.
 pub fn owner(_file: &Metadata) -> Option<u32> {
     None
 }

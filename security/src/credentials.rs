@@ -1,4 +1,4 @@
-//! What the files hold, read again when they change.
+//! Keys and certificates, reloaded when their files change.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,13 +17,13 @@ use rustls::{CertificateError, RootCertStore};
 
 use crate::files::Files;
 
-/// How often the files are looked at, while there are connections.
+/// How often the files are polled while there are connections.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// From when on the log tells that a certificate is about to expire.
+/// How many days before a certificate expires the log starts to warn.
 const DAYS_LEFT_MIN: i64 = 14;
 const DAY_SECS: u64 = 86_400;
 
-/// What this side shows, and whom it trusts.
+/// This side's certificate, and the authorities it trusts.
 #[derive(Debug)]
 pub struct Credentials {
     pub files: Files,
@@ -34,33 +34,33 @@ pub struct Credentials {
 #[derive(Debug)]
 struct State {
     held: Arc<KeyMaterial>,
-    /// Of the files when they were read last, well or badly.
+    /// The files' stamps at the last load, successful or not.
     stamps: Vec<Stamp>,
     looked: Instant,
 }
 
-/// What the files hold.
+/// The parsed contents of the files.
 #[derive(Debug)]
 pub struct KeyMaterial {
-    /// The own certificate and its key, if there are any.
+    /// This side's certificate and key, if any.
     pub own: Option<Arc<CertifiedKey>>,
-    /// Judges the certificates of servers; nothing: there is no authority to trust.
+    /// Verifies server certificates; `None` if there is no trusted authority.
     pub servers: Option<Arc<WebPkiServerVerifier>>,
-    /// Judges the certificates of clients.
+    /// Verifies client certificates.
     pub clients: Option<Arc<dyn ClientCertVerifier>>,
 }
 
-/// Tells one state of a file from another; nothing: it is not there.
+/// Identifies a version of a file; `None` if the file is missing.
 pub type Stamp = Option<(u64, std::time::SystemTime, u64)>;
 
-/// The state of a file.
+/// The current stamp of a file.
 pub fn stamp(path: impl AsRef<Path>) -> Stamp {
     let found = std::fs::metadata(path).ok()?;
     Some((flott_host::file_identity(&found), found.modified().ok()?, found.len()))
 }
 
 impl Credentials {
-    /// Reads the files. What is wrong with them is said now, and not by the first connection.
+    /// Loads the files, so that errors surface now rather than on the first connection.
     pub fn open(files: Files, provider: Arc<CryptoProvider>) -> Result<Arc<Self>> {
         let stamps = stamps(&files);
         let held = Arc::new(load(&files, &provider)?);
@@ -68,9 +68,9 @@ impl Credentials {
         Ok(Arc::new(Credentials { files, provider, state }))
     }
 
-    /// What the files hold now. Files that cannot be used leave it as it was.
+    /// The current key material. Unusable files leave it unchanged.
     pub fn current(&self) -> Arc<KeyMaterial> {
-        // The state is whole at every moment, also where a holder of the lock panicked.
+        // The state is always consistent, even if a lock holder panicked.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.looked.elapsed() < LOOK_EVERY {
             return state.held.clone();
@@ -120,7 +120,7 @@ fn load(files: &Files, provider: &Arc<CryptoProvider>) -> Result<KeyMaterial> {
     })
 }
 
-/// The own certificate, which must have its key and not have expired.
+/// This side's certificate, which must have its key and not have expired.
 fn own(files: &Files, provider: &Arc<CryptoProvider>) -> Result<CertifiedKey> {
     let (key, paths) = (files.keystore_key(), &files.keystore);
     let place = || format!("{key}: {}", paths.join(", "));
@@ -153,7 +153,7 @@ fn own(files: &Files, provider: &Arc<CryptoProvider>) -> Result<CertifiedKey> {
     Ok(own)
 }
 
-/// When a certificate expires, in seconds since 1970. Whoever verifies it at the end of time is told.
+/// A certificate's expiry in epoch seconds, taken from the error of verifying it at a far-future time.
 fn expires(certificate: &CertificateDer<'static>, provider: &Arc<CryptoProvider>) -> Option<u64> {
     let mut roots = RootCertStore::empty();
     roots.add(certificate.clone()).ok()?;
@@ -169,7 +169,7 @@ fn expires(certificate: &CertificateDer<'static>, provider: &Arc<CryptoProvider>
     }
 }
 
-/// A moment as `2026-11-22`.
+/// Formats a time as `2026-11-22`.
 pub fn date(secs: u64) -> String {
     date_text((secs / DAY_SECS) as i64)
 }
