@@ -1,6 +1,6 @@
-//! Files of tokens and secrets, as YARN gives each container one and `hdfs fetchdt` writes them, in Hadoop's own form
-//! (`Credentials.writeTokenStorageToStream`).
-//! Its numbers are Hadoop's `vint`s; a file that a container may have written is bad input like any other.
+//! Files of tokens and secrets in Hadoop's format (`Credentials.writeTokenStorageToStream`), which YARN gives
+//! to each container and `hdfs fetchdt` writes. Numbers are Hadoop `vint`s. A file that a container may have
+//! written is untrusted input.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message;
 
-/// In front of everything: magic, and the version of the form.
+/// The header: magic and format version.
 const HEAD: &[u8] = b"HDTS\0";
 
-/// Proves who calls.
+/// Authenticates the caller.
 #[derive(Clone, PartialEq, Message)]
 pub struct Token {
     #[prost(bytes = "vec", required, tag = "1")]
@@ -27,7 +27,7 @@ pub struct Token {
 }
 
 impl Token {
-    /// Its form in addresses.
+    /// The token's encoding in URLs.
     pub fn to_text(&self) -> String {
         let mut bytes = Vec::new();
         self.write(&mut bytes);
@@ -62,7 +62,7 @@ pub struct Credentials {
     pub secrets: BTreeMap<String, Vec<u8>>,
 }
 
-/// Without what is secret.
+/// Omits the secrets.
 impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let kinds = self.tokens.values().map(|token| &token.kind);
@@ -82,7 +82,7 @@ impl Credentials {
         parse(&mut rest).ok_or_else(broken)
     }
 
-    /// The file that holds them.
+    /// Serializes the credentials in the file format.
     pub fn write(&self) -> Vec<u8> {
         let mut file = HEAD.to_vec();
         write_number(&mut file, self.tokens.len());
@@ -129,7 +129,7 @@ fn bytes(rest: &mut &[u8]) -> Option<Vec<u8>> {
     Some(bytes.to_vec())
 }
 
-/// Small numbers are a byte; before others stands the count of their bytes, as -112 less it.
+/// Small numbers take one byte; others are prefixed with -112 minus their byte count.
 const SMALL_MAX: usize = 127;
 const COUNT_BASE: i32 = -112;
 
@@ -140,7 +140,7 @@ fn number(rest: &mut &[u8]) -> Option<usize> {
         *rest = after;
         return usize::try_from(first).ok();
     }
-    // More than four bytes are no length, and beyond eight the number is negative.
+    // A length has at most four bytes, and a count above eight means a negative number.
     let count = usize::try_from(COUNT_BASE - first).ok().filter(|count| *count <= 4)?;
     let (digits, after) = after.split_at_checked(count)?;
     *rest = after;
@@ -204,7 +204,7 @@ mod tests {
         for length in 0..whole.len() {
             assert!(Credentials::read(&whole[..length]).is_err(), "{length}");
         }
-        // A length beyond all memory.
+        // A length too large to allocate.
         assert!(Credentials::read(b"HDTS\0\x01\x8c\xff\xff\xff\xff").is_err());
     }
 

@@ -1,5 +1,5 @@
-//! Calls of Hadoop's REST APIs, which answer alike: JSON, and a `RemoteException` where something is wrong. One of several addresses is
-//! active; the others say so.
+//! Calls to Hadoop's REST APIs, which all respond with JSON, and with a `RemoteException` on errors. One of
+//! several addresses is active; the others report that they are not.
 
 use std::io::{self, Read};
 use std::time::Duration;
@@ -16,15 +16,15 @@ use crate::kerberos::Login;
 use crate::site::Site;
 use crate::trust;
 
-/// Bytes of the largest answer.
+/// Maximum response size.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 
-/// How long servers may take.
+/// Timeouts for servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadlines {
-    /// To take a connection.
+    /// To accept a connection.
     pub connect: Duration,
-    /// To say or take something.
+    /// To send or accept any data.
     pub silence: Duration,
 }
 
@@ -39,37 +39,37 @@ impl Default for Deadlines {
 pub struct Http {
     agent: Agent,
     user: String,
-    /// Proves that it is that user, where the cluster does not believe a name.
+    /// Authenticates the user to a secure cluster.
     token: Option<String>,
-    /// The same without a token.
+    /// Authenticates the user without a token.
     login: Option<Login>,
 }
 
-/// Bytes of a file, as they come.
+/// The streamed content of a file.
 pub type Content = BodyReader<'static>;
 
-/// What came of the wish to read.
+/// The result of a read request.
 pub enum Opened {
     Content(Box<Content>),
     Refused(Answer),
 }
 
-/// An answer, whatever it says.
+/// A response with any status.
 pub struct Answer {
     pub status: u16,
-    /// Where a redirection leads.
+    /// The redirect target.
     pub location: Option<String>,
     pub text: String,
 }
 
-/// What is wrong, as Hadoop says it.
+/// Hadoop's error response.
 #[derive(Debug, Deserialize)]
 struct Wrong {
     #[serde(rename = "RemoteException")]
     exception: Exception,
 }
 
-/// An exception of a server.
+/// A server-side exception.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 pub struct Exception {
     #[serde(rename = "exception")]
@@ -78,7 +78,7 @@ pub struct Exception {
     pub message: String,
 }
 
-/// Without what is secret.
+/// Omits the secrets.
 impl std::fmt::Debug for Http {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Http").field("user", &self.user).finish_non_exhaustive()
@@ -91,12 +91,13 @@ impl Http {
         Self::with_deadlines(user, Deadlines::default())
     }
 
-    /// The same, with as much patience as wanted.
+    /// The same, with custom timeouts.
     pub fn with_deadlines(user: &str, deadlines: Deadlines) -> Self {
         Self::with_tls(user, deadlines, TlsConfig::default())
     }
 
-    /// Calls the cluster of `site`, with its timeouts and certificate authorities, and with `login` if it asks for Kerberos.
+    /// Calls the cluster of `site`, with its timeouts and certificate authorities, and with `login` if it
+    /// requires Kerberos.
     pub fn of_site(site: &Site, user: &str, login: &Login) -> Result<Self> {
         let default = Deadlines::default();
         let deadlines = Deadlines {
@@ -114,7 +115,7 @@ impl Http {
             .max_redirects(0)
             .max_redirects_will_error(false)
             .user_agent(concat!("flott/", env!("CARGO_PKG_VERSION")))
-            // A cluster is not behind the proxy for the world.
+            // The cluster is not behind the internet proxy.
             .proxy(None)
             .timeout_connect(Some(deadlines.connect))
             .timeout_per_write(Some(deadlines.silence))
@@ -123,7 +124,7 @@ impl Http {
         Http { agent: Agent::new_with_config(config.build()), user: user.into(), token: None, login: None }
     }
 
-    /// Shows this token with each call.
+    /// Sends this token with each call.
     pub fn with_token(mut self, token: &Token) -> Self {
         (self.token, self.login) = (Some(token.to_text()), None);
         self
@@ -134,12 +135,13 @@ impl Http {
         self.login.is_some()
     }
 
-    /// Who calls.
+    /// The calling user.
     pub fn user(&self) -> &str {
         &self.user
     }
 
-    /// One call. `path` begins with a slash; the user is added. A failed login is an error of the configuration.
+    /// Sends one request. `path` begins with a slash; the user is added. A failed login is a configuration
+    /// error.
     pub fn call(&self, method: Method, address: &str, path: &str, json: Option<&str>) -> Result<Answer> {
         let scheme = if address.contains("://") { "" } else { "http://" };
         let url = format!("{scheme}{address}{path}");
@@ -161,7 +163,7 @@ impl Http {
         self.send(method, &format!("{url}{sign}{caller}"), kind, length, &mut body)
     }
 
-    /// Sends `length` bytes to an address that a server has given.
+    /// Sends `length` bytes to a URL that a server returned.
     pub fn send(
         &self,
         method: Method,
@@ -195,7 +197,7 @@ impl Http {
         answer(url, sent.map_err(|error| away(url, error))?)
     }
 
-    /// Reads from an address that a server has given.
+    /// Reads from a URL that a server returned.
     pub fn open(&self, url: &str) -> Result<Opened> {
         let response = self.agent.get(url).call().map_err(|error| away(url, error))?;
         match response.status().is_success() {
@@ -212,7 +214,7 @@ pub(crate) fn host_of(url: &str) -> &str {
     authority.rsplit_once(':').map_or(authority, |(host, _)| host)
 }
 
-/// An address without what is asked of it, where a name or a token may stand.
+/// A URL without its query, which may contain a user name or token.
 fn place(url: &str) -> &str {
     url.split('?').next().unwrap_or_default()
 }
@@ -240,16 +242,16 @@ impl Answer {
         (200..300).contains(&self.status)
     }
 
-    /// The exception that it tells of.
+    /// The exception that the response reports.
     pub fn exception(&self) -> Option<Exception> {
         let mut exception = serde_json::from_str::<Wrong>(&self.text).ok()?.exception;
-        // Exceptions of exceptions stand with their class in front, and a stack may follow.
+        // Nested exceptions are prefixed with their class, and a stack trace may follow.
         let first = exception.message.lines().next().unwrap_or_default();
         exception.message = first.rsplit("Exception: ").next().unwrap_or(first).trim().to_string();
         Some(exception)
     }
 
-    /// What is wrong, in words.
+    /// The error message.
     pub fn complaint(&self) -> String {
         match self.exception() {
             Some(exception) if exception.message.is_empty() => exception.class,

@@ -1,7 +1,8 @@
-//! Hadoop clusters: where their parts are, how they are asked, and their files. In Rust, without Java beside it.
+//! A Hadoop client in Rust, without Java: service addresses, requests and files.
 //!
-//! * [`site`]: the properties that say where the parts of a cluster are
-//! * [`http`]: calls of its REST APIs; [`user`]: who calls; [`kerberos`] and [`credentials`]: tickets and tokens that prove it
+//! * [`site`]: the properties that locate a cluster's services
+//! * [`http`]: REST calls; [`user`]: the calling user; [`kerberos`] and [`credentials`]: tickets and tokens
+//!   for authentication
 //! * [`hdfs`]: files in HDFS
 //!
 //! Who may call it: `storage`, for files; `yarn`. What must never happen here: a wait without a deadline; knowledge of snapshots, jobs or

@@ -7,7 +7,7 @@ use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 
 use crate::site::Site;
 
-/// Names a PEM file; without it the host's authorities count.
+/// Names a PEM file; the default is the host's authorities.
 pub(crate) const TRUSTSTORE: &str = "ssl.client.truststore.location";
 
 pub(crate) fn of(site: &Site) -> Result<TlsConfig> {

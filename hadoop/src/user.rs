@@ -1,4 +1,4 @@
-//! Who asks: a cluster without Kerberos believes the name that it is told.
+//! The calling user. A cluster without Kerberos trusts the name that the client sends.
 
 /// The name of the user, as Hadoop's clients find it.
 pub fn user() -> String {

@@ -1,4 +1,4 @@
-//! The clusters that this process knows, by what stands behind `hdfs://`.
+//! The clusters that this process knows, by the authority after `hdfs://`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,30 +14,31 @@ use crate::kerberos::Login;
 use crate::site::{FileSystem, Site};
 use crate::user;
 
-/// What stands in front of the address of a NameNode's REST API, where a path names that itself.
+/// The scheme of paths that name a NameNode's REST address directly.
 const WEB: &str = "webhdfs://";
 
-/// Names the file of tokens, in containers of YARN too.
+/// Names the token file, also in YARN containers.
 const TOKEN_FILE: &str = "HADOOP_TOKEN_FILE_LOCATION";
 
-/// How long NameNodes that do not answer are asked again: longer than one takes to take over from another.
+/// How long to retry unresponsive NameNodes: longer than a failover takes.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// How this process finds Hadoop.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// Of Hadoop's configuration. Nothing: the one of the environment.
+    /// Hadoop's configuration folder. `None`: taken from the environment.
     pub folder: Option<PathBuf>,
-    /// Properties that go over those of its files.
+    /// Properties that override the configuration files.
     pub properties: Vec<(String, String)>,
-    /// For clusters that ask for Kerberos.
+    /// For clusters that require Kerberos.
     pub login: Login,
 }
 
 #[derive(Default)]
 struct Clusters {
     settings: Settings,
-    /// One for each name that a job or its configuration has for a cluster; with the age of the token that it shows.
+    /// One client per cluster name used by a job or its configuration, with its token file's modification
+    /// time.
     clients: BTreeMap<String, (Hdfs, Option<SystemTime>)>,
 }
 
@@ -51,7 +52,7 @@ static CLUSTERS: Mutex<Clusters> = Mutex::new(Clusters {
 });
 
 fn lock() -> MutexGuard<'static, Clusters> {
-    // Whole at every moment, also where a holder of the lock has panicked.
+    // Always consistent, even if a lock holder panicked.
     CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -60,12 +61,12 @@ pub fn configure(settings: Settings) {
     *lock() = Clusters { settings, clients: BTreeMap::new() };
 }
 
-/// The files behind `hdfs://authority`; an empty one means the cluster that the configuration names. `webhdfs://host:port` is the REST API of a
-/// NameNode itself. Nothing is asked yet.
+/// The client for `hdfs://authority`; an empty authority means the configured cluster. `webhdfs://host:port`
+/// names a NameNode's REST API directly. Sends no request.
 pub fn client(authority: &str) -> Result<Hdfs> {
     let mut clusters = lock();
     if let Some((client, token)) = clusters.clients.get(authority)
-        // Somebody has renewed it, maybe.
+        // The token may have been renewed.
         && token.is_none_or(|age| token_file().is_none_or(|file| changed(&file) == Some(age)))
     {
         return Ok(client.clone());
@@ -83,7 +84,7 @@ fn changed(file: &Path) -> Option<SystemTime> {
     std::fs::metadata(file).and_then(|metadata| metadata.modified()).ok()
 }
 
-/// The token by which a cluster knows us that does not believe names, and its age.
+/// The token for a secure cluster, and its file's modification time.
 fn token_for(system: &FileSystem, file: &Path) -> Result<(Token, Option<SystemTime>)> {
     let age = changed(file);
     let bytes = std::fs::read(file).map_err(|error| Error::io(file.display(), error))?;
@@ -109,7 +110,7 @@ fn connect(settings: &Settings, authority: &str) -> Result<(Hdfs, Option<SystemT
     let properties = settings.properties.iter().cloned();
     let site = match folder {
         Ok(folder) => Site::read(&folder, &user, properties)?,
-        // Whoever names a NameNode needs no files, nor do containers, whose properties say all.
+        // No files are needed with an explicit NameNode, or in containers, whose properties are complete.
         Err(_) if !authority.is_empty() || !settings.properties.is_empty() => Site::of(&user, properties),
         Err(error) => return Err(error),
     };

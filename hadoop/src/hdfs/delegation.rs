@@ -45,7 +45,7 @@ impl Hdfs {
         Ok(answer["Path"].as_str().map_or_else(|| self.home(), str::to_string))
     }
 
-    /// What calls are made with. A token is replaced after half of its lifetime.
+    /// The HTTP client for calls. A token is replaced after half of its lifetime.
     pub(super) fn caller(&self) -> io::Result<Http> {
         if !self.http.has_login() {
             return Ok(self.http.clone());
@@ -64,14 +64,14 @@ impl Hdfs {
         Ok(held.http.clone())
     }
 
-    /// The NameNode has rejected the token.
+    /// Called when the NameNode rejects the token.
     pub(super) fn drop_lease(&self) {
         *self.lease.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     fn new_lease(&self) -> io::Result<Lease> {
         let token = self.fetch_token("")?;
-        // Only a renewal tells when it expires.
+        // Only a renewal returns the expiry time.
         let renewed =
             self.ask_with_login(Method::PUT, &format!("RENEWDELEGATIONTOKEN&token={}", token.to_text()))?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! What went wrong, in words that say what to do. The kinds are those of the file system's errors, so that callers need not know the difference.
+//! Error messages that say what to do. Error kinds match the local file system's, so that callers need not
+//! know the difference.
 
 use std::io::{self, ErrorKind};
 
@@ -6,13 +7,13 @@ use flott_schema::Error;
 
 use crate::http::Answer;
 
-/// A NameNode that does not answer.
+/// Describes an unreachable NameNode.
 pub(super) fn away(address: &str, error: &Error) -> String {
     let cause = error.source().map_or_else(|| error.message().to_string(), |source| source.to_string());
     format!("{address}: {cause}")
 }
 
-/// None of them answers.
+/// The error when no NameNode responds.
 pub(super) fn no_name_node(authority: &str, reasons: &[String]) -> io::Error {
     io::Error::other(match reasons {
         [] => "no NameNode is named in hdfs-site.xml".to_string(),
@@ -29,7 +30,7 @@ pub(super) fn is_token_rejected(answer: &Answer) -> bool {
     answer.status >= 400 && answer.text.contains("InvalidToken")
 }
 
-/// What a server refuses. The remedy stands behind what it says.
+/// The error for a rejected request: the server's message, then the remedy.
 pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
     let said = answer.complaint();
     let class = answer.exception().map(|exception| exception.class).unwrap_or_default();
@@ -62,7 +63,7 @@ pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
     io::Error::new(kind, format!("{said}{remedy}"))
 }
 
-/// A connection to a DataNode that broke, as the error of a file.
+/// Converts a broken DataNode connection to an I/O error.
 pub(super) fn broken(error: &Error) -> io::Error {
     let cause = error.source().and_then(|source| source.downcast_ref::<io::Error>());
     io::Error::new(cause.map_or(ErrorKind::Other, io::Error::kind), error.message())

@@ -1,4 +1,4 @@
-//! What file systems do: look, list, write, move, remove.
+//! File system operations: stat, list, write, rename, remove.
 
 use std::io::{self, ErrorKind, Read};
 
@@ -10,7 +10,7 @@ use super::{Hdfs, PATH, failure};
 use crate::http::{Answer, Content, Method, Opened, host_of};
 
 const BYTES: &str = "application/octet-stream";
-/// Attempts at sending or reading bytes, each with another DataNode.
+/// Attempts per read or write, each with a different DataNode.
 const ATTEMPTS: usize = 4;
 
 /// A file or folder.
@@ -21,9 +21,9 @@ pub struct Entry {
     pub name: String,
     #[serde(rename = "type")]
     kind: Kind,
-    /// Bytes of a file; 0 of a folder.
+    /// File size in bytes; 0 for a folder.
     pub length: u64,
-    /// When it was changed last, milliseconds since 1970.
+    /// Modification time, epoch milliseconds.
     #[serde(rename = "modificationTime")]
     pub modified_ms: u64,
 }
@@ -66,17 +66,17 @@ pub(super) struct Done {
     pub(super) boolean: bool,
 }
 
-/// Gives the bytes of a file that is written, from their beginning: once for each attempt.
+/// Opens the content to write, from its start; called once per attempt.
 pub type Source<'a> = dyn FnMut() -> io::Result<Box<dyn Read + 'a>> + 'a;
 
 impl Hdfs {
-    /// What is known of a file or folder.
+    /// The status of a file or folder.
     pub fn look(&self, path: &str) -> io::Result<Entry> {
         let answer = self.call(Method::GET, path, "GETFILESTATUS")?;
         self.parse::<Looked>(&answer).map(|it| it.entry)
     }
 
-    /// Whether there is a file or folder.
+    /// Whether a file or folder exists.
     pub fn exists(&self, path: &str) -> io::Result<bool> {
         match self.look(path) {
             Ok(_) => Ok(true),
@@ -85,7 +85,7 @@ impl Hdfs {
         }
     }
 
-    /// What stands in a folder.
+    /// The entries of a folder.
     pub fn list(&self, path: &str) -> io::Result<Vec<Entry>> {
         let answer = self.call(Method::GET, path, "LISTSTATUS")?;
         let list = self.parse::<Listed>(&answer)?.entries.list;
@@ -96,14 +96,14 @@ impl Hdfs {
         }
     }
 
-    /// Makes a folder and those above it, unless they are there.
+    /// Creates a folder and its parents, unless they exist.
     pub fn make_folders(&self, path: &str) -> io::Result<()> {
         let answer = self.call(Method::PUT, path, "MKDIRS")?;
         self.parse::<Done>(&answer).map(drop)
     }
 
-    /// Writes a file of `length` bytes in a folder that is there, in place of one of that name. It is whole, and on the disks of the DataNodes,
-    /// when this returns.
+    /// Writes or overwrites a file of `length` bytes in an existing folder. On return it is complete and on
+    /// the DataNodes' disks.
     pub fn create(&self, path: &str, length: u64, source: &mut Source<'_>) -> io::Result<()> {
         let operation = "CREATE&overwrite=true&createparent=false&createflag=CREATE,SYNC_BLOCK";
         let sent = self.send(Method::PUT, path, operation, length, source);
@@ -114,12 +114,14 @@ impl Hdfs {
         ) {
             return sent;
         }
-        // A DataNode that refuses a file closes the connection, and its reason is lost if more was on its way. A single byte it refuses, too.
+        // A DataNode that rejects a file closes the connection, and its reason is lost if more data was in
+        // flight. It rejects a single byte too.
         let single = self.send(Method::PUT, path, operation, 1, &mut || Ok(Box::new(&b"\n"[..])));
         single.and(sent)
     }
 
-    /// Gives a file another name, in place of the file that has it. If an answer is lost, the next attempt does not find it any more.
+    /// Renames a file, replacing the destination. If a response is lost, the retry no longer finds the
+    /// source.
     pub fn rename_over(&self, from: &str, to: &str) -> io::Result<()> {
         let destination = utf8_percent_encode(to, PATH);
         let answer = self.call(
@@ -130,13 +132,13 @@ impl Hdfs {
         if answer.is_success() { Ok(()) } else { Err(self.refused(&answer)) }
     }
 
-    /// Removes a file or an empty folder, or a folder `with_all` that is in it; says whether there was one.
+    /// Removes a file or an empty folder, or a whole tree if `with_all`; returns whether it existed.
     pub fn remove(&self, path: &str, with_all: bool) -> io::Result<bool> {
         let answer = self.call(Method::DELETE, path, &format!("DELETE&recursive={with_all}"))?;
         self.parse::<Done>(&answer).map(|done| done.boolean)
     }
 
-    /// Bytes of a file, from `offset` on. There must be one at least.
+    /// Reads a file from `offset`. The range must hold at least one byte.
     pub(super) fn open(&self, path: &str, offset: u64, length: u64) -> io::Result<Content> {
         let operation = format!("OPEN&offset={offset}&length={length}");
         self.with_data_nodes(Method::GET, path, &operation, |node| match self.http.open(node) {
@@ -167,8 +169,8 @@ impl Hdfs {
         })
     }
 
-    /// Does what the NameNode leads to a DataNode for. One that cannot be reached, or breaks off, is left out the next time; what the outer result
-    /// says.
+    /// Runs an operation on the DataNode that the NameNode redirects to. If the outer result reports it
+    /// unreachable or disconnected, the next attempt excludes it.
     fn with_data_nodes<T>(
         &self,
         method: Method,
@@ -185,7 +187,7 @@ impl Hdfs {
             };
             let answer = self.call(method.clone(), path, &format!("{operation}{without}"))?;
             let Some(node) = &answer.location else {
-                // Without the others there may be none: then what counts is why.
+                // The exclusions may leave no DataNode: then report the first failure.
                 return Err(first.unwrap_or_else(|| self.refused(&answer)));
             };
             match attempt(node) {

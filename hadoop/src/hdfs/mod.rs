@@ -1,12 +1,13 @@
-//! Files in HDFS, over its REST API (WebHDFS), which every NameNode and DataNode speaks.
+//! Files in HDFS, over its REST API (WebHDFS), which every NameNode and DataNode serves.
 //!
-//! * [`Hdfs`]: the files of one cluster. `files` has what file systems do; `small` what processes of an application tell each other
-//! * [`Reader`]: a file that is read, from whichever DataNode can
+//! * [`Hdfs`]: the files of one cluster. `files` has the file system operations; `small` the files that an
+//!   application's processes exchange
+//! * [`Reader`]: reads a file from any available DataNode
 //! * [`client`], [`configure`]: the clusters that this process knows
-//! * inside: `delegation` gets and replaces tokens; `failure` says what went wrong, and what to do
+//! * internal: `delegation` gets and replaces tokens; `failure` builds error messages with remedies
 //!
-//! A file is there as a whole when its writer is done, and on the disks of the DataNodes. What must never happen here: a file that is taken for
-//! whole because its connection has ended.
+//! When its writer is done, a file is complete and on the DataNodes' disks. What must never happen here:
+//! treating a file as complete because its connection ended.
 
 mod clusters;
 mod delegation;
@@ -32,10 +33,10 @@ pub use files::{Entry, Source};
 pub use reader::Reader;
 pub use small::FileStatus;
 
-/// What stands in a path as it is.
+/// Leaves only alphanumerics and these characters unescaped in a path.
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-/// The first pause between two rounds over the NameNodes, and the longest.
+/// The initial and maximum backoff between rounds over the NameNodes.
 const PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -44,35 +45,35 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 pub struct Hdfs {
     http: Http,
     system: FileSystem,
-    /// How long NameNodes that do not answer are asked again.
+    /// How long to retry unresponsive NameNodes.
     patience: Duration,
-    /// Which NameNode has answered last.
+    /// The NameNode that responded last.
     active: Arc<AtomicUsize>,
     lease: Arc<Mutex<Option<delegation::Lease>>>,
 }
 
 impl Hdfs {
-    /// Calls as `user`. NameNodes that do not answer are asked once.
+    /// Calls as `user`. Does not retry unresponsive NameNodes.
     pub fn new(system: FileSystem, user: &str) -> Self {
         Self::patient(system, Http::new(user), Duration::ZERO)
     }
 
-    /// The same for files that jobs rely on: NameNodes that do not answer are asked again.
+    /// Retries unresponsive NameNodes; for files that jobs rely on.
     pub fn patient(system: FileSystem, http: Http, patience: Duration) -> Self {
         Hdfs { http, system, patience, active: Arc::default(), lease: Arc::default() }
     }
 
-    /// The same client, which asks each NameNode only once.
+    /// The same client, trying each NameNode only once.
     pub fn without_retries(self) -> Self {
         Hdfs { patience: Duration::ZERO, ..self }
     }
 
-    /// The folder of the user.
+    /// The user's home folder.
     pub fn home(&self) -> String {
         format!("/user/{}", self.http.user())
     }
 
-    /// The path with its file system in front.
+    /// The fully qualified URI of a path.
     pub fn uri(&self, path: &str) -> String {
         format!("hdfs://{}{path}", self.system.authority)
     }
@@ -86,7 +87,7 @@ impl Hdfs {
         Ok(answer)
     }
 
-    /// Asks one NameNode after the other, until the active one answers.
+    /// Tries each NameNode until the active one responds.
     fn call_as(&self, http: &Http, method: Method, path: &str, operation: &str) -> io::Result<Answer> {
         let path = format!("/webhdfs/v1{}?op={operation}", utf8_percent_encode(path, PATH));
         let (begun, mut pause) = (Instant::now(), PAUSE);
@@ -111,7 +112,7 @@ impl Hdfs {
         for at in (0..count).map(|turn| (first + turn) % count) {
             let address = &self.system.web[at];
             match http.call(method.clone(), address, path, None) {
-                // One that is shown a token wraps this exception in another.
+                // With token authentication, the NameNode wraps this exception in another.
                 Ok(answer) if answer.status >= 400 && answer.text.contains("StandbyException") => {
                     reasons.push(format!("the NameNode at {address} is on standby"));
                 }
@@ -128,12 +129,12 @@ impl Hdfs {
         Err(failure::no_name_node(&self.system.authority, &reasons))
     }
 
-    /// What a NameNode or DataNode has refused.
+    /// The error for a request that a NameNode or DataNode rejected.
     fn refused(&self, answer: &Answer) -> io::Error {
         failure::refused(&self.system.authority, answer)
     }
 
-    /// In the form that crosses rooms.
+    /// Converts to the error type shared between crates.
     fn error(&self, path: &str, error: io::Error) -> Error {
         Error::io(self.uri(path), error)
     }

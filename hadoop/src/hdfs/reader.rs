@@ -1,25 +1,26 @@
-//! A file that is read.
+//! Reads an HDFS file.
 
 use std::io::{self, Read, Seek, SeekFrom};
 
 use super::Hdfs;
 use crate::http::Content;
 
-/// How often a connection may break before anything came.
+/// How often a connection may break before any data arrives.
 const FAILURES_MAX: u32 = 4;
 
-/// A file that is read from any place. A connection that breaks, say because the reader has paused for long, is made again where it ended.
+/// A random-access reader. If the connection breaks, for example after a long pause, it reconnects at the
+/// same position.
 pub struct Reader {
     hdfs: Hdfs,
     path: String,
     length: u64,
     position: u64,
-    /// What comes from the position on.
+    /// The open stream at the current position.
     content: Option<Box<Content>>,
 }
 
 impl Reader {
-    /// The first `length` bytes of a file, which has so many at least. Nothing is asked for yet.
+    /// Covers the first `length` bytes of a file, which must be at least that long. Sends no request.
     pub fn new(hdfs: Hdfs, path: &str, length: u64) -> Self {
         Reader { hdfs, path: path.into(), length, position: 0, content: None }
     }

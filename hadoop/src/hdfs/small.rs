@@ -1,4 +1,5 @@
-//! What containers are given, and what processes of an application tell each other: programs, and small files that are written at once.
+//! Files for containers and for exchange between an application's processes: programs, and small files
+//! written atomically.
 
 use std::io::{Cursor, Read};
 
@@ -10,7 +11,7 @@ use super::files::Done;
 use super::{Hdfs, PATH};
 use crate::http::{Answer, Method};
 
-/// A file, as containers must name it.
+/// The file attributes that containers must specify.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub struct FileStatus {
     /// Bytes.
@@ -27,7 +28,7 @@ struct Status {
 }
 
 impl Hdfs {
-    /// What is known of a file; nothing: there is none.
+    /// The status of a file; `None` if it does not exist.
     pub fn status(&self, path: &str) -> Result<Option<FileStatus>> {
         let answer = self.ask(Method::GET, path, "GETFILESTATUS")?;
         match answer.status {
@@ -36,13 +37,13 @@ impl Hdfs {
         }
     }
 
-    /// Makes a folder, and those above it, for the user alone.
+    /// Creates a folder and its parents, private to the user.
     pub fn make_folder(&self, path: &str) -> Result<()> {
         let answer = self.ask(Method::PUT, path, "MKDIRS&permission=700")?;
         self.understand::<Done>(path, &answer).map(drop)
     }
 
-    /// Writes a file of `length` bytes, in place of one that is there; for the user alone. It is not whole before this returns.
+    /// Writes or overwrites a private file of `length` bytes. It is incomplete until this returns.
     pub fn write(&self, path: &str, length: u64, mut body: impl Read) -> Result<()> {
         let answer = self.ask(Method::PUT, path, "CREATE&overwrite=true&permission=700")?;
         let location = answer.location.clone().ok_or_else(|| self.wrong(path, &answer))?;
@@ -54,11 +55,11 @@ impl Hdfs {
         Ok(())
     }
 
-    /// Writes a small file so that nobody reads half of it.
+    /// Writes a small file so that readers never see partial content.
     pub fn write_at_once(&self, path: &str, text: &str) -> Result<()> {
         let part = format!("{path}.part");
         self.write(&part, text.len() as u64, Cursor::new(text.to_string()))?;
-        // A name that is taken is not written over.
+        // A rename does not overwrite.
         if !self.rename(&part, path)? {
             self.delete(path)?;
             if !self.rename(&part, path)? {
@@ -71,7 +72,7 @@ impl Hdfs {
         Ok(())
     }
 
-    /// The text of a small file; nothing: there is none.
+    /// The text of a small file; `None` if it does not exist.
     pub fn read(&self, path: &str) -> Result<Option<String>> {
         let answer = self.ask(Method::GET, path, "OPEN")?;
         if answer.status == 404 {
@@ -86,14 +87,14 @@ impl Hdfs {
         }
     }
 
-    /// Gives a file another name. False: it has none to give, or the name is taken.
+    /// Renames a file. Returns false if the source is missing or the destination exists.
     pub fn rename(&self, from: &str, to: &str) -> Result<bool> {
         let to = utf8_percent_encode(to, PATH);
         let answer = self.ask(Method::PUT, from, &format!("RENAME&destination={to}"))?;
         self.understand::<Done>(from, &answer).map(|done| done.boolean)
     }
 
-    /// Removes a file, or a folder with all that is in it.
+    /// Removes a file, or a folder recursively.
     pub fn delete(&self, path: &str) -> Result<()> {
         self.remove(path, true).map(drop).map_err(|error| self.error(path, error))
     }

@@ -1,4 +1,4 @@
-//! What the properties say of the parts that Flott calls.
+//! The configured addresses of the services that Flott calls.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
@@ -14,13 +14,13 @@ const NAME_NODE_WEB_PORT: u16 = 9870;
 const NAME_NODE_HTTPS_PORT: u16 = 9871;
 const NAME_NODE_PORT: u16 = 8020;
 
-/// A host that stands for all addresses of the one it is written on.
+/// The wildcard address.
 const ANY: &str = "0.0.0.0";
 
 /// One of the ResourceManagers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manager {
-    /// `host:port` of its pages and its REST API.
+    /// `host:port` of its web UI and REST API.
     pub web: String,
     /// `host:port` that application masters call.
     pub scheduler: String,
@@ -29,14 +29,14 @@ pub struct Manager {
 /// The file system of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSystem {
-    /// What stands between `hdfs://` and the path: a NameNode, or the name of several.
+    /// The part between `hdfs://` and the path: a NameNode or a nameservice.
     pub authority: String,
     /// `host:port` of the REST API of each NameNode.
     pub web: Vec<String>,
 }
 
 impl Site {
-    /// Refuses a cluster that Flott can't speak with.
+    /// Rejects a cluster that Flott does not support.
     pub fn check(&self) -> Result<()> {
         let protection = self.list("hadoop.rpc.protection")?;
         if protection.is_empty()
@@ -49,7 +49,7 @@ impl Site {
         ))
     }
 
-    /// Whether callers have to prove who they are.
+    /// Whether callers must authenticate.
     pub fn is_secure(&self) -> Result<bool> {
         let authentication = self.get("hadoop.security.authentication")?.unwrap_or_default();
         Ok(!authentication.trim().eq_ignore_ascii_case("simple"))
@@ -118,7 +118,7 @@ impl Site {
         suffixes.iter().map(manager).collect()
     }
 
-    /// The file system in which programs are put, and which is meant where none is named.
+    /// The default file system, which also stores programs.
     pub fn file_system(&self) -> Result<FileSystem> {
         let uri = self.get("fs.defaultFS")?.unwrap_or_default();
         let authority = uri.trim().strip_prefix("hdfs://").map(|rest| rest.trim_end_matches('/').to_string());
@@ -130,7 +130,7 @@ impl Site {
         self.file_system_of(&authority)
     }
 
-    /// The file system that stands between `hdfs://` and a path: a NameNode, or a name that the properties give to one or several.
+    /// The file system for an `hdfs://` authority: a NameNode, or a configured nameservice of one or more.
     pub fn file_system_of(&self, authority: &str) -> Result<FileSystem> {
         let (scheme, key, port) = match self.is_https("dfs.http.policy")? {
             true => ("https://", "dfs.namenode.https-address", NAME_NODE_HTTPS_PORT),
@@ -152,7 +152,7 @@ impl Site {
         let web = match found {
             Some(web) => web,
             None => {
-                // The address without a name is that of the cluster's own NameNode.
+                // The address without a nameservice suffix belongs to the cluster's own NameNode.
                 let default = self.get("fs.defaultFS")?.unwrap_or_default();
                 let default = default.trim().trim_end_matches('/').strip_prefix("hdfs://");
                 let rpc = self.get("dfs.namenode.rpc-address")?;
@@ -165,7 +165,7 @@ impl Site {
         Ok(FileSystem { authority: authority.into(), web })
     }
 
-    /// All that it takes to find the files of its clusters.
+    /// The properties needed to reach the clusters' files.
     pub fn of_files(&self) -> Result<Vec<(String, String)>> {
         const KEYS: [&str; 9] = [
             crate::trust::TRUSTSTORE,
@@ -192,7 +192,7 @@ fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
-/// The address that is named, with `host` where it names none or all, and `port` where it names none.
+/// The configured address, with `host` replacing a missing or wildcard host, and `port` a missing port.
 fn with_host(named: Option<&str>, host: &str, port: u16) -> String {
     let named = named.unwrap_or_default().trim();
     let (named_host, named_port) = named.rsplit_once(':').unwrap_or((named, ""));
@@ -245,7 +245,7 @@ mod tests {
             ("dfs.namenode.http-address.main.n2", "b:50070"),
         ]);
         assert_eq!(pair.file_system().unwrap().web, ["a:9870", "b:50070"]);
-        // Several file systems, and one that the properties do not know.
+        // Several file systems, and one that is not configured.
         let several = site(&[
             ("fs.defaultFS", "hdfs://nn:8020"),
             ("dfs.namenode.http-address", "0.0.0.0:1"),

@@ -1,7 +1,8 @@
-//! Where the parts of a Hadoop cluster are, as Hadoop's own clients find them: `core-site.xml`, `hdfs-site.xml` and `yarn-site.xml`.
+//! Locates a Hadoop cluster's services as Hadoop's own clients do: from `core-site.xml`, `hdfs-site.xml` and
+//! `yarn-site.xml`.
 //!
-//! What lives here: [`Site`], the properties with `${...}` and Hadoop's defaults; `addresses`, what they say of ResourceManagers and
-//! NameNodes; `xml`, the form of the files. What must never happen here: a connection.
+//! What lives here: [`Site`], the properties with `${...}` expansion and Hadoop's defaults; `addresses`, for
+//! ResourceManagers and NameNodes; `xml`, the file format. What must never happen here: a connection.
 
 mod addresses;
 mod xml;
@@ -14,32 +15,32 @@ use flott_schema::{Error, Result};
 
 pub use addresses::{FileSystem, Manager};
 
-/// The files, in the order in which later ones go over earlier ones.
+/// Later files override earlier ones.
 const FILES: [&str; 3] = ["core-site.xml", "hdfs-site.xml", "yarn-site.xml"];
 
 /// Where distributions put the folder.
 const USUAL_FOLDER: &str = "/etc/hadoop/conf";
 
-/// What holds where nothing is said; as in Hadoop's `core-default.xml`, `hdfs-default.xml` and `yarn-default.xml`.
+/// Defaults, as in Hadoop's `core-default.xml`, `hdfs-default.xml` and `yarn-default.xml`.
 const DEFAULTS: &[(&str, &str)] = &[
     ("fs.defaultFS", "file:///"),
     ("hadoop.security.authentication", "simple"),
     ("yarn.resourcemanager.hostname", "0.0.0.0"),
 ];
 
-/// Variables in a value that are replaced at most; more of them refer to each other.
+/// Maximum substitutions per value; more indicate a cycle.
 const VARIABLES_MAX: usize = 20;
 
 /// The properties of a Hadoop cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Site {
     properties: BTreeMap<String, String>,
-    /// Who asks.
+    /// The calling user.
     user: String,
 }
 
 impl Site {
-    /// The folder that this process's environment names, as Hadoop's and Flink's scripts look for it.
+    /// Finds the configuration folder from the environment, as Hadoop's and Flink's scripts do.
     pub fn folder_of_environment(variable: impl Fn(&str) -> Option<String>) -> Result<PathBuf> {
         let set = |name: &str| variable(name).filter(|path| !path.is_empty()).map(PathBuf::from);
         let of_home = || set("HADOOP_HOME").map(|home| home.join("etc/hadoop"));
@@ -52,7 +53,7 @@ impl Site {
         })
     }
 
-    /// Reads the files of `folder`. `more` goes over them, say what the user has set.
+    /// Reads the files of `folder`. `more` overrides them, for example with user settings.
     pub fn read(folder: &Path, user: &str, more: impl IntoIterator<Item = (String, String)>) -> Result<Self> {
         let mut properties = BTreeMap::new();
         let mut finals = BTreeSet::new();
@@ -74,7 +75,7 @@ impl Site {
         Ok(Site { properties, user: user.into() })
     }
 
-    /// These properties alone.
+    /// A site with only these properties.
     pub fn of(user: &str, properties: impl IntoIterator<Item = (String, String)>) -> Self {
         Site { properties: properties.into_iter().collect(), user: user.into() }
     }
@@ -95,12 +96,12 @@ impl Site {
         Err(Error::configuration(format!("{key} in the configuration of Hadoop refers to itself")))
     }
 
-    /// Whether a property says `true`.
+    /// Whether a property is `true`.
     pub fn is_true(&self, key: &str) -> Result<bool> {
         Ok(self.get(key)?.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")))
     }
 
-    /// A time, as Hadoop writes it: `30s`, `500ms`; a number alone counts milliseconds.
+    /// A duration in Hadoop's syntax: `30s`, `500ms`; a bare number means milliseconds.
     pub fn duration(&self, key: &str) -> Result<Option<Duration>> {
         let Some(text) = self.get(key)? else { return Ok(None) };
         let text = text.trim();
@@ -131,7 +132,7 @@ impl Site {
         self.properties.get(key).cloned().or_else(default)
     }
 
-    /// `${env.NAME}` and `${env.NAME:-default}` are variables of the environment, as in Hadoop.
+    /// `${env.NAME}` and `${env.NAME:-default}` are environment variables, as in Hadoop.
     fn value_of(&self, name: &str) -> Option<String> {
         if let Some(variable) = name.strip_prefix("env.") {
             let (variable, default) = match variable.split_once('-') {

@@ -7,7 +7,7 @@ use flott_schema::{Error, Result};
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
-/// Bytes of the largest file.
+/// Maximum file size.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// A property that is being read.
@@ -18,7 +18,7 @@ struct Property {
     is_final: String,
 }
 
-/// Adds the properties of a file. Those that an earlier file has declared final stay.
+/// Adds the properties of a file, except those that an earlier file declared final.
 pub(super) fn read(
     file: &Path,
     properties: &mut BTreeMap<String, String>,
@@ -84,7 +84,7 @@ fn parse(text: &str, found: &mut Vec<Property>) -> Result<(), String> {
                 let character = entity(&name).ok_or_else(|| format!("&{name}; is not known"))?;
                 add(&path, &mut property, character.encode_utf8(&mut [0; 4]));
             }
-            // What another file holds; Hadoop's own clients follow it, and few use it.
+            // Hadoop's own clients follow includes, but they are rarely used.
             Event::Empty(tag) if tag.local_name().as_ref() == b"include" => {
                 return Err("it includes another file; copy its properties here".into());
             }

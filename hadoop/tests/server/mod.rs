@@ -1,6 +1,7 @@
-//! A real Hadoop on the loopback, which `scripts/lib/hadoop.sh` starts: one for all tests of a binary. Where it cannot be had, they are left out.
+//! A real Hadoop on loopback, started by `scripts/lib/hadoop.sh` and shared by all tests of a binary. If it
+//! is unavailable, they are skipped.
 
-// Each test binary uses its share of it.
+// Each test binary uses only part of this module.
 #![allow(dead_code)]
 
 use std::io::{BufRead, BufReader};
@@ -8,19 +9,19 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
-/// Exit code of the script where Hadoop cannot be had on this machine.
+/// The script's exit code when Hadoop is unavailable on this machine.
 const LEFT_OUT: i32 = 77;
 const PORTS: usize = 15;
-/// Of the parts that tests of files need.
+/// The services that file tests need.
 pub const HDFS: &str = "namenode datanode";
 
 pub struct Server {
-    /// Of its configuration.
+    /// The configuration folder.
     pub folder: PathBuf,
     /// `host:port`: the NameNode's RPC, and its REST API.
     pub name_node: String,
     pub web: String,
-    /// It ends when its standard input does, which is when this process ends.
+    /// The script exits when its standard input closes, which is when this process ends.
     _script: Child,
 }
 
@@ -31,18 +32,18 @@ pub fn script() -> PathBuf {
     scripts.find(|path| path.exists()).expect("the script is there")
 }
 
-/// The HDFS of this test binary; nothing where there can be none.
+/// The HDFS of this test binary; `None` if unavailable.
 pub fn hdfs() -> Option<&'static Server> {
     static SERVER: OnceLock<Option<Server>> = OnceLock::new();
     SERVER.get_or_init(|| start(HDFS)).as_ref()
 }
 
-/// Starts some parts of Hadoop; no words: all.
+/// Starts the named Hadoop services, or all if `parts` is empty.
 pub fn start(parts: &str) -> Option<Server> {
     start_with(&[("HADOOP_PARTS", parts)])
 }
 
-/// Starts it with these variables for the script.
+/// Starts Hadoop with these variables for the script.
 pub fn start_with(variables: &[(&str, &str)]) -> Option<Server> {
     let ports: Vec<_> = (0..PORTS).map(|_| flott_ports::port().to_string()).collect();
     let mut script = Command::new(script())
@@ -64,7 +65,7 @@ pub fn start_with(variables: &[(&str, &str)]) -> Option<Server> {
     Some(Server { folder: folder.into(), name_node: address(0), web: address(1), _script: script })
 }
 
-/// Has one of Hadoop's own tools run.
+/// Runs one of Hadoop's own tools.
 pub fn tool(server: &Server, class: &str, arguments: &[&str]) {
     let folder = server.folder.parent().expect("it has one above");
     let ran = Command::new(script()).arg("tool").arg(folder).arg(class).args(arguments).output();
