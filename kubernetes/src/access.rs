@@ -1,21 +1,21 @@
-//! Where the API server is, and how a process in a pod shows who it is.
+//! The API server's address, and how a process in a pod authenticates.
 
 use std::path::{Path, PathBuf};
 
 use flott_schema::{Error, Result};
 
-/// What a process in a pod knows of its cluster. Nothing secret is kept here: files are read when they are needed, since they change.
+/// A pod's access to its cluster. Holds no secrets: their files change, so they are read on demand.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
     /// `https://HOST:PORT`.
     pub server: String,
     pub namespace: String,
-    /// Holds `token` and `ca.crt`, which Kubernetes exchanges while the pod runs.
+    /// Holds `token` and `ca.crt`, which Kubernetes rotates while the pod runs.
     pub folder: PathBuf,
 }
 
 impl Access {
-    /// That of the pod in which this process runs. `variable` gives those of its environment.
+    /// The access of this process's pod. `variable` looks up environment variables.
     pub fn of_pod(
         folder: &Path,
         namespace: Option<String>,

@@ -1,4 +1,4 @@
-//! Calls of the API server: JSON both ways, a `Status` where something is wrong, and lines of JSON for who watches.
+//! Calls to the API server: JSON both ways, a `Status` on errors, and JSON lines for watches.
 
 use std::fmt;
 use std::io::{BufRead, BufReader, Read};
@@ -14,27 +14,27 @@ use ureq::{Agent, Body};
 
 use crate::access::Access;
 
-/// Deadlines of a connection, and of the rest of a call.
+/// Timeouts for connecting, and for the rest of a call.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a watch lasts before it is begun anew, and when it is given up: a connection may be dead without a word.
+/// When a watch is restarted, and when it times out: a connection may die silently.
 const WATCH_SECONDS: u64 = 240;
 const WATCH_TIMEOUT: Duration = Duration::from_secs(WATCH_SECONDS + 30);
-/// Bytes of the largest answer, and of the largest line of a watch: an object has 3 MB at most.
+/// Maximum size of a response, and of a watch line: an object is at most 3 MB.
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
 const LINE_BYTES_MAX: u64 = 8 << 20;
 
-/// Why a call came to nothing.
+/// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The server has answered, and refuses.
+    /// The server rejected the request.
     Refused { code: u16, message: String },
-    /// Nobody has answered, or nobody who can be understood.
+    /// No response, or an invalid one.
     Away(String),
 }
 
 impl Fault {
-    /// Whether the server has answered with this HTTP status.
+    /// Whether the server responded with this HTTP status.
     pub fn is(&self, status: u16) -> bool {
         matches!(self, Fault::Refused { code, .. } if *code == status)
     }
@@ -89,7 +89,7 @@ impl Api {
             .map_err(|error| Fault::Away(format!("{}: no JSON: {error}", self.access.server)))
     }
 
-    /// What happens to the objects at `path` after `version`, a line each.
+    /// Watches the objects at `path` for changes after `version`, one per line.
     pub fn watch(&self, path: &str, version: &str) -> Result<Lines, Fault> {
         let sign = if path.contains('?') { '&' } else { '?' };
         let path = format!(
@@ -149,10 +149,10 @@ impl Api {
         })
     }
 
-    /// Connections that trust the authorities that stand in the file now.
+    /// Connections that trust the authorities currently in the file.
     fn agent(&self) -> Result<Agent, Fault> {
         let authorities = self.read("ca.crt")?;
-        // Each change is a single step.
+        // Poisoning is harmless: each update is a single step.
         let mut trusting = self.trusting.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = trusting.as_ref().filter(|known| known.authorities == authorities) {
             return Ok(known.agent.clone());
@@ -168,7 +168,7 @@ impl Api {
             .max_redirects(0)
             .max_redirects_will_error(false)
             .user_agent(concat!("flott/", env!("CARGO_PKG_VERSION")))
-            // The API server is not behind the proxy for the world.
+            // The API server is not behind the internet proxy.
             .proxy(None)
             .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_send_body(Some(ANSWER_TIMEOUT))
@@ -179,12 +179,12 @@ impl Api {
     }
 }
 
-/// A text as it may stand in a query.
+/// Percent-encodes text for a query.
 pub fn encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
-/// What a server says that refuses.
+/// Parses an error response.
 fn refusal(code: u16, text: &str) -> Fault {
     #[derive(Deserialize)]
     struct Status {

@@ -1,20 +1,20 @@
-//! How a pod is made. Its form stands in the cluster as a `PodTemplate`, where its users see it, change it and have it checked; what differs
-//! from pod to pod is put in here.
+//! Builds pods from a `PodTemplate` in the cluster, where users can view, edit and validate it. Per-pod
+//! values are filled in here.
 
 use serde_json::{Map, Value, json};
 
 use crate::pod::Reference;
 
-/// What is to run in a pod.
+/// A request for a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
     /// Its name within the cluster.
     pub name: String,
     /// Thousandths of a core.
     pub cpu_milli: u64,
-    /// 0: as the template says.
+    /// 0 keeps the template's value.
     pub memory_bytes: u64,
-    /// What its program is told, beyond what the template says.
+    /// Program arguments in addition to the template's.
     pub arguments: Vec<String>,
 }
 
@@ -23,9 +23,9 @@ pub struct Wanted {
 pub struct Mould {
     /// Name of the cluster; names of pods begin with it.
     pub cluster: String,
-    /// Their part in it, a label.
+    /// The pods' role in the cluster, as a label.
     pub part: String,
-    /// What may be taken beyond what is asked for: a factor of at least 1.
+    /// The limit as a multiple of the request; at least 1.
     pub cpu_limit_factor: f64,
     pub memory_limit_factor: f64,
 }
@@ -36,7 +36,7 @@ impl Mould {
         format!("{}-{name}", self.cluster)
     }
 
-    /// The name within the cluster of a pod.
+    /// A pod's name within the cluster.
     pub fn name<'a>(&self, pod: &'a str) -> Option<&'a str> {
         pod.strip_prefix(self.cluster.as_str())?.strip_prefix('-')
     }
@@ -50,12 +50,13 @@ impl Mould {
         ]
     }
 
-    /// What the API server finds them by.
+    /// The label selector for the cluster's pods.
     pub fn selector(&self) -> String {
         self.labels().map(|(key, value)| format!("{key}={value}")).join(",")
     }
 
-    /// The pod for `wanted`, of the `PodTemplate` `template`, whose first container runs the program. It goes when its owner does.
+    /// Builds the pod for `wanted` from the `PodTemplate` `template`, whose first container runs the program.
+    /// The pod is deleted with its owner.
     pub fn cast(&self, template: &Value, wanted: &Wanted, owner: &Reference) -> Result<Value, String> {
         let part = |name: &str| template.pointer(&format!("/template/{name}")).cloned().unwrap_or_default();
         let (mut spec, described) = (part("spec"), part("metadata"));
@@ -95,7 +96,7 @@ impl Mould {
             let limit = beyond(wanted.memory_bytes, self.memory_limit_factor);
             set("memory", wanted.memory_bytes.to_string(), limit.to_string());
         }
-        // One that has ended is replaced by another, under a name of its own.
+        // A pod that ends is replaced by one with a new name.
         spec["restartPolicy"] = "Never".into();
         Ok(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec }))
     }

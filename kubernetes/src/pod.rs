@@ -1,8 +1,8 @@
-//! What a pod says of itself, as far as it matters here, and what follows from it.
+//! The relevant parts of a pod's status, and their interpretation.
 
 use serde::Deserialize;
 
-/// A pod. What it says beyond this is not read.
+/// A pod. Other fields are ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Pod {
@@ -16,12 +16,12 @@ pub struct Metadata {
     pub name: String,
     pub uid: String,
     pub resource_version: String,
-    /// It is being deleted.
+    /// Set while the pod is being deleted.
     pub deletion_timestamp: Option<String>,
     pub owner_references: Vec<Reference>,
 }
 
-/// Whom an object belongs to: it is removed with its owners.
+/// An owner reference: an object is removed with its owners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Reference {
@@ -82,23 +82,23 @@ pub struct Terminated {
     pub message: String,
 }
 
-/// How far a pod is.
+/// A pod's lifecycle stage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// It is being started. A reason is given where something holds that up which may pass.
+    /// Starting. Has a reason if the pod is blocked, perhaps temporarily.
     Coming(Option<String>),
-    /// It will not run before somebody changes something.
+    /// Will not run until someone intervenes.
     Hopeless(String),
     Running,
-    /// It has ended, and does not start again.
+    /// Ended, and will not restart.
     Ended(String),
 }
 
-/// Characters of what a container has said last that are told.
+/// How many characters of a container's last message are reported.
 const LAST_WORDS: usize = 400;
 
 impl Pod {
-    /// How far it is.
+    /// The pod's lifecycle stage.
     pub fn stage(&self) -> Stage {
         let status = &self.status;
         match status.phase.as_str() {
@@ -117,7 +117,7 @@ impl Pod {
         }
     }
 
-    /// Why no node has taken it.
+    /// Why the pod is unschedulable.
     fn without_node(&self) -> Option<String> {
         let is_meant =
             |condition: &&Condition| condition.kind == "PodScheduled" && condition.reason == "Unschedulable";
@@ -149,7 +149,7 @@ impl Pod {
     }
 }
 
-/// Answers of registries that another attempt does not change.
+/// Registry errors that a retry does not fix.
 const NO_SUCH_IMAGE: [&str; 6] =
     ["not found", "manifest unknown", "denied", "unauthorized", "does not exist", "invalid reference format"];
 
@@ -168,12 +168,12 @@ fn held_up(image: &str, waiting: &Waiting) -> Stage {
             let is_for_good = NO_SUCH_IMAGE.iter().any(|words| message.to_lowercase().contains(words));
             match is_for_good {
                 true => Stage::Hopeless(image()),
-                // The pause between two attempts says no more than that there is one.
+                // The backoff status adds no information.
                 false if reason == "ImagePullBackOff" => Stage::Coming(None),
                 false => Stage::Coming(Some(image())),
             }
         }
-        // A secret or a config map that the pod names is missing, say: it may come.
+        // For example a missing secret or config map, which may still be created.
         _ => Stage::Coming(Some(format!("its pod does not start ({reason}): {message}"))),
     }
 }

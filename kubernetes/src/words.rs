@@ -1,20 +1,20 @@
-//! Why a pod is not taken by the API server, and what helps.
+//! Explains why the API server rejects a pod, and how to fix it.
 
 use crate::http::Fault;
 
-/// What follows from a refusal.
+/// Whether a rejection is temporary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It may be taken later.
+    /// A retry may succeed.
     Later(String),
-    /// Not before somebody changes something.
+    /// Fails until someone intervenes.
     ForGood(String),
 }
 
-/// What follows when a pod was to be made, or pods to be listed, in this namespace.
+/// Classifies a failure to create or list pods in this namespace.
 pub fn judge(fault: &Fault, namespace: &str) -> Verdict {
     let Fault::Refused { code, message } = fault else { return Verdict::Later(fault.to_string()) };
-    // `pods "a" is forbidden: ...`: the name says nothing to anybody.
+    // `pods "a" is forbidden: ...`: the pod name means nothing to users.
     let reason = message.split_once(" is forbidden: ").map_or(message.as_str(), |(_, reason)| reason);
     match code {
         403 if reason.starts_with("exceeded quota") || reason.starts_with("status unknown for quota") => {

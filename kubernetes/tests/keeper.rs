@@ -66,7 +66,7 @@ impl Kept {
         }
     }
 
-    /// Has a pod made, and run.
+    /// Requests a pod and marks it as running.
     fn start(&self, name: &str) {
         self.keeper.want(vec![wanted(name)]);
         let pod = format!("etl-{name}");
@@ -86,7 +86,7 @@ fn pods_are_made_watched_and_removed() {
     kept.keeper.drop_pod("a");
     assert_eq!(kept.next(), Report::Lost { name: "a".into(), reason: "it was told to end".into() });
 
-    // The next one that leads finds what is there, and removes what nobody knows.
+    // The next leader finds the existing pods, and removes unknown ones.
     kept.keeper.follow();
     kept.keeper.want(vec![wanted("c")]);
     kept.keeper.lead(vec![Former { wanted: wanted("d"), has_started: false }]);
@@ -108,7 +108,7 @@ fn what_was_missed_is_found_out() {
         state.forget();
     }
     assert_eq!(kept.next(), Report::Lost { name: "a".into(), reason: "its pod was deleted".into() });
-    // It listens again.
+    // The keeper is watching again.
     kept.start("b");
 }
 

@@ -1,11 +1,11 @@
-//! Which pods are wanted, and which there are. Pure: takes wishes and what the API server says, gives reports and the next call.
+//! Desired and existing pods. Pure: takes requests and API server results, returns reports and the next call.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::mould::Wanted;
 use crate::pod::{Pod, Stage};
 
-/// A pod that was wanted earlier, perhaps by another process.
+/// A pod that was requested earlier, perhaps by another process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Former {
     pub wanted: Wanted,
@@ -13,56 +13,56 @@ pub struct Former {
     pub has_started: bool,
 }
 
-/// What has become of a pod that was wanted. They are called by their names within the cluster.
+/// The status of a requested pod, identified by its name within the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
-    /// Something holds it up that may pass.
+    /// The pod is blocked, perhaps temporarily.
     Waiting { name: String, reason: String },
-    /// It runs.
+    /// The pod is running.
     Started { name: String },
-    /// There is none, and none is asked for any more: nor would another one like it come before somebody changes something.
+    /// There is no pod and no retry: an identical one would also fail until someone intervenes.
     Refused { name: String, reason: String },
-    /// It is gone.
+    /// The pod is gone.
     Lost { name: String, reason: String },
 }
 
-/// What the API server is to be asked next.
+/// The next request to the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Call {
     Delete(String),
     Create(Wanted),
 }
 
-/// One that is asked for, or there.
+/// A requested or existing pod.
 #[derive(Clone, Debug, Default)]
 struct Known {
     has_started: bool,
     may_go: bool,
-    /// What was said last of what holds it up.
+    /// The last reported reason for waiting.
     said: Option<String>,
 }
 
-/// See the head of this file.
+/// Tracks desired and existing pods.
 #[derive(Debug, Default)]
 pub(super) struct Book {
     wanted: VecDeque<(Wanted, Option<String>)>,
     there: BTreeMap<String, Known>,
-    /// Pods that are to be deleted, whoever made them.
+    /// Pods to delete, whoever created them.
     doomed: BTreeSet<String>,
 }
 
 const TOLD_TO_GO: &str = "it was told to end";
 
 impl Book {
-    /// What there was before: `former` is known to somebody, `pods` are those of this cluster by their names within it. Pods that nobody knows
-    /// are removed.
+    /// Reconciles the initial state: `former` are the pods on record, `pods` this cluster's existing pods by
+    /// their names within it. Unknown pods are removed.
     pub(super) fn begin(&mut self, former: Vec<Former>, pods: &[(String, Pod)]) -> Vec<Report> {
         let mut reports = Vec::new();
         for Former { wanted, has_started } in former {
             let is_known = self.there.contains_key(&wanted.name);
             let is_there = pods.iter().any(|(name, _)| *name == wanted.name);
             match (is_known, is_there) {
-                // It may go since.
+                // The pod has since been released.
                 (true, _) => {}
                 (false, true) => {
                     self.there.insert(wanted.name, Known { has_started, ..Known::default() });
@@ -82,44 +82,44 @@ impl Book {
         reports
     }
 
-    /// One more is wanted.
+    /// Requests another pod.
     pub(super) fn want(&mut self, wanted: Wanted) {
         self.wanted.push_back((wanted, None));
     }
 
-    /// One may go. Its end is told when it has come.
+    /// Releases a pod. Its end is reported when it happens.
     pub(super) fn drop(&mut self, name: &str) -> Option<Report> {
         if let Some(index) = self.wanted.iter().position(|(wanted, _)| wanted.name == name) {
             self.wanted.remove(index);
             let reason = "it was not started yet, and is not wanted any more".into();
             return Some(Report::Lost { name: name.into(), reason });
         }
-        // Of one that is not known here there may be a pod nevertheless.
+        // A pod may exist even if its name is unknown here.
         self.there.entry(name.into()).or_default().may_go = true;
         self.doomed.insert(name.into());
         None
     }
 
-    /// The next call. It is the same until [`Book::created`] or another one tells what came of it.
+    /// The next call. Unchanged until [`Book::created`] or a similar method records its outcome.
     pub(super) fn next(&self) -> Option<Call> {
         let delete = self.doomed.first().map(|name| Call::Delete(name.clone()));
         delete.or_else(|| self.wanted.front().map(|(wanted, _)| Call::Create(wanted.clone())))
     }
 
-    /// The pod that was wanted first is there.
+    /// The first pod in the queue was created.
     pub(super) fn created(&mut self) {
         if let Some((wanted, said)) = self.wanted.pop_front() {
             self.there.insert(wanted.name, Known { said, ..Known::default() });
         }
     }
 
-    /// The pod that was wanted first is refused for good.
+    /// The first pod in the queue was permanently rejected.
     pub(super) fn refused(&mut self, reason: String) -> Option<Report> {
         let (wanted, _) = self.wanted.pop_front()?;
         Some(Report::Refused { name: wanted.name, reason })
     }
 
-    /// Nothing can be made now, for this reason.
+    /// No pod can be created now, for this reason.
     pub(super) fn held_up(&mut self, reason: &str) -> Vec<Report> {
         let news = self.wanted.iter_mut().filter(|(_, said)| said.as_deref() != Some(reason));
         let report = |(wanted, said): &mut (Wanted, Option<String>)| {
@@ -129,12 +129,12 @@ impl Book {
         news.map(report).collect()
     }
 
-    /// The API server has taken the end of a pod, or will not.
+    /// The API server has accepted a pod's deletion, or never will.
     pub(super) fn deleted(&mut self, name: &str) {
         self.doomed.remove(name);
     }
 
-    /// What the API server says of a pod now.
+    /// Records a pod's current status from the API server.
     pub(super) fn seen(&mut self, name: &str, pod: &Pod) -> Option<Report> {
         let known = self.there.get_mut(name)?;
         let name = name.to_string();
@@ -164,13 +164,13 @@ impl Book {
         }
     }
 
-    /// It is of no use any more, and its pod is not to stay.
+    /// Stops tracking an unusable pod and schedules its deletion.
     fn forget(&mut self, name: &str) {
         self.there.remove(name);
         self.doomed.insert(name.into());
     }
 
-    /// There is no such pod any more.
+    /// The pod no longer exists.
     pub(super) fn gone(&mut self, name: &str) -> Option<Report> {
         self.doomed.remove(name);
         let known = self.there.remove(name)?;
@@ -178,7 +178,7 @@ impl Book {
         Some(Report::Lost { name: name.into(), reason: reason.into() })
     }
 
-    /// All pods there are, after nobody has listened for a while.
+    /// Reconciles with a full list of pods after a gap in the watch.
     pub(super) fn listed(&mut self, pods: &[(String, Pod)]) -> Vec<Report> {
         let is_gone = |name: &&String| !pods.iter().any(|(there, _)| there == *name);
         let gone: Vec<String> = self.there.keys().filter(is_gone).cloned().collect();

@@ -1,4 +1,4 @@
-//! The book: each pod is asked for once, and its end is told once.
+//! The book: each pod is requested once, and its end is reported once.
 
 use super::book::{Book, Call, Former, Report};
 use crate::mould::Wanted;
@@ -28,7 +28,7 @@ fn a_pod_that_is_wanted_is_made_started_and_ends() {
     book.want(wanted("a"));
     assert_eq!(book.next(), Some(Call::Create(wanted("a"))));
     assert_eq!(book.held_up("no room"), [Report::Waiting { name: "a".into(), reason: "no room".into() }]);
-    // Said once.
+    // Reported only once.
     assert_eq!(book.held_up("no room"), []);
     book.created();
     assert_eq!(book.next(), None);
@@ -36,7 +36,7 @@ fn a_pod_that_is_wanted_is_made_started_and_ends() {
     assert_eq!(book.seen("a", &pod("Running")), Some(Report::Started { name: "a".into() }));
     assert_eq!(book.seen("a", &pod("Running")), None);
     assert_eq!(book.seen("a", &pod("Failed")), Some(lost("a", "it has ended")));
-    // What is left of it is removed, and its end is told once.
+    // The leftover pod is deleted, and its end is reported once.
     assert_eq!(book.next(), Some(Call::Delete("a".into())));
     book.deleted("a");
     assert_eq!((book.gone("a"), book.next()), (None, None));
@@ -57,7 +57,7 @@ fn what_may_go_goes_wherever_it_is() {
     assert_eq!(book.seen("b", &pod("Running")), Some(Report::Started { name: "b".into() }));
     assert_eq!(book.gone("b"), Some(lost("b", "it was told to end")));
 
-    // Nobody here knows it, and its end is told nevertheless.
+    // The end of an unknown pod is reported too.
     assert_eq!(book.drop("c"), None);
     assert_eq!(book.next(), Some(Call::Delete("c".into())));
     assert_eq!(book.gone("c"), Some(lost("c", "it was told to end")));
@@ -67,7 +67,7 @@ fn what_may_go_goes_wherever_it_is() {
 #[test]
 fn the_next_leader_goes_on_with_what_is_there() {
     let mut book = Book::default();
-    // Told to go before anybody has looked.
+    // Released before the first listing.
     assert_eq!(book.drop("released"), None);
     let former = |name: &str, has_started| Former { wanted: wanted(name), has_started };
     let former =

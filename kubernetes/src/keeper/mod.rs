@@ -1,7 +1,8 @@
-//! Keeps the pods of a cluster: asks for those that are wanted, removes those that may go, and says what becomes of each.
+//! Manages a cluster's pods: creates requested ones, deletes released ones, and reports the status of each.
 //!
-//! What lives here: `book`, what is wanted and what there is (pure); `run`, the thread that calls the API server; `watch`, another one that
-//! listens to it; [`Keeper`], by which others speak with them. What must never happen here: a decision about how many there should be.
+//! What lives here: `book`, desired and existing pods (pure); `run`, the thread that calls the API server;
+//! `watch`, the thread that watches it; [`Keeper`], the handle to them. What must never happen here: a
+//! decision about the number of pods.
 
 mod book;
 #[cfg(test)]

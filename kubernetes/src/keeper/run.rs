@@ -1,4 +1,4 @@
-//! The thread that calls the API server: one call at a time, wishes in between.
+//! The thread that calls the API server: one call at a time, handling requests in between.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,25 +19,26 @@ use crate::mould::{Mould, Wanted};
 use crate::pod::{Pod, Reference};
 use crate::words::{Verdict, judge};
 
-/// Wishes that may wait: more than a coordinator has at once, since it must not wait for a thread that may wait for it.
+/// Queue capacity: more requests than a coordinator has at once, since it must not block on a thread that may
+/// be waiting for it.
 const EVENTS_MAX: usize = 16_384;
-/// Of what is heard of pods so much may wait among them.
+/// How many of the queued events may be watch events.
 const HEARD_MAX: usize = 1_024;
-/// Between two attempts at what did not succeed.
+/// The delay before a retry.
 const PAUSE: Duration = Duration::from_secs(2);
-/// How long nothing may happen.
+/// How long to wait when idle.
 const IDLE: Duration = Duration::from_secs(3_600);
-/// How long the end of a cluster may take until all its pods are told to go.
+/// The time limit for requesting deletion of all pods at cluster shutdown.
 const FINISH_MAX: Duration = Duration::from_secs(10);
 
-/// What a keeper is started with.
+/// A keeper's startup options.
 #[derive(Clone, Debug)]
 pub struct Options {
     pub access: Access,
     pub mould: Mould,
     /// Name of the `PodTemplate`.
     pub template: String,
-    /// The pod in which this process runs: what it belongs to, the others belong to as well.
+    /// This process's pod; the other pods get the same owner.
     pub own_pod: String,
 }
 
@@ -46,13 +47,13 @@ enum Event {
     Follow,
     Want(Vec<Wanted>),
     Drop(String),
-    /// By the listener of this number.
+    /// From the watcher with this number.
     Heard(u64, Heard),
     Finish,
     Leave,
 }
 
-/// Speaks with a keeper that runs.
+/// A handle to a running keeper.
 pub struct Keeper {
     events: SyncSender<Event>,
     thread: Option<JoinHandle<()>>,
@@ -65,7 +66,8 @@ impl std::fmt::Debug for Keeper {
 }
 
 impl Keeper {
-    /// Starts one, which does nothing until it leads. `report` is told what becomes of pods, on its thread.
+    /// Starts a keeper, which is idle until it leads. It calls `report` on its own thread with pod status
+    /// changes.
     pub fn start(options: Options, report: impl FnMut(Report) + Send + 'static) -> Result<Self> {
         let (events, queue) = sync_channel(EVENTS_MAX);
         let (permits, permitted) = sync_channel(HEARD_MAX);
@@ -90,38 +92,39 @@ impl Keeper {
         Ok(Keeper { events, thread: Some(thread) })
     }
 
-    /// From now on it asks for pods. `former` are those that are not known to have ended; others of this cluster are removed.
+    /// Starts managing pods. `former` are the pods not known to have ended; this cluster's other pods are
+    /// removed.
     pub fn lead(&self, former: Vec<Former>) {
         self.tell(Event::Lead(former));
     }
 
-    /// Another process leads: nothing is asked for or removed.
+    /// Another process leads: stops creating and deleting pods.
     pub fn follow(&self) {
         self.tell(Event::Follow);
     }
 
-    /// More pods are wanted.
+    /// Requests more pods.
     pub fn want(&self, wanted: Vec<Wanted>) {
         self.tell(Event::Want(wanted));
     }
 
-    /// A pod may go.
+    /// Releases a pod.
     pub fn drop_pod(&self, name: &str) {
         self.tell(Event::Drop(name.into()));
     }
 
-    /// Removes all pods. Returns when the API server knows, or after a deadline.
+    /// Removes all pods. Returns when the API server has the requests, or after a deadline.
     pub fn finish(self) {
         self.end(Event::Finish);
     }
 
-    /// Ends the keeper alone.
+    /// Stops the keeper and leaves the pods.
     pub fn leave(self) {
         self.end(Event::Leave);
     }
 
     fn tell(&self, event: Event) {
-        // The thread ends last.
+        // The thread outlives this handle.
         let _ = self.events.send(event);
     }
 
@@ -133,7 +136,7 @@ impl Keeper {
     }
 }
 
-/// What pods are made of.
+/// The template and owner of new pods.
 struct Form {
     template: Value,
     owner: Reference,
@@ -143,18 +146,18 @@ struct Running {
     api: Api,
     options: Options,
     book: Book,
-    /// Until the pods were listed for the first time.
+    /// Kept until the pods are first listed.
     former: Option<Vec<Former>>,
-    /// Stops the thread that listens; nothing: the pods have to be listed first.
+    /// Stops the watcher thread; `None` if the pods must be listed first.
     listener: Option<Arc<AtomicBool>>,
     listeners: u64,
     leads: bool,
-    /// For as long as there is something to do, so that changes of the template count soon.
+    /// Cached only while there is work, so that template changes take effect soon.
     form: Option<Form>,
     events: SyncSender<Event>,
     permits: SyncSender<()>,
     permitted: Receiver<()>,
-    /// What the API server last refused, until it takes something again.
+    /// The API server's last rejection, until a call succeeds.
     complaint: Option<String>,
     report: Box<dyn FnMut(Report) + Send>,
 }
@@ -167,7 +170,7 @@ impl Running {
                 Ok(Event::Finish) => return self.finish(),
                 Ok(Event::Leave) | Err(RecvTimeoutError::Disconnected) => return self.stop_listening(),
                 Ok(event) => {
-                    // What did not succeed a moment ago is not tried again for every word that is heard.
+                    // Do not retry a call that just failed on every incoming event.
                     let is_idle = next > Instant::now() + PAUSE;
                     self.take(event);
                     if is_idle {
@@ -231,7 +234,7 @@ impl Running {
         }
     }
 
-    /// One call, if there is one to be made. Gives the time until the next one.
+    /// Makes one call, if any is pending. Returns the delay until the next.
     fn work(&mut self) -> Duration {
         if !self.leads {
             return IDLE;
@@ -271,7 +274,7 @@ impl Running {
         format!("{}?labelSelector={selector}", self.api.access().path("pods"))
     }
 
-    /// All pods of the cluster by their names within it, and the version of that.
+    /// All pods of the cluster by their names within it, and the list's version.
     fn pods(&self) -> std::result::Result<(Vec<(String, Pod)>, String), Fault> {
         #[derive(Deserialize)]
         struct List {
@@ -291,7 +294,7 @@ impl Running {
         Ok((items.into_iter().filter_map(named).collect(), metadata.resource_version))
     }
 
-    /// Looks which pods there are, and listens from there on.
+    /// Lists the pods, and watches from that version.
     fn list(&mut self) -> std::result::Result<(), Verdict> {
         let (pods, version) = self.pods().map_err(|fault| self.judge(&fault))?;
         let reports = match self.former.take() {
@@ -337,7 +340,8 @@ impl Running {
             let created = self.api.call(Method::POST, &self.api.access().path("pods"), Some(&pod));
             self.form = Some(form);
             match created {
-                // The answer to an earlier call was lost. A quota that changes meanwhile is a conflict too, without a pod.
+                // The response to an earlier call was lost. A concurrent quota change is also a conflict, but
+                // leaves no pod.
                 Err(fault) if !(fault.is(409) && fault.to_string().contains("already exists")) => {
                     Err(self.judge(&fault))
                 }
@@ -356,7 +360,7 @@ impl Running {
         Ok(())
     }
 
-    /// The template as it is now, and whom pods belong to.
+    /// The current template, and the pods' owner.
     fn form(&mut self) -> std::result::Result<Form, Verdict> {
         if let Some(form) = self.form.take() {
             return Ok(form);

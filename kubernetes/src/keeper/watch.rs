@@ -1,4 +1,4 @@
-//! Listens to what happens to pods.
+//! Watches pods for changes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,15 +10,15 @@ use serde_json::Value;
 use crate::http::{Api, Fault};
 use crate::pod::Pod;
 
-/// Between two attempts to listen.
+/// The delay between watch attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What was heard.
+/// A watch event.
 #[derive(Debug)]
 pub(super) enum Heard {
     Changed(Box<Pod>),
     Deleted(String),
-    /// Something was missed: the pods have to be listed.
+    /// Events were missed: the pods must be listed again.
     Lapse(String),
 }
 
@@ -30,7 +30,8 @@ struct Line {
     object: Value,
 }
 
-/// Listens to the pods at `path` from `version` on, until it is told to stop or has to give up. `tell` is false when nobody wants to hear more.
+/// Watches the pods at `path` from `version` until stopped or forced to give up. `tell` returns false when no
+/// more events are wanted.
 pub(super) fn listen(
     api: &Api,
     path: &str,
@@ -47,13 +48,13 @@ pub(super) fn listen(
                 continue;
             }
             Err(fault) => {
-                // A server that is being started, say, answers as well.
+                // A server that is still starting, for example, also responds.
                 std::thread::sleep(PAUSE);
                 tell(Heard::Lapse(fault.to_string()));
                 return;
             }
         };
-        // One that breaks off is begun anew where it was.
+        // A broken watch resumes where it left off.
         for line in lines.map_while(Result::ok) {
             if stop.load(Ordering::Relaxed) {
                 return;
@@ -69,16 +70,16 @@ pub(super) fn listen(
                 return;
             }
         }
-        // A proxy may end it at once.
+        // A proxy may close the watch at once.
         std::thread::sleep(PAUSE);
     }
 }
 
-/// What a line says. Keeps the version up to which all was heard.
+/// Parses a watch line, and updates the last seen `version`.
 fn read(line: &[u8], version: &mut String) -> Result<Option<Heard>, String> {
     let Line { kind, object } = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     if kind == "ERROR" {
-        // Versions that are too old are answered so.
+        // The response to a version that is too old.
         return Err(object["message"].as_str().unwrap_or("the watch has ended").to_string());
     }
     let pod: Pod = serde_json::from_value(object).map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-//! The few calls of the API server that a keeper makes, answered as Kubernetes documents them.
+//! A mock API server for the few calls that a keeper makes, following the Kubernetes documentation.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-/// Everything that the server knows.
+/// The server's state.
 #[derive(Default)]
 pub struct State {
     version: u64,
     pub pods: BTreeMap<String, Value>,
-    /// What has happened, with the version at which it did.
+    /// Past events with their versions.
     happened: Vec<(u64, &'static str, Value)>,
-    /// What a new pod is refused with.
+    /// The error with which new pods are rejected.
     pub refusal: Option<(u16, &'static str)>,
-    /// The only token that is let in.
+    /// The only accepted token.
     pub token: String,
-    /// Versions up to this one are forgotten.
+    /// Versions up to this one have expired.
     pub forgotten: u64,
 }
 
@@ -31,7 +31,7 @@ impl State {
         pod
     }
 
-    /// A node says how its pod is.
+    /// Sets a pod's phase, as a node would.
     pub fn set_phase(&mut self, name: &str, phase: &str) {
         let mut pod = self.pods[name].clone();
         pod["status"] = json!({ "phase": phase });
@@ -44,7 +44,7 @@ impl State {
         gone.map(|pod| self.note("DELETED", pod)).is_some()
     }
 
-    /// From now on the past is unknown.
+    /// Expires the event history.
     pub fn forget(&mut self) {
         self.version += 1;
         self.forgotten = self.version;
@@ -142,7 +142,7 @@ impl Server {
         say(stream, status, &answer)
     }
 
-    /// Tells what happens after `version`, until it is told not to.
+    /// Streams the events after `version` until stopped.
     fn tell(&self, mut stream: TcpStream, mut version: u64) -> Option<()> {
         write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n").ok()?;
         loop {
