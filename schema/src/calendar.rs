@@ -1,4 +1,4 @@
-//! Dates of the Gregorian calendar, also from before it was in use, and days since 1970. After Howard Hinnant:
+//! Converts between proleptic Gregorian dates and days since 1970. After Howard Hinnant:
 //! <https://howardhinnant.github.io/date_algorithms.html>.
 
 /// Days from the first of March of the year 0 to 1970.
@@ -19,7 +19,7 @@ pub fn date_of(days: i64) -> (i64, i64, i64) {
     (year + era * 400 + i64::from(month <= 2), month, day)
 }
 
-/// Days since 1970 of a date; `None` if the calendar does not have it.
+/// Converts a date to days since 1970; `None` if the date is invalid.
 pub fn days_of(year: i64, month: i64, day: i64) -> Option<i64> {
     if !(-9999..=9999).contains(&year) || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
         return None;

@@ -1,5 +1,5 @@
-//! Messages between a coordinator and its workers, as values. In one process they go through a queue as they are;
-//! between processes they get a wire form, see [`crate::wire`].
+//! Messages between a coordinator and its workers. Within a process they pass through a queue unencoded;
+//! between processes they use the wire format, see [`crate::wire`].
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::job::JobSpec;
 use crate::snapshot::{Barrier, RestoreFrom, TaskSnapshot};
 use crate::stats::WorkerProfile;
 
-/// State of a task, in Flink's words.
+/// The state of a task, with Flink's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TaskState {
     /// Known, not yet placed.
@@ -24,7 +24,7 @@ pub enum TaskState {
     Initializing,
     /// Processing.
     Running,
-    /// Ended by itself.
+    /// Ended normally.
     Finished,
     /// Asked to stop.
     Canceling,
@@ -35,7 +35,7 @@ pub enum TaskState {
 }
 
 impl TaskState {
-    /// All states, in the order of a task's life; the discriminant is the index.
+    /// All states in lifecycle order; the discriminant is the index.
     pub const ALL: [TaskState; 9] = [
         TaskState::Created,
         TaskState::Scheduled,
@@ -53,7 +53,7 @@ impl TaskState {
         matches!(self, TaskState::Finished | TaskState::Canceled | TaskState::Failed)
     }
 
-    /// Flink's word.
+    /// Flink's name for the state.
     pub fn word(self) -> &'static str {
         match self {
             TaskState::Created => "CREATED",
@@ -72,7 +72,7 @@ impl TaskState {
 /// Why a task failed, in a form that crosses processes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskFailure {
-    /// Who may act.
+    /// The kind of error.
     pub kind: ErrorKind,
     /// Vertex name.
     pub vertex: String,
@@ -86,11 +86,11 @@ pub struct TaskFailure {
     pub backtrace: Option<String>,
 }
 
-/// Bytes of each text of a [`TaskFailure`] at most, once it has been cut.
+/// Maximum bytes per text of a truncated [`TaskFailure`].
 pub const FAILURE_TEXT_BYTES_MAX: usize = 16 << 10;
 
 impl TaskFailure {
-    /// The failure with texts that a log of failures can hold: what is too long loses its end, and says so.
+    /// Truncates texts that are too long for the failure log, and marks them as truncated.
     pub fn cut(mut self) -> Self {
         for text in [&mut self.vertex, &mut self.message].into_iter().chain(&mut self.backtrace) {
             if text.len() > FAILURE_TEXT_BYTES_MAX {
@@ -126,18 +126,18 @@ pub struct Placement {
     pub slot: SlotId,
 }
 
-/// A task that a worker runs, as it says when it comes back to a coordinator.
+/// A running task, as reported by a worker that reconnects to a coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningTask {
     /// The job.
     pub job: JobId,
     /// The deployment.
     pub attempt: AttemptId,
-    /// The state it is in.
+    /// The task's state.
     pub state: TaskState,
 }
 
-/// Where the executors of a worker can be reached by those of others.
+/// Where other workers' executors can reach this worker's executors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerHost {
     /// The worker.
@@ -153,7 +153,7 @@ pub enum ToWorker {
     Deploy {
         /// The job.
         job: JobId,
-        /// What it is; the worker checks the fingerprint of the program it holds against the graph.
+        /// The job's spec; the worker checks its program's fingerprint against the graph.
         spec: Arc<JobSpec>,
         /// The tasks to start.
         tasks: Vec<Placement>,
@@ -164,10 +164,10 @@ pub enum ToWorker {
         /// The snapshot that the tasks start from.
         restore: Option<Arc<RestoreFrom>>,
     },
-    /// Take a snapshot. Every worker with tasks of the job gets it: sources send the barrier, tasks that have ended hand in their last state, and
-    /// all learn where the files go.
+    /// Take a snapshot. Sent to every worker with tasks of the job: sources emit the barrier, finished tasks
+    /// report their final state, and all learn where to write files.
     Checkpoint(CheckpointOrder),
-    /// A snapshot is complete, so that sinks commit, or was given up.
+    /// A snapshot completed, so sinks commit, or was aborted.
     CheckpointEnded {
         /// The job.
         job: JobId,
@@ -178,7 +178,7 @@ pub enum ToWorker {
         /// The deployments on the worker that took part.
         attempts: Vec<AttemptId>,
     },
-    /// Make ready for tasks that may be deployed soon. Nothing is reported of it.
+    /// Prepare for tasks that may be deployed soon. No report follows.
     Prepare(PrepareOrder),
     /// Stop these tasks; each reports `Canceled` (or the terminal state it was in).
     Cancel {
@@ -187,35 +187,35 @@ pub enum ToWorker {
         /// The deployments to stop.
         attempts: Vec<AttemptId>,
     },
-    /// The job has ended: drop what is kept for it (spooled results, enumerators).
+    /// The job has ended: drop its resources (spooled results, enumerators).
     Release {
         /// The job.
         job: JobId,
     },
 }
 
-/// An order of a leader.
+/// A command from a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
-    /// The term of the leader that gives it. A worker refuses those of a term before the last it has seen.
+    /// The sending leader's term. A worker rejects terms older than the latest it has seen.
     pub term: u64,
     /// What to do.
     pub message: ToWorker,
 }
 
-/// Make ready for tasks of a job that goes on with another parallelism, while those of now still run. What comes of it
-/// changes how fast they begin, and nothing else: tasks may be deployed elsewhere after all, or never.
+/// Prepare for the tasks of a rescaled job while its current tasks still run. This only affects how fast they
+/// start: they may be deployed elsewhere, or never.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PrepareOrder {
     /// The job.
     pub job: JobId,
-    /// What it will be.
+    /// The job's spec after the rescale.
     pub spec: Arc<JobSpec>,
     /// The tasks that are planned for the worker.
     pub tasks: Vec<Placement>,
     /// Every worker for which tasks are planned.
     pub hosts: Arc<[WorkerHost]>,
-    /// The newest snapshot there is: most of what they start from will be in it.
+    /// The latest snapshot, which holds most of the state that the tasks will restore.
     pub restore: Option<Arc<RestoreFrom>>,
 }
 
@@ -224,11 +224,11 @@ pub struct PrepareOrder {
 pub struct CheckpointOrder {
     /// The job.
     pub job: JobId,
-    /// What the barrier says.
+    /// The barrier to emit.
     pub barrier: Barrier,
-    /// Where the files of this snapshot alone go: path or URI of a folder.
+    /// The folder for this snapshot's exclusive files, as a path or URI.
     pub folder: String,
-    /// Where files go that later checkpoints may share; none for a snapshot that shares nothing.
+    /// The folder for files that later checkpoints may share; none for a snapshot that shares nothing.
     pub shared_folder: Option<String>,
     /// The deployments on the worker that take part.
     pub attempts: Vec<AttemptId>,
@@ -241,14 +241,14 @@ pub enum ToCoordinator {
     Register {
         /// The worker.
         worker: WorkerId,
-        /// Its slots, and what people want to know of it.
+        /// The worker's slots, and details for display.
         profile: WorkerProfile,
     },
     /// A task changed state.
     TaskState(TaskReport),
     /// A task's part of a snapshot.
     Snapshot(Box<SnapshotReport>),
-    /// A task has ended but for what its sinks have to commit: it waits for a snapshot.
+    /// A task has finished except for its sinks' commits, and waits for a snapshot.
     SnapshotWanted {
         /// The job.
         job: JobId,
@@ -257,17 +257,17 @@ pub enum ToCoordinator {
     },
 }
 
-/// What a leader acknowledges once it is committed; sent again until then, in order.
+/// A report that the leader acknowledges once committed; resent in order until then.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
     /// A task changed state.
     Task(TaskReport),
-    /// A [`LAST_SNAPSHOT`]: it comes before the word that the task has finished.
+    /// A [`LAST_SNAPSHOT`]; precedes the report that the task has finished.
     LastSnapshot(Box<SnapshotReport>),
 }
 
 impl Report {
-    /// The deployment that it is about.
+    /// The attempt that the report is about.
     pub fn task(&self) -> (JobId, AttemptId) {
         match self {
             Report::Task(report) => (report.job, report.attempt),
@@ -277,7 +277,7 @@ impl Report {
 }
 
 impl Report {
-    /// The reports as those of tasks alone, if no last snapshot is among them.
+    /// The reports as task reports, unless a last snapshot is among them.
     pub fn of_tasks_alone(reports: &[Report]) -> Option<Vec<TaskReport>> {
         let task = |report: &Report| match report {
             Report::Task(report) => Some(report.clone()),
@@ -302,7 +302,7 @@ impl From<Report> for ToCoordinator {
     }
 }
 
-/// In a [`SnapshotReport`]: what follows is that the task has finished, and this is its part of all snapshots to come.
+/// In a [`SnapshotReport`]: the task is about to finish, and this is its part of all future snapshots.
 pub const LAST_SNAPSHOT: u64 = u64::MAX;
 
 /// A task's part of a snapshot.
@@ -314,15 +314,15 @@ pub struct SnapshotReport {
     pub attempt: AttemptId,
     /// The snapshot, or [`LAST_SNAPSHOT`].
     pub checkpoint: u64,
-    /// Of a [`LAST_SNAPSHOT`]: the newest snapshot for which it does not stand, because for those up to it the task hands in parts of their
-    /// own. They travel on another way, and may come later.
+    /// For a [`LAST_SNAPSHOT`]: the newest snapshot that it does not cover. The task reports separate parts
+    /// for snapshots up to that one; they take another route and may arrive later.
     pub handed_in: u64,
-    /// What it has handed in, or why it cannot.
+    /// The task's snapshot, or why it failed.
     pub result: std::result::Result<TaskSnapshot, String>,
 }
 
 impl SnapshotReport {
-    /// Whether it counts for all snapshots to come.
+    /// Whether the report covers all future snapshots.
     pub fn is_last(&self) -> bool {
         self.checkpoint == LAST_SNAPSHOT
     }
@@ -337,7 +337,7 @@ pub struct TaskReport {
     pub attempt: AttemptId,
     /// The new state.
     pub state: TaskState,
-    /// With `Failed`.
+    /// Set if the state is `Failed`.
     pub failure: Option<TaskFailure>,
 }
 

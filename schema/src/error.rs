@@ -1,4 +1,4 @@
-//! The error type that crosses room borders and that job authors return from their functions.
+//! The error type shared between crates, which job authors also return from their functions.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -6,31 +6,31 @@ use std::fmt;
 /// `Result` with Flott's [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Who may act on an error: it decides the exit code and whether a retry can help.
+/// Who can fix an error. Determines the exit code and whether a retry can help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum ErrorKind {
-    /// A function of the job failed or panicked: the job's author acts.
+    /// A function of the job failed or panicked: for the job's author to fix.
     UserCode,
-    /// A record or a file cannot be decoded: whoever feeds the job acts.
+    /// A record or a file cannot be decoded: for the input's producer to fix.
     BadInput,
     /// A configuration value or command line is wrong.
     Configuration,
     /// The job graph is not valid; found before anything runs.
     Graph,
-    /// Slots, memory or disk do not suffice.
+    /// Not enough slots, memory or disk.
     Resources,
     /// Reading or writing outside the process failed; a retry may help.
     Io,
     /// The job was cancelled.
     Cancelled,
-    /// A bug of Flott.
+    /// A bug in Flott.
     Internal,
-    /// A file of the snapshot that a job starts from is missing or not what was written: another snapshot has to be chosen.
+    /// A file of the snapshot to restore is missing or corrupt: choose another snapshot.
     Snapshot,
 }
 
 impl ErrorKind {
-    /// The word printed in front of the message.
+    /// The label printed before the message.
     pub fn word(self) -> &'static str {
         match self {
             ErrorKind::UserCode => "user code",
@@ -46,10 +46,10 @@ impl ErrorKind {
     }
 }
 
-/// What happened, where, and why. Any `std::error::Error` converts into it with `?` (as [`ErrorKind::UserCode`]),
-/// so functions of a job can use `?` freely; [`Context`] adds the place.
+/// What happened, where, and why. Any `std::error::Error` converts into it with `?` (as
+/// [`ErrorKind::UserCode`]), so functions of a job can use `?` freely; [`Context`] adds the location.
 ///
-/// It converts with `?` into the boxed errors of the standard library as well, so a program may end with either:
+/// `?` also converts it into the standard library's boxed errors, so a program may return either:
 ///
 /// ```
 /// fn run() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -68,7 +68,7 @@ struct Inner {
 }
 
 impl Error {
-    /// An error of `kind` saying `message` (lower case, without a full stop).
+    /// An error of `kind` with `message` (lower case, without a full stop).
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Error(Box::new(Inner {
             kind,
@@ -99,7 +99,7 @@ impl Error {
         Self::new(ErrorKind::Configuration, message)
     }
 
-    /// A bug of Flott.
+    /// A bug in Flott.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::Internal, message)
     }
@@ -117,7 +117,7 @@ impl Error {
         self
     }
 
-    /// The same error, with the place it happened in (outermost place added last).
+    /// Adds the location of the error (outermost last).
     pub fn at(mut self, place: impl Into<String>) -> Self {
         self.0.places.push(place.into());
         self
@@ -134,12 +134,12 @@ impl Error {
         self.0.kind
     }
 
-    /// The message alone, without places and causes.
+    /// The message without locations and causes.
     pub fn message(&self) -> &str {
         &self.0.message
     }
 
-    /// The backtrace's text, where one was taken.
+    /// The backtrace's text, if one was captured.
     pub fn backtrace(&self) -> Option<&str> {
         self.0.backtrace.as_deref()
     }
@@ -166,12 +166,13 @@ impl<E: StdError + Send + Sync + 'static> From<E> for Error {
     }
 }
 
-/// An [`Error`] as one of the standard library. `Error` itself is none, since all of those convert into it.
+/// Wraps an [`Error`] as a standard error. `Error` cannot be one itself, since all standard errors convert
+/// into it.
 struct Standard(Error);
 
 impl StdError for Standard {
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
-        // Its causes are part of its text, but for the kind of the first.
+        // The text includes the causes, but not the kind of the first one.
         self.0.source().map(|source| source as _)
     }
 }
@@ -231,7 +232,7 @@ impl fmt::Debug for Error {
     }
 }
 
-/// Adds the place to an error on its way up.
+/// Adds a location to an error as it propagates.
 pub trait Context<T> {
     /// Adds `place` to the error, if there is one.
     fn at(self, place: impl FnOnce() -> String) -> Result<T>;

@@ -1,18 +1,18 @@
-//! Whether a job can start from a snapshot, as far as graph and manifest tell.
+//! Checks whether a job can start from a snapshot, using only the graph and the manifest.
 //!
-//! Who may call it: whoever has both at hand before anything is started: the client, else the leader. What must never happen here: a look at the
-//! types of states, which need the operators themselves.
+//! Who may call it: the process that has both before anything starts: the client, else the leader. What must
+//! never happen here: checking state types, which needs the operators themselves.
 
 use crate::graph::{JobGraph, OperatorSpec};
 use crate::ids::OperatorId;
 use crate::snapshot::{Manifest, ManifestVertex, OperatorSnapshot};
 use crate::{Error, Result};
 
-/// Operators without a successor that an error names.
+/// The maximum number of unmatched operators that an error lists.
 const NAMED_MAX: usize = 5;
 
-/// Whether a job with this graph can start from the snapshot: its state finds its operators, and keyed state as many key groups as it
-/// has been divided into. `ignore_unclaimed`: state without an operator is dropped.
+/// Checks that a job with this graph can start from the snapshot: all state maps to operators, and keyed
+/// state keeps its number of key groups. `ignore_unclaimed`: state without an operator is dropped.
 pub fn check(manifest: &Manifest, graph: &JobGraph, ignore_unclaimed: bool) -> Result<()> {
     let operators: Vec<(&OperatorSpec, u32)> = graph
         .vertices
@@ -57,9 +57,10 @@ pub fn check(manifest: &Manifest, graph: &JobGraph, ignore_unclaimed: bool) -> R
     )))
 }
 
-/// Into how many key groups the keyed state of an operator of the vertex is divided; nothing if it has none.
+/// The number of key groups of an operator's keyed state in the vertex; `None` if it has no keyed state.
 ///
-/// That of a vertex with max parallelism 1 may be divided into more: its task has gone on with what it started from, see [`takes_over`].
+/// A vertex with max parallelism 1 may have more: its task keeps the number that it restored, see
+/// [`takes_over`].
 pub fn key_groups_of<'a>(
     vertex: &ManifestVertex,
     states: impl Iterator<Item = &'a OperatorSnapshot>,
@@ -68,13 +69,13 @@ pub fn key_groups_of<'a>(
     ends.max().map(|end| if vertex.max_parallelism == 1 { end.max(1) } else { vertex.max_parallelism })
 }
 
-/// Whether a vertex of this max parallelism can go on with keyed state that is divided into so many key groups: it is as many, or the vertex
-/// has one task for good, which has all key groups, however many they are.
+/// Whether a vertex with this max parallelism can restore keyed state with this many key groups: the numbers
+/// are equal, or the vertex always has a single task, which owns all key groups.
 pub fn takes_over(max_parallelism: u32, key_groups: u32) -> bool {
     max_parallelism == key_groups || max_parallelism == 1
 }
 
-/// The parts of an operator's state, of all its tasks; those that hold nothing are left out.
+/// The non-empty parts of an operator's state, from all of its tasks.
 pub fn states_of(manifest: &Manifest, id: OperatorId) -> impl Iterator<Item = &OperatorSnapshot> {
     let operators = manifest.tasks.iter().flat_map(|task| &task.operators);
     let has_state = |operator: &&OperatorSnapshot| {

@@ -65,7 +65,7 @@ impl Partitioning {
         }
     }
 
-    /// Whether each task sends to a part of the targets only.
+    /// Whether each task sends to only a subset of the targets.
     pub fn is_pointwise(self) -> bool {
         matches!(self, Partitioning::Forward | Partitioning::Rescale)
     }
@@ -103,7 +103,7 @@ pub struct OperatorSpec {
     pub id: OperatorId,
     /// Unique in the job; given by the author or generated.
     pub uid: String,
-    /// Shown to people.
+    /// Display name.
     pub name: String,
 }
 
@@ -141,25 +141,25 @@ pub struct Edge {
     pub exchange: Exchange,
 }
 
-/// Edges that a graph may have: a frame between executors names its edge by a number of 16 bits.
+/// Maximum edges per graph: frames between executors identify an edge by a 16-bit number.
 pub const EDGES_MAX: usize = 1 << 16;
 
-/// Vertices that a graph may have.
+/// Maximum vertices per graph.
 pub const VERTICES_MAX: usize = 1 << 14;
 
-/// Tasks that a graph may have. Every coordinator keeps a record of each.
+/// Maximum tasks per graph. Every coordinator keeps a record of each.
 pub const TASKS_MAX: usize = 1 << 20;
 
-/// Bytes of the name of a job, of an operator, of a uid, and of a slot-sharing group, at most.
+/// Maximum bytes in a uid, or in the name of a job, operator or slot-sharing group.
 pub const NAME_BYTES_MAX: usize = 4 << 10;
 
-/// Bytes of the name of a vertex at most, which is made of the names of its operators.
+/// Maximum bytes in a vertex name, which is built from its operators' names.
 pub const VERTEX_NAME_BYTES_MAX: usize = 64 << 10;
 
 /// The plan of a job: vertices and edges. Its edges are addressed by index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobGraph {
-    /// Shown to people.
+    /// Display name.
     pub name: String,
     /// Streaming or batch.
     pub mode: ExecutionMode,
@@ -190,8 +190,8 @@ impl JobGraph {
         self.vertices.iter().map(|vertex| vertex.parallelism as usize).fold(0, usize::saturating_add)
     }
 
-    /// Slots the job needs when all its vertices run at once: per slot-sharing group the largest parallelism.
-    /// A graph that needs more than can be counted needs the largest number.
+    /// Slots the job needs when all its vertices run at once: the largest parallelism of each slot-sharing
+    /// group. The sum saturates on overflow.
     pub fn slots_needed(&self) -> u32 {
         let mut groups: BTreeMap<&str, u32> = BTreeMap::new();
         for vertex in &self.vertices {
@@ -201,12 +201,12 @@ impl JobGraph {
         groups.values().copied().fold(0, u32::saturating_add)
     }
 
-    /// Equal on the client and on every worker, or the program is not the same.
+    /// Must match on the client and every worker; otherwise their programs differ.
     pub fn fingerprint(&self) -> u64 {
         stable_hash(self)
     }
 
-    /// Refuses more of anything than whoever keeps the graph has room for.
+    /// Rejects a graph that exceeds the size limits.
     fn check_bounds(&self) -> Result<()> {
         check_name("the job", &self.name, NAME_BYTES_MAX)?;
         let counts = [
@@ -231,8 +231,8 @@ impl JobGraph {
         Ok(())
     }
 
-    /// Refuses what cannot run: duplicate ids and uids, parallelism out of bounds, dangling edges, cycles,
-    /// too many vertices, edges or tasks, names that are too long.
+    /// Rejects a graph that cannot run: duplicate ids and uids, parallelism out of bounds, dangling edges,
+    /// cycles, too many vertices, edges or tasks, names that are too long.
     pub fn validate(&self) -> Result<()> {
         if self.vertices.is_empty() {
             return Err(Error::graph(format!("job '{}' has no operators: nothing to execute", self.name)));
@@ -293,7 +293,7 @@ fn check_name(what: &str, name: &str, bytes_max: usize) -> Result<()> {
     )))
 }
 
-/// Refuses a parallelism that is zero or above the max parallelism, naming the operator.
+/// Rejects a parallelism that is zero or above the max parallelism, naming the operator.
 pub fn check_parallelism(place: &str, parallelism: u32, max_parallelism: u32) -> Result<()> {
     if parallelism == 0 {
         return Err(Error::graph(format!("'{place}' has parallelism 0; it must be at least 1")));

@@ -1,4 +1,4 @@
-//! What a job is submitted as: its graph, the program that holds its operators, and what its author settled.
+//! A submitted job: its graph, the program that holds its operators, and its settings.
 
 mod checkpoints;
 mod rescaled;
@@ -58,18 +58,18 @@ impl FromStr for ProgramDigest {
 pub struct ProgramRef {
     /// The stored file.
     pub digest: ProgramDigest,
-    /// Its file name, for people.
+    /// The file name, for display.
     pub name: String,
     /// Its arguments.
     pub arguments: Vec<String>,
-    /// Which of its calls of `execute` made this job, from 0.
+    /// Which call of `execute` in the program created this job, from 0.
     pub execution: u32,
-    /// Configuration that the client gave it (`-D`), as key and value.
+    /// Configuration from the client (`-D`), as keys and values.
     pub configuration: Vec<(String, String)>,
 }
 
-/// When a failed job is started again (Flink: *Task Failure Recovery*). Factors are given in thousandths, so that every
-/// replica of a coordinator computes the same.
+/// When a failed job is restarted (Flink: *Task Failure Recovery*). Factors are in thousandths, so that every
+/// coordinator replica computes the same result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestartStrategy {
     /// Never.
@@ -77,9 +77,9 @@ pub enum RestartStrategy {
     None,
     /// A number of times, each after the same delay.
     FixedDelay {
-        /// Restarts before the job fails for good.
+        /// Restarts before the job fails permanently.
         attempts: u32,
-        /// Delay before each.
+        /// Delay before each restart.
         delay_ms: u64,
     },
     /// Unless it fails too often in an interval.
@@ -91,7 +91,7 @@ pub enum RestartStrategy {
         /// Delay before each restart.
         delay_ms: u64,
     },
-    /// After delays that grow with each failure and go back after a quiet time.
+    /// After delays that grow with each failure and reset after a period without failures.
     ExponentialDelay {
         /// Delay before the first restart.
         initial_ms: u64,
@@ -99,50 +99,48 @@ pub enum RestartStrategy {
         max_ms: u64,
         /// Factor from one delay to the next, in thousandths.
         multiplier_milli: u32,
-        /// Share by which a delay is shortened or lengthened at random, in thousandths.
+        /// Fraction by which a delay varies at random, in thousandths.
         jitter_milli: u32,
-        /// Time without a failure after which the delay starts small again.
+        /// Time without a failure after which the delay is reset.
         reset_ms: u64,
-        /// Restarts without such a quiet time before the job fails for good.
+        /// Restarts without such a reset before the job fails permanently.
         attempts: u32,
     },
 }
 
-/// What the author or the client of a job settled about how it runs.
+/// A job's runtime settings, chosen by its author or client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobSettings {
-    /// What follows a failure.
+    /// The restart strategy.
     pub restart: RestartStrategy,
     /// Whether a failure restarts all tasks rather than the region it happened in.
     pub restart_all: bool,
-    /// How long the job may wait for slots; nothing: as the coordinator is configured.
+    /// How long the job may wait for slots; `None` uses the coordinator's setting.
     pub slot_wait_ms: Option<u64>,
-    /// How long a task may take to end when it is cancelled before its executor is killed; 0 waits for ever.
+    /// How long a cancelled task may take to stop before its executor is killed; 0 waits forever.
     pub cancellation_timeout_ms: u64,
-    /// Its checkpoints.
     pub checkpoints: CheckpointSettings,
-    /// Its state.
     pub state: StateSettings,
 }
 
 /// A job as it is submitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobSpec {
-    /// What it does, as data.
+    /// The job graph.
     pub graph: Arc<JobGraph>,
-    /// Where its operators come from; nothing in an embedded cluster, which has them at hand.
+    /// The program that holds the operators; `None` in an embedded cluster, which has them in process.
     pub program: Option<ProgramRef>,
-    /// How it runs.
     pub settings: JobSettings,
-    /// The snapshot that it starts from, until it has taken one of its own. Its id is 0 where the client could not read it; it is the
-    /// job's `own` if the user has given it to the job (`CLAIM`), which then may share its files, and deletes them in the end.
+    /// The snapshot to restore until the job has taken one itself. Its id is 0 if the client could not read
+    /// it. It is the job's `own` if the user handed it over (`CLAIM`): the job may then share its files, and
+    /// eventually deletes them.
     pub restore: Option<RestoreFrom>,
-    /// Vertices that have been given another parallelism than the graph says, see [`JobSpec::effective_graph`].
+    /// Per-vertex overrides of the graph's parallelism, see [`JobSpec::effective_graph`].
     pub parallelism: BTreeMap<VertexId, u32>,
 }
 
 impl JobSpec {
-    /// A job of an embedded cluster: no stored program, no restarts, nothing to start from.
+    /// A job of an embedded cluster: no stored program, no restarts, no snapshot to restore.
     pub fn embedded(graph: impl Into<Arc<JobGraph>>) -> Self {
         JobSpec {
             graph: graph.into(),
@@ -154,11 +152,10 @@ impl JobSpec {
     }
 }
 
-/// A submission: a job under the id that the client chose for it, so that a repeated call submits it once.
+/// A job with a client-chosen id, which makes submission idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submission {
     /// The job.
     pub job: JobId,
-    /// What it is.
     pub spec: JobSpec,
 }

@@ -32,7 +32,7 @@ pub fn owner_of(key_group: u32, max_parallelism: u32, parallelism: u32) -> u32 {
     (u64::from(key_group) * u64::from(parallelism) / u64::from(max_parallelism)) as u32
 }
 
-/// A run of key groups, end exclusive.
+/// A range of key groups, end exclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyGroupRange {
     /// First key group.

@@ -1,4 +1,4 @@
-//! The words every room of Flott shares.
+//! The types that Flott's crates share.
 //!
 //! What lives here: ids, key groups and the stable hash, the job graph as data, its plan as text and JSON,
 //! configuration, the error type, the rules of access, the calendar. Who may call it: every crate. What must never happen here: I/O, a clock,

@@ -1,9 +1,9 @@
-//! Flink's names for the numbers of tasks and operators, and where the numbers are found: one table for the REST API and for
+//! Flink's names for task and operator metrics, with their accessors: one table for the REST API and
 //! Prometheus.
 
 use crate::stats::{CommitStats, OperatorStats, TaskStats};
 
-/// Counters of a task. Flink gives each as a total, and as a rate whose name ends in `PerSecond`.
+/// Counters of a task. Flink reports each as a total, and as a rate whose name ends in `PerSecond`.
 pub const TASK_COUNTERS: [(&str, fn(&TaskStats) -> u64); 6] = [
     ("numRecordsIn", |stats| stats.records_in),
     ("numRecordsOut", |stats| stats.records_out),
@@ -13,7 +13,8 @@ pub const TASK_COUNTERS: [(&str, fn(&TaskStats) -> u64); 6] = [
     ("numBuffersOut", |stats| stats.batches_out),
 ];
 
-/// Times of a task: the name of the rate (milliseconds per second), that of the total (milliseconds), and the number.
+/// Times of a task: the rate's name (milliseconds per second), the total's name (milliseconds), and the
+/// accessor.
 pub const TASK_TIMES: [(&str, &str, fn(&TaskStats) -> u64); 3] = [
     ("busyTimeMsPerSecond", "accumulateBusyTimeMs", |stats| stats.busy_ms),
     ("idleTimeMsPerSecond", "accumulateIdleTimeMs", |stats| stats.idle_ms),
@@ -28,10 +29,10 @@ pub const OPERATOR_COUNTERS: [(&str, Option<&str>, fn(&OperatorStats) -> u64); 4
     ("numRecordsInErrors", None, |operator| operator.undecodable_records),
 ];
 
-/// What a source has yet to read, where it knows it.
+/// The records that a source has yet to read, if known.
 pub const PENDING_RECORDS: &str = "pendingRecords";
 
-/// Counters of what a sink commits, by Flink's names.
+/// A sink's commit counters, by Flink's names.
 pub const COMMIT_COUNTERS: [(&str, fn(&CommitStats) -> u64); 6] = [
     ("totalCommittables", |commits| commits.total),
     ("successfulCommittables", |commits| commits.successful),
@@ -41,5 +42,5 @@ pub const COMMIT_COUNTERS: [(&str, fn(&CommitStats) -> u64); 6] = [
     ("pendingCommittables", |commits| commits.pending),
 ];
 
-/// Milliseconds per second from which on a task that waits for its outputs counts as backpressured.
+/// A task counts as backpressured from this many milliseconds per second spent waiting for its outputs.
 pub const BACKPRESSURED_FROM: f64 = 100.0;

@@ -1,6 +1,6 @@
-//! Names the nearest valid word to a mistyped one.
+//! Suggests the nearest valid word for a typo.
 
-/// The candidate with the smallest edit distance to `word`, if it is near enough to be meant.
+/// The candidate with the smallest edit distance to `word`, if close enough for a typo.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let limit = (word.chars().count() / 3).max(2);
     candidates

@@ -1,4 +1,4 @@
-//! The plan of a job as text and as the JSON that Flink's REST API gives.
+//! The plan of a job as text and as the JSON that Flink's REST API returns.
 
 use std::fmt::Write as _;
 
@@ -34,7 +34,7 @@ pub struct PlanNode {
     pub operator_strategy: &'static str,
     /// The chain, `<br/>` between operators.
     pub description: String,
-    /// Edges into it; absent for sources.
+    /// Incoming edges; absent for sources.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inputs: Vec<PlanInput>,
     /// Always empty.
@@ -97,7 +97,7 @@ fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// The plan for people: a line a vertex, with what it reads.
+/// The human-readable plan: one line per vertex, with its inputs.
 pub fn plan_text(graph: &JobGraph) -> String {
     let mut text = format!("{} ({}, {} slots)\n", graph.name, graph.mode.word(), graph.slots_needed());
     for vertex in &graph.vertices {

@@ -1,27 +1,24 @@
-//! The latest statistics of a task and those before them, which together give rates.
+//! A task's latest and previous statistics, from which rates are computed.
 
 use std::mem::replace;
 
 use crate::stats::TaskStats;
 
-/// Least time between two samples from which a rate is computed: a shorter one says more about the clock than about the task.
+/// Minimum time between the two samples of a rate: shorter intervals mostly measure clock noise.
 const RATE_WINDOW_MIN_MS: u64 = 500;
 
-/// A value and when it came (milliseconds since 1970).
+/// A value and its arrival time, epoch milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sample<T> {
-    /// When.
     pub at_ms: u64,
-    /// What.
     pub value: T,
 }
 
-/// The last two statistics of the current or last attempt of a task. Two of the same attempt give rates.
+/// The last two samples of a task's current or last attempt. Rates need two from the same attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskSamples {
-    /// The latest.
     pub latest: Sample<TaskStats>,
-    /// An earlier one, of the same attempt.
+    /// An earlier sample of the same attempt.
     pub previous: Option<Sample<TaskStats>>,
 }
 
@@ -31,7 +28,7 @@ impl TaskSamples {
         TaskSamples { latest: Sample { at_ms, value: stats }, previous: None }
     }
 
-    /// Takes in statistics of the task. A later attempt starts anew, an earlier one is ignored.
+    /// Records a sample. A newer attempt resets the samples; an older one is ignored.
     pub fn note(&mut self, stats: TaskStats, at_ms: u64) {
         let order = |stats: &TaskStats| (stats.attempt.job_epoch, stats.attempt.attempt);
         let sample = Sample { at_ms, value: stats };
@@ -40,7 +37,7 @@ impl TaskSamples {
             std::cmp::Ordering::Greater => *self = TaskSamples { latest: sample, previous: None },
             std::cmp::Ordering::Equal => {
                 let former = replace(&mut self.latest, sample);
-                // The last numbers of a task may follow right after others.
+                // A task's final sample may arrive right after the previous one.
                 let spans = |previous: &Sample<TaskStats>| {
                     former.at_ms.saturating_sub(previous.at_ms) >= RATE_WINDOW_MIN_MS
                 };
@@ -51,7 +48,7 @@ impl TaskSamples {
         }
     }
 
-    /// How fast a number grows, per second, between the two samples; 0 before the second one.
+    /// A counter's rate per second between the two samples; 0 before the second sample.
     pub fn per_second(&self, of: impl Fn(&TaskStats) -> u64) -> f64 {
         let Some(previous) = &self.previous else { return 0.0 };
         let elapsed_ms = self.latest.at_ms.saturating_sub(previous.at_ms);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::config::{Configuration, options};
 use crate::error::{Error, Result};
 
-/// The protocol of the control connections, see `Hello.protocol`. A caller that speaks another is refused.
+/// The protocol version of control connections, see `Hello.protocol`. Callers with another are rejected.
 pub const CONTROL_PROTOCOL: u32 = 1;
 
 /// Shortest secret that is accepted, bytes.
@@ -23,12 +23,12 @@ const LENGTH_MAX: usize = 1_024;
 pub struct Token(Arc<str>);
 
 impl Token {
-    /// No secret: every caller is let in.
+    /// No secret: every caller is accepted.
     pub fn none() -> Self {
         Self::default()
     }
 
-    /// This secret; the blanks around it do not count. Refused if it is short, or could not stand in the header of a request.
+    /// Trims the secret. Rejects it if it is too short, or not valid in a request header.
     pub fn new(secret: &str) -> Result<Self> {
         let secret = secret.trim();
         if !(LENGTH_MIN..=LENGTH_MAX).contains(&secret.len()) {
@@ -45,7 +45,7 @@ impl Token {
         Ok(Token(secret.into()))
     }
 
-    /// The secret that `config` names. `read` gives the text of a file.
+    /// The secret that `config` names. `read` returns the text of a file.
     pub fn from_configuration(
         config: &Configuration,
         read: impl FnOnce(&str) -> io::Result<String>,
@@ -59,7 +59,7 @@ impl Token {
         Token::new(text.lines().next().unwrap_or_default()).map_err(|error| error.at(place()))
     }
 
-    /// Whether there is none.
+    /// Whether no secret is set.
     pub fn is_none(&self) -> bool {
         self.0.is_empty()
     }
@@ -69,8 +69,8 @@ impl Token {
         &self.0
     }
 
-    /// Whether a caller that gave `offered` is let in: always, where there is no secret. Takes as long for a nearly right
-    /// secret as for a wrong one, so that it cannot be guessed sign by sign.
+    /// Whether a caller that presents `offered` is accepted; always true without a secret. A near match takes
+    /// as long as any mismatch, so that the secret cannot be guessed character by character.
     pub fn admits(&self, offered: &str) -> bool {
         if self.is_none() {
             return true;
@@ -91,8 +91,8 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Whether `host` is an address of this machine that others cannot reach: an IP address of the loopback, or `localhost`. What
-/// another name stands for is not looked up.
+/// Whether `host` is unreachable from other machines: a loopback IP address, or `localhost`. Other names are
+/// not resolved.
 pub fn is_loopback(host: &str) -> bool {
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     match bare.parse::<IpAddr>() {

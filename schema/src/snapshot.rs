@@ -1,8 +1,8 @@
-//! Snapshots of a job as data: what a barrier says, what a task hands in, and what a manifest holds.
+//! Snapshots of a job as data: barriers, task snapshots and manifests.
 //!
-//! A snapshot is a *checkpoint* (the job's own) or a *savepoint* (the user's). Each task hands in a [`TaskSnapshot`]: small state
-//! stands in it, large state in files that it names. All of them and the plan they belong to make the [`Manifest`], the file
-//! `_metadata` in the folder of the snapshot.
+//! A snapshot is a *checkpoint* (owned by the job) or a *savepoint* (owned by the user). Each task reports a
+//! [`TaskSnapshot`], which holds small state inline and refers to files for large state. Together with the
+//! plan they form the [`Manifest`], the file `_metadata` in the snapshot's folder.
 
 use std::fmt;
 
@@ -14,35 +14,35 @@ use crate::key_group::KeyGroupRange;
 /// Name of a manifest's file.
 pub const MANIFEST_FILE: &str = "_metadata";
 
-/// Form of a savepoint's files.
+/// The format of a savepoint's files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SavepointFormat {
-    /// Rows in a documented form that any state backend reads.
+    /// Rows in a documented format that any state backend reads.
     #[default]
     Canonical,
     /// The files of the state backend.
     Native,
 }
 
-/// To whom a snapshot belongs, and what it may share.
+/// Who owns a snapshot, and what it may share.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SnapshotKind {
-    /// The job's; may share files with earlier ones.
+    /// Owned by the job; may share files with earlier checkpoints.
     #[default]
     Checkpoint,
-    /// The job's; shares nothing with earlier ones.
+    /// Owned by the job; shares nothing with earlier checkpoints.
     FullCheckpoint,
-    /// The user's: self-contained, never deleted by the job.
+    /// Owned by the user: self-contained, never deleted by the job.
     Savepoint(SavepointFormat),
 }
 
 impl SnapshotKind {
-    /// Whether it is the user's.
+    /// Whether the user owns the snapshot.
     pub fn is_savepoint(self) -> bool {
         matches!(self, SnapshotKind::Savepoint(_))
     }
 
-    /// For people, and Flink's `checkpoint_type`.
+    /// The name for display and for Flink's `checkpoint_type`.
     pub fn word(self) -> &'static str {
         match self {
             SnapshotKind::Checkpoint => "CHECKPOINT",
@@ -52,16 +52,16 @@ impl SnapshotKind {
     }
 }
 
-/// What a job does behind a barrier.
+/// What a job does after a barrier.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AfterBarrier {
-    /// It goes on.
+    /// The job continues.
     #[default]
     GoOn,
     /// Sources send nothing more; when the snapshot is complete, tasks commit and finish. Timers and windows that are not due
     /// stay in state.
     Suspend,
-    /// The same, with the final watermark in front of the barrier: event time ends, windows fire.
+    /// The same, with the final watermark before the barrier: event time ends, windows fire.
     Drain,
 }
 
@@ -72,13 +72,14 @@ impl AfterBarrier {
     }
 }
 
-/// How a task with several channels treats a barrier that has come on some of them.
+/// How a task treats a barrier that has arrived on only some of its channels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Alignment {
     /// Those channels wait for the others: exactly once.
     #[default]
     Aligned,
-    /// Aligned for so many milliseconds; then the barrier overtakes the records in flight, which become state: exactly once.
+    /// Aligned for this many milliseconds; then the barrier overtakes the records in flight, which become
+    /// state: exactly once.
     UnalignedAfter(u32),
     /// No channel waits: at least once.
     None,
@@ -88,15 +89,16 @@ pub enum Alignment {
 /// snapshots*, 1985; Carbone and others: *Lightweight asynchronous snapshots for distributed dataflows*, 2015).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Barrier {
-    /// Id of the snapshot: from 1, growing over the life of a job, also over restarts. Savepoints count along.
+    /// The snapshot id: starts at 1 and increases over the life of a job, across restarts. Savepoints use the
+    /// same sequence.
     pub checkpoint: u64,
     /// When it was triggered, epoch milliseconds.
     pub timestamp_ms: i64,
-    /// Whose it is.
+    /// Checkpoint or savepoint.
     pub kind: SnapshotKind,
-    /// What follows.
+    /// What the job does afterwards.
     pub after: AfterBarrier,
-    /// How it passes tasks with several channels.
+    /// How tasks with several channels align the barrier.
     pub alignment: Alignment,
 }
 
@@ -110,10 +112,10 @@ impl Barrier {
 /// A file of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SnapshotFile {
-    /// The name by which the state backend knows it.
+    /// The file's name in the state backend.
     pub name: String,
-    /// Where it is: relative to the folder of the manifest (`../shared/...` for one that checkpoints share), so that a snapshot
-    /// whose files lie below its folder can be moved.
+    /// The path relative to the manifest's folder (`../shared/...` for files that checkpoints share), so that
+    /// a snapshot with all files under its folder can be moved.
     pub path: String,
     /// Bytes.
     pub size: u64,
@@ -121,29 +123,29 @@ pub struct SnapshotFile {
     pub crc32c: u32,
 }
 
-/// How the items of a list state are spread when the job starts again.
+/// How the items of a list state are redistributed on restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ListMode {
     /// Each item goes to one task, evenly (Flink: `SPLIT_DISTRIBUTE`).
     Split,
     /// Each task gets all items of all tasks (`UNION`).
     Union,
-    /// All tasks hold the same; each gets the items of one (`BROADCAST`).
+    /// All tasks hold the same items; each gets one task's copy (`BROADCAST`).
     Broadcast,
 }
 
 /// A list state of an operator in one task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListSnapshot {
-    /// Unique in the operator, also among its tables.
+    /// Unique among the operator's lists and tables.
     pub name: String,
-    /// How it is spread.
+    /// How the items are redistributed.
     pub mode: ListMode,
-    /// Text of the items' type, see `flott_dataflow::types`; empty where it is not known.
+    /// The item type as text, see `flott_dataflow::types`; empty if unknown.
     pub item_type: String,
-    /// The items in their wire form; none where they are in a file.
+    /// The encoded items; empty if they are in a file.
     pub items: Vec<Vec<u8>>,
-    /// The file that holds the items, where they are too many bytes to stand here; of the snapshot alone.
+    /// The file that holds the items if they are too large to inline; exclusive to this snapshot.
     #[serde(default)]
     pub file: Option<SnapshotFile>,
 }
@@ -154,24 +156,24 @@ impl ListSnapshot {
         self.items.is_empty() && self.file.is_none()
     }
 
-    /// Bytes of the items that stand here.
+    /// Bytes of the inline items.
     pub fn inline_bytes(&self) -> usize {
         self.items.iter().map(Vec::len).sum()
     }
 }
 
-/// What is known of a table of keyed state.
+/// The metadata of a keyed state table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableSnapshot {
     /// Unique in the operator.
     pub name: String,
-    /// The number that the rows of the table carry; unique in the operator and never given again.
+    /// The number that the table's rows carry; unique in the operator and never reused.
     pub number: u16,
-    /// What it holds, for people: `value`, `list`, `map`, `timers`, `window`.
+    /// The kind of state, for display: `value`, `list`, `map`, `timers`, `window`.
     pub holds: String,
-    /// Text of the type of its keys.
+    /// The key type as text.
     pub key_type: String,
-    /// Text of the type of its values.
+    /// The value type as text.
     pub value_type: String,
 }
 
@@ -180,7 +182,7 @@ pub struct TableSnapshot {
 pub struct KeyedSnapshot {
     /// The key groups it holds.
     pub key_groups: KeyGroupRange,
-    /// Form of the files: `rows-1` (documented in the book) or `rocksdb-1`.
+    /// The file format: `rows-1` (documented in the book) or `rocksdb-1`.
     pub format: String,
     /// Its tables.
     pub tables: Vec<TableSnapshot>,
@@ -188,14 +190,15 @@ pub struct KeyedSnapshot {
     pub files: Vec<SnapshotFile>,
 }
 
-/// What one operator of a task hands in.
+/// The snapshot of one operator of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperatorSnapshot {
     /// The operator.
     pub operator: Option<OperatorId>,
     /// Its list states.
     pub lists: Vec<ListSnapshot>,
-    /// Its keyed state: none or one, of a task; a restored task may hold several until it has written its own.
+    /// Keyed state: at most one part per task, but a restored task may hold several until it has written its
+    /// own.
     pub keyed: Vec<KeyedSnapshot>,
     /// State of its split enumerator, from the task with parallel index 0 of a source.
     pub enumerator: Option<Vec<u8>>,
@@ -218,7 +221,7 @@ impl OperatorSnapshot {
     }
 }
 
-/// Records that were in flight on a channel into a task, of an unaligned checkpoint.
+/// The in-flight records of one input channel, in an unaligned checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelSnapshot {
     /// Index of the edge in the graph.
@@ -229,35 +232,35 @@ pub struct ChannelSnapshot {
     pub file: SnapshotFile,
 }
 
-/// What a task hands in for a snapshot.
+/// A task's part of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskSnapshot {
     /// The task.
     pub task: TaskId,
-    /// Whether it had finished: it sends nothing more when it is restored.
+    /// Whether the task had finished; if so, it sends nothing more when restored.
     pub finished: bool,
-    /// Its operators that have state.
+    /// The task's stateful operators.
     pub operators: Vec<OperatorSnapshot>,
-    /// Records in flight into it.
+    /// In-flight input records.
     pub channels: Vec<ChannelSnapshot>,
-    /// How it went.
+    /// Timings and sizes.
     pub times: SnapshotTimes,
 }
 
-/// How the snapshot of a task went; Flink's numbers.
+/// Timings and sizes of a task's snapshot, as in Flink.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotTimes {
     /// From the trigger to the start of the task's part.
     pub start_delay_ms: u64,
     /// From the first to the last barrier.
     pub alignment_ms: u64,
-    /// How long the task stood still.
+    /// The synchronous phase, during which the task was paused.
     pub sync_us: u64,
-    /// From there until all files were written.
+    /// From the end of that phase until all files were written.
     pub async_ms: u64,
     /// Bytes that this snapshot wrote.
     pub written_bytes: u64,
-    /// Bytes of all files it names and of the state in it.
+    /// Bytes of all referenced files and inline state.
     pub state_bytes: u64,
     /// Bytes processed during the alignment.
     pub processed_bytes: u64,
@@ -268,7 +271,7 @@ pub struct SnapshotTimes {
 }
 
 impl TaskSnapshot {
-    /// Bytes of the state that stands in it, about; that in files does not count.
+    /// Approximate bytes of inline state, excluding files.
     pub fn inline_bytes(&self) -> usize {
         self.operators.iter().map(OperatorSnapshot::inline_bytes).sum()
     }
@@ -312,33 +315,33 @@ pub struct ManifestVertex {
 /// A whole snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The job that took it.
+    /// The job that took the snapshot.
     pub job: JobId,
-    /// Its name.
+    /// The job's name.
     pub job_name: String,
     /// Id of the snapshot in that job.
     pub checkpoint: u64,
-    /// Whose it is.
+    /// Checkpoint or savepoint.
     pub kind: SnapshotKind,
     /// When it was triggered, epoch milliseconds.
     pub timestamp_ms: i64,
     /// The plan.
     pub vertices: Vec<ManifestVertex>,
-    /// What the tasks handed in.
+    /// The tasks' snapshots.
     pub tasks: Vec<TaskSnapshot>,
 }
 
-/// Where the tasks of a deployment start from.
+/// The snapshot that the tasks of a deployment restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreFrom {
     /// Folder of the snapshot: path or URI; its manifest is `_metadata` in it.
     pub folder: String,
-    /// Id of the snapshot. Checkpoints of the job go on behind it.
+    /// The snapshot id. The job's checkpoint ids continue after it.
     pub checkpoint: u64,
-    /// Whether state that no operator of the job claims is dropped; else it is refused.
+    /// Whether state that no operator of the job claims is dropped; otherwise it is an error.
     pub ignore_unclaimed: bool,
-    /// Whether it is one that this job has taken, so that later checkpoints may share its files. Of a user's savepoint nothing may
-    /// be shared.
+    /// Whether this job took the snapshot, so that later checkpoints may share its files. A user's savepoint
+    /// must not be shared.
     pub own: bool,
 }
 

@@ -22,7 +22,8 @@ pub fn stable_hash<K: Serialize + ?Sized>(key: &K) -> u64 {
     extend_hash(SEED, key)
 }
 
-/// The stable hash of a tuple, from the hash of its first parts and its last part. `stable_hash(&())` is that of no parts.
+/// The stable hash of a tuple, from the hash of its leading parts and its last part. `stable_hash(&())` is
+/// the hash of no parts.
 ///
 /// # Panics
 /// As [`stable_hash`].
@@ -32,7 +33,7 @@ pub fn extend_hash<K: Serialize + ?Sized>(hash: u64, key: &K) -> u64 {
     if let Err(Refused(message)) = key.serialize(&mut hasher) {
         panic!("the key cannot be hashed, its Serialize says: {message}");
     }
-    // Every key but the unit ends with a word that was mixed in, so there is nothing left to finish.
+    // Every key except `()` ends by mixing in a word, so no finalization is needed.
     hasher.0
 }
 
@@ -65,7 +66,7 @@ impl StableHasher {
     }
 }
 
-/// A `Serialize` implementation refused to serialise.
+/// A `Serialize` implementation returned an error.
 #[derive(Debug)]
 struct Refused(String);
 
@@ -83,7 +84,7 @@ impl ser::Error for Refused {
     }
 }
 
-/// Counts the elements of a sequence or map, and hashes the count behind them.
+/// Counts the elements of a sequence or map, and hashes the count after them.
 struct Counted<'a> {
     hasher: &'a mut StableHasher,
     count: u64,

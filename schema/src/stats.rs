@@ -1,5 +1,5 @@
-//! What workers tell about themselves and their tasks: numbers for people and metrics, never facts to decide by. They are
-//! not replicated; the leader keeps the latest.
+//! Statistics that workers report about themselves and their tasks: for display and metrics, never for
+//! decisions. They are not replicated; the leader keeps the latest.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,9 +8,9 @@ use crate::ids::{AttemptId, JobId, OperatorId};
 /// What a worker offers when it registers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerProfile {
-    /// Its name, unique among workers that live: `worker.id`, or made of its address and a random part.
+    /// Unique among live workers: `worker.id`, or the worker's address plus a random part.
     pub name: String,
-    /// The host it runs on, for people.
+    /// The worker's host, for display.
     pub host: String,
     /// `host:port` where executors of other workers reach those of this one.
     pub data_address: String,
@@ -24,14 +24,14 @@ pub struct WorkerProfile {
     pub slot_memory_bytes: u64,
     /// Port of its Prometheus endpoint; 0: none.
     pub metrics_port: u16,
-    /// Version of its Flott.
+    /// The worker's Flott version.
     pub version: String,
 }
 
 /// Counters of one operator of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperatorStats {
-    /// The operator; its name stands in the job graph.
+    /// The operator; its name is in the job graph.
     pub operator: Option<OperatorId>,
     /// Records read.
     pub records_in: u64,
@@ -41,26 +41,26 @@ pub struct OperatorStats {
     pub late_records_dropped: u64,
     /// Records skipped as undecodable.
     pub undecodable_records: u64,
-    /// Of a sink that has had something to commit.
+    /// Set for a sink that has had committables.
     pub commits: Option<CommitStats>,
-    /// Of a source that knows it: records that are there and not read yet.
+    /// For a source: records available but not yet read, if known.
     pub pending_records: Option<u64>,
 }
 
 /// Counters of committables of one task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitStats {
-    /// Prepared, or found in a snapshot.
+    /// Prepared, or restored from a snapshot.
     pub total: u64,
     /// Committed.
     pub successful: u64,
-    /// Found to be committed.
+    /// Found to be already committed.
     pub already_committed: u64,
-    /// Attempts that were repeated.
+    /// Retried attempts.
     pub retried: u64,
-    /// Given up.
+    /// Abandoned.
     pub failed: u64,
-    /// Those that are open now.
+    /// Currently awaiting commit.
     pub pending: u64,
 }
 
@@ -87,9 +87,9 @@ pub struct TaskStats {
     pub busy_ms: u64,
     /// Time spent waiting for input.
     pub idle_ms: u64,
-    /// Time spent waiting for room in the outputs.
+    /// Time spent waiting for output capacity.
     pub backpressured_ms: u64,
-    /// The combined watermark of the inputs (milliseconds since 1970); nothing before the first.
+    /// The combined watermark of the inputs, epoch milliseconds; `None` before the first.
     pub input_watermark_ms: Option<i64>,
     /// Its operators, upstream first.
     pub operators: Vec<OperatorStats>,
@@ -97,18 +97,18 @@ pub struct TaskStats {
     pub inputs: Vec<InputStats>,
 }
 
-/// The queue of one edge in front of a task.
+/// A task's input queue for one edge.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InputStats {
     /// Index of the edge in the graph.
     pub edge: u32,
-    /// How long recent batches have waited in it, microseconds.
+    /// How long recent batches waited in the queue, microseconds.
     pub wait_us: u64,
     /// How much of its credit the fullest channel uses.
     pub fill_percent: u8,
 }
 
-/// A call stack in which tasks were found.
+/// A call stack sampled from tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SampledStack {
     /// Functions, the outermost first.
@@ -120,7 +120,7 @@ pub struct SampledStack {
 }
 
 impl TaskStats {
-    /// Those of a task that has done nothing yet.
+    /// The statistics of a task that has done nothing yet.
     pub fn new(job: JobId, attempt: AttemptId) -> Self {
         TaskStats {
             job,
@@ -141,7 +141,7 @@ impl TaskStats {
     }
 }
 
-/// What a worker uses at a moment.
+/// A worker's current resource usage.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerUsage {
     /// Resident memory of the worker's own process, bytes.
@@ -152,16 +152,16 @@ pub struct WorkerUsage {
     pub host_free_bytes: u64,
     /// Processor time of the worker and its executors, milliseconds.
     pub cpu_ms: u64,
-    /// Number of executors that live.
+    /// Number of live executors.
     pub executors: u32,
 }
 
-/// What comes with a heartbeat.
+/// The statistics sent with a heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerStats {
     /// The worker.
     pub usage: WorkerUsage,
-    /// The tasks that run on it, and those that ended since the last heartbeat.
+    /// The worker's running tasks, and those that ended since the last heartbeat.
     pub tasks: Vec<TaskStats>,
 }
 
@@ -172,7 +172,7 @@ pub struct LogFile {
     pub name: String,
     /// Bytes.
     pub size: u64,
-    /// When it was written last (milliseconds since 1970).
+    /// Modification time, epoch milliseconds.
     pub modified_ms: u64,
 }
 
@@ -181,27 +181,27 @@ pub struct LogFile {
 pub struct ThreadInfo {
     /// The process.
     pub process: u32,
-    /// The job whose executor it is; nothing: it is the worker or the coordinator itself.
+    /// The executor's job; `None` for the worker or coordinator itself.
     pub job: Option<JobId>,
-    /// The kernel's number for the thread.
+    /// The kernel's thread id.
     pub id: u32,
     /// Its name, of which the kernel keeps 15 bytes.
     pub name: String,
-    /// The kernel's letter for what it does: `R` runs, `S` waits, `D` waits for a disk.
+    /// The kernel's state letter: `R` running, `S` sleeping, `D` waiting for disk.
     pub state: String,
     /// Processor time, milliseconds.
     pub cpu_ms: u64,
-    /// The function of the kernel in which it waits; empty: in none, or it is not told.
+    /// The kernel function in which the thread waits; empty if none or not reported.
     pub waits_in: String,
 }
 
-/// Ticks of the kernel's clock in a second, on every machine that Linux runs on today.
+/// Kernel clock ticks per second, on every machine that Linux runs on today.
 const TICKS_PER_SECOND: u64 = 100;
 
 impl ThreadInfo {
     /// Reads `/proc/PROCESS/task/ID/stat` and `wchan`.
     pub fn parse(process: u32, job: Option<JobId>, stat: &str, wchan: &str) -> Option<Self> {
-        // The name stands in brackets and may hold anything.
+        // The name is in parentheses and may contain anything.
         let (front, rest) = stat.rsplit_once(')')?;
         let (id, name) = front.split_once(" (")?;
         let fields: Vec<&str> = rest.split_whitespace().collect();

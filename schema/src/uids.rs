@@ -1,11 +1,13 @@
-//! Uids of operators that were given none, and how state that is stored under them is found again.
+//! Default operator uids, and how state stored under them is matched on restore.
 //!
-//! Such a uid is made of what an edit elsewhere in the program leaves alone: the operator's name, the source whose records it reads, and a
-//! number among those that have both in common: `Reduce of Orders #1`. Snapshots may also hold uids of name and position (`Reduce-5`), which
-//! programs made before; and a source may have been exchanged for another since. [`adopt`] finds the successors of such operators.
+//! A default uid uses only parts that edits elsewhere in the program do not change: the operator's name, the
+//! source it reads, and its number among operators that share both: `Reduce of Orders #1`. Snapshots may also
+//! hold legacy uids of name and position (`Reduce-5`), and a source may have been replaced since. [`adopt`]
+//! finds the successors of such operators.
 //!
-//! Who may call it: whoever names operators, or reads the manifest that a job starts from. What must never happen here: a guess between two
-//! operators. State that may belong to either is left without a successor, and refused by whoever looks for one.
+//! Who may call it: code that names operators, or reads the manifest that a job starts from. What must never
+//! happen here: a guess between two operators. State that may belong to either gets no successor, and is
+//! rejected by the code that looks for one.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -14,25 +16,26 @@ use crate::graph::{JobGraph, NAME_BYTES_MAX, OperatorSpec};
 use crate::ids::{OperatorId, VertexId};
 use crate::snapshot::{Manifest, ManifestOperator};
 
-/// In front of the names of sources.
+/// The prefix of source names.
 pub const SOURCE_PREFIX: &str = "Source: ";
 
-/// Gives uids to the operators of a program.
+/// Assigns uids to the operators of a program.
 #[derive(Debug, Default)]
 pub struct Uids {
-    /// Operators so far that have name and source in common.
+    /// Operator counts so far, by name and source.
     numbers: HashMap<(String, Option<String>), u32>,
     taken: HashSet<String>,
 }
 
 impl Uids {
-    /// For a program whose author has given these.
+    /// Reserves the uids that the program's author set.
     pub fn beside<'a>(given: impl IntoIterator<Item = &'a str>) -> Self {
         Uids { numbers: HashMap::new(), taken: given.into_iter().map(str::to_owned).collect() }
     }
 
-    /// The uid of the next operator, in the order in which the program names them. One that was `given` its uid counts as well, so that to give
-    /// one changes no other. `source`: the name of the source that the operator reads, without [`SOURCE_PREFIX`].
+    /// The uid of the next operator in declaration order. Operators with a `given` uid are counted too, so
+    /// that setting one uid changes no other. `source`: the name of the source that the operator reads,
+    /// without [`SOURCE_PREFIX`].
     pub fn next(&mut self, given: Option<&str>, name: &str, source: Option<&str>) -> String {
         let number = self.numbers.entry((name.to_owned(), source.map(str::to_owned))).or_default();
         *number += 1;
@@ -44,7 +47,7 @@ impl Uids {
                 Some(source) => format!("{name} of {source} #{number}"),
                 None => format!("{name} #{number}"),
             };
-            // Two names that may each be as long as a uid are too long for one.
+            // Each name may be as long as a uid, so together they may exceed the limit.
             if uid.len() > NAME_BYTES_MAX { OperatorId::of_uid(&uid).to_string() } else { uid }
         });
         let free = |uid: &String| self.taken.insert(uid.clone());
@@ -52,7 +55,7 @@ impl Uids {
     }
 }
 
-/// What a uid that nobody gave was made of, beside the operator's name.
+/// The parts of a default uid other than the operator's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Made<'a> {
     /// The position in the program.
@@ -78,16 +81,16 @@ fn made<'a>(name: &str, uid: &'a str) -> Option<Made<'a>> {
     }
 }
 
-/// Whether the operator was given no uid.
+/// Whether the operator has a default uid.
 pub fn is_default(operator: &OperatorSpec) -> bool {
     matches!(made(&operator.name, &operator.uid), Some(Made::OfSource(_)))
 }
 
-/// Operators of one name without a uid, in snapshot and program, whose uids do not agree.
+/// Same-named operators whose default uids differ between snapshot and program.
 #[derive(Default)]
 struct Namesakes<'a> {
     stored: Vec<(Made<'a>, &'a ManifestOperator)>,
-    /// With their positions.
+    /// The program's operators, with their positions.
     now: Vec<(usize, &'a OperatorSpec)>,
 }
 
@@ -111,7 +114,7 @@ impl<'a> Namesakes<'a> {
         all
     }
 
-    /// Who goes on with whose state.
+    /// Pairs stored operators with their successors.
     fn pairs(
         &self,
         manifest: &Manifest,
@@ -126,14 +129,15 @@ impl<'a> Namesakes<'a> {
             if stored.len() == self.now.len() {
                 return stored.iter().zip(&self.now).map(|((_, old), (_, new))| (*old, *new)).collect();
             }
-            // Some have come or gone: it is clear which only if all others stand where they stood.
+            // Operators were added or removed: the match is unambiguous only if all others kept their
+            // positions.
             let at = |(position, old): &(usize, &'a ManifestOperator)| {
                 let found = self.now.iter().find(|(now, _)| now == position);
                 found.map(|(_, new)| (*old, *new))
             };
             return stored.iter().map(at).collect::<Option<Vec<_>>>().unwrap_or_default();
         }
-        // The source was exchanged: the old one is gone, and the new one was not there.
+        // The source was replaced: the old one is gone, and the new one is not in the snapshot.
         if let ([(Made::OfSource(Some(old_source)), old)], [(_, new)]) = (&self.stored[..], &self.now[..])
             && let Some(Made::OfSource(Some(new_source))) = made(&new.name, &new.uid)
         {
@@ -149,8 +153,8 @@ impl<'a> Namesakes<'a> {
     }
 }
 
-/// Gives operators of the snapshot that were given no uid the ids that their successors have in a program, so that their state is found.
-/// `operators`: all of the program, in the order in which it names them.
+/// Changes the ids of the snapshot's default-uid operators to those of their successors in a program, so that
+/// their state is found. `operators`: all of the program's, in declaration order.
 pub fn adopt(manifest: &mut Manifest, operators: &[OperatorSpec]) {
     let namesakes = Namesakes::of(manifest, operators);
     let pairs = namesakes.values().flat_map(|namesakes| namesakes.pairs(manifest, operators));
@@ -175,8 +179,8 @@ pub fn adopt(manifest: &mut Manifest, operators: &[OperatorSpec]) {
     }
 }
 
-/// Why it is not known whose state is whose: there are now more operators of a name behind a source than there were, or fewer, so that their
-/// numbers may have moved. `is_unnamed`: whether the program gives an operator no uid.
+/// Explains ambiguous state: the number of same-named operators downstream of a source has changed, so their
+/// numbers may have shifted. `is_unnamed`: whether the program sets no uid for an operator.
 pub fn doubts(
     manifest: &Manifest,
     operators: &[OperatorSpec],
@@ -205,8 +209,8 @@ pub fn doubts(
     reasons
 }
 
-/// Takes out of the manifest what may have a successor that the graph alone does not tell, since it does not say in which order the program
-/// names its operators: clients and tasks know.
+/// Removes from the manifest any state that may have a successor which the graph alone cannot identify. The
+/// graph lacks the operators' declaration order; clients and tasks know it.
 pub fn leave_open(manifest: &mut Manifest, graph: &JobGraph) {
     let operators: Vec<OperatorSpec> =
         graph.vertices.iter().flat_map(|vertex| &vertex.operators).cloned().collect();

@@ -2,7 +2,7 @@ use super::*;
 use crate::ids::{JobId, TaskId};
 use crate::snapshot::{ListMode, ListSnapshot, ManifestVertex, OperatorSnapshot, SnapshotKind, TaskSnapshot};
 
-/// Operators of a program; each is name, source that it reads, and uid, of which the last two may be missing.
+/// A program's operators, each as name, source and uid; the last two may be empty.
 fn program(named: &[(&str, &str, &str)]) -> Vec<OperatorSpec> {
     let mut uids = Uids::beside(named.iter().map(|(_, _, uid)| *uid).filter(|uid| !uid.is_empty()));
     let spec = |(name, source, uid): &(&str, &str, &str)| {
@@ -17,7 +17,7 @@ fn uids_of(operators: &[OperatorSpec]) -> Vec<&str> {
     operators.iter().map(|operator| operator.uid.as_str()).collect()
 }
 
-/// The same program as it named its operators before: by their positions.
+/// The same program with legacy positional uids.
 fn by_position(mut operators: Vec<OperatorSpec>) -> Vec<OperatorSpec> {
     for (position, operator) in operators.iter_mut().enumerate() {
         if is_default(operator) {
@@ -104,7 +104,7 @@ fn a_uid_is_not_changed_by_edits_elsewhere() {
     let now =
         program(&[clicks, ("Sum", "Clicks", ""), ORDERS, MAP, MAP, ("Sum", "Orders", "total"), SUM, SUM]);
     assert_eq!(taken_over(&before, &now), [None, None, Some(0), Some(1), None, None, Some(3), None]);
-    // What was given none may be given the one it has.
+    // A default uid may be set explicitly.
     let named = program(&[ORDERS, MAP, ("Sum", "Orders", "Sum of Orders #1"), SUM]);
     assert_eq!(uids_of(&named), expected);
 }
@@ -132,14 +132,14 @@ fn state_that_is_stored_by_position_is_found_again() {
     let all = |count: u8| (0..count).map(Some).collect::<Vec<_>>();
     let total = ("Sum", "Orders", "total");
     assert_eq!(taken_over(&before, &program(&[ORDERS, MAP, SUM, MAP, SUM, total])), all(6));
-    // Behind an operator that is new.
+    // After a new operator.
     let filter = ("Filter", "Orders", "");
     let found = taken_over(&before, &program(&[ORDERS, filter, MAP, SUM, MAP, SUM, total]));
     assert_eq!(found, [Some(0), None, Some(1), Some(2), Some(3), Some(4), Some(5)]);
-    // One more of the same name behind all that was there.
+    // One more of the same name, at the end.
     let found = taken_over(&before, &program(&[ORDERS, MAP, SUM, MAP, SUM, total, SUM]));
     assert_eq!(found, [Some(0), Some(1), Some(2), Some(3), Some(4), Some(5), None]);
-    // One more in between: nobody can tell which is new.
+    // One more in between: which one is new is ambiguous.
     let found = taken_over(&before, &program(&[ORDERS, MAP, SUM, SUM, MAP, SUM, total]));
     assert_eq!(found, [Some(0), Some(1), None, None, Some(3), None, Some(5)]);
 }

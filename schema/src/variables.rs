@@ -1,5 +1,5 @@
-//! The environment variables by which `flott run` and workers tell a program what it is started for. A program may be built
-//! with another version of Flott, so names and forms never change.
+//! The environment variables through which `flott run` and workers set a program's mode. A program may be
+//! built with another version of Flott, so names and formats never change.
 
 /// Addresses of the REST API of a cluster, `http://host:port[,host:port..]`: the program submits its jobs there. Not set: it runs
 /// them in an embedded cluster.
@@ -14,12 +14,13 @@ pub const SUBMITTED: &str = "FLOTT_SUBMITTED";
 /// With [`SUBMITTED`]: `1` makes the program write the plans of its jobs and run none.
 pub const PLAN_ONLY: &str = "FLOTT_PLAN_ONLY";
 
-/// A file to which the program adds a line for each job: what would become of the states of the snapshot that the job starts from, as JSON
-/// (`flott::PlannedRestore`). It runs none of them.
+/// A file to which the program adds a line for each job: how the states of the job's starting snapshot would
+/// be restored, as JSON (`flott::PlannedRestore`). No job is run.
 pub const RESTORE_PLAN: &str = "FLOTT_RESTORE_PLAN";
 
-/// Settings over all others: a JSON list of `key=value`. Not variables of their own, because a key with a variable part has no
-/// variable, and because they go over all variables whatever name of an option they use.
+/// Settings that override all others: a JSON list of `key=value`. They are not separate variables, because
+/// keys with a variable part have no variable name, and because they must override all variables under any
+/// alias.
 pub const DYNAMIC_PROPERTIES: &str = "FLOTT_DYNAMIC_PROPERTIES";
 
 /// `json`: the summary of each job goes to the standard output as well, as one line of JSON.

@@ -1,4 +1,4 @@
-//! The code made from the schemas is the code in the tree. `UPDATE=1` writes it anew.
+//! The checked-in generated code matches the schemas. `UPDATE=1` regenerates it.
 
 use std::path::Path;
 use std::process::Command;

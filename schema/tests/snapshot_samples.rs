@@ -1,4 +1,4 @@
-//! What the first version wrote of snapshots, into messages and into manifests, is read, and written, for ever.
+//! Every version must read and write snapshot messages and manifests as the first one did.
 
 mod frozen;
 
@@ -152,7 +152,7 @@ fn snapshot_report(checkpoint: u64, result: Result<TaskSnapshot, &str>) -> Snaps
     SnapshotReport { job: JOB, attempt: attempt(), checkpoint, handed_in: 0, result }
 }
 
-/// Settings and a spec in which nothing is as it is without a word.
+/// Settings and a spec with no default values.
 fn settled() -> JobSpec {
     let checkpoints = CheckpointSettings {
         interval_ms: Some(3_000),

@@ -1,4 +1,4 @@
-//! What the first version of each message wrote is read, and written, for ever.
+//! Each message must always be read and written as in its first version.
 
 mod frozen;
 

@@ -1,11 +1,11 @@
-//! No field of a schema is ever renumbered, retyped, moved or removed: each stands as a line in `compat/`, and a line that stands
-//! there stays true. `UPDATE=1` adds the lines of new fields, and changes none.
+//! No schema field is ever renumbered, retyped, moved or removed: each has a line in `compat/`, which must
+//! stay true. `UPDATE=1` adds lines for new fields, and changes none.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// One line for each thing of a schema on which other processes and stored files rely: the id of the file, and number and type
-/// of every field, enumerant, method, parameter and result.
+/// One line per schema element that other processes and stored files rely on: the file id, and the number and
+/// type of every field, enumerant, method, parameter and result.
 fn lines(schema: &str) -> Vec<String> {
     let text: String =
         schema.lines().map(|line| format!("{} ", line.split('#').next().unwrap_or_default())).collect();
@@ -36,7 +36,7 @@ fn words(statement: &str) -> String {
     statement.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The name under which the fields of a struct, enum, interface, group or union stand.
+/// The scope name for the fields of a struct, enum, interface, group or union.
 fn scope(head: &str) -> String {
     match head.split(' ').collect::<Vec<_>>()[..] {
         ["struct" | "enum" | "interface", name] => name.into(),
@@ -58,7 +58,7 @@ fn describe(scopes: &[String], statement: &str) -> Vec<String> {
     let (name, rest) = statement.split_once(" @").unwrap_or_else(|| panic!("'{statement}' has no number"));
     let place = format!("{}.{name}", scopes.join("."));
     match rest.split_once(" (") {
-        // A method: its parameters, and behind the arrow its results, are numbered by their order.
+        // A method: its parameters, and its results after the arrow, are numbered by position.
         Some((number, signature)) => {
             let (parameters, results) = signature
                 .strip_suffix(')')
@@ -83,7 +83,7 @@ fn line(place: &str, direction: &str, at: usize, field: &str) -> String {
     format!("{place} {direction} {name} @{at} {kind}")
 }
 
-/// The lines that stood once and are not true any more.
+/// The frozen lines that no longer hold.
 fn lost<'a>(frozen: &'a str, now: &[String]) -> Vec<&'a str> {
     let now: BTreeSet<&str> = now.iter().map(String::as_str).collect();
     frozen.lines().filter(|line| !now.contains(line)).collect()

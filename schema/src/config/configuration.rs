@@ -1,4 +1,4 @@
-//! The configuration itself: keys, texts and origins in layers.
+//! The layered configuration: keys, values and origins.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,12 +13,12 @@ use super::mask::masked_value;
 use super::option::{AnyOption, ConfigOption};
 use super::value::ConfigValue;
 
-/// Known keys and their values, ordered by key. Layers go over one another; where an option has several names, the value of the
-/// highest layer counts, and within a layer the option's own name before the others. What is shown of it has its secrets masked.
+/// Known keys and their values, ordered by key. Higher layers override lower ones. If an option has several
+/// names, the highest layer wins, and within a layer the primary name. Secrets are masked for display.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Configuration {
     entries: BTreeMap<String, Entry>,
-    /// Number of the layer on top.
+    /// The number of the top layer.
     layer: u32,
 }
 
@@ -36,7 +36,7 @@ impl Entry {
         &self.text
     }
 
-    /// Where it was written.
+    /// Where the value was set.
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
@@ -48,7 +48,7 @@ impl Configuration {
         Self::default()
     }
 
-    /// Lays `upper` over this one: its values replace those of the same option here.
+    /// Adds `upper` on top: its values override those of the same option here.
     pub fn overlay(&mut self, upper: Configuration) {
         let base = self.layer + 1;
         for (key, entry) in upper.entries {
@@ -57,7 +57,7 @@ impl Configuration {
         self.layer = base + upper.layer;
     }
 
-    /// This one with `upper` laid over it.
+    /// This configuration with `upper` on top.
     pub fn overlaid_with(mut self, upper: Configuration) -> Self {
         self.overlay(upper);
         self
@@ -85,7 +85,7 @@ impl Configuration {
         self.find(option).is_some()
     }
 
-    /// Sets an option from code, over everything set before.
+    /// Sets an option from code, overriding earlier values.
     pub fn set_option<T: ConfigValue>(
         &mut self,
         option: &ConfigOption<T>,
@@ -104,18 +104,18 @@ impl Configuration {
         self.entries.get(key)
     }
 
-    /// Keys and entries in the order of the keys, secrets included.
+    /// Keys and entries in key order, secrets included.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Entry)> {
         self.entries.iter().map(|(key, entry)| (key.as_str(), entry))
     }
 
-    /// Keys and values in the order of the keys, fit to be shown.
+    /// Keys and values in key order, with secrets masked.
     pub fn masked(&self) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
         self.iter().map(|(key, entry)| (key, masked_value(key, entry.text())))
     }
 
-    /// Keys and values, secrets included, that make an equal configuration when they are given as pairs of one layer: what a
-    /// higher layer sets under another name of the same option is left out of the lower ones.
+    /// Keys and values, secrets included, that form an equal configuration as a single layer. Omits values
+    /// that a higher layer overrides under another name of the same option.
     pub fn flattened(&self) -> Vec<(String, String)> {
         let counts = |key: &str, entry: &Entry| {
             let Meaning::Option(option) = known::meaning(key) else { return true };
@@ -127,7 +127,7 @@ impl Configuration {
         counting.map(|(key, entry)| (key.clone(), entry.text.clone())).collect()
     }
 
-    /// Whether an entry of a map, set as a key of its own, lies below a layer that sets the whole map.
+    /// Whether a map entry set as its own key is overridden by a higher layer that sets the whole map.
     fn is_replaced(&self, key: &str, entry: &Entry) -> bool {
         let sections = key.match_indices('.').map(|(at, _)| &key[..at]);
         let mut maps = sections.filter_map(|section| match known::meaning(section) {
@@ -139,12 +139,13 @@ impl Configuration {
         })
     }
 
-    /// What follows `prefix` in the keys that begin with it, and their values, secrets included: `below("s3.")` gives `access-key`.
+    /// The keys under `prefix`, with the prefix stripped, and their values, secrets included: `below("s3.")`
+    /// returns `access-key`.
     pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
         self.iter().filter_map(move |(key, entry)| Some((key.strip_prefix(prefix)?, entry.text())))
     }
 
-    /// The keys that are set and known, but on which Flott does not act: to be said once at the start.
+    /// The known keys that are set but that Flott ignores; to be reported once at startup.
     pub fn ineffective_keys(&self) -> impl Iterator<Item = &str> {
         self.entries
             .keys()
@@ -152,7 +153,7 @@ impl Configuration {
             .filter(|key| matches!(known::meaning(key), Meaning::Ineffective))
     }
 
-    /// The keys that are set to more than their default, and on which Flott does not act though it knows what they mean, each with the reason.
+    /// The declared options that have no effect but are set to a non-default value, each with the reason.
     pub fn keys_without_effect(&self) -> impl Iterator<Item = (&str, &'static str)> {
         self.entries.iter().filter_map(|(key, entry)| {
             let Meaning::Option(option) = known::meaning(key) else { return None };
@@ -163,7 +164,7 @@ impl Configuration {
         })
     }
 
-    /// The keys that are set under an old name, and the new name (`None` where the key has no meaning any more).
+    /// The deprecated keys that are set, each with its new name (`None` if it was removed).
     pub fn deprecated_keys(&self) -> impl Iterator<Item = (&str, Option<&'static str>)> {
         self.entries.keys().filter_map(|key| Some((key.as_str(), known::replacement(key)?)))
     }
@@ -172,7 +173,7 @@ impl Configuration {
         self.entries.insert(key.into(), Entry { text, origin, layer: self.layer });
     }
 
-    /// The value that counts for `option`.
+    /// The effective value of `option`.
     fn find(&self, option: &dyn AnyOption) -> Option<Found<'_>> {
         let mut top: Option<(&'static str, &Entry)> = None;
         for key in option.keys() {
@@ -182,7 +183,7 @@ impl Configuration {
                 top = Some((key, entry));
             }
         }
-        // A fallback is an option of its own: it never outweighs a value that was given for this one.
+        // A fallback is a separate option: it never overrides a value set for this one.
         let fallback = || option.fallback().iter().find_map(|key| Some((*key, self.entries.get(*key)?)));
         let top = top.or_else(fallback);
         let found =
@@ -212,7 +213,7 @@ impl Configuration {
         let origin = &last.origin;
         let text = whole.map_or(Cow::Borrowed(""), |whole| whole.text);
         let Ok(mut map) = BTreeMap::<String, String>::parse(&text) else {
-            // What cannot be read is reported as it is.
+            // Return an unparsable value unchanged.
             return Some(Found { key: option.key(), text, origin });
         };
         map.extend(single.into_iter().map(|(name, entry)| (name.to_string(), entry.text.clone())));
@@ -220,7 +221,7 @@ impl Configuration {
     }
 }
 
-/// The value of an option, and the name and place under which it was set.
+/// The value of an option, with the key and origin that set it.
 struct Found<'a> {
     key: &'static str,
     text: Cow<'a, str>,
@@ -228,7 +229,7 @@ struct Found<'a> {
 }
 
 impl fmt::Display for Configuration {
-    /// One `key: value` a line, secrets masked.
+    /// One `key: value` per line, secrets masked.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.masked().try_for_each(|(key, value)| writeln!(f, "{key}: {value}"))
     }
@@ -241,7 +242,7 @@ impl fmt::Debug for Configuration {
 }
 
 impl fmt::Debug for Entry {
-    /// Where the value was written; the value itself may be a secret.
+    /// Shows only the origin; the value may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Entry").field("origin", &self.origin).finish_non_exhaustive()
     }

@@ -1,4 +1,4 @@
-//! The documented defaults, from which the shipped `conf/flott.yaml` is made.
+//! The documented defaults, from which the shipped `conf/flott.yaml` is generated.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -56,7 +56,7 @@ fn document(text: &mut String, option: &dyn AnyOption) {
     let _ = writeln!(text, "#{}:{default}", option.key());
 }
 
-/// Whether a reader sees from the option's meaning, or from its default, which form a value has.
+/// Whether a value's format is obvious from the option's meaning or default.
 fn is_obvious(expected: &str, has_default: bool) -> bool {
     let always = [String::expected(), bool::expected(), u32::expected()];
     let by_default = [Duration::expected(), MemorySize::expected(), Directories::expected()];
@@ -64,7 +64,7 @@ fn is_obvious(expected: &str, has_default: bool) -> bool {
         || (has_default && by_default.iter().any(|form| form == expected))
 }
 
-/// The value so that YAML reads the same text back.
+/// Quotes the value as needed to round-trip through YAML.
 fn scalar(value: &str) -> String {
     let special = |c: char| !(c.is_ascii_alphanumeric() || matches!(c, ' ' | '.' | '/' | '-' | '_'));
     let plain = !value.is_empty()
@@ -79,7 +79,7 @@ fn scalar(value: &str) -> String {
     }
 }
 
-/// The sentence as comment lines of at most [`WIDTH`] characters. What stands between backticks is not divided.
+/// Wraps the sentence into comment lines of at most [`WIDTH`] characters. Text in backticks is not split.
 fn wrapped(text: &mut String, sentence: &str) {
     let mut line = String::from("#");
     let mut quoting = false;

@@ -1,4 +1,4 @@
-//! Durations in Flink's forms: a whole number and a unit.
+//! Durations in Flink's syntax: an integer and a unit.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const UNITS: &[(&[&str], u128)] = &[
     (&["ns", "nano", "nanos", "nanosecond", "nanoseconds"], 1),
 ];
 
-/// Reads `10 s`, `3min`, `100ms`, `1 d`; a bare number counts milliseconds, as in Flink.
+/// Parses `10 s`, `3min`, `100ms`, `1 d`; a bare number means milliseconds, as in Flink.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());

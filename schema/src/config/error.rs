@@ -1,4 +1,4 @@
-//! What can be wrong with a configuration, and where it was written.
+//! Configuration errors and their locations.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ pub enum Origin {
     Default,
     /// A YAML text.
     File {
-        /// Its name, as the caller gave it.
+        /// The file name, as passed by the caller.
         name: String,
         /// Line, from 1.
         line: usize,
@@ -37,26 +37,26 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A value that its option cannot read.
+/// A value that is invalid for its option.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadValue {
     /// The key as it was written.
     pub key: String,
-    /// The value, masked if the key is that of a secret.
+    /// The value, masked if it is a secret.
     pub value: String,
-    /// What is wrong with it.
+    /// Why the value is invalid.
     pub reason: String,
     /// The form the option expects.
     pub expected: String,
 }
 
-/// Why a configuration is refused.
+/// Why a configuration is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    /// The text is not YAML, or uses YAML in a way that means nothing here.
+    /// The text is not YAML, or uses an unsupported YAML construct.
     #[error("{file}:{line}:{column}: {reason}")]
     Syntax {
-        /// Name of the text.
+        /// The file name.
         file: String,
         /// Line, from 1.
         line: usize,
@@ -70,33 +70,33 @@ pub enum ConfigError {
     UnknownKey {
         /// The key as it was written.
         key: String,
-        /// Where.
+        /// Where the key was set.
         origin: Origin,
-        /// The known key that looks most like it.
+        /// The most similar known key.
         nearest: String,
     },
-    /// A word after `-D` that is no known key and no pair.
+    /// A `-D` argument that is neither a known key nor a pair.
     #[error("-D {word}: a setting is KEY=VALUE; the nearest known key is `{nearest}`")]
     NoPair {
-        /// The word.
+        /// The argument.
         word: String,
-        /// The known key that looks most like it.
+        /// The most similar known key.
         nearest: String,
     },
-    /// A key that stands twice in one text.
+    /// A key that appears twice in one text.
     #[error("{origin}: `{key}` is set twice, first at {first}; keep one of the two")]
     Duplicate {
         /// The key.
         key: String,
-        /// The second place.
+        /// The second occurrence.
         origin: Origin,
-        /// The first place.
+        /// The first occurrence.
         first: Origin,
     },
-    /// A value that its option cannot read.
+    /// A value that is invalid for its option.
     #[error("{origin}: bad value `{}` for `{}`: {}; expected {}", bad.value, bad.key, bad.reason, bad.expected)]
     BadValue {
-        /// Where.
+        /// Where the value was set.
         origin: Origin,
         /// Key, value and what is wrong with it.
         bad: Box<BadValue>,
@@ -109,7 +109,7 @@ pub enum ConfigError {
         /// The keys it could mean.
         candidates: Vec<String>,
     },
-    /// An option without a default that has to be set.
+    /// A required option without a default is not set.
     #[error("`{key}` is not set; expected {expected}")]
     Missing {
         /// Its key.
@@ -123,7 +123,7 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// One error out of the problems found while loading, or none.
+    /// Combines the problems found while loading, if any, into one error.
     pub(super) fn from_problems(mut problems: Vec<ConfigError>) -> Result<(), ConfigError> {
         match problems.len() {
             0 => Ok(()),

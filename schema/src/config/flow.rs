@@ -67,7 +67,7 @@ fn nested(node: &Node) -> String {
     }
 }
 
-/// The scalar so that a YAML reader gets the same text back inside a list or map.
+/// Quotes the scalar as needed to round-trip inside a YAML list or map.
 fn quoted(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '/' | '@' | '+' | '-');
     let starts_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '/' | '.'));

@@ -9,18 +9,18 @@ use crate::nearest::edit_distance;
 
 /// What a key means.
 pub(super) enum Meaning {
-    /// An option of Flott, under its own name or another one.
+    /// A Flott option, under its primary name or an alias.
     Option(&'static dyn AnyOption),
     /// One entry of an option whose value is a map.
     Entry,
-    /// A key of Flink on which Flott does not act.
+    /// A Flink key that Flott ignores.
     Ineffective,
-    /// Nobody knows it.
+    /// Known to neither Flott nor Flink.
     Unknown,
 }
 
 struct Known {
-    /// By every name of an option.
+    /// Options under each of their names.
     options: BTreeMap<&'static str, &'static dyn AnyOption>,
     /// Names of the options whose value is a map.
     maps: Vec<&'static str>,
@@ -43,7 +43,7 @@ fn lines(table: &'static str) -> impl Iterator<Item = &'static str> {
 static KNOWN: LazyLock<Known> = LazyLock::new(|| {
     let named = || options::all().flat_map(|option| option.keys().map(move |key| (key, option)));
     Known {
-        // Two options may share an old name; the first declared one explains it.
+        // Two options may share a deprecated name; the first one declared wins.
         options: named().collect::<Vec<_>>().into_iter().rev().collect(),
         maps: named().filter(|(_, option)| option.is_map()).map(|(key, _)| key).collect(),
         flink: lines(include_str!("flink_keys.txt")).collect(),
@@ -74,18 +74,18 @@ pub(super) fn meaning(key: &str) -> Meaning {
     Meaning::Unknown
 }
 
-/// Whether Flott accepts `key`, be it that nothing acts on it.
+/// Whether Flott accepts `key`, even if it has no effect.
 pub fn is_known_key(key: &str) -> bool {
     !matches!(meaning(key), Meaning::Unknown)
 }
 
-/// Whether known keys lie below `section`, which itself need not be one.
+/// Whether there are known keys under `section`, which need not be a key itself.
 pub(super) fn is_section(section: &str) -> bool {
     let below = |key: &str| key.strip_prefix(section).is_some_and(|rest| rest.starts_with('.'));
     names().any(below) || KNOWN.patterns.iter().any(|pattern| below(pattern.text))
 }
 
-/// The name that replaces `key`, where that is an old one: `Some(None)` for one that was removed.
+/// The replacement for a deprecated `key`; `Some(None)` if it was removed.
 pub(super) fn replacement(key: &str) -> Option<Option<&'static str>> {
     match KNOWN.options.get(key) {
         Some(option) if option.deprecated().contains(&key) => Some(Some(option.key())),
@@ -99,14 +99,14 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
     KNOWN.options.keys().chain(&KNOWN.flink).chain(KNOWN.old.keys()).copied()
 }
 
-/// The known key (or pattern of keys) that looks most like `key`. A key that only lacks sections in front or behind, or has some
-/// too many, counts as near.
+/// The known key or pattern most similar to `key`. Keys that differ only by missing or extra leading or
+/// trailing sections count as close.
 pub fn nearest_known_key(key: &str) -> &'static str {
     let length = key.chars().count();
     let mut best = (usize::MAX, usize::MAX, "");
     for name in names() {
         let cut_short = lacks_sections(key, name) || lacks_sections(name, key);
-        // Distances are never below the difference of the lengths, which is quicker to compute.
+        // The length difference is a cheap lower bound on the distance.
         if cut_short || name.len().abs_diff(length) <= best.0 {
             let distance = edit_distance(key, name);
             let distance = if cut_short { distance.min(CUT_SHORT_DISTANCE) } else { distance };
@@ -124,7 +124,7 @@ pub fn nearest_known_key(key: &str) -> &'static str {
     best.2
 }
 
-/// How far a key counts that lacks sections or has too many.
+/// The distance assigned to a key with missing or extra sections.
 const CUT_SHORT_DISTANCE: usize = 3;
 
 /// Whether `short` is `long` without its first or last sections.
@@ -140,7 +140,7 @@ impl Pattern {
         self.filled_from(key).is_some_and(|filled| filled == key) && !key.split('.').any(str::is_empty)
     }
 
-    /// Length of what is not variable.
+    /// The length of the literal parts.
     fn fixed_length(&self) -> usize {
         self.segments
             .iter()
@@ -149,7 +149,8 @@ impl Pattern {
             .sum()
     }
 
-    /// The pattern with its variable parts taken from the same places of `key`, if that has enough segments.
+    /// The pattern with its variable parts filled from the same positions of `key`, if `key` has enough
+    /// segments.
     fn filled_from(&self, key: &str) -> Option<String> {
         let parts: Vec<&str> = key.split('.').collect();
         let mut filled = Vec::with_capacity(parts.len());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::flow;
 use super::value::ConfigValue;
 
-/// Elements of a list: a YAML list, else divided at `;`, else at `,` where there is no `;`.
+/// The elements of a list: a YAML list, else split at `;`, or at `,` if there is no `;`.
 fn elements(text: &str) -> Result<Vec<String>, String> {
     let text = text.trim();
     if text.starts_with('[') {
@@ -59,7 +59,8 @@ impl ConfigValue for BTreeMap<String, String> {
     }
 }
 
-/// Directories in the order given: a YAML list, or divided at `,`, `|` or `:` (but not at the `:` of a `scheme://`).
+/// Directories in the order given: a YAML list, or split at `,`, `|` or `:` (but not at the `:` of a
+/// `scheme://`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Directories(pub Vec<String>);
 

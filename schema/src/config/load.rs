@@ -1,5 +1,5 @@
-//! Building a configuration out of YAML, `-D` pairs and environment variables. Keys and values are checked here, all of them, so
-//! that a bad file is refused with every mistake in it before anything starts.
+//! Builds a configuration from YAML, `-D` pairs and environment variables. All keys and values are validated
+//! here, so that a bad file is rejected with all of its errors before anything starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,8 @@ impl Configuration {
         loader.finish()
     }
 
-    /// Reads pairs `key=value` as `-D` gives them; a bare `key` means `key=true`. Of a key given twice the last one counts.
+    /// Parses the `key=value` pairs of `-D`; a bare `key` means `key=true`. For a repeated key the last value
+    /// wins.
     pub fn from_pairs<S: AsRef<str>>(pairs: impl IntoIterator<Item = S>) -> Result<Self, ConfigError> {
         let mut loader = Loader::default();
         for pair in pairs {
@@ -37,8 +38,8 @@ impl Configuration {
         loader.finish()
     }
 
-    /// Reads the environment's variables: [`PROPERTIES_VARIABLE`], and over it those that begin with [`VARIABLE_PREFIX`]. Others
-    /// are not looked at.
+    /// Reads environment variables: [`PROPERTIES_VARIABLE`], overridden by those that begin with
+    /// [`VARIABLE_PREFIX`]. Others are ignored.
     pub fn from_environment<K: AsRef<str>, V: AsRef<str>>(
         variables: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self, ConfigError> {
@@ -59,7 +60,7 @@ impl Configuration {
         Ok(properties.finish()?.overlaid_with(single.config))
     }
 
-    /// Sets one key from code, over everything set before.
+    /// Sets one key from code, overriding earlier values.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         let mut loader = Loader::default();
         loader.put(key, Some(value), Origin::Program, true);
@@ -68,10 +69,10 @@ impl Configuration {
     }
 }
 
-/// Mistakes after which no more are looked for: a text with more is some other kind of file.
+/// Stop after this many errors: a text with more is some other kind of file.
 const PROBLEMS_MAX: usize = 100;
 
-/// One layer in the making.
+/// Builds one layer.
 #[derive(Default)]
 struct Loader {
     config: Configuration,
@@ -149,7 +150,7 @@ impl Loader {
         }
     }
 
-    /// Checks key and value and keeps them. `replace` says whether the key may have been set before in this layer.
+    /// Validates and stores a key and value. `replace` allows the key to be set already in this layer.
     fn put(&mut self, key: &str, value: Option<&str>, origin: Origin, replace: bool) {
         if self.problems.len() >= PROBLEMS_MAX {
             return;
@@ -172,7 +173,7 @@ impl Loader {
         }
     }
 
-    /// A word without a value: a key means `true`.
+    /// Handles an argument without a value: a bare key means `true`.
     fn put_word(&mut self, word: &str) {
         match known::meaning(word) {
             Meaning::Unknown => {
@@ -198,7 +199,7 @@ impl Loader {
     }
 }
 
-/// The error for a value that `option` cannot read.
+/// The error for a value that is invalid for `option`.
 pub(super) fn bad_value(
     option: &dyn AnyOption,
     key: &str,
@@ -207,7 +208,7 @@ pub(super) fn bad_value(
     origin: Origin,
 ) -> ConfigError {
     let shown = masked_value(key, value).into_owned();
-    // The reason may quote what must not be shown.
+    // The reason may quote a secret.
     let reason = if is_secret(key) || shown != value { "cannot be read".into() } else { reason };
     let bad = BadValue { key: key.into(), value: shown, reason, expected: option.expected() };
     ConfigError::BadValue { origin, bad: Box::new(bad) }

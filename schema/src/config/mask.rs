@@ -1,4 +1,4 @@
-//! Keeps secrets out of what is shown.
+//! Masks secrets for display.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::known::{self, Meaning};
 use super::value::ConfigValue;
 
-/// What stands in the place of a secret.
+/// The placeholder for a secret.
 pub const MASKED: &str = "******";
 
 /// Parts of a key, in lower case, that make its value a secret.
@@ -36,7 +36,7 @@ pub fn is_secret(key: &str) -> bool {
     SECRET_PARTS.iter().any(|part| key.contains(part))
 }
 
-/// The value of `key` as it may be shown. In a map the entries are masked one by one.
+/// The value of `key`, safe for display. Map entries are masked individually.
 pub fn masked_value<'a>(key: &str, value: &'a str) -> Cow<'a, str> {
     if is_secret(key) {
         return Cow::Borrowed(MASKED);
@@ -50,7 +50,7 @@ pub fn masked_value<'a>(key: &str, value: &'a str) -> Cow<'a, str> {
                 Cow::Owned(map.render())
             }
             Ok(_) => Cow::Borrowed(value),
-            // What cannot be read may hold anything.
+            // An unparsable value may contain anything.
             Err(_) => Cow::Borrowed(MASKED),
         },
         _ => Cow::Borrowed(value),

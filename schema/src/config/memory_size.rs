@@ -1,4 +1,4 @@
-//! Memory sizes in Flink's forms: a whole number and a binary unit.
+//! Memory sizes in Flink's syntax: an integer and a binary unit.
 
 use std::fmt;
 use std::str::FromStr;
@@ -21,12 +21,12 @@ const UNITS: &[(&[&str], u64)] = &[
 ];
 
 impl MemorySize {
-    /// That many bytes.
+    /// A size in bytes.
     pub const fn from_bytes(bytes: u64) -> Self {
         MemorySize(bytes)
     }
 
-    /// That many mebibytes.
+    /// A size in mebibytes.
     pub const fn from_mebibytes(mebibytes: u64) -> Self {
         MemorySize(mebibytes << 20)
     }
@@ -36,7 +36,7 @@ impl MemorySize {
         self.0
     }
 
-    /// The size in bytes as a length; the largest length where it does not fit.
+    /// The size in bytes, saturating at `usize::MAX`.
     pub fn as_usize(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
     }
@@ -45,7 +45,7 @@ impl MemorySize {
 impl FromStr for MemorySize {
     type Err = String;
 
-    /// Reads `64mb`, `1 gb`, `32k`; a bare number counts bytes, as in Flink.
+    /// Parses `64mb`, `1 gb`, `32k`; a bare number means bytes, as in Flink.
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());

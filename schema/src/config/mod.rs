@@ -1,10 +1,11 @@
-//! The configuration: one YAML file, environment variables and `-D key=value`, laid over the defaults.
+//! The configuration: one YAML file, environment variables and `-D key=value`, layered over the defaults.
 //!
-//! What lives here: [`Configuration`] (dotted key -> text, with the place each value came from), typed [`ConfigOption`]s, the
-//! [`options`] that Flott reads, and the names of all of Flink's keys, so that a Flink file is accepted as it is and a
-//! mistyped key is an error that names the nearest known one. Who may call it: every room; an option is declared in
-//! [`options`] and nowhere else, because a key that is not declared is refused. What must never happen here: reading a file
-//! or the environment (the caller hands in text and pairs), a global configuration, or a secret in a message.
+//! What lives here: [`Configuration`] (dotted key -> text, with each value's origin), typed
+//! [`ConfigOption`]s, the [`options`] that Flott reads, and all of Flink's key names, so that a Flink file is
+//! accepted unchanged and a mistyped key is an error that names the nearest known one. Who may call it: every
+//! room; options are declared only in [`options`], because undeclared keys are rejected. What must never
+//! happen here: reading a file or the environment (the caller passes text and pairs), a global configuration,
+//! or a secret in a message.
 //!
 //! ```
 //! use flott_schema::config::{Configuration, options};

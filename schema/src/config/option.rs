@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use super::value::ConfigValue;
 
-/// A key of the configuration whose value is a `T`. `ConfigOption<Option<T>>` is one that may stay unset.
+/// A configuration key whose value is a `T`. A `ConfigOption<Option<T>>` may stay unset.
 pub struct ConfigOption<T> {
     key: &'static str,
     also: &'static [&'static str],
@@ -17,14 +17,14 @@ pub struct ConfigOption<T> {
     value: PhantomData<fn() -> T>,
 }
 
-/// What a value must fulfil beyond its type.
+/// A constraint on a value beyond its type.
 struct Check<T> {
     holds: fn(&T) -> bool,
     expected: &'static str,
 }
 
 impl<T> ConfigOption<T> {
-    /// The option of that key, without a default.
+    /// An option with this key and no default.
     pub const fn new(key: &'static str) -> Self {
         ConfigOption {
             key,
@@ -44,17 +44,17 @@ impl<T> ConfigOption<T> {
         ConfigOption { default: Some(text), ..self }
     }
 
-    /// Other keys that mean the same, such as Flink's name of an option of Flott's own.
+    /// Aliases, such as Flink's name for a Flott option.
     pub const fn also(self, keys: &'static [&'static str]) -> Self {
         ConfigOption { also: keys, ..self }
     }
 
-    /// Former keys, still read.
+    /// Deprecated keys that are still read.
     pub const fn deprecated(self, keys: &'static [&'static str]) -> Self {
         ConfigOption { deprecated: keys, ..self }
     }
 
-    /// Keys of other options, whose value counts where this one is not set in any layer.
+    /// Keys of other options, whose value applies if this one is not set in any layer.
     pub const fn fallback(self, keys: &'static [&'static str]) -> Self {
         ConfigOption { fallback: keys, ..self }
     }
@@ -64,12 +64,13 @@ impl<T> ConfigOption<T> {
         ConfigOption { doc: text, ..self }
     }
 
-    /// A condition that the value must fulfil, and the words that end the sentence "expected ...".
+    /// A constraint on the value, and the text that completes "expected ...".
     pub const fn check(self, holds: fn(&T) -> bool, expected: &'static str) -> Self {
         ConfigOption { check: Some(Check { holds, expected }), ..self }
     }
 
-    /// Nothing acts on the option, for this reason, which says what does instead. It is accepted for the sake of configurations that have it.
+    /// Marks the option as having no effect; `reason` says what applies instead. It is accepted for
+    /// compatibility with existing configurations.
     pub const fn no_effect(self, reason: &'static str) -> Self {
         ConfigOption { no_effect: Some(reason), ..self }
     }
@@ -91,32 +92,32 @@ impl<T: ConfigValue> ConfigOption<T> {
     }
 }
 
-/// An option without its type: what the loader, the documentation and the tests need of it.
+/// A type-erased option, for the loader, the documentation and the tests.
 pub trait AnyOption: Sync {
     /// The key.
     fn key(&self) -> &'static str;
-    /// Other keys that mean the same.
+    /// Aliases.
     fn also(&self) -> &'static [&'static str];
-    /// Former keys.
+    /// Deprecated keys.
     fn deprecated(&self) -> &'static [&'static str];
-    /// Keys of other options that count where this one is not set.
+    /// Keys of other options that apply if this one is not set.
     fn fallback(&self) -> &'static [&'static str];
     /// The default as text.
     fn default_text(&self) -> Option<&'static str>;
     /// What the option does.
     fn doc(&self) -> &'static str;
-    /// Why nothing acts on it, where that is so.
+    /// Why the option has no effect, if it has none.
     fn no_effect(&self) -> Option<&'static str> {
         None
     }
-    /// The form of the value, to end the sentence "expected ...".
+    /// The value's format, to complete "expected ...".
     fn expected(&self) -> String;
     /// Whether the value is a map.
     fn is_map(&self) -> bool;
     /// The value of `text` in its canonical form, or what is wrong with it.
     fn canonical(&self, text: &str) -> Result<String, String>;
 
-    /// All names of the option, its own first.
+    /// All names of the option, the primary one first.
     fn keys(&self) -> Box<dyn Iterator<Item = &'static str>> {
         Box::new(
             [self.key()]

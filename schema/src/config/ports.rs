@@ -1,4 +1,4 @@
-//! Ports and ranges of ports to try, in Flink's form.
+//! Ports and port ranges to try, in Flink's syntax.
 
 use std::ops::RangeInclusive;
 
@@ -64,7 +64,7 @@ impl ConfigValue for PortsOrOff {
 
     fn parse(text: &str) -> Result<Self, String> {
         match text.trim() {
-            // The other ways in which YAML says so.
+            // Also accept YAML's other spellings of `off`.
             "off" | "Off" | "OFF" | "false" => Ok(PortsOrOff(None)),
             ports => PortRanges::parse(ports).map(|ports| PortsOrOff(Some(ports))),
         }

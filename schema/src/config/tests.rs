@@ -1,4 +1,5 @@
-//! Tests of the configuration as a whole. Cases are data in `samples/`; `UPDATE=1` writes what comes out into them.
+//! Tests of the configuration as a whole. Cases are data in `samples/`; `UPDATE=1` overwrites them with the
+//! actual output.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -174,7 +175,7 @@ fn own_keys_name_a_role_or_the_token_and_all_others_are_flinks() {
         let own = ["coordinator.", "worker.", "security.token", "pipeline.job-id"]
             .iter()
             .any(|prefix| option.key().starts_with(prefix));
-        // Flink's too, but for the name of a reporter, which its users choose.
+        // Also a Flink key, except that Flink users choose the reporter's name.
         let of_flink = flink.contains(&option.key()) || option.key().starts_with("metrics.reporter.prom.");
         assert!(own != of_flink, "{}", option.key());
         for key in option.also() {

@@ -1,4 +1,4 @@
-//! Reading a value from its text and writing it back.
+//! Parses and renders configuration values.
 
 use std::num::IntErrorKind;
 
@@ -7,16 +7,16 @@ pub trait ConfigValue: Sized {
     /// Whether the value is a map, whose entries may be written as keys below the option's own.
     const IS_MAP: bool = false;
 
-    /// The form of the text, to end the sentence "expected ...".
+    /// The text's format, to complete "expected ...".
     fn expected() -> String;
 
     /// Reads the text; the error says what is wrong with it.
     fn parse(text: &str) -> Result<Self, String>;
 
-    /// The text that reads as this value.
+    /// Text that parses back to this value.
     fn render(&self) -> String;
 
-    /// The value of an option that is not set and has no default; `None` where it has to be set.
+    /// The value of an unset option without a default; `None` if the option is required.
     fn absent() -> Option<Self> {
         None
     }
@@ -118,7 +118,7 @@ impl ConfigValue for f64 {
     }
 
     fn render(&self) -> String {
-        // `{:?}` keeps the point of a whole number: 2.0, as Flink writes it.
+        // `{:?}` keeps the decimal point of a whole number: 2.0, as Flink writes it.
         format!("{self:?}")
     }
 }

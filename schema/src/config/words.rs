@@ -1,6 +1,6 @@
-//! Values that are one of a few words.
+//! Enumerated values.
 
-/// Declares an enum whose variants are written as words. Case does not count, nor does `-` for `_`.
+/// Declares an enum whose variants are written as words. Parsing ignores case, and treats `-` and `_` alike.
 macro_rules! words {
     ($(#[$about:meta])* $name:ident { $($(#[$variant_about:meta])* $variant:ident = $word:literal $(| $alias:literal)*),+ $(,)? }) => {
         $(#[$about])*
@@ -43,7 +43,7 @@ macro_rules! words {
 
 pub(super) use words;
 
-/// The value whose word `text` is.
+/// The value that `text` names.
 pub(super) fn find<T: Copy>(text: &str, known: &[(&'static str, T)]) -> Result<T, String> {
     let normal = |word: &str| word.trim().to_lowercase().replace('_', "-");
     let wanted = normal(text);

@@ -1,12 +1,12 @@
-//! A YAML text as a tree of nodes that remember their line. Scalars keep the text that was written: `10 s`, `0x10` and `yes` are
-//! what they look like, and each option reads its own text.
+//! A YAML text as a tree of nodes with line numbers. Scalars keep their source text: `10 s`, `0x10` and `yes`
+//! are not interpreted, and each option parses its own text.
 
 use std::collections::HashMap;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 
-/// Deepest nesting and most nodes of a text: far above any configuration, far below what could exhaust the stack or memory
-/// through aliases that repeat each other.
+/// Maximum depth and node count: far above any configuration, far below what could exhaust the stack or
+/// memory through nested aliases.
 const DEPTH_MAX: usize = 32;
 const NODES_MAX: usize = 100_000;
 
@@ -34,7 +34,7 @@ pub(super) struct Entry {
     pub value: Node,
 }
 
-/// What is wrong with a text, and where (both from 1).
+/// A syntax error with its 1-based line and column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SyntaxError {
     pub line: usize,
@@ -53,7 +53,7 @@ pub(super) fn is_null(text: &str) -> bool {
     matches!(text, "" | "~" | "null" | "Null" | "NULL")
 }
 
-/// Reads the one document of `text`; `None` where there is none.
+/// Parses the single document of `text`; `None` if there is none.
 pub(super) fn parse(text: &str) -> Result<Option<Node>, SyntaxError> {
     let mut builder = Builder::default();
     for event in Parser::new_from_str(text) {
@@ -67,10 +67,10 @@ pub(super) fn parse(text: &str) -> Result<Option<Node>, SyntaxError> {
     Ok(builder.root)
 }
 
-/// What the parser says, put so that it helps whoever wrote the text.
+/// Rewords a parser error for users.
 fn reason(info: &str) -> String {
     match info {
-        // The parser notices on the line that follows.
+        // The parser only detects this on the next line.
         "simple key expect ':'" => "no `:` after a key, on this line or the one above".into(),
         "while parsing node, found unknown anchor" => {
             "this alias (`*`) repeats nothing that came before".into()
@@ -80,7 +80,7 @@ fn reason(info: &str) -> String {
     }
 }
 
-/// A collection whose end has not come yet.
+/// A collection that is not closed yet.
 struct Open {
     line: usize,
     anchor: usize,
@@ -118,7 +118,7 @@ impl Builder {
             }
             Event::Scalar(text, style, anchor, _) => {
                 let content = match style == ScalarStyle::Plain && is_null(&text) {
-                    // A key is always text, even where it reads like a null.
+                    // A key is always text, even if it looks like a null.
                     true if !self.wants_key() => Content::Null,
                     _ => Content::Scalar(text.into_owned()),
                 };

@@ -1,4 +1,4 @@
-//! When a job takes checkpoints, how, and what is kept of them.
+//! When and how a job takes checkpoints, and which it retains.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,45 +14,46 @@ use crate::config::options::{
 use crate::error::{Error, Result};
 use crate::snapshot::{Alignment, SnapshotKind};
 
-/// When a job takes checkpoints, how, and what is kept of them. By default none are taken; savepoints can be.
+/// When and how a job takes checkpoints, and which it retains. By default it takes none; savepoints still
+/// work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointSettings {
-    /// Time between the starts of two; nothing: none are taken.
+    /// Time between checkpoint starts; `None` disables checkpoints.
     pub interval_ms: Option<u64>,
-    /// What a failure may do to results.
+    /// The consistency guarantee after a failure.
     pub mode: CheckpointingMode,
-    /// How long one may take before it is given up; never 0.
+    /// Time after which a checkpoint is aborted; never 0.
     pub timeout_ms: u64,
-    /// Least time between the end of one and the start of the next.
+    /// Minimum time between the end of a checkpoint and the start of the next.
     pub min_pause_ms: u64,
-    /// How many may be under way at once; at least 1.
+    /// Maximum concurrent checkpoints; at least 1.
     pub max_concurrent: u32,
-    /// How many in a row may fail before the job does.
+    /// How many checkpoints in a row may fail before the job does.
     pub tolerable_failures: u32,
-    /// How many completed ones are kept; at least 1.
+    /// Completed checkpoints to keep; at least 1.
     pub num_retained: u32,
-    /// What becomes of them when the job ends without having finished.
+    /// What happens to checkpoints when the job ends without finishing.
     pub retention: CheckpointRetention,
-    /// Folder of the checkpoints, path or URI; nothing: the coordinator's own choice.
+    /// The checkpoint folder, as a path or URI; `None` lets the coordinator choose.
     pub directory: Option<String>,
-    /// Folder of savepoints that are taken without naming one.
+    /// The default savepoint folder.
     pub savepoint_directory: Option<String>,
     /// Whether a checkpoint shares the files of those before it.
     pub incremental: bool,
     /// Whether barriers overtake records in flight.
     pub unaligned: bool,
-    /// If so: how long to try without.
+    /// With `unaligned`: how long to try alignment first.
     pub aligned_timeout_ms: u64,
-    /// Whether checkpoints go on once some tasks have finished.
+    /// Whether checkpoints continue after some tasks have finished.
     pub after_tasks_finish: bool,
-    /// State smaller than this may stand in the manifest.
+    /// State smaller than this may be inlined in the manifest.
     pub inline_threshold_bytes: u64,
     /// Whether files of full snapshots are compressed.
     pub compress: bool,
 }
 
 impl Default for CheckpointSettings {
-    /// What a configuration without a word about checkpoints settles.
+    /// The settings when no checkpoint option is set.
     fn default() -> Self {
         CheckpointSettings {
             interval_ms: None,
@@ -76,7 +77,7 @@ impl Default for CheckpointSettings {
 }
 
 impl CheckpointSettings {
-    /// What `configuration` settles. An error names the keys that contradict each other.
+    /// Reads the settings from `configuration`. An error names the conflicting keys.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let settings = CheckpointSettings {
             interval_ms: configuration.get(&CHECKPOINTING_INTERVAL)?.map(milliseconds),
@@ -100,7 +101,7 @@ impl CheckpointSettings {
         Ok(settings)
     }
 
-    /// Records in flight belong to one barrier, and only where each is counted once.
+    /// Saving in-flight records requires one barrier at a time and exactly-once mode.
     fn check(&self) -> Result<()> {
         let contradicts = |key: &str, value: &str, wanted: &str| {
             Err(Error::configuration(format!(
@@ -122,8 +123,8 @@ impl CheckpointSettings {
         self.interval_ms.is_some()
     }
 
-    /// How the barriers of a snapshot pass tasks with several channels. Those of savepoints are always aligned, so that a savepoint
-    /// holds no records in flight.
+    /// How tasks with several input channels align a snapshot's barriers. Savepoints are always aligned, so
+    /// that they hold no in-flight records.
     pub fn alignment(&self, kind: SnapshotKind) -> Alignment {
         match self.mode {
             _ if kind.is_savepoint() => Alignment::Aligned,

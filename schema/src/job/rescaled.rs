@@ -1,4 +1,4 @@
-//! The graph of a job that has another parallelism than its program says.
+//! The graph of a job whose parallelism differs from its program's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,11 +11,12 @@ use crate::graph::{JobGraph, Partitioning, check_parallelism};
 use crate::ids::VertexId;
 
 impl JobSpec {
-    /// The graph that runs: the submitted one, with the parallelism that its vertices have been given since. The order of vertices
-    /// and edges is the same.
+    /// The graph that runs: the submitted one with parallelism overrides applied. Vertices and edges keep
+    /// their order.
     ///
-    /// A forward edge between vertices that are no longer equally parallel spreads records over the nearest tasks instead, as in
-    /// Flink's adaptive scheduler. The fingerprint is that of the submitted graph: it tells programs apart, not deployments.
+    /// A forward edge between vertices whose parallelism now differs spreads records over the nearest tasks
+    /// instead, as in Flink's adaptive scheduler. The fingerprint is that of the submitted graph: it
+    /// identifies programs, not deployments.
     pub fn effective_graph(&self) -> Arc<JobGraph> {
         if self.parallelism.is_empty() {
             return self.graph.clone();
@@ -34,7 +35,7 @@ impl JobSpec {
         Arc::new(graph)
     }
 
-    /// The parallelism that a vertex has; nothing for one that is not in the graph.
+    /// The effective parallelism of a vertex; `None` if it is not in the graph.
     pub fn parallelism_of(&self, vertex: crate::ids::VertexId) -> Option<u32> {
         let submitted = self.graph.vertex(vertex)?.parallelism;
         Some(self.parallelism.get(&vertex).copied().unwrap_or(submitted))
@@ -42,7 +43,7 @@ impl JobSpec {
 }
 
 impl JobGraph {
-    /// The parallelism that a configuration gives vertices of this graph, over what the program says. Other ids count for nothing.
+    /// The configured parallelism overrides for this graph's vertices. Other ids are ignored.
     pub fn parallelism_overrides(&self, configuration: &Configuration) -> Result<BTreeMap<VertexId, u32>> {
         let given = configuration.get(&PIPELINE_PARALLELISM_OVERRIDES)?;
         let mut overrides = BTreeMap::new();
@@ -130,7 +131,7 @@ mod tests {
         let partitioning: Vec<Partitioning> = rescaled.edges.iter().map(|edge| edge.partitioning).collect();
         assert_eq!(partitioning, [Partitioning::Forward, Partitioning::Rescale]);
         assert_eq!(spec.graph.vertices[0].parallelism, 2);
-        // Back again, the edge is what it was.
+        // With equal parallelism again, the edge reverts to forward.
         spec.parallelism = [(VertexId(3), 4), (VertexId(1), 4), (VertexId(2), 4)].into();
         assert!(spec.effective_graph().edges.iter().all(|edge| edge.partitioning == Partitioning::Forward));
     }

@@ -1,4 +1,4 @@
-//! The settings of a job out of its configuration, by Flink's rules.
+//! Derives a job's settings from its configuration, by Flink's rules.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::config::options::{
 use crate::error::{Error, Result};
 
 impl JobSettings {
-    /// What `configuration` settles for a job. An error names the key whose value cannot be meant.
+    /// Reads a job's settings from `configuration`. An error names the key with the invalid value.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let checkpoints = CheckpointSettings::from_configuration(configuration)?;
         let slot_wait_is_set = configuration.is_set(&SLOT_REQUEST_TIMEOUT);
@@ -33,7 +33,7 @@ impl JobSettings {
 fn restart_strategy(configuration: &Configuration, has_checkpoints: bool) -> Result<RestartStrategy> {
     let unset = match has_checkpoints {
         true => RestartStrategyKind::ExponentialDelay,
-        // A job that starts again would start from nothing: not unless its author asks for it.
+        // The job would restart from scratch, so restart only if its author asks for it.
         false => RestartStrategyKind::None,
     };
     let kind = configuration.get(&RESTART_STRATEGY)?.unwrap_or(unset);
@@ -71,12 +71,12 @@ fn restart_strategy(configuration: &Configuration, has_checkpoints: bool) -> Res
     })
 }
 
-/// Whole milliseconds, rounded up: a time above zero stays one.
+/// Whole milliseconds, rounded up so that a positive duration stays positive.
 pub(super) fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
-/// A factor in thousandths; one that is too large for them becomes the largest.
+/// A factor in thousandths, saturating on overflow.
 pub(super) fn thousandths(factor: f64) -> u32 {
     (factor * 1_000.0).round() as u32
 }

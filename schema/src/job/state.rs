@@ -11,39 +11,39 @@ use crate::config::options::{
 };
 use crate::error::Result;
 
-/// Memory for state in each slot, unless it is configured.
+/// Default state memory per slot.
 const MEMORY_BYTES: u64 = 256 << 20;
 
 /// Where the state of a job's tasks lives while they run. Shares are given in thousandths.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateSettings {
-    /// What keeps it; never [`StateBackend::ForSt`], which means RocksDB.
+    /// The state backend; never [`StateBackend::ForSt`], which means RocksDB.
     pub backend: StateBackend,
-    /// With RocksDB, in each slot: memory for rows at hand, cached blocks and what is not written yet. Rows in `hashmap` are not
-    /// bounded.
+    /// With RocksDB: memory per slot for cached rows, cached blocks and unwritten data. Rows in `hashmap` are
+    /// not bounded.
     pub memory_bytes: u64,
-    /// Folders of working state, of which each task takes one; none: those of the worker for temporary files.
+    /// Folders for working state; each task uses one. Empty: the worker's temporary folders.
     pub local_directories: Vec<String>,
     /// Whether a worker keeps its part of the last checkpoint on its own disk.
     pub local_backup: bool,
-    /// Folders for that; none: as for working state.
+    /// Folders for the local backup. Empty: as for working state.
     pub local_backup_directories: Vec<String>,
-    /// Whether a task that comes back on the same worker starts from there.
+    /// Whether a task that restarts on the same worker restores from the local backup.
     pub recover_from_local: bool,
-    /// Share of RocksDB's memory for what is not written to a file yet.
+    /// Share of RocksDB's memory for write buffers.
     pub write_buffer_milli: u32,
-    /// Share of it for indexes and filters.
+    /// Share of RocksDB's memory for indexes and filters.
     pub high_priority_milli: u32,
     /// RocksDB's threads for flushes and compactions; at least 1.
     pub threads: u32,
-    /// Threads that move the files of a snapshot, for each task with state; at least 1.
+    /// Threads that transfer snapshot files, per stateful task; at least 1.
     pub transfer_threads: u32,
-    /// Whether lookups ask a Bloom filter before they read a block.
+    /// Whether lookups check a Bloom filter before they read a block.
     pub bloom_filter: bool,
 }
 
 impl Default for StateSettings {
-    /// What a configuration without a word about state settles.
+    /// The settings when no state option is set.
     fn default() -> Self {
         StateSettings {
             backend: StateBackend::RocksDb,
@@ -62,7 +62,7 @@ impl Default for StateSettings {
 }
 
 impl StateSettings {
-    /// What `configuration` settles.
+    /// Reads the settings from `configuration`.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let backend = match configuration.get(&STATE_BACKEND)? {
             StateBackend::HashMap => StateBackend::HashMap,

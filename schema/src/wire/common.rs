@@ -1,4 +1,4 @@
-//! The forms of ids, states and failures.
+//! Wire formats of ids, states and failures.
 
 use super::Wire;
 use super::fields::{known, required, text, text_to_write};
@@ -8,7 +8,7 @@ use crate::control::{Placement, TaskFailure, TaskState};
 use crate::error::{ErrorKind, Result};
 use crate::ids::{AttemptId, JobId, OperatorId, SlotId, TaskId, VertexId, WorkerId};
 
-/// Conversions between an enum and that of the schema with the same words.
+/// Conversions between an enum and the schema enum with the same variants.
 macro_rules! same_words {
     ($module:ident::$name:ident { $($word:ident),+ $(,)? }) => {
         impl From<$name> for $module::$name {
@@ -134,8 +134,8 @@ impl Wire for Placement {
     }
 }
 
-/// Bytes of a failure's message and of its backtrace that cross processes: a failure that is told in part is better than one
-/// that cannot be told.
+/// Maximum bytes sent of a failure's message and of its backtrace: a truncated report is better than one that
+/// cannot be sent.
 pub(super) const FAILURE_BYTES_MAX: usize = 256 << 10;
 
 /// The beginning of `text`, at most `bytes_max` long.

@@ -1,4 +1,4 @@
-//! The forms of what passes between a coordinator and its workers.
+//! Wire formats of the messages between a coordinator and its workers.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Fields one at a time. What cannot be read or written is an error that names the field.
+//! Reads and writes single fields. Errors name the field.
 
 use std::fmt::Display;
 
@@ -8,16 +8,16 @@ use capnp::{NotInSchema, data, data_list, struct_list, text, text_list};
 use super::{Wire, broken, unreadable};
 use crate::error::{Error, ErrorKind, Result};
 
-/// Bytes that a text may have at most.
+/// Maximum size of a text.
 pub const TEXT_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes that a piece of data may have at most.
+/// Maximum size of a blob.
 pub const DATA_BYTES_MAX: usize = 64 << 20;
 
-/// Elements that a list may have at most.
+/// Maximum length of a list.
 pub const LIST_LENGTH_MAX: usize = 1 << 20;
 
-/// A struct that has to be there.
+/// A required struct.
 pub fn required<T: Wire>(
     field: &'static str,
     is_there: bool,
@@ -26,7 +26,7 @@ pub fn required<T: Wire>(
     optional(field, is_there, form)?.ok_or_else(|| unreadable("the field is missing").at(field))
 }
 
-/// A struct that may be left out.
+/// An optional struct.
 pub fn optional<T: Wire>(
     field: &'static str,
     is_there: bool,
@@ -38,7 +38,7 @@ pub fn optional<T: Wire>(
     form.map_err(broken).and_then(T::read).map(Some).map_err(|error| error.at(field))
 }
 
-/// A list of structs; one that is left out is empty.
+/// A list of structs; empty if absent.
 pub fn list<T: Wire>(
     field: &'static str,
     forms: capnp::Result<struct_list::Reader<'_, T::Form>>,
@@ -51,7 +51,7 @@ pub fn list<T: Wire>(
     Ok(values)
 }
 
-/// Writes a list of structs into the one that `init` makes, which is told its length.
+/// Writes structs into the list that `init` creates for the given length.
 pub fn write_list<'a, 'v, T: Wire + 'v>(
     field: &'static str,
     values: impl IntoIterator<Item = &'v T, IntoIter: ExactSizeIterator>,
@@ -84,13 +84,13 @@ pub fn text_to_write<'a>(field: &'static str, text: &'a str) -> Result<&'a str> 
     }
 }
 
-/// A text; one that is left out is empty.
+/// A text; empty if absent.
 pub fn text(field: &'static str, text: capnp::Result<text::Reader<'_>>) -> Result<String> {
     let text = text.map_err(|error| broken(error).at(field))?;
     text.to_string().map_err(|error| unreadable(error).at(field))
 }
 
-/// A list of texts; one that is left out is empty.
+/// A list of texts; empty if absent.
 pub fn texts(field: &'static str, list: capnp::Result<text_list::Reader<'_>>) -> Result<Vec<String>> {
     let list = list.map_err(|error| broken(error).at(field))?;
     (0..list.len()).map(|index| text(field, list.get(index))).collect()
@@ -104,25 +104,25 @@ pub fn data_to_write<'a>(field: &'static str, bytes: &'a [u8]) -> Result<&'a [u8
     }
 }
 
-/// Bytes; none if they are left out.
+/// Bytes; empty if absent.
 pub fn bytes(field: &'static str, bytes: capnp::Result<data::Reader<'_>>) -> Result<Vec<u8>> {
     bytes.map(<[u8]>::to_vec).map_err(|error| broken(error).at(field))
 }
 
-/// A list of pieces of data; one that is left out is empty.
+/// A list of blobs; empty if absent.
 pub fn pieces(field: &'static str, list: capnp::Result<data_list::Reader<'_>>) -> Result<Vec<Vec<u8>>> {
     let list = list.map_err(|error| broken(error).at(field))?;
     (0..list.len()).map(|index| bytes(field, list.get(index))).collect()
 }
 
-/// Bytes of which there are always as many.
+/// A fixed-size byte array.
 pub fn array<const N: usize>(field: &'static str, bytes: capnp::Result<data::Reader<'_>>) -> Result<[u8; N]> {
     let bytes = bytes.map_err(|error| broken(error).at(field))?;
     let wrong = |_| unreadable(format!("{} bytes where {N} are wanted", bytes.len())).at(field);
     bytes.try_into().map_err(wrong)
 }
 
-/// A word of an enum, or the choice of a union, that this version knows.
+/// An enum or union variant that this version knows.
 pub fn known<F, T: From<F>>(field: &'static str, value: std::result::Result<F, NotInSchema>) -> Result<T> {
     match value {
         Ok(value) => Ok(T::from(value)),

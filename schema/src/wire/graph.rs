@@ -1,4 +1,4 @@
-//! The forms of the job graph.
+//! Wire formats of the job graph.
 
 use super::Wire;
 use super::common::same_words;

@@ -1,4 +1,4 @@
-//! The forms of a job: the program behind it, how it is to run, its submission.
+//! Wire formats of a job: its program, settings and submission.
 
 use std::sync::Arc;
 

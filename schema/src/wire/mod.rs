@@ -1,13 +1,14 @@
-//! The Cap'n Proto forms of the words: on the wire, in the Raft log, in manifests.
+//! Cap'n Proto encodings of the shared types: on the wire, in the Raft log, in manifests.
 //!
-//! * [`generated`]: readers and builders, made from `schema/capnp`
-//! * [`Wire`]: what has such a form; [`to_bytes`] and [`from_bytes`]: a value as a message of its own
-//! * [`fields`]: one field at a time, for messages that are no value of their own: the parameters of a call
-//! * `common`, `graph`, `job`, `settings`, `control`, `snapshot`, `stats`: the forms of the words, a file for each of theirs
+//! * [`generated`]: readers and builders, generated from `schema/capnp`
+//! * [`Wire`]: types with such an encoding; [`to_bytes`] and [`from_bytes`]: a value as a standalone message
+//! * [`fields`]: single fields, for messages without a type of their own: the parameters of a call
+//! * `common`, `graph`, `job`, `settings`, `control`, `snapshot`, `stats`: the encodings, one file per module
+//!   of types
 //!
-//! Who may call it: every room. What must never happen here: a field that is renumbered, retyped or removed; a panic, whatever
-//! the bytes. A field that is added later is written only if it has another value than the one that its absence means, so that
-//! what older versions wrote stays what this one writes.
+//! Who may call it: every room. What must never happen here: a field that is renumbered, retyped or removed;
+//! a panic on any input. A field added later is written only if its value differs from what its absence
+//! means, so that this version writes the same bytes as older ones.
 
 pub mod fields;
 pub mod generated;
@@ -40,7 +41,7 @@ impl<T> Form for T where
 {
 }
 
-/// A value with a Cap'n Proto form.
+/// A value with a Cap'n Proto encoding.
 pub trait Wire: Sized {
     /// The struct of the schema.
     type Form: Form;
@@ -53,27 +54,27 @@ pub trait Wire: Sized {
     fn read(form: <Self::Form as Owned>::Reader<'_>) -> Result<Self>;
 }
 
-/// Words of a first segment: most messages need no other.
+/// Size of the first segment: enough for most messages.
 const SEGMENT_WORDS: u32 = 256;
 
-/// Words that a message may have at most: 64 Mi words are 512 MiB.
+/// Maximum message size: 64 Mi words are 512 MiB.
 const MESSAGE_WORDS_MAX: usize = 64 << 20;
 
-/// The value as a message of its own.
+/// Encodes the value as a standalone message.
 pub fn to_bytes<T: Wire>(value: &T) -> Result<Vec<u8>> {
     let mut message = Builder::new(HeapAllocator::new().first_segment_words(SEGMENT_WORDS));
     value.write(message.init_root())?;
     Ok(capnp::serialize::write_message_to_words(&message))
 }
 
-/// The value in a message made by [`to_bytes`]; `bytes` is that message and nothing else.
+/// Decodes a message from [`to_bytes`]; `bytes` must be exactly that message.
 pub fn from_bytes<T: Wire>(bytes: &[u8]) -> Result<T> {
     let words = bytes.len() / size_of::<Word>();
     if words > MESSAGE_WORDS_MAX {
         return Err(unreadable(format!("{} bytes are more than any message has", bytes.len())));
     }
-    // Words are read once, a few of them twice. A message that says much more of itself, by pointers that meet or lists of
-    // nothing, is none of ours.
+    // Words are read once, a few twice. A message that amplifies reads much further, through overlapping
+    // pointers or lists of zero-sized elements, is not ours.
     let options = *ReaderOptions::new().traversal_limit_in_words(Some(2 * words));
     let mut copy = Vec::new();
     let mut rest = aligned(bytes, &mut copy);
@@ -84,7 +85,7 @@ pub fn from_bytes<T: Wire>(bytes: &[u8]) -> Result<T> {
     T::read(message.get_root().map_err(broken)?)
 }
 
-/// The bytes at an address that a word may have, where Cap'n Proto can read them: their own, or one in `copy`.
+/// Returns the bytes word-aligned for Cap'n Proto: in place, or copied into `copy`.
 fn aligned<'a>(bytes: &'a [u8], copy: &'a mut Vec<Word>) -> &'a [u8] {
     if bytes.as_ptr().addr().is_multiple_of(align_of::<Word>()) {
         return bytes;

@@ -1,4 +1,4 @@
-//! The forms of what is settled about a job's checkpoints and state.
+//! Wire formats of a job's checkpoint and state settings.
 
 use capnp::text_list;
 

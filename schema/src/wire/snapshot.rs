@@ -1,4 +1,4 @@
-//! The forms of snapshots.
+//! Wire formats of snapshots.
 
 use super::Wire;
 use super::common::same_words;

@@ -1,4 +1,4 @@
-//! The forms of what workers tell about themselves and their tasks.
+//! Wire formats of worker and task statistics.
 
 use super::Wire;
 use super::fields::{list, optional, required, text, text_to_write, write_list};

@@ -1,8 +1,8 @@
-//! Frozen samples: messages as they were written once, in a file of hexadecimal digits, one a line. Every later version reads
-//! them to the same values and writes the same bytes. `UPDATE=1` adds the samples that are missing; none is ever overwritten.
+//! Frozen samples: messages as originally written, in a hex file, one per line. Every later version must read
+//! the same values and write the same bytes. `UPDATE=1` adds missing samples; none is ever overwritten.
 //!
-//! Another crate takes this in by `#[path]` and keeps a file of its own. A message that gets a field keeps its sample, whose
-//! value has the new field at its default, and gets a second one.
+//! Another crate includes this module with `#[path]` and keeps its own file. A message that gains a field
+//! keeps its sample, with the new field at its default, and gets a second one.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -12,7 +12,7 @@ use capnp::message::Builder;
 
 use flott_schema::wire::{Wire, from_bytes};
 
-/// A message: its name, its bytes now, and what is wrong with older bytes.
+/// A message: its name, its current bytes, and a check for older bytes.
 pub struct Sample<'a> {
     name: &'static str,
     bytes: Vec<u8>,

@@ -1,4 +1,4 @@
-//! What goes into a message comes out of it; what is broken is refused, and never more than that.
+//! Values round-trip through messages; malformed messages cause an error and nothing worse.
 
 mod values;
 
@@ -74,7 +74,7 @@ proptest! {
 
     #[test]
     fn any_bytes_give_a_value_or_an_error(words in prop::collection::vec(any::<u64>(), 0..40), cut in 0..8_usize) {
-        // With a header in front that fits, so that the words are looked at.
+        // Prepend a valid header, so that the words are parsed.
         let mut bytes = vec![0; 4];
         bytes.extend((words.len() as u32).to_le_bytes());
         bytes.extend(words.iter().flat_map(|word| word.to_le_bytes()));
@@ -108,7 +108,7 @@ fn bytes_behind_a_message_are_refused() {
     assert_eq!(error.to_string(), "broken message: 8 bytes follow its end");
 }
 
-/// The message that `fill` writes, read as a `T`: the error.
+/// The error from reading the message that `fill` writes as a `T`.
 fn refusal<T: Wire + Debug>(fill: impl FnOnce(<T::Form as Owned>::Builder<'_>)) -> String {
     let mut message = Builder::new_default();
     fill(message.init_root());
@@ -147,8 +147,8 @@ fn errors_name_the_field() {
 fn a_choice_of_a_newer_version_is_refused_with_the_reason() {
     let settings = JobSettings::default();
     let mut bytes = to_bytes(&settings).unwrap();
-    // The only unions of this message are the strategy and the wait; both are 0 as written, so any 2-byte place that turns
-    // the message into an error of this kind is one of them.
+    // This message's only unions are the strategy and the wait. Both are written as 0, so any 2-byte position
+    // that causes this kind of error is one of them.
     let unknown: Vec<String> = (8..bytes.len() - 1)
         .step_by(2)
         .filter_map(|at| {
@@ -165,11 +165,12 @@ fn a_choice_of_a_newer_version_is_refused_with_the_reason() {
 
 #[test]
 fn a_short_message_cannot_claim_a_long_list() {
-    // A list of 2^28 structs without content takes two words.
+    // A list of 2^28 empty structs takes two words.
     let mut message = Builder::new_default();
     message.init_root::<job_capnp::program_ref::Builder>().set_digest(&[1; 32]);
     let mut bytes = capnp::serialize::write_message_to_words(&message);
-    // The pointer of `configuration`, the fourth of the root: behind the header, the root pointer and one word of data.
+    // The pointer of `configuration`, the root's fourth: after the header, the root pointer and one word of
+    // data.
     let pointer = 8 + 8 + 8 + 3 * 8;
     let end = bytes.len();
     let offset = (end - pointer - 8) / 8;

@@ -1,4 +1,4 @@
-//! Values of every word, at random.
+//! Random values of every wire type.
 
 use std::sync::Arc;
 
@@ -91,7 +91,7 @@ pub fn task_report() -> impl Strategy<Value = TaskReport> {
         .prop_map(|(job, attempt, state, failure)| TaskReport { job, attempt, state, failure })
 }
 
-/// The report of a failure whose message has `bytes` bytes, two a letter but for the first.
+/// A failure report whose message has `bytes` bytes, two per character except the first.
 pub fn long_report(bytes: usize) -> TaskReport {
     let failure = TaskFailure {
         kind: ErrorKind::UserCode,
