@@ -1,4 +1,4 @@
-//! Checkpoints, savepoints and starting from them.
+//! Checkpoints, savepoints and restoring from them.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::config::option::{checks, options};
 use crate::config::words::words;
 
 words! {
-    /// What a failure may do to results.
+    /// The consistency guarantee after a failure.
     CheckpointingMode {
         /// State counts every record once.
         ExactlyOnce = "EXACTLY_ONCE",
@@ -18,13 +18,13 @@ words! {
 }
 
 words! {
-    /// What becomes of a job's checkpoints when it ends without having finished.
+    /// What happens to a job's checkpoints when it ends without finishing.
     CheckpointRetention {
-        /// They go with the job.
+        /// Deleted with the job.
         NoExternalizedCheckpoints = "NO_EXTERNALIZED_CHECKPOINTS",
-        /// They stay when the job fails, and go when it is cancelled.
+        /// Kept when the job fails, deleted when it is cancelled.
         DeleteOnCancellation = "DELETE_ON_CANCELLATION",
-        /// They stay.
+        /// Kept.
         RetainOnCancellation = "RETAIN_ON_CANCELLATION",
     }
 }
@@ -40,11 +40,11 @@ words! {
 }
 
 words! {
-    /// To whom a snapshot belongs after a job has started from it.
+    /// Who owns a snapshot after a job has started from it.
     ClaimMode {
-        /// To the user: the job never deletes its files and does not build on them.
+        /// The user: the job never deletes its files and does not build on them.
         NoClaim = "NO_CLAIM",
-        /// To the job, which deletes it once it is no longer needed.
+        /// The job, which deletes it once it is no longer needed.
         Claim = "CLAIM",
     }
 }
@@ -56,21 +56,21 @@ options! {
     CHECKPOINTING_INTERVAL: Option<Duration> = "execution.checkpointing.interval",
         check(checks::longer_than_zero_if_set, checks::LONGER_THAN_ZERO);
 
-    /// The same while a source works through a backlog; 0 takes none meanwhile. Not set: as otherwise.
+    /// The interval while a source processes a backlog; 0 pauses checkpoints. Not set: the normal interval.
     CHECKPOINTING_INTERVAL_DURING_BACKLOG: Option<Duration> = "execution.checkpointing.interval-during-backlog",
         no_effect("no source says that it works through a backlog, so `execution.checkpointing.interval` always counts");
 
     /// Whether a record may be counted again in state after a failure.
     CHECKPOINTING_MODE: CheckpointingMode = "execution.checkpointing.mode", default("EXACTLY_ONCE");
 
-    /// Time after which a checkpoint that is not complete is given up.
+    /// Time after which an incomplete checkpoint is aborted.
     CHECKPOINTING_TIMEOUT: Duration = "execution.checkpointing.timeout", default("10 min"),
         check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
-    /// Least time between the end of a checkpoint and the start of the next.
+    /// Minimum time between the end of a checkpoint and the start of the next.
     CHECKPOINTING_MIN_PAUSE: Duration = "execution.checkpointing.min-pause", default("0 ms");
 
-    /// Number of checkpoints that may be under way at once.
+    /// Maximum number of concurrent checkpoints.
     CHECKPOINTING_MAX_CONCURRENT: u32 = "execution.checkpointing.max-concurrent-checkpoints", default("1"),
         check(checks::at_least_one, checks::AT_LEAST_ONE);
 
@@ -81,7 +81,7 @@ options! {
     CHECKPOINTING_NUM_RETAINED: u32 = "execution.checkpointing.num-retained", default("1"),
         deprecated(&["state.checkpoints.num-retained"]), check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// What becomes of the checkpoints when the job is cancelled or fails for good.
+    /// What happens to the checkpoints when the job is cancelled or fails permanently.
     CHECKPOINTING_RETENTION: CheckpointRetention = "execution.checkpointing.externalized-checkpoint-retention",
         default("NO_EXTERNALIZED_CHECKPOINTS");
 
@@ -94,7 +94,7 @@ options! {
     CHECKPOINTING_DIR: Option<String> = "execution.checkpointing.dir",
         deprecated(&["state.checkpoints.dir", "state.backend.fs.checkpointdir"]);
 
-    /// Directory for savepoints that are taken without naming one.
+    /// Default directory for savepoints.
     SAVEPOINT_DIR: Option<String> = "execution.checkpointing.savepoint-dir",
         deprecated(&["state.savepoints.dir", "savepoints.state.backend.fs.dir"]);
 
@@ -110,7 +110,7 @@ options! {
     ALIGNED_CHECKPOINT_TIMEOUT: Duration = "execution.checkpointing.aligned-checkpoint-timeout", default("0 ms"),
         deprecated(&["execution.checkpointing.alignment-timeout"]);
 
-    /// Whether checkpoints go on once some tasks have finished.
+    /// Whether checkpoints continue after some tasks have finished.
     CHECKPOINTS_AFTER_TASKS_FINISH: bool = "execution.checkpointing.checkpoints-after-tasks-finish", default("true"),
         deprecated(&["execution.checkpointing.checkpoints-after-tasks-finish.enabled"]);
 
@@ -126,23 +126,23 @@ options! {
     LOCAL_BACKUP_ENABLED: bool = "execution.checkpointing.local-backup.enabled", default("false"),
         deprecated(&["state.backend.local-recovery"]);
 
-    /// Directories for that. Not set: below the directories for temporary files.
+    /// Directories for these local copies. Not set: under the directories for temporary files.
     LOCAL_BACKUP_DIRS: Option<Directories> = "execution.checkpointing.local-backup.dirs",
         deprecated(&["taskmanager.state.local.root-dirs"]),
         no_effect("the copies share files with the working state, and lie beside it; see `state.backend.rocksdb.localdir`");
 
-    /// Whether a task that comes back on the same worker starts from that copy.
+    /// Whether a task that restarts on the same worker restores from the local copy.
     RECOVER_FROM_LOCAL: bool = "execution.state-recovery.from-local", default("false"),
         deprecated(&["state.backend.local-recovery"]);
 
     /// Savepoint or checkpoint from which the job starts.
     RECOVERY_PATH: Option<String> = "execution.state-recovery.path", deprecated(&["execution.savepoint.path"]);
 
-    /// To whom the files of that snapshot belong afterwards.
+    /// Who owns the files of the restored snapshot.
     RECOVERY_CLAIM_MODE: ClaimMode = "execution.state-recovery.claim-mode", default("NO_CLAIM"),
         deprecated(&["execution.savepoint-restore-mode"]);
 
-    /// Whether state of that snapshot which no operator of the job claims may be dropped.
+    /// Whether restored state that no operator of the job claims may be dropped.
     RECOVERY_IGNORE_UNCLAIMED: bool = "execution.state-recovery.ignore-unclaimed-state", default("false"),
         deprecated(&["execution.savepoint.ignore-unclaimed-state"]);
 }

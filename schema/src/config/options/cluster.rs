@@ -7,15 +7,16 @@ use crate::config::option::{checks, options};
 options! {
     "Liveness and deadlines";
 
-    /// Time between two heartbeats of coordinator and worker.
+    /// Heartbeat interval between coordinator and worker.
     HEARTBEAT_INTERVAL: Duration = "heartbeat.interval", default("10 s"),
         check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
-    /// Silence after which a process is given up; longer than the interval.
+    /// Silence after which a process is considered lost; longer than the interval.
     HEARTBEAT_TIMEOUT: Duration = "heartbeat.timeout", default("50 s"),
         check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
-    /// Number of heartbeats in a row that cannot be delivered after which a process is given up; -1 waits for the timeout.
+    /// Consecutive undeliverable heartbeats after which a process is considered lost; -1 waits for the
+    /// timeout.
     HEARTBEAT_RPC_FAILURE_THRESHOLD: i32 = "heartbeat.rpc-failure-threshold", default("2"),
         check(|threshold| *threshold == -1 || *threshold >= 1, "-1 or a whole number of at least 1"),
         no_effect("a connection that ends is noticed at once, and silence after `heartbeat.timeout`");
@@ -27,26 +28,26 @@ options! {
     SLOT_IDLE_TIMEOUT: Duration = "slot.idle.timeout", default("50 s"),
         no_effect("a job gives a slot back as soon as it does not need it");
 
-    /// How long a worker looks for a coordinator before it ends.
+    /// How long a worker looks for a coordinator before it exits.
     REGISTRATION_TIMEOUT: Duration = "worker.registration.timeout", default("5 min"),
         also(&["taskmanager.registration.timeout"]), check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
     /// How long a worker that gets SIGTERM waits for its jobs to move to other workers. 0: it ends at once, and they restart.
     WORKER_DRAIN_TIMEOUT: Duration = "worker.drain-timeout", default("0 ms");
 
-    /// Time between two attempts to make a cancelled task end.
+    /// Time between attempts to stop a cancelled task.
     TASK_CANCELLATION_INTERVAL: Duration = "task.cancellation.interval", default("30 s"),
         deprecated(&["task.cancellation-interval"]), check(checks::longer_than_zero, checks::LONGER_THAN_ZERO),
         no_effect("a task is told once, and after `task.cancellation.timeout` its executor is killed");
 
-    /// Time after which a task that does not end on being cancelled has its executor killed; 0 waits for ever.
+    /// How long a cancelled task may take to stop before its executor is killed; 0 waits forever.
     TASK_CANCELLATION_TIMEOUT: Duration = "task.cancellation.timeout", default("3 min");
 
-    /// How long the end of a task waits for timers that are running.
+    /// How long a stopping task waits for running timers.
     TASK_CANCELLATION_TIMERS_TIMEOUT: Duration = "task.cancellation.timers.timeout", default("7500 ms"),
         no_effect("timers run on the thread of their task, so that none runs when it ends");
 
-    /// Deadline of a client's call.
+    /// Timeout of a client's call.
     CLIENT_TIMEOUT: Duration = "client.timeout", default("1 min"),
         check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 }

@@ -18,53 +18,54 @@ fn are_addresses(members: &[String]) -> bool {
 options! {
     "Coordinators";
 
-    /// Host under which workers and other coordinators find this coordinator.
+    /// Host at which workers and other coordinators reach this coordinator.
     COORDINATOR_HOST: String = "coordinator.host", default("localhost"), also(&["jobmanager.rpc.address"]);
 
     /// Address on which the coordinator listens; 0.0.0.0 means all.
     COORDINATOR_BIND_HOST: String = "coordinator.bind-host", default("127.0.0.1"), also(&["jobmanager.bind-host"]);
 
-    /// Port on which workers and other coordinators call. Several mean the first free one.
+    /// Port for workers and other coordinators. If several are given, the first free one is used.
     COORDINATOR_PORT: PortRanges = "coordinator.port", default("6123"), also(&["jobmanager.rpc.port"]);
 
     /// Addresses of all coordinators of the group, three or five of them. Empty: this one alone.
     COORDINATOR_MEMBERS: Vec<String> = "coordinator.members", default("[]"),
         check(|members| are_addresses(members), "a list of HOST:PORT such as `a:6123,b:6123,c:6123`");
 
-    /// Directory of the coordinator's log and snapshots, on a disk that survives the process. Not set: a temporary one, so that a
-    /// coordinator that is alone forgets its jobs when it ends.
+    /// Directory of the coordinator's log and snapshots, on a disk that survives the process. Not set: a
+    /// temporary one, so a single coordinator loses its jobs when it exits.
     COORDINATOR_DATA_DIR: Option<String> = "coordinator.data-dir";
 
-    /// Folder in the checkpoint storage for a copy of the coordinators' metadata, as a path or URI. A coordinator with an empty directory
-    /// goes on from it, with all jobs, each from its last complete checkpoint. For hosts whose disks do not outlive them.
+    /// Folder in the checkpoint storage for a copy of the coordinators' metadata, as a path or URI. A
+    /// coordinator with an empty directory recovers all jobs from it, each from its last complete checkpoint.
+    /// For hosts with ephemeral disks.
     HIGH_AVAILABILITY_STORAGE_DIR: Option<String> = "high-availability.storageDir";
 
-    /// Name of the cluster below that folder; two clusters must not have the same one. On YARN: the application's id, unless it is set.
+    /// Name of the cluster under that folder; must be unique. On YARN it defaults to the application's id.
     HIGH_AVAILABILITY_CLUSTER_ID: String = "high-availability.cluster-id", default("default"),
         check(|name| !name.trim_matches('/').is_empty() && !name.contains(".."), "a name without `..`");
 
-    /// Time between two signs of life of the leader of a group to the other coordinators.
+    /// Interval of the leader's heartbeats to the other coordinators.
     COORDINATOR_HEARTBEAT_INTERVAL: Duration = "coordinator.heartbeat-interval", default("150 ms"),
         check(|interval| (10..=60_000).contains(&interval.as_millis()), "a duration from 10 ms to 1 min");
 
-    /// Silence of the leader after which the other coordinators choose a new one: each waits for this long, and at most for twice
-    /// as long. Several times the heartbeat interval.
+    /// Leader silence after which the other coordinators elect a new one: each waits between once and twice
+    /// this time. Several times the heartbeat interval.
     COORDINATOR_ELECTION_TIMEOUT: Duration = "coordinator.election-timeout", default("600 ms"),
         check(|timeout| (50..=600_000).contains(&timeout.as_millis()), "a duration from 50 ms to 10 min");
 
-    /// Size of the coordinators' log at which a snapshot of the state takes its place.
+    /// Size at which the coordinators' log is replaced by a snapshot of the state.
     COORDINATOR_SNAPSHOT_LOG_SIZE: MemorySize = "coordinator.snapshot.log-size", default("16 mb"),
         check(|size| size.bytes() > 0, "a memory size above 0");
 
-    /// Number of entries of the coordinators' log at which a snapshot of the state takes its place.
+    /// Number of entries at which the coordinators' log is replaced by a snapshot of the state.
     COORDINATOR_SNAPSHOT_LOG_ENTRIES: u32 = "coordinator.snapshot.log-entries", default("10000"),
         check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// Largest program that is stored.
+    /// Maximum size of a stored program.
     COORDINATOR_PROGRAMS_MAX_SIZE: MemorySize = "coordinator.programs.max-size", default("1 gb");
 
-    /// Size of all stored programs at which those longest unused are removed. What a job that is not over needs stays, and what
-    /// was used within the last hour.
+    /// Total size of stored programs at which the least recently used are removed. Programs needed by
+    /// unfinished jobs or used within the last hour are kept.
     COORDINATOR_PROGRAMS_TOTAL_SIZE: MemorySize = "coordinator.programs.total-size", default("20 gb"),
         check(|size| size.bytes() > 0, "a memory size above 0");
 }

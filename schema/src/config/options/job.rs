@@ -14,7 +14,7 @@ words! {
         Streaming = "STREAMING",
         /// Final results once, stage by stage; input must end.
         Batch = "BATCH",
-        /// Batch where all input ends, else streaming.
+        /// Batch if all input is bounded, else streaming.
         Automatic = "AUTOMATIC",
     }
 }
@@ -30,14 +30,15 @@ fn is_max_parallelism(parallelism: &i32) -> bool {
 options! {
     "Jobs";
 
-    /// Name of the job; where it is not set, the program gives one.
+    /// Name of the job. Not set: the program chooses one.
     PIPELINE_NAME: Option<String> = "pipeline.name";
 
-    /// Id of the job on a cluster: 32 hexadecimal digits, or a UUID. A submission that is repeated with it starts no second job. Use a
-    /// new one for each new job, since checkpoints are stored under it. Not set: random.
+    /// Id of the job on a cluster: 32 hexadecimal digits, or a UUID. Resubmitting with the same id does not
+    /// start a second job. Use a new one for each new job, since checkpoints are stored under it. Not set:
+    /// random.
     PIPELINE_JOB_ID: Option<String> = "pipeline.job-id";
 
-    /// Number of parallel subtasks of an operator for which the job gives none.
+    /// Number of parallel subtasks of an operator, unless the job sets one.
     PARALLELISM_DEFAULT: u32 = "parallelism.default", default("1"), check(is_parallelism, "a whole number from 1 to 32768");
 
     /// Number of key groups, the most subtasks to which a job can ever be rescaled. -1 derives it from the parallelism. It must
@@ -45,17 +46,19 @@ options! {
     PIPELINE_MAX_PARALLELISM: i32 = "pipeline.max-parallelism", default("-1"),
         check(is_max_parallelism, "-1 or a whole number from 1 to 32768");
 
-    /// Parallelism by vertex id, over what the job says: how an autoscaler sets it. Ids that the job does not have count for nothing.
+    /// Parallelism by vertex id, overriding the job's own; used by autoscalers. Ids that the job does not
+    /// have are ignored.
     PIPELINE_PARALLELISM_OVERRIDES: BTreeMap<String, String> = "pipeline.jobvertex-parallelism-overrides", default("{}");
 
-    /// Free parameters of the job. Its program reads them with `flott::process_configuration`, and `/jobs/ID/config` shows them.
+    /// User-defined parameters of the job. Its program reads them with `flott::process_configuration`, and
+    /// `/jobs/ID/config` shows them.
     PIPELINE_GLOBAL_JOB_PARAMETERS: BTreeMap<String, String> = "pipeline.global-job-parameters", default("{}");
 
     /// Whether operators that need no shuffle between them run as one task.
     OPERATOR_CHAINING_ENABLED: bool = "pipeline.operator-chaining.enabled", default("true"),
         deprecated(&["pipeline.operator-chaining"]);
 
-    /// How often periodic watermark generators are asked; 0 never asks them.
+    /// How often periodic watermark generators are called; 0 means never.
     AUTO_WATERMARK_INTERVAL: Duration = "pipeline.auto-watermark-interval", default("200 ms");
 
     /// Whether the job runs as a stream, as a batch, or as whichever its sources allow.
@@ -65,6 +68,6 @@ options! {
     BUFFER_TIMEOUT_INTERVAL: Duration = "execution.buffer-timeout.interval", default("100 ms"),
         deprecated(&["execution.buffer-timeout"]);
 
-    /// Whether the buffer timeout counts at all; without it a busy task sends full batches only.
+    /// Whether the buffer timeout applies; without it a busy task sends full batches only.
     BUFFER_TIMEOUT_ENABLED: bool = "execution.buffer-timeout.enabled", default("true");
 }

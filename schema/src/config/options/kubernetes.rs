@@ -2,7 +2,7 @@
 
 use crate::config::option::options;
 
-/// A name that objects can have, with room for what distinguishes them behind it.
+/// Whether this is a valid object name that leaves space for a suffix.
 fn is_name(name: &str) -> bool {
     let is_letter = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     (1..=45).contains(&name.len())
@@ -25,11 +25,11 @@ options! {
     KUBERNETES_WORKER_CPU: f64 = "kubernetes.taskmanager.cpu.amount", default("-1.0"),
         check(|cores| *cores == -1.0 || *cores > 0.0, "-1 or a number above 0");
 
-    /// What a worker's pod may take when the node has it to spare, as a multiple of its cores.
+    /// CPU limit of a worker's pod, as a multiple of its cores; usable when the node has spare capacity.
     KUBERNETES_WORKER_CPU_LIMIT: f64 = "kubernetes.taskmanager.cpu.limit-factor", default("1.0"),
         check(|factor| *factor >= 1.0, "a number of at least 1");
 
-    /// The same for its memory.
+    /// Memory limit of a worker's pod, as a multiple of its memory.
     KUBERNETES_WORKER_MEMORY_LIMIT: f64 = "kubernetes.taskmanager.memory.limit-factor", default("1.0"),
         check(|factor| *factor >= 1.0, "a number of at least 1");
 

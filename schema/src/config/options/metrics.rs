@@ -6,8 +6,8 @@ use crate::config::ports::PortsOrOff;
 options! {
     "Metrics";
 
-    /// Ports for the metrics of a worker and of the tasks on it, as text for Prometheus under `/metrics`; the first free one is taken.
-    /// It listens on worker.bind-host. `off` for none: then the leading coordinator, whose metrics are at its REST port, gives those of
-    /// the tasks. Flink has no reporter until one is configured.
+    /// Ports on which a worker serves its own and its tasks' metrics, as Prometheus text at `/metrics`; the
+    /// first free one is used. It listens on worker.bind-host. `off` for none: the leading coordinator then
+    /// serves the task metrics with its own, on its REST port. Flink has no reporter until one is configured.
     METRICS_PROMETHEUS_PORT: PortsOrOff = "metrics.reporter.prom.port", default("9249-9349");
 }

@@ -1,4 +1,4 @@
-//! The options that Flott reads, a file a subject.
+//! The options that Flott reads, one file per subject.
 //!
 //! Every option is declared here, with Flink's key and default where Flink has it; where the default differs, its documentation
 //! says so. Adding one means adding it to `conf/flott.yaml` too: `UPDATE=1 cargo test -p flott-schema shipped` writes that file.

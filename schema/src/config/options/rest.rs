@@ -9,7 +9,7 @@ use crate::config::ports::PortRanges;
 options! {
     "REST API and dashboard";
 
-    /// Host under which clients find the REST API.
+    /// Host at which clients reach the REST API.
     REST_ADDRESS: Option<String> = "rest.address", fallback(&["coordinator.host", "jobmanager.rpc.address"]);
 
     /// Port that clients call.
@@ -19,10 +19,10 @@ options! {
     REST_BIND_ADDRESS: String = "rest.bind-address", default("127.0.0.1"),
         deprecated(&["web.address", "jobmanager.web.address"]);
 
-    /// Ports of which the REST API takes the first free one.
+    /// Ports for the REST API; the first free one is used.
     REST_BIND_PORT: PortRanges = "rest.bind-port", default("8081"), fallback(&["rest.port", "web.port"]);
 
-    /// What stands between the address and the version in every path of the API, as a proxy may need it.
+    /// Prefix before the version in every API path, for example for a proxy.
     REST_URL_PREFIX: String = "rest.url-prefix", default("/"),
         check(|prefix| prefix.starts_with('/') && prefix.ends_with('/'), "a path that starts and ends with `/`");
 
@@ -33,41 +33,42 @@ options! {
     /// How long a call waits for a leader among the coordinators.
     REST_AWAIT_LEADER_TIMEOUT: Duration = "rest.await-leader-timeout", default("30 s");
 
-    /// Deadline of a client for making a connection.
+    /// A client's connect timeout.
     REST_CONNECTION_TIMEOUT: Duration = "rest.connection-timeout", default("15 s"),
         check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
-    /// Time after which a connection on which nothing happens is closed.
+    /// Time after which an idle connection is closed.
     REST_IDLENESS_TIMEOUT: Duration = "rest.idleness-timeout", default("5 min"),
         check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
-    /// Number of times a client repeats a call that may succeed later.
+    /// Number of times a client retries a call that may succeed later.
     REST_RETRY_MAX_ATTEMPTS: u32 = "rest.retry.max-attempts", default("20"),
         no_effect("a call is repeated for as long as `rest.await-leader-timeout` says");
 
-    /// Delay before each of them.
+    /// Delay before each retry.
     REST_RETRY_DELAY: Duration = "rest.retry.delay", default("3 s"),
         no_effect("a call is repeated at once when there is a leader; see `rest.await-leader-timeout`");
 
-    /// Largest request body, other than of an uploaded program: see `coordinator.programs.max-size`.
+    /// Maximum request body size, except for program uploads: see `coordinator.programs.max-size`.
     REST_SERVER_MAX_CONTENT_LENGTH: MemorySize = "rest.server.max-content-length", default("100 mb");
 
-    /// Largest answer that a client takes.
+    /// Maximum response size that a client accepts.
     REST_CLIENT_MAX_CONTENT_LENGTH: MemorySize = "rest.client.max-content-length", default("100 mb");
 
     /// Threads that answer requests.
     REST_SERVER_THREADS: u32 = "rest.server.numThreads", default("4"),
         check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// How long statistics of checkpoints are answered from memory.
+    /// How long checkpoint statistics are cached.
     REST_CHECKPOINT_STATISTICS_TIMEOUT: Duration = "rest.cache.checkpoint-statistics.timeout", default("3 s"),
         fallback(&["web.refresh-interval", "jobmanager.web.refresh-interval"]),
         no_effect("answers are not kept, and always tell how it is now");
 
-    /// Whether flame graphs of running tasks can be asked for. Sampling interrupts their threads with the signal SIGPROF.
+    /// Whether flame graphs of running tasks can be requested. Sampling interrupts their threads with
+    /// SIGPROF.
     REST_FLAMEGRAPH_ENABLED: bool = "rest.flamegraph.enabled", default("false");
 
-    /// Whether profiles of processes can be asked for.
+    /// Whether process profiles can be requested.
     REST_PROFILING_ENABLED: bool = "rest.profiling.enabled", default("false"),
         no_effect("there are no profiles; use `perf` on the process");
 
@@ -80,22 +81,22 @@ options! {
     /// Whether jobs can be rescaled through the dashboard.
     WEB_RESCALE_ENABLE: bool = "web.rescale.enable", default("true");
 
-    /// Time after which the dashboard asks again, and for which answers about a job are kept.
+    /// The dashboard's polling interval, and how long responses about a job are cached.
     WEB_REFRESH_INTERVAL: Duration = "web.refresh-interval", default("3 s"),
         deprecated(&["jobmanager.web.refresh-interval"]), check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
-    /// Deadline of what a request asks of the coordinator (Flink: 10 min); a second at least.
+    /// Timeout of a request's calls to the coordinator (Flink: 10 min); at least a second.
     WEB_TIMEOUT: Duration = "web.timeout", default("10 s");
 
     /// Number of finished jobs that stay in memory.
     WEB_HISTORY: u32 = "web.history", default("5"), deprecated(&["jobmanager.web.history"]),
         no_effect("the last 1000 jobs are remembered");
 
-    /// Number of failures of a job that are remembered.
+    /// Number of failures kept in a job's history.
     WEB_EXCEPTION_HISTORY_SIZE: u32 = "web.exception-history-size", default("16"),
         check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// Number of checkpoints of a job that are remembered.
+    /// Number of checkpoints kept in a job's history.
     WEB_CHECKPOINTS_HISTORY: u32 = "web.checkpoints.history", default("10"),
         deprecated(&["jobmanager.web.checkpoints.history"]),
         no_effect("the last 10 are remembered");
@@ -108,8 +109,8 @@ options! {
     WEB_TMPDIR: String = "web.tmpdir", default("/tmp"), deprecated(&["jobmanager.web.tmpdir"]),
         no_effect("it has none; programs are kept below `coordinator.data-dir`");
 
-    /// Origin whose pages may call the API; `*`: all may read. Where there is no `security.token`, pages of other origins
-    /// change nothing unless theirs is named here.
+    /// Origin whose pages may call the API; `*`: all may read. Without `security.token`, pages of other
+    /// origins cannot make changes unless their origin is named here.
     WEB_ALLOW_ORIGIN: String = "web.access-control-allow-origin", default("*"),
         deprecated(&["jobmanager.web.access-control-allow-origin"]);
 }

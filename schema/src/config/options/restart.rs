@@ -6,7 +6,7 @@ use crate::config::option::{checks, options};
 use crate::config::words::words;
 
 words! {
-    /// When a failed job is started again.
+    /// When a failed job is restarted.
     RestartStrategyKind {
         /// Never.
         None = "none" | "off" | "disable",
@@ -14,15 +14,15 @@ words! {
         FixedDelay = "fixed-delay" | "fixeddelay",
         /// Unless it fails too often in an interval.
         FailureRate = "failure-rate" | "failurerate",
-        /// After delays that grow with each failure and go back after a quiet time.
+        /// After delays that grow with each failure and reset after a period without failures.
         ExponentialDelay = "exponential-delay" | "exponentialdelay",
     }
 }
 
 words! {
-    /// Which tasks are started again.
+    /// Which tasks are restarted.
     FailoverStrategy {
-        /// Those that a failed one exchanges records with.
+        /// The tasks that exchange records with a failed one.
         Region = "region",
         /// All tasks of the job.
         Full = "full",
@@ -32,13 +32,13 @@ words! {
 options! {
     "Restarts";
 
-    /// When a failed job is started again. Not set: after growing delays if checkpoints are on, else never.
+    /// When a failed job is restarted. Not set: after growing delays if checkpoints are on, else never.
     RESTART_STRATEGY: Option<RestartStrategyKind> = "restart-strategy.type", deprecated(&["restart-strategy"]);
 
-    /// Number of restarts before the job fails for good.
+    /// Number of restarts before the job fails permanently.
     FIXED_DELAY_ATTEMPTS: u32 = "restart-strategy.fixed-delay.attempts", default("1");
 
-    /// Delay before each of them.
+    /// Delay before each restart.
     FIXED_DELAY_DELAY: Duration = "restart-strategy.fixed-delay.delay", default("1 s");
 
     /// Number of failures in the interval below that the job survives.
@@ -64,18 +64,18 @@ options! {
     EXPONENTIAL_DELAY_MULTIPLIER: f64 = "restart-strategy.exponential-delay.backoff-multiplier", default("1.5"),
         check(|factor| *factor > 1.0, "a number greater than 1");
 
-    /// Share by which a delay is shortened or lengthened at random, so that jobs do not restart in step.
+    /// Fraction by which a delay varies at random, so that jobs do not restart in lockstep.
     EXPONENTIAL_DELAY_JITTER: f64 = "restart-strategy.exponential-delay.jitter-factor", default("0.1"),
         check(checks::fraction, checks::FRACTION);
 
-    /// Time without a failure after which the delay starts small again.
+    /// Time without a failure after which the delay is reset.
     EXPONENTIAL_DELAY_RESET_THRESHOLD: Duration = "restart-strategy.exponential-delay.reset-backoff-threshold",
         default("1 h"), check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
-    /// Number of restarts without such a quiet time before the job fails for good; the default means any number.
+    /// Number of restarts without such a reset before the job fails permanently; the default means unlimited.
     EXPONENTIAL_DELAY_ATTEMPTS: u32 = "restart-strategy.exponential-delay.attempts-before-reset-backoff",
         default("2147483647"), check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// Which tasks are started again after a failure.
+    /// Which tasks are restarted after a failure.
     FAILOVER_STRATEGY: FailoverStrategy = "jobmanager.execution.failover-strategy", default("region");
 }

@@ -5,57 +5,63 @@ use crate::config::option::options;
 options! {
     "Security";
 
-    /// Secret that all processes and clients of a cluster share. Needed as soon as one of them listens on an address that is not
-    /// of the loopback. Not set: taken from `security.token-file`, else anyone who reaches a port may use it.
+    /// Secret shared by all processes and clients of a cluster. Required as soon as one of them listens on a
+    /// non-loopback address. Not set: taken from `security.token-file`, else anyone who reaches a port may
+    /// use it.
     SECURITY_TOKEN: Option<String> = "security.token";
 
-    /// File whose first line is that secret, so that it stands neither in the configuration nor in a command line.
+    /// File whose first line is that secret, to keep it out of the configuration and command lines.
     SECURITY_TOKEN_FILE: Option<String> = "security.token-file";
 
-    /// File with people, their roles and the hashes of their tokens, as `flott cluster token` writes it. Needs the secret above, by
-    /// which processes know each other.
+    /// File of users, their roles and their token hashes, as written by `flott cluster token`. Requires the
+    /// secret above, with which processes authenticate each other.
     COORDINATOR_USERS_FILE: Option<String> = "coordinator.users-file";
 
-    /// File in which coordinators note each request for a change: who, what, when, from where, with what result. Not set:
-    /// `flott-audit.log` in `env.log.dir`.
+    /// File in which coordinators record each request for a change: who, what, when, from where, with what
+    /// result. Not set: `flott-audit.log` in `env.log.dir`.
     COORDINATOR_AUDIT_LOG: Option<String> = "coordinator.audit-log";
 
-    /// Keytab with which Flott logs in to a Hadoop cluster that asks for Kerberos, for as long as it runs. On YARN it is sent to all
-    /// containers. Not set: the delegation token in `HADOOP_TOKEN_FILE_LOCATION`, else the tickets of `kinit`.
+    /// Keytab with which Flott stays logged in to a Hadoop cluster that requires Kerberos. On YARN it is sent
+    /// to all containers. Not set: the delegation token in `HADOOP_TOKEN_FILE_LOCATION`, else the tickets of
+    /// `kinit`.
     KERBEROS_KEYTAB: Option<String> = "security.kerberos.login.keytab";
 
     /// Principal to log in as. Not set: the first one in the keytab or ticket cache.
     KERBEROS_PRINCIPAL: Option<String> = "security.kerberos.login.principal";
 
-    /// Whether coordinators, workers and the processes of jobs speak TLS with each other. Each side shows its certificate.
+    /// Whether coordinators, workers and executors use TLS with each other. Both sides present a certificate.
     SSL_INTERNAL_ENABLED: bool = "security.ssl.internal.enabled", default("false");
 
-    /// PEM file with the certificate that this process shows to others of the cluster, and its private key; or two files. They are
-    /// read again when they change.
+    /// PEM file with the certificate that this process presents within the cluster, and its private key; or
+    /// two files. They are reloaded when they change.
     SSL_INTERNAL_KEYSTORE: Vec<String> = "security.ssl.internal.keystore", default("[]"),
         fallback(&["security.ssl.keystore"]);
 
-    /// PEM file with the authority of the cluster: who has a certificate of it belongs to the cluster.
+    /// PEM file with the cluster's certificate authority: any holder of a certificate that it issued belongs
+    /// to the cluster.
     SSL_INTERNAL_TRUSTSTORE: Vec<String> = "security.ssl.internal.truststore", default("[]"),
         fallback(&["security.ssl.truststore"]);
 
-    /// Whether the REST API speaks TLS: `https://`.
+    /// Whether the REST API uses TLS: `https://`.
     SSL_REST_ENABLED: bool = "security.ssl.rest.enabled", default("false");
 
-    /// Whether callers of the REST API have to show a certificate of an authority in `security.ssl.rest.truststore`.
+    /// Whether callers of the REST API must present a certificate from an authority in
+    /// `security.ssl.rest.truststore`.
     SSL_REST_AUTHENTICATION_ENABLED: bool = "security.ssl.rest.authentication-enabled", default("false");
 
-    /// PEM file with the certificate of the REST API and its private key, or two files. For clients: what they show.
+    /// PEM file with the certificate of the REST API and its private key, or two files. For clients: the
+    /// client certificate.
     SSL_REST_KEYSTORE: Vec<String> = "security.ssl.rest.keystore", default("[]"),
         fallback(&["security.ssl.keystore"]);
 
-    /// PEM file with the authorities that clients of the REST API trust, coordinators that hand requests on included.
+    /// PEM file with the authorities that clients of the REST API trust, including coordinators that forward
+    /// requests.
     SSL_REST_TRUSTSTORE: Vec<String> = "security.ssl.rest.truststore", default("[]"),
         fallback(&["security.ssl.truststore"]);
 
-    /// What is meant where neither `security.ssl.internal.keystore` nor `security.ssl.rest.keystore` is set.
+    /// Fallback for `security.ssl.internal.keystore` and `security.ssl.rest.keystore`.
     SSL_KEYSTORE: Vec<String> = "security.ssl.keystore", default("[]");
 
-    /// What is meant where neither `security.ssl.internal.truststore` nor `security.ssl.rest.truststore` is set.
+    /// Fallback for `security.ssl.internal.truststore` and `security.ssl.rest.truststore`.
     SSL_TRUSTSTORE: Vec<String> = "security.ssl.truststore", default("[]");
 }

@@ -6,9 +6,9 @@ use crate::config::option::{checks, options};
 use crate::config::words::words;
 
 words! {
-    /// What keeps state while a job runs, as Flink names it.
+    /// The state backend, by its Flink name.
     StateBackend {
-        /// Tables in memory alone: the fastest, for state that fits.
+        /// In-memory tables only: the fastest, for state that fits.
         HashMap = "hashmap",
         /// A cache in memory over RocksDB: state may be larger than memory, and checkpoints share files.
         RocksDb = "rocksdb",
@@ -20,7 +20,8 @@ words! {
 options! {
     "State and temporary files";
 
-    /// What keeps state while a job runs: tables in memory alone, or a cache in memory over RocksDB (Flink: hashmap).
+    /// Where a running job keeps state: in-memory tables only, or an in-memory cache over RocksDB (Flink:
+    /// hashmap).
     STATE_BACKEND: StateBackend = "state.backend.type", default("rocksdb"), deprecated(&["state.backend"]);
 
     /// Directories for working state. Not set: the directories for temporary files.
@@ -30,10 +31,11 @@ options! {
     ROCKSDB_MEMORY_MANAGED: bool = "state.backend.rocksdb.memory.managed", default("true"),
         no_effect("memory for state is always limited, by `state.backend.rocksdb.memory.fixed-per-slot`");
 
-    /// Memory for state over RocksDB in each slot: rows at hand, cached blocks, what is not written yet. Not set: 256 mb.
+    /// Memory per slot for RocksDB-backed state: cached rows, cached blocks and unwritten data. Not set: 256
+    /// mb.
     ROCKSDB_MEMORY_PER_SLOT: Option<MemorySize> = "state.backend.rocksdb.memory.fixed-per-slot";
 
-    /// Share of that memory for what has not been written to a file yet.
+    /// Share of that memory for write buffers.
     ROCKSDB_WRITE_BUFFER_RATIO: f64 = "state.backend.rocksdb.memory.write-buffer-ratio", default("0.5"),
         check(checks::fraction, checks::FRACTION),
         no_effect("that memory is divided as the state needs it");
@@ -47,11 +49,11 @@ options! {
     ROCKSDB_THREADS: u32 = "state.backend.rocksdb.thread.num", default("2"),
         check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// Threads that move the files of a checkpoint, for each subtask with state.
+    /// Threads that transfer checkpoint files, per stateful subtask.
     ROCKSDB_TRANSFER_THREADS: u32 = "state.backend.rocksdb.checkpoint.transfer.thread.num", default("4"),
         check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// Whether lookups ask a Bloom filter before they read a block (Flink: false).
+    /// Whether lookups check a Bloom filter before they read a block (Flink: false).
     ROCKSDB_BLOOM_FILTER: bool = "state.backend.rocksdb.use-bloom-filter", default("true");
 
     /// Directories for temporary files: spooled results, sorting, working state.

@@ -9,8 +9,8 @@ use crate::config::ports::PortRanges;
 options! {
     "Hadoop YARN";
 
-    /// Folder of Hadoop's configuration. Not set: `YARN_CONF_DIR`, `HADOOP_CONF_DIR`, `HADOOP_HOME/etc/hadoop`, `/etc/hadoop/conf`, the first
-    /// that there is.
+    /// Folder of Hadoop's configuration. Not set: the first available of `YARN_CONF_DIR`, `HADOOP_CONF_DIR`,
+    /// `HADOOP_HOME/etc/hadoop`, `/etc/hadoop/conf`.
     HADOOP_CONF_DIR: Option<String> = "env.hadoop.conf.dir", also(&["env.yarn.conf.dir"]);
 
     /// Queue to which a cluster is submitted.
@@ -22,13 +22,13 @@ options! {
     /// Type of the application, as YARN shows it.
     YARN_TYPE: String = "yarn.application.type", default("Flott");
 
-    /// A cluster that runs: `flott run --target yarn-session` submits there.
+    /// The running cluster to which `flott run --target yarn-session` submits.
     YARN_APPLICATION_ID: Option<String> = "yarn.application.id";
 
     /// Priority of the application; -1 leaves it to YARN.
     YARN_PRIORITY: i32 = "yarn.application.priority", default("-1");
 
-    /// Words by which the application is found, with commas between them.
+    /// Comma-separated tags for finding the application.
     YARN_TAGS: String = "yarn.tags", default("");
 
     /// Label of the nodes for the whole application.
@@ -37,11 +37,11 @@ options! {
     /// Label of the nodes for workers. Not set: that of the application.
     YARN_WORKER_NODE_LABEL: Option<String> = "yarn.taskmanager.node-label";
 
-    /// How often YARN starts the coordinator, all in all; its own `yarn.resourcemanager.am.max-attempts` may be lower. Workers run on
-    /// meanwhile.
+    /// Total number of times YARN starts the coordinator; its own `yarn.resourcemanager.am.max-attempts` may
+    /// be lower. Workers keep running in between.
     YARN_ATTEMPTS: u32 = "yarn.application-attempts", default("2"), check(checks::at_least_one, checks::AT_LEAST_ONE);
 
-    /// Falls of the coordinator that are older than this are not counted (Flink: 10 s).
+    /// Coordinator failures older than this are not counted (Flink: 10 s).
     YARN_ATTEMPT_FAILURES_INTERVAL: Duration = "yarn.application-attempt-failures-validity-interval", default("10 min");
 
     /// Memory of the coordinator's container.
@@ -55,10 +55,11 @@ options! {
     YARN_WORKER_CORES: i32 = "yarn.containers.vcores", default("-1"),
         check(|cores| *cores == -1 || *cores >= 1, "-1 or a whole number of at least 1");
 
-    /// Ports of the REST API in the coordinator's container, of which the first free one is taken; 0 takes any.
+    /// Ports of the REST API in the coordinator's container; the first free one is used, and 0 means any.
     YARN_MASTER_PORT: PortRanges = "yarn.application-master.port", default("0");
 
-    /// Folder in HDFS for programs and for what the processes of a cluster tell each other. Not set: `.flott` in the user's folder.
+    /// Folder in HDFS for programs and for files that a cluster's processes exchange. Not set: `.flott` in
+    /// the user's home folder.
     YARN_STAGING_DIRECTORY: Option<String> = "yarn.staging-directory";
 
     /// Seconds between two heartbeats to YARN (Flink: 5).
