@@ -1,4 +1,4 @@
-//! Where a process has its certificate, its key, and the authorities that it trusts.
+//! Paths of a process's certificate, private key and trusted CAs.
 
 use flott_schema::config::{ConfigOption, Configuration, options};
 use flott_schema::{Error, Result};
@@ -7,19 +7,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::pem;
 
-/// Files in the PEM format. A worker hands them on to its executors, so fields are added, never renamed.
+/// PEM files. A worker passes this struct to its executors, so fields may be added but never renamed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Files {
-    /// What the keys of the configuration begin with that name them: `security.ssl.internal`.
+    /// Prefix of the configuration keys that name the files: `security.ssl.internal`.
     pub section: String,
-    /// The own certificate, with those between it and its authority, and its private key: one file with both, or one for each.
+    /// This process's certificate, with intermediates, and its private key: one file for both, or one each.
     pub keystore: Vec<String>,
-    /// Certificates of authorities.
+    /// CA certificates.
     pub truststore: Vec<String>,
 }
 
 impl Files {
-    /// The files for connections inside the cluster; nothing where these do not speak TLS.
+    /// The files for cluster-internal connections; `None` if they do not use TLS.
     pub fn internal(configuration: &Configuration) -> Result<Option<Self>> {
         if !configuration.get(&options::SSL_INTERNAL_ENABLED)? {
             return Ok(None);
@@ -31,7 +31,7 @@ impl Files {
         Ok(Some(files))
     }
 
-    /// The files of a server of the REST API; nothing where it does not speak TLS.
+    /// The files for a REST server; `None` if it does not use TLS.
     pub fn rest_server(configuration: &Configuration) -> Result<Option<Self>> {
         if !configuration.get(&options::SSL_REST_ENABLED)? {
             return Ok(None);
@@ -44,18 +44,18 @@ impl Files {
         Ok(Some(files))
     }
 
-    /// The files of a client of the REST API; both may be missing.
+    /// The files for a REST client; keystore and truststore are both optional.
     pub fn rest(configuration: &Configuration) -> Result<Self> {
         let (own, known) = (&options::SSL_REST_KEYSTORE, &options::SSL_REST_TRUSTSTORE);
         Self::named(configuration, "security.ssl.rest", own, known)
     }
 
-    /// The certificates of the authorities.
+    /// The CA certificates.
     pub fn authorities(&self) -> Result<Vec<CertificateDer<'static>>> {
         pem::certificates(&self.truststore_key(), &self.truststore)
     }
 
-    /// The own certificate, with those between it and its authority, and its private key.
+    /// This process's certificate chain and private key.
     pub fn own(&self) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
         let key = self.keystore_key();
         Ok((pem::certificates(&key, &self.keystore)?, pem::private_key(&key, &self.keystore)?))
@@ -68,7 +68,7 @@ impl Files {
         truststore: &ConfigOption<Vec<String>>,
     ) -> Result<Self> {
         let absolute = |paths: Vec<String>| -> Result<Vec<String>> {
-            // Executors start in other folders.
+            // Executors have a different working directory.
             let paths = paths.into_iter().map(|path| match std::path::absolute(&path) {
                 Ok(absolute) => Ok(absolute.display().to_string()),
                 Err(error) => Err(Error::io(path, error)),
@@ -101,12 +101,12 @@ impl Files {
         )))
     }
 
-    /// The key of the configuration that names the own certificate.
+    /// The configuration key of the keystore.
     pub(crate) fn keystore_key(&self) -> String {
         format!("{}.keystore", self.section)
     }
 
-    /// The key of the configuration that names the authorities.
+    /// The configuration key of the truststore.
     pub(crate) fn truststore_key(&self) -> String {
         format!("{}.truststore", self.section)
     }

@@ -1,4 +1,4 @@
-//! A private authority, and certificates of it.
+//! A private CA and the certificates it issues.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,11 +10,11 @@ use rcgen::{
 };
 use rustls::crypto::ring;
 
-/// Its name in all certificates, by which they are recognised as its own.
+/// The issuer name that identifies the CA in all its certificates.
 const NAME: &str = "Flott cluster authority";
-/// Names under which a host calls itself: they are in every certificate.
+/// Loopback names, included in every certificate.
 const OWN_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
-/// How long an authority lives, and the certificates before they begin: clocks differ.
+/// Lifetime of a CA, and how far certificates are backdated to allow for clock skew.
 const AUTHORITY_DAYS: i64 = 3_650;
 const DAYS_BEFORE: i64 = 1;
 const DAY: Duration = Duration::from_secs(86_400);
@@ -33,7 +33,7 @@ pub struct Issued {
 }
 
 impl Authority {
-    /// A new one, with what is to be kept of it.
+    /// Creates a CA, and returns it with the certificate and key to store.
     pub fn new() -> Result<(Self, Issued)> {
         let key = KeyPair::generate().map_err(failed)?;
         let mut of_authority = authority()?;
@@ -43,14 +43,14 @@ impl Authority {
         Ok((Authority { issuer: Issuer::new(of_authority, key) }, kept))
     }
 
-    /// One that was made before, from its private key.
+    /// Opens an existing CA from its private key.
     pub fn open(key: &str) -> Result<Self> {
         let key = KeyPair::from_pem(key)
             .map_err(|error| Error::configuration(format!("no private key: {error}")))?;
         Ok(Authority { issuer: Issuer::new(authority()?, key) })
     }
 
-    /// A certificate for `hosts`, names or addresses, good for so many days; negative: it has expired.
+    /// Issues a certificate for `hosts` (names or addresses), valid for `days`; already expired if negative.
     pub fn issue(&self, hosts: &[String], days: i64) -> Result<Issued> {
         let names: Vec<String> = hosts.iter().cloned().chain(OWN_NAMES.map(String::from)).collect();
         let mut known = Vec::new();
@@ -66,7 +66,7 @@ impl Authority {
         let mut wanted = CertificateParams::new(known).map_err(wrong)?;
         wanted.distinguished_name = named(&first);
         wanted.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        // Every process of a cluster calls others, and is called.
+        // Every cluster process is both a client and a server.
         wanted.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         wanted.use_authority_key_identifier_extension = true;
@@ -77,7 +77,7 @@ impl Authority {
     }
 }
 
-/// A secret nobody can guess, of letters and digits.
+/// Generates an unguessable alphanumeric secret.
 pub fn new_secret() -> Result<String> {
     let mut bytes = [0; 32];
     let filled = ring::default_provider().secure_random.fill(&mut bytes);
@@ -85,7 +85,7 @@ pub fn new_secret() -> Result<String> {
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
-/// What all certificates of the authority have in common, whenever it was opened.
+/// The CA's parameters, which are the same every time it is opened.
 fn authority() -> Result<CertificateParams> {
     let mut wanted = CertificateParams::new(Vec::new()).map_err(failed)?;
     wanted.distinguished_name = named(NAME);
@@ -100,7 +100,7 @@ fn named(name: &str) -> DistinguishedName {
     distinguished
 }
 
-/// Has a certificate live between these days from now.
+/// Sets a certificate's validity period, in days from now.
 fn live(wanted: &mut CertificateParams, from: i64, to: i64) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let moment = |days| {

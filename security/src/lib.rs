@@ -1,14 +1,14 @@
-//! Who is let in: certificates, TLS connections, tokens for people.
+//! Access control: certificates, TLS connections, user tokens.
 //!
-//! * [`Files`]: where a process has its certificate, its key and the authorities that it trusts
-//! * [`Tls`]: both sides of connections with these; files that change are read again
-//! * [`Stream`]: a connection, with TLS or without
-//! * [`issue`]: a private authority, and certificates of it
-//! * [`people`]: tokens for people, and what each of them may do
-//! * inside: `pem` reads files, `credentials` keeps what they hold, `verify` is asked by rustls, `words` says what went wrong
+//! * [`Files`]: paths of a process's certificate, key and trusted CAs
+//! * [`Tls`]: client and server side of connections; reloads these files when they change
+//! * [`Stream`]: a TLS or plaintext connection
+//! * [`issue`]: a private CA and the certificates it issues
+//! * [`people`]: user tokens and roles
+//! * internal: `pem` reads files, `credentials` caches their contents, `verify` has the rustls callbacks,
+//!   `words` explains errors
 //!
-//! Who may call it: every process of a cluster, its clients, and the command line. What must never happen here: a key or a token
-//! in a message.
+//! Used by all cluster processes, clients and the command line. Messages must never contain a key or a token.
 
 mod credentials;
 mod files;

@@ -1,4 +1,4 @@
-//! Certificates and keys as they stand in files.
+//! Reads certificates and keys from files.
 
 use std::fs::File;
 use std::io::Read;
@@ -7,13 +7,13 @@ use flott_schema::{Error, Result};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-/// Longest file that is read: all public authorities together are a quarter of it.
+/// Maximum file size: four times the size of all public CAs together.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// What files of Java's begin with.
+/// Magic numbers of Java keystores.
 const JKS: [&[u8]; 2] = [&[0xfe, 0xed, 0xfe, 0xed], &[0xce, 0xce, 0xce, 0xce]];
 
-/// All certificates in `paths`, in order. `key` is the one of the configuration that names them.
+/// All certificates in `paths`, in order. `key` is the configuration key that names the paths.
 pub fn certificates(key: &str, paths: &[String]) -> Result<Vec<CertificateDer<'static>>> {
     let mut found = Vec::new();
     for path in paths {
@@ -94,7 +94,7 @@ fn from_pkcs12(path: &str) -> String {
     )
 }
 
-/// Others on the host who can read the key can pretend to be this one.
+/// Any local user who can read the key can impersonate this host.
 fn warn_of_readers(path: &str) {
     if std::fs::metadata(path).is_ok_and(|file| flott_host::is_world_readable(&file)) {
         tracing::warn!(path, "everyone on this host can read this private key; chmod 600 keeps others out");

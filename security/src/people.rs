@@ -1,7 +1,7 @@
-//! People, and what each of them may do.
+//! Users and their roles.
 //!
-//! They stand in a file, one a line: name, role, hash of the token. A token is a random number of 256 bits, so that a plain SHA-256 of it
-//! cannot be turned back. The file is read again when it changes.
+//! The users file has one line per user: name, role, token hash. Tokens are 256 random bits, so a plain
+//! SHA-256 cannot be reversed. The file is reloaded when it changes.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -16,26 +16,26 @@ use sha2::{Digest, Sha256};
 use crate::credentials::{Stamp, stamp};
 use crate::issue::new_secret;
 
-/// How often the file is looked at, while there are callers.
+/// How often the file is checked for changes while requests arrive.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// What tokens begin with, by which programs that look for lost secrets know them.
+/// Token prefix, so that secret scanners can recognise leaked tokens.
 const PREFIX: &str = "flott_";
-/// What hashes begin with.
+/// Hash prefix.
 const HASH: &str = "sha256:";
 
-/// What somebody may do; who may do something may do all that stands above it.
+/// A user's permissions. Each role includes the ones listed before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// Read everything that the REST API shows, logs of jobs included.
     See,
-    /// Start, stop and change jobs. Programs of jobs run as the user of the workers.
+    /// Start, stop and change jobs. Job programs run as the workers' OS user.
     Operate,
     /// Change the cluster itself.
     Administer,
 }
 
 impl Role {
-    /// All of them.
+    /// All roles.
     pub const ALL: [Role; 3] = [Role::See, Role::Operate, Role::Administer];
 }
 
@@ -58,12 +58,10 @@ impl FromStr for Role {
     }
 }
 
-/// Somebody who was recognised.
+/// An authenticated user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Person {
-    /// The name.
     pub name: String,
-    /// What they may do.
     pub role: Role,
 }
 
@@ -73,7 +71,7 @@ struct Entry {
     hash: String,
 }
 
-/// The people of a cluster. Cheap to clone.
+/// The users of a cluster. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct People(Arc<Inner>);
 
@@ -91,30 +89,30 @@ struct State {
 }
 
 impl People {
-    /// Those in the file that the configuration names, if it names one.
+    /// Loads the configured users file, if any.
     pub fn from_configuration(configuration: &Configuration) -> Result<Option<Self>> {
         let Some(path) = configuration.get(&options::COORDINATOR_USERS_FILE)? else { return Ok(None) };
         let people = People::open(Path::new(&path));
         people.map(Some).map_err(|error| error.at(options::COORDINATOR_USERS_FILE.key()))
     }
 
-    /// Those in this file.
+    /// Loads a users file.
     pub fn open(path: &Path) -> Result<Self> {
         let stamp = stamp(path);
         let state = State { entries: read(path)?.into(), stamp, looked: Instant::now() };
         Ok(People(Arc::new(Inner { path: path.to_path_buf(), state: Mutex::new(state) })))
     }
 
-    /// Whose token this is.
+    /// The owner of a token.
     pub fn who(&self, token: &str) -> Option<Person> {
         let hash = hash(token.trim());
         let found = self.entries().iter().find(|entry| entry.hash == hash)?.person.clone();
         Some(found)
     }
 
-    /// What the file says now. One that cannot be read leaves it as it was.
+    /// The file's current entries, or the previous ones if it is unreadable.
     fn entries(&self) -> Arc<[Entry]> {
-        // The state is whole at every moment, also where a holder of the lock panicked.
+        // The state is always consistent, even if the lock is poisoned.
         let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.looked.elapsed() >= LOOK_EVERY {
             state.looked = Instant::now();
@@ -133,7 +131,8 @@ impl People {
     }
 }
 
-/// A new token for somebody: the file's text with them in it, and the token, which is nowhere else. `text` is what the file holds.
+/// Creates a token for a user. Takes the file's contents as `text`, and returns the updated contents and the
+/// token, which is not stored anywhere.
 pub fn add(text: &str, name: &str, role: Role) -> Result<(String, String)> {
     let is_good = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
     if name.is_empty() || !name.chars().all(is_good) {
@@ -151,7 +150,7 @@ pub fn add(text: &str, name: &str, role: Role) -> Result<(String, String)> {
     Ok((format!("{text}{gap}{name} {role} {}\n", hash(&token)), token))
 }
 
-/// The file's text without somebody.
+/// Returns the file's contents without the given user.
 pub fn remove(text: &str, name: &str) -> Result<String> {
     parse(text)?;
     let is_other = |line: &&str| line.split_whitespace().next() != Some(name);
@@ -173,7 +172,7 @@ fn parse(text: &str) -> Result<Vec<Entry>> {
     let entries = lines.map(|(number, line)| {
         let words: Vec<&str> = line.split_whitespace().collect();
         let [name, role, hash] = words[..] else {
-            // The line itself may hold a token that somebody has put there.
+            // Do not quote the line: someone may have pasted a token into it.
             let text = format!(
                 "line {number} is not 'NAME ROLE {HASH}...'; `flott cluster token` writes such lines"
             );

@@ -1,4 +1,4 @@
-//! A connection, with TLS or without.
+//! A TLS or plaintext connection.
 
 use std::io;
 use std::pin::Pin;
@@ -11,28 +11,28 @@ use tokio_rustls::TlsStream;
 
 use crate::words::{Blame, explain};
 
-/// The half of a connection that is read.
+/// The read half of a connection.
 pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
-/// The half of a connection that is written.
+/// The write half of a connection.
 pub type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// A connection to another process.
 pub enum Stream {
-    /// As it is.
+    /// Plaintext.
     Plain(TcpStream),
     /// With TLS.
     Encrypted(Box<Encrypted>),
 }
 
-/// A connection that speaks TLS.
+/// A TLS connection.
 pub struct Encrypted {
     pub(crate) stream: TlsStream<BufReader<TcpStream>>,
-    /// Names the keys of the configuration in what is said of errors.
+    /// Configuration key prefix, for error messages.
     pub(crate) section: Arc<str>,
 }
 
 impl Stream {
-    /// Both halves, each to be used on its own. The connection ends with them.
+    /// Splits into two independent halves. Dropping both closes the connection.
     pub fn split(self) -> (Reader, Writer) {
         match self {
             Stream::Plain(stream) => {
@@ -84,14 +84,14 @@ impl AsyncWrite for Stream {
 }
 
 impl Encrypted {
-    /// The connection underneath.
+    /// The underlying socket.
     pub fn socket(&self) -> &TcpStream {
         self.stream.get_ref().0.get_ref()
     }
 }
 
 impl Encrypted {
-    /// Bounds what is encrypted and not sent yet.
+    /// Limits the buffer of encrypted, unsent data.
     pub fn keep_at_most(&mut self, bytes: usize) {
         match &mut self.stream {
             TlsStream::Client(stream) => stream.get_mut().1.set_buffer_limit(Some(bytes)),
@@ -101,7 +101,7 @@ impl Encrypted {
 
     fn said(&self, error: &io::Error) -> io::Error {
         let failure = explain(error, &self.section);
-        // A refusal is no loss of the connection, after which one tries again.
+        // A rejection must not look like a lost connection, which would be retried.
         let kind = if failure.blame == Blame::Own { io::ErrorKind::InvalidData } else { error.kind() };
         io::Error::new(kind, failure.text)
     }
@@ -114,7 +114,7 @@ impl AsyncRead for Encrypted {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match ready!(Pin::new(&mut self.stream).poll_read(context, buffer)) {
-            // What ends without the word for it ends: all that Flott sends says itself how long it is.
+            // Treat EOF without close_notify as a normal end: every Flott message carries its length.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
             Err(error) => Poll::Ready(Err(self.said(&error))),
             Ok(()) => Poll::Ready(Ok(())),

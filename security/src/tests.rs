@@ -1,4 +1,4 @@
-//! Connections between both real ends, with certificates of every kind.
+//! Connections between a real client and server, with all kinds of certificates.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -58,7 +58,8 @@ async fn pair() -> (TcpStream, TcpStream) {
     (client, listener.accept().await.unwrap().0)
 }
 
-/// What each end says of an attempt: the client after it has tried to read a byte, since it hears of a refusal then.
+/// Connects and returns each side's result. The client reads a byte first, since only then does it see a
+/// rejection.
 async fn attempt(client: &Tls, name: &str, server: &Tls) -> (Result<(), String>, Result<(), Failure>) {
     let (near, far) = pair().await;
     let serve = async {
@@ -76,7 +77,7 @@ async fn attempt(client: &Tls, name: &str, server: &Tls) -> (Result<(), String>,
         match client.connect(near, name).await {
             Ok(stream) => {
                 let (mut reader, mut writer) = stream.split();
-                // Who is refused may write before it hears of that.
+                // A rejected client may write before it sees the rejection.
                 let _ = writer.write_all(b"hello").await;
                 let _ = writer.flush().await;
                 let mut byte = [0];
@@ -101,7 +102,7 @@ async fn two_processes_of_a_cluster_talk_whatever_their_names() {
 async fn a_certificate_of_another_authority_is_refused_on_both_sides_with_what_to_set() {
     let (place, strange) = (Place::new(), Place::new());
     let own = Tls::internal(place.files("a")).unwrap();
-    // It trusts this cluster, and the cluster does not trust it.
+    // The guest trusts the cluster, but the cluster does not trust the guest.
     let guest = Files { truststore: place.files("a").truststore, ..strange.files("b") };
     let guest = Tls::internal(guest).unwrap();
     let (called, served) = attempt(&guest, "a", &own).await;
@@ -147,7 +148,7 @@ async fn a_certificate_that_has_expired_is_told_with_the_date() {
     let own = place.write("old.pem", format!("{}{}", expired.certificate, expired.key));
     let said = Tls::internal(place.files_of(own)).unwrap_err().to_string();
     assert!(said.contains("old.pem") && said.contains("expired on 20"), "{said}");
-    // Another program, or one that has run for long, shows it all the same.
+    // Another program, or a long-running process, may still present an expired certificate.
     let chain = CertificateDer::pem_slice_iter(expired.certificate.as_bytes()).map(Result::unwrap).collect();
     let key = PrivateKeyDer::from_pem_slice(expired.key.as_bytes()).unwrap();
     let server = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
@@ -219,7 +220,7 @@ fn files_that_are_no_use_are_refused_with_what_to_do() {
         assert!(said.contains(wanted) && said.contains(&path), "{said}");
         assert!(said.contains("security.ssl.internal.keystore"), "{said}");
     }
-    // The key may have a file of its own.
+    // The key may be in a separate file.
     let keystore = vec![place.write("tls.crt", one.certificate), place.write("tls.key", one.key)];
     let files = place.files("a");
     Tls::internal(Files { keystore, ..files }).unwrap();

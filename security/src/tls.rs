@@ -1,4 +1,4 @@
-//! Both sides of TLS connections.
+//! Client and server side of TLS connections.
 
 use std::fmt;
 use std::io;
@@ -24,19 +24,19 @@ use crate::words::{Blame, Failure, explain};
 
 /// How long a handshake may take.
 const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
-/// How long one that was refused may take to read why, and what it may send meanwhile.
+/// How long a rejected peer has to read the reason, and how much it may send meanwhile.
 const PARTING: Duration = Duration::from_secs(1);
 const PARTING_BYTES_MAX: u64 = 1 << 20;
-/// What a TLS connection begins with.
+/// First byte of a TLS connection.
 const HANDSHAKE_RECORD: u8 = 0x16;
-/// Longest first message of a client.
+/// Maximum size of a ClientHello.
 const HELLO_BYTES_MAX: usize = 16 << 10;
-/// Between two looks at a first message that comes in pieces.
+/// Poll interval for a fragmented ClientHello.
 const HELLO_PAUSE: Duration = Duration::from_millis(5);
-/// Bytes that are read from the network at once.
+/// Size of a socket read.
 const READ_BYTES: usize = 64 << 10;
 
-/// Makes TLS connections, and takes them. Cheap to clone.
+/// Opens and accepts TLS connections. Cheap to clone.
 #[derive(Clone)]
 pub struct Tls {
     credentials: Arc<Credentials>,
@@ -50,20 +50,20 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// A connection that was taken.
+/// An accepted connection.
 pub enum Accepted {
-    /// It speaks TLS, and the other side may come in.
+    /// A TLS connection whose peer was admitted.
     Encrypted(Stream),
-    /// It does not speak TLS; nothing has been read from it.
+    /// A plaintext connection; nothing has been read from it.
     Plain(TcpStream),
 }
 
-/// Whom connections are for.
+/// The purpose of the connections.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Use {
-    /// Processes of one cluster, each of which shows a certificate.
+    /// Between cluster processes; both sides present a certificate.
     Cluster,
-    /// A server that anyone may call who knows its authority, and who shows a certificate if it `asks` for one.
+    /// A server open to anyone who trusts its CA. Requires a client certificate if `asks` is set.
     Public { asks: bool },
 }
 
@@ -73,7 +73,7 @@ impl Tls {
         Self::new(files, Use::Cluster)
     }
 
-    /// For the REST API. `asks`: callers have to show a certificate too.
+    /// For the REST API. `asks` requires client certificates.
     pub fn rest(files: Files, asks: bool) -> Result<Self> {
         Self::new(files, Use::Public { asks })
     }
@@ -95,7 +95,7 @@ impl Tls {
             _ => others.clone(),
         });
         let mut server = server.with_cert_resolver(own.clone());
-        // Each connection shows its certificates: nobody comes in with one that has been replaced.
+        // No session resumption, so that a replaced certificate cannot be used to reconnect.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         let client = ClientConfig::builder_with_provider(provider).with_protocol_versions(versions);
@@ -105,12 +105,12 @@ impl Tls {
         Ok(Tls { credentials, server: Arc::new(server), client: Arc::new(client) })
     }
 
-    /// The files it is made of.
+    /// The underlying files.
     pub fn files(&self) -> &Files {
         &self.credentials.files
     }
 
-    /// Takes a connection. Who is refused is told why, as far as TLS has words for it.
+    /// Accepts a connection. A rejected peer gets the reason, as far as TLS alerts can express it.
     pub async fn accept(&self, stream: TcpStream) -> std::result::Result<Accepted, Failure> {
         let work = async {
             if !speaks_tls(&stream).await.map_err(|error| self.explain(&error))? {
@@ -128,7 +128,7 @@ impl Tls {
         timeout(HANDSHAKE_DEADLINE, work).await.unwrap_or_else(|_| Err(late()))
     }
 
-    /// Begins TLS on a connection to `name`: a host, or for connections inside a cluster any name.
+    /// Starts TLS on a connection to `name`: a host name, or any name inside a cluster.
     pub async fn connect(&self, stream: TcpStream, name: &str) -> std::result::Result<Stream, Failure> {
         let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
         let Ok(name) = ServerName::try_from(bare.to_string()) else {
@@ -153,7 +153,7 @@ impl Tls {
     }
 }
 
-/// Whether the first byte of a connection is one of TLS; waits for it and leaves it there.
+/// Waits for the first byte and peeks whether it starts a TLS handshake.
 async fn speaks_tls(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0];
     match stream.peek(&mut first).await? {
@@ -162,7 +162,7 @@ async fn speaks_tls(stream: &TcpStream) -> io::Result<bool> {
     }
 }
 
-/// The name that a TLS client calls, with its first message left where it is; nothing if it does not speak TLS, or calls none.
+/// Peeks the server name (SNI) in the ClientHello; `None` if the client does not use TLS or sends no name.
 pub async fn called_name(stream: &TcpStream) -> io::Result<Option<String>> {
     if !speaks_tls(stream).await? {
         return Ok(None);
@@ -187,7 +187,8 @@ pub async fn called_name(stream: &TcpStream) -> io::Result<Option<String>> {
     timeout(HANDSHAKE_DEADLINE, work).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-/// Closes a connection so that what was written last is read: one with unread bytes is reset, and the reason lost.
+/// Closes a connection gracefully: closing with unread bytes would reset it, and the peer would lose the
+/// reason.
 async fn part(mut stream: BufReader<TcpStream>) {
     let read = async {
         let _ = stream.shutdown().await;
@@ -198,7 +199,7 @@ async fn part(mut stream: BufReader<TcpStream>) {
     let _ = timeout(PARTING, read).await;
 }
 
-/// Ring's algorithms, the quickest first: nothing is known against AES with 128 bits.
+/// Ring's algorithms, fastest first: AES-128 has no known weakness.
 fn provider() -> CryptoProvider {
     let mut provider = ring::default_provider();
     provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);

@@ -1,5 +1,5 @@
-//! What rustls asks during a handshake: which certificate to show, and whether the other one is good. Answered from the files as
-//! they are at that moment, so that one configuration of rustls serves as long as the process lives.
+//! Handshake callbacks for rustls: select the local certificate and verify the peer's. They use the current
+//! files, so one rustls configuration lasts for the life of the process.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 
 use crate::credentials::Credentials;
 
-/// Shows the own certificate.
+/// Presents the local certificate.
 #[derive(Debug)]
 pub struct Own(pub Arc<Credentials>);
 
@@ -34,13 +34,13 @@ impl ResolvesClientCert for Own {
     }
 }
 
-/// Judges the certificates of others.
+/// Verifies peer certificates.
 #[derive(Debug)]
 pub struct Others {
     pub credentials: Arc<Credentials>,
     pub provider: Arc<CryptoProvider>,
-    /// Whether the name that was called must be in a server's certificate. Inside a cluster it need not be: its authority gives
-    /// certificates to nobody else, and hosts come and go.
+    /// Whether to verify the server's host name. Not needed inside a cluster: its CA issues certificates only
+    /// to members, and hosts come and go.
     pub by_name: bool,
 }
 
@@ -70,10 +70,11 @@ impl Others {
     }
 }
 
-/// Nobody is trusted where no authority is named.
+/// Without a configured CA, no peer is trusted.
 const NO_AUTHORITY: Error = Error::InvalidCertificate(CertificateError::UnknownIssuer);
 
-/// All private authorities of Flott have one name, so that a certificate of another one looks like one with a broken signature.
+/// All of Flott's private CAs share one name, so a certificate from another CA appears to have a bad
+/// signature.
 fn plainly(error: Error) -> Error {
     match error {
         Error::InvalidCertificate(CertificateError::BadSignature) => NO_AUTHORITY,
@@ -92,7 +93,7 @@ impl ServerCertVerifier for Others {
     ) -> Result<ServerCertVerified, Error> {
         let judge = self.credentials.current().servers.clone().ok_or(NO_AUTHORITY)?;
         match judge.verify_server_cert(certificate, between, name, ocsp, now) {
-            // The name is looked at last: all else is right.
+            // The name is checked last, so all other checks have passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if !self.by_name => Ok(ServerCertVerified::assertion()),
@@ -125,7 +126,7 @@ impl ServerCertVerifier for Others {
 
 impl ClientCertVerifier for Others {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // Authorities may change, and clients have one certificate to show.
+        // CAs may change, and clients have only one certificate.
         &[]
     }
 

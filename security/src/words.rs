@@ -1,4 +1,4 @@
-//! What went wrong with a TLS connection, in words that say what to do.
+//! Actionable messages for TLS errors.
 
 use std::fmt;
 use std::io;
@@ -7,21 +7,21 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 use crate::credentials::date;
 
-/// Whose certificate it is about.
+/// Whose certificate is at fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blame {
-    /// The other side refuses this one's. It does not help to try again.
+    /// The peer rejects the local certificate. Retrying does not help.
     Own,
-    /// This side refuses the other one's.
+    /// This side rejects the peer's certificate.
     Other,
-    /// Neither, or it cannot be told.
+    /// Neither, or unknown.
     Unclear,
 }
 
-/// Why there is no TLS connection.
+/// Why a TLS connection failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Whose certificate it is about.
+    /// Whose certificate is at fault.
     pub blame: Blame,
     /// What happened, and what to do.
     pub text: String,
@@ -41,7 +41,7 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// What an error of a TLS connection means. `section` is what the keys of the configuration begin with, such as `security.ssl.rest`.
+/// Explains a TLS error. `section` is the configuration key prefix, such as `security.ssl.rest`.
 pub fn explain(error: &io::Error, section: &str) -> Failure {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
     let Some(cause) = cause else {
@@ -106,13 +106,13 @@ fn certificate(reason: &CertificateError, section: &str) -> String {
     }
 }
 
-/// A name of a certificate as people write it: rustls has the kind around it, `DnsName("a")`.
+/// Unwraps a certificate name from rustls's notation, `DnsName("a")`.
 fn bare(name: &str) -> String {
     let inner = name.split_once('(').and_then(|(_, rest)| rest.strip_suffix(')')).unwrap_or(name);
     inner.trim_matches('"').to_string()
 }
 
-/// What the other side says when it refuses this one.
+/// Explains the alert with which the peer rejected this side.
 fn alert_received(alert: AlertDescription, section: &str) -> Failure {
     let refused = match alert {
         AlertDescription::CertificateExpired => "it has expired".to_string(),
