@@ -1,7 +1,8 @@
 //! The kinds of streams, each with an example.
 //!
-//! A program names these types seldom: it gets them from calls on a [`StreamEnv`] and on each other, and the [prelude](crate::prelude)
-//! brings the calls into scope. Functions that are given streams name [`DataStream`] and [`KeyedStream`].
+//! Programs rarely name these types: methods of [`StreamEnv`] and of other streams return them, and the
+//! [prelude](crate::prelude) brings those methods into scope. Functions that take streams use [`DataStream`]
+//! and [`KeyedStream`].
 
 /// ```
 /// use flott::prelude::*;

@@ -26,9 +26,9 @@ use crate::progress::{self, Progress};
 use crate::restarts::{self, Failure, Restarts, Restored};
 use crate::result::JobResult;
 
-/// Messages that may be under way between coordinator and worker.
+/// Maximum messages in flight between coordinator and worker.
 const QUEUE_CAPACITY: usize = 1024;
-/// Slots, and so threads, of an embedded cluster.
+/// Maximum slots, and thus threads, of an embedded cluster.
 const SLOTS_MAX: u32 = 1024;
 
 /// How an embedded cluster is set up.
@@ -36,15 +36,15 @@ const SLOTS_MAX: u32 = 1024;
 pub struct EmbeddedOptions {
     /// Number of slots; `None` gives each job as many as it needs.
     pub slots: Option<u32>,
-    /// Batches a channel takes before it blocks its sender.
+    /// Batches a channel holds before it blocks its sender.
     pub channel_capacity: usize,
     /// Bytes of spooled results kept in memory.
     pub spool_memory_bytes: usize,
-    /// Where spooled results overflow to.
+    /// Directory that spooled results spill to.
     pub scratch: PathBuf,
-    /// Encodes every batch between tasks as between processes.
+    /// Encodes all batches between tasks, as if they crossed processes.
     pub encode_local: bool,
-    /// Shows a progress line on a terminal, and the summary at the end, on the standard error.
+    /// Writes a progress line (on a terminal) and the final summary to standard error.
     pub show_progress: bool,
     /// How jobs run: restarts, checkpoints, state.
     pub settings: JobSettings,
@@ -71,7 +71,7 @@ impl Default for EmbeddedOptions {
 }
 
 impl EmbeddedOptions {
-    /// Options from a configuration, for a program run by a person.
+    /// Options from a configuration, for interactive use.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         Ok(EmbeddedOptions {
             slots: match configuration.is_set(&options::WORKER_SLOTS) {
@@ -97,7 +97,7 @@ impl EmbeddedOptions {
 /// Runs jobs in this process.
 pub struct EmbeddedCluster {
     options: EmbeddedOptions,
-    /// Of vertices that are to have another one than the program says.
+    /// Per-vertex overrides of the program's parallelism.
     parallelism: BTreeMap<VertexId, u32>,
 }
 
@@ -107,12 +107,12 @@ impl EmbeddedCluster {
         EmbeddedCluster { options, parallelism: BTreeMap::new() }
     }
 
-    /// Gives vertices another parallelism than the program says.
+    /// Overrides the program's parallelism for these vertices.
     pub(crate) fn with_parallelism(self, parallelism: BTreeMap<VertexId, u32>) -> Self {
         EmbeddedCluster { parallelism, ..self }
     }
 
-    /// Runs a program to its end. The cluster lives as long as the call; its threads end with it.
+    /// Runs a program to completion. The cluster and its threads last only for this call.
     pub fn run(&self, program: impl Into<Arc<Program>>) -> Result<JobResult> {
         let (program, mut options) = (program.into(), self.options.clone());
         let spec = JobSpec {
@@ -133,9 +133,9 @@ impl EmbeddedCluster {
             ));
         }
         check_folders(&spec.settings.checkpoints)?;
-        // A job that needs more will say so when it fails.
+        // If the limit is too low for a job, its failure will say so.
         let _ = flott_runtime::open_files::raise_limit();
-        // A thread of its own: the caller may be inside another runtime.
+        // Use a separate thread: the caller may be inside another runtime.
         let thread = std::thread::Builder::new().name("flott-cluster".into()).spawn(move || {
             let system = actix::System::new();
             system.block_on(run_job(program, spec, options))
@@ -145,7 +145,8 @@ impl EmbeddedCluster {
     }
 }
 
-/// Refuses folders for snapshots that are files, or lie below one. The job would run on without a checkpoint.
+/// Rejects snapshot directories that are, or lie under, a file. The job would otherwise run without
+/// checkpoints.
 fn check_folders(settings: &CheckpointSettings) -> Result<()> {
     let folders = [
         (options::CHECKPOINTING_DIR.key(), &settings.directory),
@@ -165,7 +166,7 @@ fn check_folders(settings: &CheckpointSettings) -> Result<()> {
     Ok(())
 }
 
-/// An id that no other job has.
+/// Generates a unique job id.
 pub(crate) fn new_job_id() -> JobId {
     // Random: clients in containers have the same process ids.
     let half = || u128::from(RandomState::new().build_hasher().finish());
@@ -178,7 +179,7 @@ async fn run_job(program: Arc<Program>, spec: JobSpec, options: EmbeddedOptions)
     let worker_id = WorkerId(1);
     let link = InMemoryLink::new();
     let orders = link.attach(worker_id, QUEUE_CAPACITY);
-    // No further worker can come, so there is nothing to wait for.
+    // No other worker can join, so do not wait for slots.
     let checkpoints = options.scratch.join(format!("flott-checkpoints-{job}"));
     let coordinator_options = flott_coordinator::Options {
         slot_wait_ms: 0,
@@ -212,19 +213,19 @@ async fn run_job(program: Arc<Program>, spec: JobSpec, options: EmbeddedOptions)
     let _ = service.await;
     let _ = worker.await;
     let _ = forward.await;
-    // Of a job that names no folder, and does not want its checkpoints kept, nothing is left.
+    // Clean up if the job configures neither a checkpoint directory nor retention.
     if is_deleted_at_the_end(&options) {
         let _ = std::fs::remove_dir_all(checkpoints);
     }
     result
 }
 
-/// Whether the job's checkpoints go with it.
+/// Whether checkpoints are deleted when the job ends.
 fn is_deleted_at_the_end(options: &EmbeddedOptions) -> bool {
     options.settings.checkpoints.retention == CheckpointRetention::NoExternalizedCheckpoints
 }
 
-/// Carries the worker's reports to the coordinator.
+/// Forwards the worker's reports to the coordinator.
 async fn forward(mut inbox: mpsc::Receiver<ToCoordinator>, handle: Handle) {
     while let Some(message) = inbox.recv().await {
         if handle.worker_message(message).await.is_err() {
@@ -244,7 +245,7 @@ async fn drive(
 ) -> Result<JobResult> {
     let metrics = worker.add_program(job, program.clone());
     let graph = &program.graph;
-    // Listens before the first task runs: what the job prints must not invite a Ctrl-C that nobody hears.
+    // Install handlers before the first task runs: the job's output may prompt a Ctrl-C.
     let interrupts = options.cancel_on_ctrl_c.then(Interrupts::listen).transpose()?;
     handle.submit(job, spec).await.map_err(|error| error.into_error())?;
     let outcome = wait(handle, job, program, &metrics, options, interrupts).await?;
@@ -272,7 +273,7 @@ async fn drive(
             Err(Error::new(ErrorKind::Cancelled, format!("job '{}' was cancelled", graph.name)))
         }
         JobOutcome::Failed(failure) => {
-            // A failure of the snapshot itself names another one.
+            // If the snapshot itself caused the failure, the error already suggests another.
             if options.show_progress
                 && failure.kind() != ErrorKind::Snapshot
                 && !is_deleted_at_the_end(options)
@@ -306,7 +307,7 @@ async fn wait(
     let mut interrupted = std::pin::pin!(interrupted);
     let mut cancelled = false;
     let mut restarts = Restarts::default();
-    // Also where nothing is shown: then it is to be nowhere.
+    // Listen even when progress is hidden, so that notices are suppressed too.
     let notices = Listener::new();
     let say_notices = |progress: &Progress| notices.take().iter().for_each(|notice| progress.say(notice));
     let outcome = loop {
@@ -334,7 +335,7 @@ async fn wait(
     outcome
 }
 
-/// Says each restart once: why, and what the job goes on from.
+/// Reports each restart once, with its cause and restore point.
 async fn say_what_went_wrong(handle: &Handle, job: JobId, restarts: &mut Restarts, progress: &Progress) {
     let look = move |state: &ClusterState| {
         let record = state.job(job)?;
@@ -353,7 +354,7 @@ async fn say_what_went_wrong(handle: &Handle, job: JobId, restarts: &mut Restart
         });
         Some((failures, goes_on, restored))
     };
-    // A cluster that is gone has nothing to say.
+    // Nothing to report if the cluster has shut down.
     let Ok(Some((failures, goes_on, restored))) = handle.read("failures", look).await else { return };
     restarts.failed(failures).iter().for_each(|line| progress.say(line));
     if goes_on && let Some(line) = restarts.goes_on(restored) {
@@ -361,7 +362,7 @@ async fn say_what_went_wrong(handle: &Handle, job: JobId, restarts: &mut Restart
     }
 }
 
-/// Of a job that has failed: what it can be started from again.
+/// The snapshot that a failed job can be restarted from.
 async fn newest_snapshot(handle: &Handle, job: JobId) -> Option<String> {
     let look = move |state: &ClusterState| {
         let checkpoints = state.job(job)?.checkpoints();

@@ -8,12 +8,13 @@ use flott_schema::{Error, Result, variables};
 use crate::role::ProcessRole;
 
 /// An environment configured by the process environment: `FLOTT_CONF_PARALLELISM_DEFAULT=4` sets
-/// `parallelism.default`, and `flott run -D key=value` sets any key. What the program sets itself counts more.
+/// `parallelism.default`, and `flott run -D key=value` sets any key. The program's own settings take
+/// precedence.
 pub fn env() -> Result<StreamEnv> {
     Ok(StreamEnv::with_options(job_options(&process_configuration()?)?))
 }
 
-/// An environment configured by `configuration`, beneath which the process environment is read.
+/// An environment configured by `configuration`, layered over the process environment.
 pub fn env_with(configuration: Configuration) -> Result<StreamEnv> {
     let whole = process_configuration()?.overlaid_with(configuration.clone());
     let mut options = job_options(&whole)?;
@@ -21,9 +22,9 @@ pub fn env_with(configuration: Configuration) -> Result<StreamEnv> {
     Ok(StreamEnv::with_options(options))
 }
 
-/// The configuration that the environment of this process holds; see [`env`].
+/// The configuration from the process environment; see [`env`].
 pub fn process_configuration() -> Result<Configuration> {
-    // A variable that is not UTF-8 is none of ours.
+    // Non-UTF-8 variables are not Flott's.
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let configuration = Configuration::from_environment(variables)?;
@@ -45,7 +46,8 @@ pub(crate) fn wants_json_summary() -> bool {
 fn job_options(configuration: &Configuration) -> Result<JobOptions> {
     let mut options =
         JobOptions { mode: configuration.get(&options::RUNTIME_MODE)?, ..JobOptions::default() };
-    // A program run alone uses the machine it is on, as Flink's local environment does; on a cluster all hosts must agree.
+    // A standalone program sizes itself to the machine, like Flink's local environment; on a cluster all
+    // hosts must agree.
     let alone = ProcessRole::of_this_process()?.is_alone();
     options.parallelism = match configuration.is_set(&options::PARALLELISM_DEFAULT) || !alone {
         true => configuration.get(&options::PARALLELISM_DEFAULT)?,

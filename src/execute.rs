@@ -1,4 +1,4 @@
-//! Executes what a program has named.
+//! Executes the job that a program has defined.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -21,19 +21,21 @@ use crate::role::{ProcessRole, next_execution};
 use crate::submit::{note_run, parallelism_of, submit};
 use crate::unnamed;
 
-/// Runs the job that an environment has gathered.
+/// Runs the job defined on an environment.
 pub trait Execute {
-    /// Runs the job to its end, where the process environment says: in an embedded cluster, or as a job of the cluster that
-    /// `flott run -m` names. Shows progress and a summary on the standard error. Under `flott run --json` the summary goes to
-    /// the standard output as well. Under `flott run -d` it returns once the job is submitted.
+    /// Runs the job to completion. The process environment selects where: in an embedded cluster, or on the
+    /// cluster named by `flott run -m`. Writes progress and a summary to standard error. With
+    /// `flott run --json` the summary also goes to standard output. With `flott run -d` the call returns once
+    /// the job is submitted.
     ///
-    /// The workers of a cluster start the same program with the same arguments and settings: it must come to the same call of
-    /// `execute` with the same job, whatever the host. There it becomes the executor of the job's tasks, so in that process
-    /// the call does not return, and calls before it return at once with an empty result.
+    /// Workers start the same program with the same arguments and settings, so it must reach the same
+    /// `execute` call with the same job on every host. That process becomes the executor of the job's tasks:
+    /// the call never returns there, and earlier calls return immediately with an empty result.
     fn execute(&self, name: &str) -> Result<JobResult>;
 
-    /// Runs the job to its end in an embedded cluster with these options, also where the program is a client of a cluster. In
-    /// an executor nothing runs, since it has run in the client: the call returns at once with an empty result.
+    /// Runs the job to completion in an embedded cluster with these options, even if the program is a client
+    /// of a cluster. In an executor the call returns immediately with an empty result, since the job already
+    /// ran in the client.
     fn execute_with(&self, name: &str, options: EmbeddedOptions) -> Result<JobResult>;
 }
 
@@ -95,15 +97,16 @@ impl Execute for StreamEnv {
     }
 }
 
-/// Tasks learn from the program how patiently sinks commit, and it knows only what it has set itself.
+/// Adds the configured sink commit settings: tasks read them from the program, which otherwise has only its
+/// own settings.
 fn compile(env: &StreamEnv, name: &str, configuration: &Configuration) -> Result<Program> {
     Ok(env.compile(name)?.with_commits(CommitSettings::from_configuration(configuration)?))
 }
 
-/// Runs the job a stream belongs to, and gives the stream's records.
+/// Runs the job a stream belongs to, and returns the stream's records.
 pub trait ExecuteAndCollect<T> {
-    /// Executes everything the stream's environment has gathered, and collects this stream. For small results: more than
-    /// ten million records fail the job.
+    /// Executes everything defined on the stream's environment, and collects this stream. For small results:
+    /// more than ten million records fail the job.
     fn execute_and_collect(&self, name: &str) -> Result<Vec<T>>;
 }
 
@@ -116,7 +119,7 @@ impl<T: Record> ExecuteAndCollect<T> for DataStream<T> {
     }
 }
 
-/// Warnings of the runtime and of connectors go to the log of the executor, unless the program has them go elsewhere.
+/// Sends runtime and connector warnings to the executor's log, unless the program has set up its own logging.
 fn start_log() {
     let wanted = std::env::var("FLOTT_LOG").ok().and_then(|wanted| EnvFilter::try_new(wanted).ok());
     let log = tracing_subscriber::fmt().with_env_filter(wanted.unwrap_or_else(|| EnvFilter::new("warn")));

@@ -1,7 +1,7 @@
 //! Ctrl-C and SIGTERM while jobs run in this process.
 //!
-//! The first one cancels the jobs that listen. One that finds no job to cancel, because all have been asked already or
-//! none runs, ends the process at once: a job whose code never returns must not take the terminal hostage.
+//! The first signal cancels the listening jobs. If no job is running, or all are already cancelling, a signal
+//! exits the process immediately: a job whose code never returns must not block the terminal.
 
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -11,27 +11,27 @@ use flott_schema::{Error, Result};
 use tokio::runtime::Builder;
 use tokio::sync::Notify;
 
-/// Launchers (`timeout`, `flott run`) pass on an interrupt that the terminal has delivered to the whole process group
-/// as well: what comes this soon after the first is the same one.
+/// Launchers (`timeout`, `flott run`) forward an interrupt that the terminal also sent to the whole process
+/// group. A signal this soon after the first counts as a duplicate.
 const ECHO: Duration = Duration::from_millis(200);
 
-/// The exit code of a process that was interrupted with no job left to cancel: failed.
+/// The failure exit code for an interrupt with no job left to cancel.
 const EXIT_CODE: i32 = 1;
 
 static LISTENERS: LazyLock<Mutex<Listeners>> = LazyLock::new(Mutex::default);
 
 fn listeners() -> MutexGuard<'static, Listeners> {
-    // The list is whole at every moment, also where a holder of the lock panicked.
+    // The list is always consistent, even if the lock is poisoned.
     LISTENERS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A job's ear for interrupts.
+/// A job's subscription to interrupts.
 pub struct Interrupts {
     request: Arc<Notify>,
 }
 
 impl Interrupts {
-    /// Listens until dropped. The first call in a process takes the signals over from their default action.
+    /// Listens until dropped. The first call in a process replaces the default signal handlers.
     pub fn listen() -> Result<Self> {
         static STARTED: OnceLock<std::result::Result<(), String>> = OnceLock::new();
         let started = STARTED.get_or_init(|| start().map_err(|error| error.to_string()));
@@ -41,7 +41,7 @@ impl Interrupts {
         Ok(Interrupts { request })
     }
 
-    /// Waits until the job is asked to cancel; that is once at most.
+    /// Waits for a cancellation request, which arrives at most once.
     pub async fn requested(&self) {
         self.request.notified().await;
     }
@@ -79,7 +79,7 @@ async fn obey(mut signals: EndSignals) {
     }
 }
 
-/// The jobs that have not been asked to cancel yet, and when others were asked last.
+/// The jobs not yet asked to cancel, and the time of the last request.
 #[derive(Default)]
 struct Listeners {
     jobs: Vec<Arc<Notify>>,

@@ -1,6 +1,6 @@
 //! Flott: distributed, stateful stream processing with Flink's model, in one binary and without a JVM.
 //!
-//! A job is a program. It names its operators on an environment, and executes them:
+//! A job is a program. It defines its operators on an environment, and executes them:
 //!
 //! ```no_run
 //! use flott::prelude::*;
@@ -17,8 +17,9 @@
 //! }
 //! ```
 //!
-//! Run as it is (`cargo run`) the program starts a cluster inside its own process; so does `flott run PROGRAM`. `flott run -m
-//! HOST:PORT PROGRAM` submits it to a cluster instead, whose workers start the same program and run its tasks.
+//! Run directly (`cargo run`), the program starts a cluster inside its own process; so does
+//! `flott run PROGRAM`. `flott run -m HOST:PORT PROGRAM` submits it to a cluster instead, whose workers start
+//! the same program and run its tasks.
 
 //!
 //! [`api`] has an example of each kind of stream.
@@ -47,7 +48,7 @@ pub use flott_avro as avro;
 #[cfg(feature = "columnar")]
 pub use flott_columnar as columnar;
 pub use flott_connectors as connectors;
-/// The programming model, for whoever writes functions, operators, sources and sinks.
+/// The programming model, for authors of functions, operators, sources and sinks.
 pub use flott_dataflow as dataflow;
 /// Kafka topics: the feature `kafka`.
 #[cfg(feature = "kafka")]
@@ -57,7 +58,7 @@ pub use flott_kafka as kafka;
 pub use flott_protobuf as protobuf;
 pub use flott_runtime::metrics::VertexSummary;
 pub use flott_schema::{Context, Error, ErrorKind, Result};
-/// An allocator that is good at batches which cross threads. The library leaves the choice to the program, which makes this one its own with
+/// An allocator suited to batches that cross threads. The library does not install it; a program opts in with
 ///
 /// ```
 /// #[global_allocator]
@@ -65,7 +66,7 @@ pub use flott_schema::{Context, Error, ErrorKind, Result};
 /// # fn main() {}
 /// ```
 ///
-/// The `flott` command does. Without the feature `mimalloc` it is not there.
+/// The `flott` command uses it. Requires the feature `mimalloc`.
 #[cfg(feature = "mimalloc")]
 pub use mimalloc::MiMalloc;
 pub use restore::PlannedRestore;
@@ -80,7 +81,8 @@ pub mod config {
 #[doc(hidden)]
 pub use flott_schema as schema;
 
-/// The rooms that run jobs, for the `flott` command and the benchmarks. No program is written against them: they change at any time.
+/// The engine crates, for the `flott` command and the benchmarks. Not for job programs: they may change at
+/// any time.
 #[doc(hidden)]
 pub mod internal {
     pub use flott_coordinator as coordinator;
@@ -90,7 +92,7 @@ pub mod internal {
     pub use flott_worker as worker;
 }
 
-/// Modules that were public by mistake, and stay for programs that name them.
+/// Modules that were public by mistake, kept for programs that use them.
 macro_rules! deprecated_rooms {
     ($($name:ident = $room:ident),+ $(,)?) => {$(
         #[doc(hidden)]
@@ -108,7 +110,7 @@ deprecated_rooms! {
     worker = flott_worker,
 }
 
-/// What a job imports.
+/// Common imports for jobs.
 pub mod prelude {
     pub use std::time::Duration;
 
@@ -148,7 +150,7 @@ pub mod prelude {
     pub use crate::result::JobResult;
 }
 
-/// The code in the README and in the book compiles, and does what it asserts.
+/// Runs the code in the README and the book as doctests.
 #[cfg(doctest)]
 mod documents {
     #[doc = include_str!("../README.md")]

@@ -1,4 +1,4 @@
-//! The progress line of a job that runs in front of a person.
+//! The progress line of an interactively run job.
 
 use std::collections::VecDeque;
 use std::io::IsTerminal;
@@ -10,16 +10,16 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::result::grouped;
 
-/// How often the line is drawn anew.
+/// Redraw interval.
 pub const INTERVAL: Duration = Duration::from_millis(250);
 
-/// Over how long the rate is an average. A cluster tells its numbers about once a second, each worker at its own time.
+/// Averaging window for the rate. Workers report metrics about once per second, at different times.
 const RATE_WINDOW: Duration = Duration::from_secs(5);
 
-/// The name of the sink that prints, unless the program gives it another.
+/// Default name of the print sink.
 const PRINT: &str = "Sink: Print";
 
-/// A line on a terminal's standard error; nothing elsewhere.
+/// A progress line on standard error, shown only on a terminal.
 pub struct Progress {
     wanted: bool,
     bar: Option<ProgressBar>,
@@ -28,7 +28,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// A line for the job `name`; hidden when the standard error is no terminal.
+    /// A line for the job `name`; hidden if standard error is not a terminal.
     pub fn start(name: &str, wanted: bool) -> Self {
         let bar = (wanted && std::io::stderr().is_terminal()).then(|| {
             let bar = ProgressBar::new_spinner();
@@ -41,8 +41,8 @@ impl Progress {
         Progress { wanted, bar, started: Instant::now(), rate: Rate::default() }
     }
 
-    /// The same for a job whose tasks run in this process. Where they print to the terminal that the line is on there is none: both would
-    /// stand on one line.
+    /// A line for a job whose tasks run in this process. Hidden if they print to the same terminal, since the
+    /// output would interleave.
     pub fn start_beside(graph: &JobGraph, wanted: bool) -> Self {
         let mut progress = Progress::start(&graph.name, wanted);
         if prints(graph) && std::io::stdout().is_terminal() {
@@ -51,7 +51,7 @@ impl Progress {
         progress
     }
 
-    /// Draws the line anew.
+    /// Redraws the line.
     pub fn update(&mut self, graph: &JobGraph, metrics: &JobMetrics) {
         let Some(bar) = self.bar.clone() else { return };
         let read: u64 = metrics.summary(graph).iter().map(|vertex| vertex.source_records).sum();
@@ -60,7 +60,7 @@ impl Progress {
         bar.tick();
     }
 
-    /// Draws the line of a job that runs elsewhere: its state, its tasks that run and all of them, the events it has read.
+    /// Redraws the line for a remote job: its state, running and total tasks, and events read.
     pub fn update_remote(&mut self, state: &str, (running, tasks): (u64, u64), read: u64) {
         let Some(bar) = self.bar.clone() else { return };
         let events = self.events(read);
@@ -79,7 +79,7 @@ impl Progress {
         format!("{} events, {} events/s, {:.0} s", grouped(read), grouped(rate), elapsed.as_secs_f64())
     }
 
-    /// Writes a sentence above the line.
+    /// Prints a message above the line.
     pub fn say(&self, sentence: &str) {
         match &self.bar {
             Some(bar) => bar.suspend(|| eprintln!("{sentence}")),
@@ -101,24 +101,24 @@ fn prints(graph: &JobGraph) -> bool {
     graph.vertices.iter().flat_map(|vertex| &vertex.operators).any(|operator| operator.name == PRINT)
 }
 
-/// Events per second, from numbers that change less often than they are asked for.
+/// Events per second, from a counter that is polled more often than it changes.
 #[derive(Default)]
 struct Rate {
-    /// When the number was new, and what it was; the oldest first.
+    /// Time and value of each counter change, oldest first.
     changes: VecDeque<(Duration, u64)>,
 }
 
 impl Rate {
-    /// The rate when `read` events have been read at `now`, from the start of the job.
+    /// The rate given `read` events at `now`, measured from the start of the job.
     fn after(&mut self, now: Duration, read: u64) -> u64 {
         match self.changes.back() {
             Some((_, last)) if *last == read => {}
-            // A job that was restarted counts anew.
+            // A restart resets the counter.
             Some((_, last)) if *last > read => self.changes = [(now, read)].into(),
             Some(_) => self.changes.push_back((now, read)),
             None => self.changes = [(Duration::ZERO, 0), (now, read)].into(),
         }
-        // The one before the window stays, so that it is spanned.
+        // Keep one sample from before the window, to span all of it.
         while self.changes.get(1).is_some_and(|(at, _)| *at + RATE_WINDOW <= now) {
             self.changes.pop_front();
         }
@@ -149,11 +149,11 @@ mod tests {
     #[test]
     fn the_rate_does_not_jump_between_two_reports_of_a_cluster() {
         let mut rate = Rate::default();
-        // Four million a second, told once a second and asked for four times.
+        // Four million per second, reported once and polled four times per second.
         let at = |quarter: u64| Duration::from_millis(quarter * 250);
         let mut rates = (4..60).map(|quarter| rate.after(at(quarter), quarter / 4 * 4_000_000));
         assert!(rates.all(|rate| rate == 4_000_000));
-        // Nothing more comes.
+        // No more events arrive.
         assert_eq!(rate.after(at(60 + 4 * 6), 59 / 4 * 4_000_000), 0);
     }
 

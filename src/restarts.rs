@@ -1,41 +1,40 @@
-//! What goes wrong with a job while somebody waits for its end, and how it goes on: a line each.
+//! One-line messages about a job's failures and recoveries, for a waiting user.
 //!
-//! Who may call it: whoever shows a job while it runs, here or in a cluster. What must never happen here: a line twice; a word about the failure that
-//! ends the job, which is its result.
+//! Used to display running jobs, embedded or on a cluster. Must never repeat a line, or report the terminal
+//! failure, which is the job's result.
 
 use flott_schema::variables;
 
 /// A failure of a job.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// When it was noted (milliseconds since 1970).
+    /// When the failure was recorded (milliseconds since 1970).
     pub at_ms: u64,
-    /// Where and why; of several lines the first counts.
+    /// Location and cause; only the first line is used.
     pub message: String,
 }
 
-/// What tasks were started from.
+/// The snapshot that tasks were restored from.
 #[derive(Clone, Debug)]
 pub struct Restored {
     /// The id of the snapshot.
     pub checkpoint: u64,
-    /// Its folder.
     pub folder: String,
-    /// When (milliseconds since 1970).
+    /// Restore time (milliseconds since 1970).
     pub at_ms: u64,
 }
 
-/// What was said of a job so far.
+/// Tracks what has been reported about a job.
 #[derive(Debug, Default)]
 pub struct Restarts {
-    /// The time of the last failure that was told.
+    /// Time of the last reported failure.
     told_ms: u64,
-    /// Whether it has yet to be told how the job goes on.
+    /// Whether the recovery is still to be reported.
     waits: bool,
 }
 
 impl Restarts {
-    /// The job is restarted: what is to be said of these failures, in whatever order they come.
+    /// Called on restart: returns the messages for these failures, which may be in any order.
     pub fn failed(&mut self, failures: impl IntoIterator<Item = Failure>) -> Vec<String> {
         let mut new: Vec<Failure> =
             failures.into_iter().filter(|failure| failure.at_ms > self.told_ms).collect();
@@ -50,12 +49,12 @@ impl Restarts {
         new.into_iter().map(line).collect()
     }
 
-    /// Whether it has yet to be told how the job goes on.
+    /// Whether the recovery is still to be reported.
     pub fn waits(&self) -> bool {
         self.waits
     }
 
-    /// The tasks are deployed again: how the job goes on, if that is to be said.
+    /// Called on redeployment: returns the recovery message, if one is due.
     pub fn goes_on(&mut self, restored: Option<Restored>) -> Option<String> {
         if !std::mem::take(&mut self.waits) {
             return None;
@@ -69,7 +68,7 @@ impl Restarts {
     }
 }
 
-/// What to do after the end of a job of this program that has left a snapshot.
+/// Advice on resuming from the snapshot that an ended job of this program left.
 pub fn advice(folder: &str) -> String {
     let variable = |name: &str| std::env::var(name).ok();
     let properties = variable(variables::DYNAMIC_PROPERTIES);
@@ -83,7 +82,7 @@ pub fn advice(folder: &str) -> String {
 
 /// The command that starts the program again from a snapshot, in the same cluster and with the same settings.
 fn command(folder: &str, cluster: Option<&str>, properties: &[String], program: &[String]) -> String {
-    // Set by the flags of the start before.
+    // Set by the flags of the previous run.
     let is_kept = |pair: &&String| !pair.starts_with(RECOVERY_KEYS);
     let properties = properties.iter().filter(is_kept).flat_map(|pair| ["-D", pair]);
     let cluster = cluster.into_iter().flat_map(|addresses| ["-m", addresses]);
@@ -92,10 +91,10 @@ fn command(folder: &str, cluster: Option<&str>, properties: &[String], program: 
     words.join(" ")
 }
 
-/// With them begin the keys of what a job starts from.
+/// Prefix of the restore configuration keys.
 const RECOVERY_KEYS: &str = "execution.state-recovery.";
 
-/// A word as a shell takes it.
+/// Quotes an argument for the shell.
 fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "-_./:=,@%+".contains(c);
     match !word.is_empty() && word.chars().all(is_plain) {
@@ -128,7 +127,7 @@ mod tests {
             "the job goes on from snapshot 4 in file:///chk-4"
         );
         assert_eq!(restarts.goes_on(restored(25)), None);
-        // What it was started from before says nothing of now.
+        // An earlier restore does not apply to this restart.
         restarts.failed([failure(30, "no slots")]);
         assert!(restarts.goes_on(restored(25)).unwrap().contains("empty state"));
     }

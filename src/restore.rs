@@ -1,4 +1,4 @@
-//! What a job starts from, as the configuration says: `flott run -s` sets it.
+//! The configured snapshot to restore a job from, set by `flott run -s`.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -19,30 +19,30 @@ use flott_state::RestorePlan;
 use flott_storage::{Storage, manifest};
 use serde::{Deserialize, Serialize};
 
-/// How long the operators of a program may take to be opened, to see which states they register.
+/// Timeout for opening a program's operators to discover the states they register.
 const OPEN_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Snapshots that an error names.
+/// Maximum number of snapshots listed in an error.
 const NAMED_MAX: usize = 3;
 
-/// Reasons that an error names.
+/// Maximum number of reasons listed in an error.
 const REFUSALS_MAX: usize = 5;
 
-/// What would become of a snapshot in a job of a program.
+/// The restore plan for one job of a program.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PlannedRestore {
     /// The name of the job.
     pub job: String,
-    /// The folder of the snapshot.
+    /// The snapshot directory.
     pub path: String,
-    /// What becomes of its states.
+    /// The outcome for each state.
     pub plan: RestorePlan,
-    /// Why the job would be refused; none if it would start.
+    /// Why the job would be rejected; empty if it would start.
     pub refused: Vec<String>,
 }
 
-/// The snapshot that a job with this program is to start from, if the configuration names one. What can be read here is checked here,
-/// before anything is started; `is_here` says that it must be, since the job runs in this process.
+/// The configured snapshot to restore from, if any. It is validated up front if this process can read it.
+/// With `is_here` it must be readable, since the job runs in this process.
 pub fn restore_from(
     configuration: &Configuration,
     program: &Arc<Program>,
@@ -66,7 +66,7 @@ fn checked(
     refuse_folder_of_snapshots(&folder).map_err(|error| error.at(place()))?;
     let ignore_unclaimed = configuration.get(&RECOVERY_IGNORE_UNCLAIMED)?;
     let mut checkpoint = 0;
-    // Hosts of a cluster may see what this one does not.
+    // The cluster's hosts may see paths that this host does not.
     let is_seen = is_here
         || match folder.exists(MANIFEST_FILE) {
             Err(error) if folder.local_path().is_none() => {
@@ -88,7 +88,7 @@ fn checked(
     Ok(Some(RestoreFrom { folder: folder.uri().to_string(), checkpoint, ignore_unclaimed, own }))
 }
 
-/// Names the snapshots in a folder that is none itself: that of all backups.
+/// Rejects a parent directory of snapshots, such as the backup root, and lists the snapshots in it.
 fn refuse_folder_of_snapshots(folder: &Storage) -> Result<()> {
     let Some(local) = folder.local_path().filter(|local| !local.join(MANIFEST_FILE).exists()) else {
         return Ok(());
@@ -114,7 +114,7 @@ fn refuse_folder_of_snapshots(folder: &Storage) -> Result<()> {
     )))
 }
 
-/// Adds what would become of the snapshot that the configuration names in a job of the program to the notes of `flott run --plan`.
+/// Appends the restore plan for the configured snapshot to the file that `flott run --plan` reads.
 pub fn note_plan(notes: &Path, configuration: &Configuration, program: &Arc<Program>) -> Result<()> {
     let Some(path) = configuration.get(&RECOVERY_PATH)? else {
         return Err(Error::configuration(
@@ -138,13 +138,14 @@ pub fn note_plan(notes: &Path, configuration: &Configuration, program: &Arc<Prog
     file.and_then(|mut file| writeln!(file, "{line}")).map_err(|error| Error::io(notes.display(), error))
 }
 
-/// The states of the program's operators. What is not known after the deadline is decided when the tasks open.
+/// The states of the program's operators. States still unknown at the deadline are checked when the tasks
+/// open.
 fn declared(program: &Arc<Program>) -> Vec<DeclaredOperator> {
     let (sender, receiver) = sync_channel(1);
     let of_thread = program.clone();
-    // A thread of its own: what a function does when it is opened may never end.
+    // Use a separate thread: opening a user function may never return.
     let thread = std::thread::Builder::new().name("flott-states".into()).spawn(move || {
-        // Who asked may have given up.
+        // The caller may have timed out.
         let _ = sender.send(states_of(&of_thread));
     });
     let known = thread.ok().and_then(|_| receiver.recv_timeout(OPEN_DEADLINE).ok());
@@ -191,7 +192,7 @@ mod tests {
         TaskSnapshot,
     };
 
-    /// With operators that register nothing but what the snapshot holds of them, which are no tables.
+    /// Uses operators that register only their state in the snapshot, which has no tables.
     fn restore_from(
         configuration: &Configuration,
         graph: &JobGraph,
@@ -335,7 +336,7 @@ mod tests {
             error.contains("128 key groups") && error.contains("-D pipeline.max-parallelism=128"),
             "{error}"
         );
-        // What runs in one task for good goes on with as many as there are.
+        // A non-parallel vertex accepts the snapshot's number of key groups.
         assert!(restore_from(&saved.configuration(&[]), &graph("sum", 1), true).unwrap().is_some());
     }
 

@@ -1,4 +1,4 @@
-//! What a job that has ended says of itself.
+//! The result and summary of an ended job.
 
 use std::fmt;
 use std::time::Duration;
@@ -19,12 +19,12 @@ pub struct JobResult {
     pub runtime: Duration,
     /// Per vertex, upstream first.
     pub vertices: Vec<VertexSummary>,
-    /// Whether the job has come to its end: not if it was submitted to a cluster without waiting for it.
+    /// Whether the job has finished; false after a detached submission.
     pub finished: bool,
 }
 
 impl JobResult {
-    /// The result of a job that this process does not see the end of.
+    /// The result of a job whose end this process does not observe.
     pub(crate) fn without_numbers(job: JobId, graph: &JobGraph) -> Self {
         JobResult {
             job,
@@ -45,7 +45,7 @@ impl JobResult {
         self.source_records() as f64 / self.runtime.as_secs_f64().max(1e-9)
     }
 
-    /// The summary for programs: one JSON object.
+    /// The machine-readable summary: one JSON object.
     pub fn to_json(&self) -> serde_json::Value {
         let vertices = self.vertices.iter().map(|vertex| {
             json!({
@@ -71,7 +71,7 @@ impl JobResult {
     }
 }
 
-/// A table for people.
+/// A human-readable table.
 impl fmt::Display for JobResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.runtime.as_secs_f64();

@@ -7,25 +7,25 @@ use flott_schema::{Result, variables};
 
 use crate::submit::Target;
 
-/// What this process is, as its environment says.
+/// The role of this process, determined by its environment.
 pub enum ProcessRole {
-    /// A program on its own: jobs run in an embedded cluster.
+    /// A standalone program: jobs run in an embedded cluster.
     Embedded,
     /// A client: jobs are submitted to a cluster.
     Client(Target),
-    /// A program that says what would become of a snapshot in its jobs, and runs none.
+    /// A dry run: reports the restore plans of its jobs, and runs none.
     Planner {
-        /// Where to say it.
+        /// The file to write the plans to.
         notes: PathBuf,
         /// Whether the jobs would run in an embedded cluster.
         alone: bool,
     },
-    /// An executor: one of the program's jobs runs here, as a worker says.
+    /// An executor: runs the job of this program that a worker assigns.
     Executor(flott_worker::executor::Environment),
 }
 
 impl ProcessRole {
-    /// What this process is.
+    /// Determines the role of this process.
     pub fn of_this_process() -> Result<Self> {
         if let Some(environment) = flott_worker::executor::environment()? {
             return Ok(ProcessRole::Executor(environment));
@@ -37,13 +37,14 @@ impl ProcessRole {
         Ok(target.map_or(ProcessRole::Embedded, ProcessRole::Client))
     }
 
-    /// Whether jobs have the machine for themselves.
+    /// Whether jobs have the machine to themselves.
     pub fn is_alone(&self) -> bool {
         matches!(self, ProcessRole::Embedded | ProcessRole::Planner { alone: true, .. })
     }
 }
 
-/// The number of this call of `execute`, from 0. A client and the executors count alike, since they run the same program.
+/// The zero-based index of this `execute` call. Client and executors agree on it, since they run the same
+/// program.
 pub fn next_execution() -> u32 {
     static EXECUTIONS: AtomicU32 = AtomicU32::new(0);
     EXECUTIONS.fetch_add(1, Ordering::Relaxed)

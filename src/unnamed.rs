@@ -1,4 +1,4 @@
-//! A word to the author of a job that keeps state of operators without uids: a change of the program may part them from it.
+//! Warns about stateful operators without uids: a change to the program may orphan their state.
 
 use flott_dataflow::program::Program;
 use flott_schema::Result;
@@ -7,10 +7,10 @@ use flott_schema::config::options::RECOVERY_PATH;
 use flott_schema::graph::{ExecutionMode, OperatorSpec, Partitioning};
 use flott_schema::job::JobSettings;
 
-/// Operators that the sentence names.
+/// Maximum number of operators listed in the warning.
 const NAMED_MAX: usize = 3;
 
-/// Says it once for the job, if its state outlives it.
+/// Warns once per job, if its state outlives it.
 pub fn warn(program: &Program, configuration: &Configuration) -> Result<()> {
     let is_kept = JobSettings::from_configuration(configuration)?.checkpoints.are_taken()
         || configuration.get(&RECOVERY_PATH)?.is_some();
@@ -20,7 +20,7 @@ pub fn warn(program: &Program, configuration: &Configuration) -> Result<()> {
     Ok(())
 }
 
-/// What there is to say of the operators behind a key, which have state.
+/// The warning about keyed, and thus stateful, operators.
 fn sentence(program: &Program) -> Option<String> {
     let graph = &program.graph;
     if graph.mode == ExecutionMode::Batch {

@@ -1,30 +1,31 @@
-//! Where the coordinators of a cluster answer.
+//! The addresses of a cluster's coordinators.
 
 use std::fmt;
 use std::str::FromStr;
 
 use flott_schema::{Error, Result};
 
-/// The variable that names the cluster to the command line, as `-m` does.
+/// The environment variable that selects the cluster, like `-m`.
 pub const COORDINATOR_VARIABLE: &str = "FLOTT_COORDINATOR";
 
-/// The port that is meant where none is given.
+/// The default port.
 const REST_PORT: u16 = 8081;
 
-/// What stands in front of the address of a coordinator that speaks TLS.
+/// Address prefix of a coordinator that uses TLS.
 pub(super) const ENCRYPTED: &str = "https://";
 
-/// `HOST:PORT[,HOST:PORT..]` of the REST API of one coordinator or several; any of them answers. `https://HOST:PORT` is one that speaks TLS.
+/// REST addresses of one or more coordinators, `HOST:PORT[,HOST:PORT..]`; any of them can serve a request.
+/// `https://HOST:PORT` selects TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Addresses(Vec<String>);
 
 impl Addresses {
-    /// `host:port` of each, in the order given, with `https://` in front where that was given.
+    /// Each `host:port` in the given order, keeping any `https://` prefix.
     pub fn iter(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(String::as_str)
     }
 
-    /// How many there are; one at least.
+    /// The number of addresses; at least one.
     pub fn count(&self) -> usize {
         self.0.len()
     }
@@ -64,7 +65,7 @@ fn address(text: &str) -> Result<String> {
     if plain.contains(['/', '@', ' ', '?', '#']) {
         return Err(wrong("there is more in it than host and port"));
     }
-    // An IPv6 address stands in brackets, so its colons are none of ours.
+    // Colons inside a bracketed IPv6 address do not separate a port.
     let (host, port) = match plain.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (plain, None),

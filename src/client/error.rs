@@ -1,46 +1,46 @@
-//! What can go wrong with a call, and what to do then.
+//! Request errors and how to handle them.
 
 use flott_schema::{Error, ErrorKind};
 use thiserror::Error as ThisError;
 
-/// A call that did not succeed.
+/// A failed request.
 #[derive(Debug, ThisError)]
 pub enum ClientError {
-    /// No coordinator could be asked.
+    /// No coordinator was reachable.
     #[error(
         "no coordinator answers at {addresses} ({reason}); scripts/start-cluster.sh starts a cluster, -m HOST:PORT or \
          FLOTT_COORDINATOR names another"
     )]
     Unreachable {
-        /// Those that were tried.
+        /// The addresses tried.
         addresses: String,
-        /// What the last one did.
+        /// Why the last attempt failed.
         reason: String,
     },
-    /// A coordinator answers, but there is no leader to decide.
+    /// A coordinator responded, but there is no leader.
     #[error("the cluster at {address} cannot answer now: {message}; try again in a moment")]
     Unavailable {
-        /// Who answered.
+        /// The responding coordinator.
         address: String,
-        /// What it said.
+        /// Its error message.
         message: String,
     },
-    /// The call was refused.
+    /// The request was rejected.
     #[error("{message}{}", advice(*status))]
     Refused {
         /// HTTP status.
         status: u16,
-        /// What the coordinator said.
+        /// The coordinator's error message.
         message: String,
     },
-    /// The answer is none of this API.
+    /// The response does not match this API.
     #[error("{address} gives no answer of a Flott coordinator to {path}: {reason}")]
     Strange {
-        /// Who answered.
+        /// The responding server.
         address: String,
-        /// The path that was called.
+        /// The requested path.
         path: String,
-        /// What is wrong with the answer.
+        /// What is wrong with the response.
         reason: String,
     },
 }
@@ -57,12 +57,12 @@ fn advice(status: u16) -> &'static str {
 }
 
 impl ClientError {
-    /// Whether the same call may succeed a little later.
+    /// Whether a retry may succeed.
     pub fn is_transient(&self) -> bool {
         matches!(self, ClientError::Unreachable { .. } | ClientError::Unavailable { .. })
     }
 
-    /// Whether what was asked for does not exist.
+    /// Whether the requested resource does not exist.
     pub fn is_not_found(&self) -> bool {
         matches!(self, ClientError::Refused { status: 404, .. })
     }

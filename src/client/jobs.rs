@@ -1,4 +1,4 @@
-//! Jobs by id, or by the beginning of one.
+//! Job lookup by id or id prefix.
 
 use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
@@ -7,7 +7,7 @@ use super::error::ClientError;
 use super::transport::Client;
 use super::views::{ExceptionHistory, JobDetails, JobOverview, JobsOverview};
 
-/// Candidates that an error names.
+/// Maximum number of candidates listed in an error.
 const NAMED_MAX: usize = 5;
 
 impl Client {
@@ -16,7 +16,7 @@ impl Client {
         self.get::<JobsOverview>("/jobs/overview").map(|overview| overview.jobs)
     }
 
-    /// A job by its whole id.
+    /// A job by its full id.
     pub fn job(&self, id: &str) -> Result<JobDetails, ClientError> {
         self.get(&format!("/jobs/{id}"))
     }
@@ -26,12 +26,12 @@ impl Client {
         self.get(&format!("/jobs/{id}/exceptions"))
     }
 
-    /// Asks for a job to be cancelled; it ends some time later.
+    /// Requests cancellation; the job ends asynchronously.
     pub fn cancel(&self, id: &str) -> Result<(), ClientError> {
         self.patch(&format!("/jobs/{id}?mode=cancel"))
     }
 
-    /// The job whose id begins with `text`, if there is one only.
+    /// The job whose id starts with `text`, if unique.
     pub fn find_job(&self, text: &str) -> Result<JobOverview> {
         let jobs = self.jobs().map_err(ClientError::into_error)?;
         find(text, jobs)
@@ -59,12 +59,12 @@ fn described(job: &JobOverview) -> String {
     format!("{} ('{}', {})", job.jid, job.name, job.state)
 }
 
-/// What may have been meant.
+/// Suggests the job that the user may have meant.
 fn advice(wanted: &str, text: &str, jobs: &[JobOverview]) -> String {
     if let Some(job) = jobs.iter().rev().find(|job| job.name == text) {
         return format!("; by that name there is {}: say its id", described(job));
     }
-    // A beginning is compared with beginnings of its length; ids are ASCII.
+    // Compare prefixes of equal length; ids are ASCII.
     let beginnings = jobs.iter().filter_map(|job| job.jid.get(..wanted.len().min(job.jid.len())));
     let near = nearest(wanted, beginnings).filter(|_| wanted.len() >= 4);
     match near.and_then(|near| jobs.iter().find(|job| job.jid.starts_with(near))) {

@@ -1,27 +1,27 @@
-//! What the processes of a job have written to their standard output and error: files in the log folders of the workers.
+//! Standard output and error of a job's processes, stored in the workers' log directories.
 
 use serde::Deserialize;
 
 use super::views::Workers;
 use super::{Client, ClientError};
 
-/// A stream of a process.
+/// An output stream of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
-    /// What it printed.
+    /// Standard output.
     Output,
-    /// Its standard error.
+    /// Standard error.
     Error,
 }
 
-/// A file with a piece of a stream.
+/// A file that holds part of a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogFile {
-    /// The worker that has it.
+    /// The worker that stores the file.
     pub worker: String,
-    /// Its name there.
+    /// File name on the worker.
     pub name: String,
-    /// Its size in bytes, when it was asked for.
+    /// Size in bytes when listed.
     pub size: u64,
 }
 
@@ -37,7 +37,7 @@ struct ListedFile {
 }
 
 impl Client {
-    /// The files of a job, by its whole id: worker by worker and process by process, the oldest first.
+    /// Lists a job's files by worker and process, oldest first. Takes the full job id.
     pub fn logs_of(&self, job: &str, stream: Stream) -> Result<Vec<LogFile>, ClientError> {
         let workers: Workers = self.get("/taskmanagers")?;
         let mut files = Vec::new();
@@ -47,7 +47,7 @@ impl Client {
         Ok(files)
     }
 
-    /// Those that one worker has.
+    /// Lists a job's files on one worker.
     pub(crate) fn logs_on(
         &self,
         worker: &str,
@@ -71,8 +71,8 @@ impl Client {
     }
 }
 
-/// Where a file stands among those of the job: the number of the process, and how old the file is, since a full one is put aside. Nothing if it is
-/// none of them: they are called `flott-executor-JOB-2.out`, and `flott-executor-JOB-2.out.1` when put aside.
+/// Sort key of a job's log file: process number and rotation age; `None` for other files. Files are named
+/// `flott-executor-JOB-2.out`, and `flott-executor-JOB-2.out.1` once full and rotated.
 fn place(name: &str, job: &str, stream: Stream) -> Option<(u32, std::cmp::Reverse<u32>)> {
     let ending = match stream {
         Stream::Output => "out",

@@ -6,7 +6,7 @@ use super::views::MetricSum;
 use super::{Client, ClientError};
 
 impl Client {
-    /// Metrics of a vertex, in the order asked for; 0 for one that is not known.
+    /// Metrics of a vertex, in the requested order; 0 for unknown metrics.
     pub fn sums(&self, job: &str, vertex: &str, metrics: &[String]) -> Result<Vec<u64>, ClientError> {
         let wanted: Vec<String> = metrics.iter().map(|metric| escaped(metric)).collect();
         let path = format!("/jobs/{job}/vertices/{vertex}/subtasks/metrics?agg=sum&get={}", wanted.join(","));
@@ -18,17 +18,17 @@ impl Client {
     }
 }
 
-/// The metric of what a source has read: what its first operator has emitted.
+/// The metric for records read by a source: the output of its first operator.
 pub fn read_by_source(first_operator: &str) -> String {
     metric(first_operator, "numRecordsOut")
 }
 
-/// The id of an operator's metric, in which its name is without the signs that separate.
+/// The id of an operator metric, with separators in the operator's name replaced.
 pub fn metric(operator: &str, name: &str) -> String {
     format!("{}.{name}", operator.replace([' ', '.', ':', ','], "_"))
 }
 
-/// A text as it may stand in a query.
+/// Percent-encodes text for a query string.
 fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {

@@ -1,15 +1,15 @@
 //! A client of a cluster's REST API.
 //!
-//! * [`Addresses`]: where coordinators are; any of them answers
-//! * [`Client`]: calls with deadlines, repeated at the next coordinator when one cannot be reached
-//! * [`views`]: what the calls answer; `jobs`: finding a job by the beginning of its id
-//! * [`logs`]: what the processes of a job have printed
-//! * [`metrics`]: numbers of a vertex
+//! * [`Addresses`]: coordinator addresses; any of them can serve a request
+//! * [`Client`]: requests with timeouts, retried on the next coordinator if one is unreachable
+//! * [`views`]: response types; `jobs`: job lookup by id prefix
+//! * [`logs`]: the output of a job's processes
+//! * [`metrics`]: vertex metrics
 //! * [`snapshots`]: checkpoints, savepoints and parallelism of running jobs
-//! * `upload`: programs, streamed; `tls`: whom to trust
+//! * `upload`: streaming program uploads; `tls`: trust settings
 //!
-//! Who may call it: the command line, programs that submit themselves, tests. What must never happen here: a call without
-//! a deadline, or a decision about a job.
+//! Used by the command line, self-submitting programs and tests. Must never send a request without a timeout,
+//! or make decisions about a job.
 
 mod addresses;
 mod error;

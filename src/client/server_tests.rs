@@ -1,4 +1,4 @@
-//! The client against servers that answer what a test tells them.
+//! Tests of the client against mock servers.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,10 +11,11 @@ use super::snapshots::{Outcome, Requirement};
 use super::views::Overview;
 use super::{Addresses, Client, ClientError};
 
-/// What a server was asked: the line of the request with its headers, and the body.
+/// A received request: the request line with headers, and the body.
 type Asked = (String, Vec<u8>);
 
-/// A server that gives these answers (status line and headers, body), one connection each, and says what it was asked.
+/// A server that sends these responses (status line and headers, body), one per connection, and reports the
+/// requests.
 fn server(answers: Vec<(String, String)>) -> (String, mpsc::Receiver<Asked>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -22,7 +23,7 @@ fn server(answers: Vec<(String, String)>) -> (String, mpsc::Receiver<Asked>) {
     std::thread::spawn(move || {
         for (head, body) in answers {
             let (stream, _) = listener.accept().unwrap();
-            // Not every test asks what was asked.
+            // Not every test inspects the requests.
             let _ = sender.send(answer(stream, &head, &body));
         }
     });
@@ -52,7 +53,7 @@ fn answer(stream: TcpStream, head: &str, body: &str) -> Asked {
     (request, sent)
 }
 
-/// An address at which nobody listens.
+/// An address with no listener.
 fn nobody() -> String {
     flott_ports::address().to_string()
 }
@@ -165,7 +166,7 @@ fn what_came_of_a_rescaling_is_asked_for_by_its_own_number() {
     assert_eq!(client.outcome(&operation).unwrap(), Some(Outcome::Failed("too few slots".into())));
     assert!(asked.recv().unwrap().0.starts_with("PUT /jobs/00ff/resource-requirements HTTP/1.1\r\n"));
     assert!(asked.recv().unwrap().0.starts_with("GET /jobs/00ff/checkpoints/77aa HTTP/1.1\r\n"));
-    // A coordinator of a version that does not say.
+    // A coordinator version that returns no trigger.
     assert!(client.start_rescaling("00ff", &requirements).unwrap().is_none());
 }
 

@@ -1,5 +1,5 @@
-//! Checkpoints, savepoints and parallelism of running jobs. What takes its time is started by one call, which gives a trigger, and asked
-//! for by others.
+//! Checkpoints, savepoints and parallelism of running jobs. One request starts a long-running operation and
+//! returns a trigger id; further requests poll it.
 
 use std::collections::BTreeMap;
 
@@ -11,20 +11,20 @@ use super::error::ClientError;
 use super::transport::Client;
 use crate::embedded::new_job_id;
 
-/// Something that a coordinator does, and where to ask for it.
+/// An asynchronous operation on a coordinator, and where to poll it.
 #[derive(Clone, Debug)]
 pub struct Operation {
-    /// By it the coordinator knows the operation; a call that is repeated with it starts nothing new.
+    /// Identifies the operation to the coordinator, and makes retries idempotent.
     pub trigger: String,
     status_path: String,
 }
 
-/// What became of an [`Operation`].
+/// The result of an [`Operation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done: where the savepoint is, or the id of the checkpoint.
+    /// Succeeded, with the savepoint path or checkpoint id.
     Done(String),
-    /// It failed, and why.
+    /// Failed, with the reason.
     Failed(String),
 }
 
@@ -72,7 +72,8 @@ impl From<OperationView> for Outcome {
     }
 }
 
-/// What a failure says: Flink writes an exception with its stack, of which the first line counts, behind the name of its class.
+/// Extracts a failure's message. Flink sends a stack trace; the message follows the class name on the first
+/// line.
 fn reason(cause: &Value) -> String {
     let text = cause.as_str().or_else(|| cause["stack-trace"].as_str()).map(str::to_string);
     let text = text.unwrap_or_else(|| cause.to_string());
@@ -82,7 +83,7 @@ fn reason(cause: &Value) -> String {
     without_class.unwrap_or(line).to_string()
 }
 
-/// The fields of a body that have a value.
+/// Builds a request body from the non-null fields.
 fn body(fields: [(&str, Value); 4]) -> String {
     let fields = fields.into_iter().filter(|(_, value)| !value.is_null());
     Value::Object(fields.map(|(name, value)| (name.to_string(), value)).collect()).to_string()
@@ -96,7 +97,7 @@ fn word(format: SavepointFormat) -> &'static str {
 }
 
 impl Client {
-    /// Starts a savepoint, in this folder or the one that the cluster has for them.
+    /// Starts a savepoint in the given directory or the cluster's default.
     pub fn start_savepoint(
         &self,
         job: &str,
@@ -116,7 +117,7 @@ impl Client {
         self.start(&path, &path, fields)
     }
 
-    /// Starts a savepoint with which the job ends. With `drain`, event time ends too: windows fire.
+    /// Starts a stop-with-savepoint. With `drain`, event time ends too, so windows fire.
     pub fn start_stop(
         &self,
         job: &str,
@@ -163,7 +164,7 @@ impl Client {
         Ok(Operation { trigger: triggered.request_id, status_path })
     }
 
-    /// What became of an operation; nothing while it is under way.
+    /// The result of an operation; `None` while it is in progress.
     pub fn outcome(&self, operation: &Operation) -> Result<Option<Outcome>, ClientError> {
         let status: Status = self.get(&operation.status_path)?;
         let is_over = status.status.id == "COMPLETED";
@@ -175,18 +176,18 @@ impl Client {
         self.get(&format!("/jobs/{job}/checkpoints"))
     }
 
-    /// The complete snapshots that a job remembers, the newest first.
+    /// A job's retained completed snapshots, newest first.
     pub fn retained(&self, job: &str) -> Result<Vec<RetainedView>, ClientError> {
         self.get::<Retained>(&format!("/jobs/{job}/checkpoints/retained")).map(|found| found.retained)
     }
 
-    /// How many tasks each vertex of a job shall have, by the vertices' ids.
+    /// The desired parallelism of each vertex, by vertex id.
     pub fn requirements(&self, job: &str) -> Result<Requirements, ClientError> {
         self.get(&format!("/jobs/{job}/resource-requirements"))
     }
 
-    /// Says how many tasks each vertex shall have: every vertex has to be there. Gives what is begun with that; nothing where the job runs so, or its
-    /// coordinator is of a version that does not say.
+    /// Sets the desired parallelism; all vertices must be listed. Returns the started operation, or `None` if
+    /// the job already has that parallelism or the coordinator's version does not report one.
     pub fn start_rescaling(
         &self,
         job: &str,
@@ -200,35 +201,34 @@ impl Client {
         }))
     }
 
-    /// Says how many tasks each vertex shall have: every vertex has to be there. The job changes some time later.
+    /// Sets the desired parallelism; all vertices must be listed. The job rescales asynchronously.
     pub fn set_requirements(&self, job: &str, requirements: &Requirements) -> Result<(), ClientError> {
         let body = json!(requirements).to_string();
         self.put_json(&format!("/jobs/{job}/resource-requirements"), &body)
     }
 }
 
-/// `GET /jobs/:id/resource-requirements`: by the id of a vertex.
+/// `GET /jobs/:id/resource-requirements`, keyed by vertex id.
 pub type Requirements = BTreeMap<String, Requirement>;
 
-/// What a vertex shall have.
+/// The resource requirement of a vertex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Requirement {
     /// The number of its tasks.
     pub parallelism: Bounds,
 }
 
-/// A number of tasks, within bounds.
+/// Bounds on the number of tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Bounds {
-    /// At least.
     pub lower_bound: u32,
-    /// At most, and if there are slots.
+    /// The maximum, used if there are enough slots.
     pub upper_bound: u32,
 }
 
 impl Requirement {
-    /// So many tasks, no more and no fewer.
+    /// Exactly this many tasks.
     pub fn exactly(parallelism: u32) -> Self {
         Requirement { parallelism: Bounds { lower_bound: parallelism, upper_bound: parallelism } }
     }
@@ -240,27 +240,27 @@ impl Requirement {
 pub struct Checkpoints {
     /// The latest first.
     pub history: Vec<CheckpointView>,
-    /// The latest of their kinds.
+    /// The latest of each kind.
     pub latest: LatestView,
 }
 
-/// The latest in [`Checkpoints`].
+/// The latest entries in [`Checkpoints`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct LatestView {
-    /// What the tasks that run now were started from.
+    /// The snapshot that the running tasks were restored from.
     pub restored: Option<RestoredView>,
 }
 
-/// What tasks were started from.
+/// A snapshot that tasks were restored from.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct RestoredView {
     /// The id of the snapshot.
     pub id: u64,
-    /// When (milliseconds since 1970).
+    /// Milliseconds since 1970.
     pub restore_timestamp: u64,
-    /// Its folder.
+    /// The snapshot directory.
     pub external_path: String,
 }
 
@@ -271,21 +271,20 @@ struct Retained {
     retained: Vec<RetainedView>,
 }
 
-/// A complete snapshot.
+/// A completed snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct RetainedView {
-    /// Its id.
     pub id: u64,
-    /// Whether it is the user's.
+    /// Whether the user owns the snapshot.
     pub is_savepoint: bool,
-    /// When it was begun (milliseconds since 1970).
+    /// Start time (milliseconds since 1970).
     pub trigger_timestamp: i64,
-    /// Bytes of it.
+    /// Size in bytes.
     pub state_size: u64,
-    /// Its folder.
+    /// The snapshot directory.
     pub external_path: String,
-    /// Whether it is there; nothing if that could not be found out.
+    /// Whether the snapshot still exists; `None` if unknown.
     pub exists: Option<bool>,
 }
 
@@ -293,23 +292,20 @@ pub struct RetainedView {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct CheckpointView {
-    /// Its id.
     pub id: u64,
     /// `IN_PROGRESS`, `COMPLETED` or `FAILED`.
     pub status: String,
-    /// Whether it is the user's.
+    /// Whether the user owns the snapshot.
     pub is_savepoint: bool,
-    /// Tasks that take part.
+    /// Participating tasks.
     pub num_subtasks: u64,
-    /// Those that have handed in their part.
     pub num_acknowledged_subtasks: u64,
-    /// Bytes of it.
+    /// Size in bytes.
     pub state_size: u64,
-    /// Milliseconds that it took.
+    /// Duration in milliseconds.
     pub end_to_end_duration: u64,
-    /// Where it is, once it is complete.
+    /// Location, once completed.
     pub external_path: Option<String>,
-    /// Why it failed.
     pub failure_message: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! How a client speaks TLS with coordinators, and what it says when it cannot.
+//! TLS settings and error messages of the client.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
 use super::addresses::ENCRYPTED;
 
-/// What the keys of the configuration begin with.
+/// Configuration key prefix.
 const SECTION: &str = "security.ssl.rest";
 
-/// What the configuration says: whom to trust (`security.ssl.rest.truststore`; not set: the public authorities), and the certificate to
-/// show, if there is one.
+/// The configured trusted CAs (`security.ssl.rest.truststore`; default: the public CAs) and the optional
+/// client certificate.
 pub fn configured(configuration: &Configuration) -> Result<TlsConfig> {
     let files = Files::rest(configuration)?;
     let mut config = TlsConfig::builder();
@@ -25,7 +25,7 @@ pub fn configured(configuration: &Configuration) -> Result<TlsConfig> {
     if !files.keystore.is_empty() {
         let (chain, _) = files.own()?;
         let chain: Vec<_> = chain.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-        // It has been read just now, so one of the files has it.
+        // The key was just read, so one of the files contains it.
         let texts = files.keystore.iter().filter_map(|path| std::fs::read(path).ok());
         let key = texts.filter_map(|text| PrivateKey::from_pem(&text).ok()).next();
         let key = key.ok_or_else(|| Error::configuration("the private key cannot be used"))?;
@@ -34,7 +34,7 @@ pub fn configured(configuration: &Configuration) -> Result<TlsConfig> {
     Ok(config.build())
 }
 
-/// Why a call came to nothing, with what to do where that is for TLS.
+/// Why a request failed, with advice for TLS errors.
 pub fn reason(error: ureq::Error, address: &str) -> String {
     match error {
         ureq::Error::Io(error) if address.starts_with(ENCRYPTED) => explain(&error, SECTION).text,

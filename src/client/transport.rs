@@ -1,4 +1,4 @@
-//! Calls: one after the other, to whichever coordinator answers.
+//! Sends requests sequentially, to whichever coordinator responds.
 
 use std::io::Read;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,35 +16,35 @@ use super::addresses::{Addresses, ENCRYPTED};
 use super::error::ClientError;
 use super::tls;
 
-/// How long a call waits before it asks again whether there is a leader.
+/// Delay between retries while there is no leader.
 const ELECTION_PAUSE: Duration = Duration::from_millis(250);
 /// The media type of JSON.
 const JSON: &str = "application/json";
-/// How often a call follows an answer that names another coordinator.
+/// Maximum number of redirects to other coordinators per request.
 const REDIRECTS_MAX: usize = 3;
 
-/// Calls the REST API of a cluster, from one thread or several; connections are kept.
+/// A thread-safe client of a cluster's REST API. Reuses connections.
 pub struct Client {
     addresses: Addresses,
-    /// The coordinator that answered last: index into the addresses.
+    /// Index into `addresses` of the coordinator that responded last.
     preferred: AtomicUsize,
     agent: Agent,
-    /// Without a deadline for the whole call: uploads take as long as they take, but each step has one.
+    /// For uploads, which can take arbitrarily long: per-step timeouts, but no overall one.
     patient: Agent,
-    /// `Bearer TOKEN`, where the cluster asks for one.
+    /// `Bearer TOKEN`, if the cluster requires one.
     authorization: Option<String>,
-    /// What is meant where an address does not say how it is called.
+    /// Default for addresses without a scheme.
     scheme: &'static str,
-    /// What stands in front of each path; empty, or a path without `/` at its end.
+    /// Prepended to each path; empty, or a path without a trailing `/`.
     prefix: String,
     answer_bytes_max: u64,
-    /// How long a call waits while coordinators answer that they have no leader.
+    /// How long a request is retried while coordinators report no leader.
     leader_wait: Duration,
 }
 
-/// What a call sends.
+/// A request body.
 pub(super) trait Body {
-    /// The bytes from their beginning, and their number. Called once for each coordinator that is tried.
+    /// Returns a fresh reader and the length. Called once per coordinator tried.
     fn open(&self) -> Result<(Box<dyn Read + Send>, u64)>;
 }
 
@@ -56,13 +56,13 @@ impl Body for &[u8] {
     }
 }
 
-/// The body of every answer that is no success.
+/// The body of an error response.
 #[derive(Deserialize)]
 struct Errors {
     errors: Vec<String>,
 }
 
-/// One try of a call.
+/// The outcome of one attempt.
 enum Tried {
     Answered(String),
     /// This coordinator cannot help, another may.
@@ -72,7 +72,7 @@ enum Tried {
 }
 
 impl Client {
-    /// A client with the deadlines, the token and the path prefix of `configuration`.
+    /// A client with the timeouts, token and path prefix from `configuration`.
     pub fn new(addresses: Addresses, configuration: &Configuration) -> Result<Self> {
         let connect: Duration = configuration.get(&options::REST_CONNECTION_TIMEOUT)?;
         let whole: Duration = configuration.get(&options::CLIENT_TIMEOUT)?;
@@ -90,7 +90,7 @@ impl Client {
                 .max_redirects(0)
                 .max_redirects_will_error(false)
                 .user_agent(concat!("flott/", env!("CARGO_PKG_VERSION")))
-                // A cluster is not behind the proxy for the world.
+                // A cluster is not reached through the internet proxy.
                 .proxy(None)
                 .timeout_global(global)
                 .timeout_connect(Some(connect))
@@ -112,7 +112,7 @@ impl Client {
         })
     }
 
-    /// The coordinators that are asked.
+    /// The coordinator addresses.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
@@ -123,7 +123,7 @@ impl Client {
         self.parse(path, &text)
     }
 
-    /// `GET path`, as it comes.
+    /// `GET path`, as raw text.
     pub fn get_text(&self, path: &str) -> Result<String, ClientError> {
         self.call(&self.agent, Method::GET, path, None)
     }
@@ -138,8 +138,8 @@ impl Client {
         self.call(&self.agent, Method::DELETE, path, None).map(drop)
     }
 
-    /// `POST path` with `bytes` of a type. It is sent again to the next coordinator if one cannot be reached, so what is
-    /// posted must be fit for that.
+    /// `POST path` with `bytes` of the given content type. Retried on the next coordinator if one is
+    /// unreachable, so the request must be safe to repeat.
     pub fn post<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -155,7 +155,7 @@ impl Client {
         self.post(path, JSON, json.as_bytes())
     }
 
-    /// `DELETE path`, and what is answered.
+    /// `DELETE path`; returns the response.
     pub fn delete_for<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         let text = self.call(&self.agent, Method::DELETE, path, None)?;
         self.parse(path, &text)
@@ -166,7 +166,7 @@ impl Client {
         self.call(&self.agent, Method::PUT, path, Some((JSON, &json.as_bytes()))).map(drop)
     }
 
-    /// `PUT path` with JSON, and what is answered.
+    /// `PUT path` with JSON; returns the response.
     pub(super) fn put_for<T: DeserializeOwned>(&self, path: &str, json: &str) -> Result<T, ClientError> {
         let text = self.call(&self.agent, Method::PUT, path, Some((JSON, &json.as_bytes())))?;
         self.parse(path, &text)
@@ -195,7 +195,7 @@ impl Client {
         self.addresses.iter().nth(index % self.addresses.count()).unwrap_or_default()
     }
 
-    /// Calls, and calls again while the coordinators elect a leader.
+    /// Sends a request, retrying during leader election.
     fn call(
         &self,
         agent: &Agent,
@@ -214,7 +214,7 @@ impl Client {
         }
     }
 
-    /// Calls one coordinator after the other, until one answers.
+    /// Tries each coordinator until one responds.
     fn call_all(
         &self,
         agent: &Agent,
@@ -230,7 +230,7 @@ impl Client {
                     self.preferred.store(index, Ordering::Relaxed);
                     return Ok(text);
                 }
-                // That one has no leader says more than that another is gone.
+                // "No leader" is more informative than "unreachable".
                 Err(error @ ClientError::Unavailable { .. }) => last = Some(error),
                 Err(error) if error.is_transient() => {
                     last.get_or_insert(error);
@@ -250,7 +250,7 @@ impl Client {
         })
     }
 
-    /// Calls one coordinator, and the one it points to.
+    /// Calls one coordinator and follows its redirects.
     fn call_one(
         &self,
         agent: &Agent,
@@ -278,7 +278,7 @@ impl Client {
         path: &str,
         body: Option<(&str, &dyn Body)>,
     ) -> Tried {
-        // One that was called by TLS points to others that are.
+        // Redirects from a TLS connection also use TLS.
         let scheme = if address.contains("://") { "" } else { self.scheme };
         let called = format!("{scheme}{address}");
         let strange = |reason: String| {
@@ -294,7 +294,7 @@ impl Client {
         }
         let sent = match body {
             None if method == Method::GET => request.body(()).map(|request| agent.run(request)),
-            // With a length: a follower hands on what has one.
+            // Followers forward requests that have a content length.
             None => request
                 .header("Content-Length", 0)
                 .body(ureq::SendBody::from_owned_reader(std::io::empty()))
@@ -317,7 +317,7 @@ impl Client {
         if let (307 | 308, Some(to)) = (status, redirect(&response, &called)) {
             return Tried::Redirected(to);
         }
-        // One more than wanted, to tell what is too long.
+        // The limit detects an oversized response.
         let text = match response.body_mut().with_config().limit(self.answer_bytes_max).read_to_string() {
             Ok(text) => text,
             Err(ureq::Error::BodyExceedsLimit(limit)) => {
@@ -336,7 +336,7 @@ impl Client {
     }
 }
 
-/// The coordinator that an answer of `called` points to. From an encrypted connection it leads to no plain one.
+/// The redirect target in a response from `called`. Never downgrades from TLS to plaintext.
 fn redirect<B>(response: &Response<B>, called: &str) -> Option<String> {
     let location = response.headers().get("Location")?.to_str().ok()?;
     let scheme = ["http://", ENCRYPTED].into_iter().find(|scheme| location.starts_with(scheme))?;
@@ -345,7 +345,7 @@ fn redirect<B>(response: &Response<B>, called: &str) -> Option<String> {
     (is_allowed && !address.is_empty()).then(|| format!("{scheme}{address}"))
 }
 
-/// What an answer that is no success says. Flink puts the stack of the exception below its message.
+/// The message of an error response. Flink appends a stack trace below it.
 fn message(text: &str, status: u16) -> String {
     let said = serde_json::from_str::<Errors>(text).map(|errors| errors.errors.join("; "));
     match said {

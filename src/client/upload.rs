@@ -1,4 +1,4 @@
-//! Programs on their way to a cluster.
+//! Uploads programs to a cluster.
 
 use std::fs::File;
 use std::io::{Cursor, Read};
@@ -11,28 +11,28 @@ use super::error::ClientError;
 use super::transport::{Body, Client};
 use super::views::{Programs, Uploaded};
 
-/// Stands between the parts of an upload; no program holds it at the start of a line.
+/// Multipart boundary; no program contains it at the start of a line.
 const BOUNDARY: &str = "----flott-4f6b1d9a2c7e4e0fb1a3";
 
 impl Client {
-    /// Whether the cluster has the program of this digest.
+    /// Whether the cluster has the program with this digest.
     pub fn has_program(&self, digest: ProgramDigest) -> Result<bool, ClientError> {
         let digest = digest.to_string();
         let programs: Programs = self.get("/jars")?;
         Ok(programs.files.iter().any(|file| file.id.starts_with(&digest)))
     }
 
-    /// Uploads a program under a name, and gives its id.
+    /// Uploads a program under a name, and returns its id.
     pub fn upload_program(&self, path: &Path, name: &str) -> Result<String, ClientError> {
         let form = Form { path: path.to_path_buf(), name: plain_name(name) };
         let content_type = format!("multipart/form-data; boundary={BOUNDARY}");
         let uploaded: Uploaded = self.post_stream("/jars/upload", &content_type, &form)?;
-        // The whole path where the coordinator keeps it, as Flink says it.
+        // As in Flink, `filename` is the full path on the coordinator.
         Ok(uploaded.filename.rsplit('/').next().unwrap_or_default().to_string())
     }
 }
 
-/// A form of one file.
+/// A multipart form with one file.
 struct Form {
     path: PathBuf,
     name: String,
@@ -55,7 +55,7 @@ impl Body for Form {
     }
 }
 
-/// A name that needs no quoting in a header and none in a path.
+/// A name that needs no escaping in headers or paths.
 fn plain_name(name: &str) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
     let name: String = name.chars().map(plain).take(128).collect();

@@ -1,44 +1,41 @@
-//! What the REST API answers, as far as this client reads it. Fields are named as Flink names them; what is missing in an
-//! answer of another version has its default.
+//! The parts of REST responses that this client reads. Field names follow Flink; fields that another version
+//! omits get their defaults.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Deserialize;
 
-/// Numbers of tasks by their state, in Flink's words in either case, and `total`.
+/// Task counts by Flink state name (upper or lower case), plus `total`.
 pub type TaskCounts = BTreeMap<String, u64>;
 
 /// `GET /overview`
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Overview {
-    /// Workers that are there.
+    /// Registered workers.
     pub taskmanagers: u32,
     /// Their slots.
     pub slots_total: u32,
-    /// Those that no job uses.
+    /// Free slots.
     pub slots_available: u32,
     /// Jobs that have not ended.
     pub jobs_running: u32,
-    /// Jobs that came to their end.
     pub jobs_finished: u32,
-    /// Jobs that were cancelled.
     pub jobs_cancelled: u32,
-    /// Jobs that failed.
     pub jobs_failed: u32,
     /// The version of Flott.
     pub flott_version: String,
-    /// Workers that were asked for, where some are to come or do not.
+    /// Requested workers, if any are pending or fail to start.
     pub workers_on_demand: Option<WorkersOnDemand>,
 }
 
-/// Workers that were asked for and are not there.
+/// Requested workers that have not registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct WorkersOnDemand {
-    /// How many are to come.
+    /// Number of workers still expected.
     pub pending: u32,
-    /// Why they are not there, as far as is known.
+    /// Why they are missing, if known.
     #[serde(default)]
     pub obstacle: Option<String>,
 }
@@ -61,17 +58,17 @@ impl fmt::Display for WorkersOnDemand {
 #[serde(default, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct Coordinators {
-    /// Id of the one that leads.
+    /// The leader's id.
     pub leader: Option<String>,
-    /// The highest term that anybody has heard of.
+    /// The highest term seen by any member.
     pub term: u64,
-    /// What is being changed of the group, as its leader says.
+    /// The membership change in progress, as reported by the leader.
     pub change: Option<String>,
     /// The members.
     pub coordinators: Vec<CoordinatorView>,
 }
 
-/// A line of [`Coordinators`].
+/// An entry of [`Coordinators`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -84,13 +81,13 @@ pub struct CoordinatorView {
     pub rest_address: String,
     /// `LEADER`, `FOLLOWER`, `CANDIDATE`, `LEARNER`, `WAITING`, or `SILENT`.
     pub role: String,
-    /// The last term that it has heard of.
+    /// The latest term the member has seen.
     pub term: u64,
-    /// Entries of the log that it has.
+    /// Number of entries in its log.
     pub entries: u64,
-    /// Entries of the leader that are not in its state.
+    /// Number of the leader's entries that it has not applied.
     pub lag: Option<u64>,
-    /// Why it does not answer.
+    /// Why the member does not respond.
     pub failure: Option<String>,
 }
 
@@ -101,23 +98,21 @@ pub struct JobsOverview {
     pub jobs: Vec<JobOverview>,
 }
 
-/// A line of [`JobsOverview`].
+/// An entry of [`JobsOverview`].
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct JobOverview {
     /// Job id.
     pub jid: String,
-    /// Its name.
     pub name: String,
-    /// Its state, in Flink's words.
+    /// Flink's name for the job state.
     pub state: String,
-    /// When it was submitted (milliseconds since 1970).
+    /// Submission time (milliseconds since 1970).
     pub start_time: i64,
-    /// When it ended; -1: it has not.
+    /// End time; -1 if the job has not ended.
     pub end_time: i64,
-    /// From then until then or now, milliseconds.
+    /// Milliseconds from submission to the end, or to now.
     pub duration: i64,
-    /// Its tasks.
     #[serde(default)]
     pub tasks: TaskCounts,
 }
@@ -128,28 +123,27 @@ pub struct JobOverview {
 pub struct JobDetails {
     /// Job id.
     pub jid: String,
-    /// Its name.
     pub name: String,
-    /// Its state, in Flink's words.
+    /// Flink's name for the job state.
     pub state: String,
     /// `STREAMING` or `BATCH`.
     #[serde(default)]
     pub job_type: String,
-    /// When it was submitted (milliseconds since 1970).
+    /// Submission time (milliseconds since 1970).
     pub start_time: i64,
-    /// When it ended; -1: it has not.
+    /// End time; -1 if the job has not ended.
     pub end_time: i64,
-    /// From then until then or now, milliseconds.
+    /// Milliseconds from submission to the end, or to now.
     pub duration: i64,
     /// Its vertices, upstream first.
     pub vertices: Vec<VertexDetails>,
-    /// When it last came into each state (milliseconds since 1970); 0: never.
+    /// When the job last entered each state (milliseconds since 1970); 0 if never.
     #[serde(default)]
     pub timestamps: BTreeMap<String, u64>,
-    /// What it waits for, if it waits.
+    /// Set while the job waits for slots.
     #[serde(default)]
     pub slot_wait: Option<SlotWaitDetails>,
-    /// Workers that were asked for, while it waits for slots.
+    /// Requested workers, while the job waits for slots.
     #[serde(default)]
     pub workers_on_demand: Option<WorkersOnDemand>,
 }
@@ -158,17 +152,17 @@ pub struct JobDetails {
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct SlotWaitDetails {
-    /// Slots that what is to start next needs.
+    /// Slots needed by the tasks that start next.
     pub slots_needed: u32,
 }
 
 impl JobDetails {
-    /// Tasks by the state that `wanted` names.
+    /// The number of tasks in state `wanted`.
     pub fn tasks_in(&self, wanted: &str) -> u64 {
         self.vertices.iter().map(|vertex| count(&vertex.tasks, wanted)).sum()
     }
 
-    /// All tasks.
+    /// The total number of tasks.
     pub fn task_count(&self) -> u64 {
         self.vertices.iter().map(|vertex| u64::from(vertex.parallelism)).sum()
     }
@@ -179,7 +173,7 @@ pub fn count(tasks: &TaskCounts, state: &str) -> u64 {
     tasks.iter().filter(|(name, _)| name.eq_ignore_ascii_case(state)).map(|(_, count)| count).sum()
 }
 
-/// Whether a job in this state has ended for good.
+/// Whether a job state is terminal.
 pub fn has_ended(state: &str) -> bool {
     matches!(state, "FINISHED" | "CANCELED" | "FAILED")
 }
@@ -194,20 +188,18 @@ pub struct VertexDetails {
     pub name: String,
     /// Number of its tasks.
     pub parallelism: u32,
-    /// Number of its key groups, and so of its tasks at most.
+    /// Number of key groups, which limits the number of tasks.
     #[serde(default, rename = "maxParallelism")]
     pub max_parallelism: u32,
-    /// The state that stands for them all.
+    /// The aggregate state of the tasks.
     pub status: String,
-    /// Its tasks.
     #[serde(default)]
     pub tasks: TaskCounts,
-    /// Its numbers.
     #[serde(default)]
     pub metrics: IoMetrics,
 }
 
-/// Numbers of a vertex.
+/// Metrics of a vertex.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct IoMetrics {
@@ -219,7 +211,7 @@ pub struct IoMetrics {
     pub read_bytes: u64,
     /// Bytes sent to other processes.
     pub write_bytes: u64,
-    /// Time spent working, milliseconds. Flink writes `"NaN"` where it is not known.
+    /// Busy time in milliseconds. Flink writes `"NaN"` if unknown.
     #[serde(deserialize_with = "number_or_zero")]
     pub accumulated_busy_time: f64,
 }
@@ -249,11 +241,11 @@ pub struct Exceptions {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ExceptionEntry {
-    /// Its kind.
+    /// The error kind.
     pub exception_name: String,
     /// Its message and backtrace.
     pub stacktrace: String,
-    /// When it was noticed (milliseconds since 1970).
+    /// Detection time (milliseconds since 1970).
     pub timestamp: i64,
     /// The task that failed.
     pub task_name: Option<String>,
@@ -271,15 +263,14 @@ pub struct Workers {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct WorkerView {
-    /// Its name.
+    /// The worker's name.
     pub id: String,
-    /// Where it can be reached.
+    /// The worker's address.
     pub path: String,
     /// The port for records.
     pub data_port: u32,
-    /// Its slots.
+    /// Total slots.
     pub slots_number: u32,
-    /// Those that no job uses.
     pub free_slots: u32,
     /// The latest heartbeat (milliseconds since 1970).
     pub time_since_last_heartbeat: i64,
@@ -295,7 +286,7 @@ pub struct Hardware {
     pub cpu_cores: u32,
     /// Memory, bytes.
     pub physical_memory: u64,
-    /// Memory that is free, bytes.
+    /// Free memory, bytes.
     pub free_memory: u64,
 }
 
@@ -313,18 +304,17 @@ pub struct Programs {
 pub struct ProgramView {
     /// `<sha256>_<name>`
     pub id: String,
-    /// Its name.
     pub name: String,
 }
 
-/// The answer to `POST /jars/upload`.
+/// The response to `POST /jars/upload`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Uploaded {
-    /// Where the coordinator keeps it; the last part is its id.
+    /// The path on the coordinator; its last component is the program id.
     pub filename: String,
 }
 
-/// The answer to `POST /jobs`.
+/// The response to `POST /jobs`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Submitted {
@@ -335,9 +325,8 @@ pub struct Submitted {
 /// A metric summed over the tasks of a vertex.
 #[derive(Clone, Debug, Deserialize)]
 pub struct MetricSum {
-    /// Its name.
+    /// The metric name.
     pub id: String,
-    /// The sum.
     #[serde(default)]
     pub sum: f64,
 }

@@ -1,4 +1,4 @@
-//! `flott cancel`: ends a job of a cluster.
+//! `flott cancel`: cancels a job on a cluster.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -18,14 +18,14 @@ pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// The job's id, or the beginning of it
+    /// The job id, or a prefix of it
     job: String,
 
-    /// Does not wait for the end
+    /// Does not wait for the job to end
     #[arg(long)]
     no_wait: bool,
 
-    /// How long to wait for the end; the job goes on ending after it
+    /// How long to wait for the job to end; cancellation continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "5 min", value_parser = length)]
     timeout: Duration,
 
@@ -38,7 +38,7 @@ const EXAMPLES: &str = "Examples:
   flott cancel 3f9a
   flott cancel -m host:8081 --no-wait 3f9a1c";
 
-/// Between two questions whether the job has ended.
+/// Poll interval for the job state.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 impl Arguments {
@@ -70,7 +70,7 @@ impl Arguments {
         loop {
             let state = match client.job(id) {
                 Ok(job) => Some(job.state),
-                // It goes on ending while coordinators change places.
+                // Cancellation continues during a coordinator failover.
                 Err(error) if error.is_transient() && Instant::now() < deadline => None,
                 Err(error) => return Err(error.into_error()),
             };

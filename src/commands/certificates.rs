@@ -1,4 +1,4 @@
-//! `flott cluster certificates`: a private authority, and certificates of it.
+//! `flott cluster certificates`: creates a private CA and issues certificates.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -14,30 +14,31 @@ const AUTHORITY_KEY: &str = "authority.key";
 const SHARED: &str = "cluster.pem";
 const TOKEN: &str = "token";
 
-/// Makes a private authority and certificates for the hosts of a cluster, and says what to put into the configuration.
+/// Creates a private certificate authority and certificates for a cluster's hosts, and prints the settings
+/// for them.
 ///
-/// All files are readable by their owner only. Where the folder has an authority already, that one signs the new certificates; nothing else
-/// that is there is touched. What belongs into conf/flott.yaml goes to the standard output.
+/// All files are readable only by their owner. If the directory already has an authority, it signs the new
+/// certificates; other existing files are left alone. The settings for conf/flott.yaml go to standard output.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// Folder for the files
+    /// Output directory
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 
-    /// Names or addresses of the cluster's hosts, as the configuration has them
+    /// Names or addresses of the cluster's hosts, as written in the configuration
     #[arg(value_name = "HOST", required = true)]
     hosts: Vec<String>,
 
-    /// Makes a certificate for each host, HOST.pem; else there is one with all names, cluster.pem
+    /// Creates one certificate per host, HOST.pem, instead of one with all names, cluster.pem
     #[arg(long)]
     each: bool,
 
-    /// For how many days the certificates are good
+    /// Validity of the certificates, in days
     #[arg(long, value_name = "N", default_value_t = 825, value_parser = clap::value_parser!(i64).range(1..=3650))]
     days: i64,
 
-    /// Replaces certificates that are there: processes that run take the new ones without a restart
+    /// Replaces existing certificates; running processes reload them without a restart
     #[arg(long)]
     renew: bool,
 }
@@ -48,7 +49,7 @@ const EXAMPLES: &str = "Examples:
   flott cluster certificates --renew /etc/flott/tls host-a host-b host-c";
 
 impl Arguments {
-    /// Makes the files.
+    /// Creates the files.
     pub fn run(self) -> Result<ExitCode> {
         let folder =
             std::path::absolute(&self.folder).map_err(|error| Error::io(self.folder.display(), error))?;
@@ -87,7 +88,7 @@ impl Arguments {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// The authority of the folder; a new one where there is none.
+    /// Opens the directory's CA, or creates one.
     fn authority(&self, folder: &Path) -> Result<Authority> {
         let (certificate, key) = (folder.join(AUTHORITY), folder.join(AUTHORITY_KEY));
         if certificate.exists() {

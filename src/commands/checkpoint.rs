@@ -11,25 +11,25 @@ use serde_json::json;
 use super::connection::{Connection, length};
 use super::operation::result_of;
 
-/// Takes a checkpoint of a job now, beside those that it takes by itself.
+/// Takes a checkpoint of a job now, in addition to the periodic ones.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// The job's id, or the beginning of it
+    /// The job id, or a prefix of it
     job: String,
 
     /// Shares no file with earlier checkpoints
     #[arg(long)]
     full: bool,
 
-    /// How long to wait until it is complete; it goes on after that
+    /// How long to wait for completion; the checkpoint continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "15 min", value_parser = length)]
     timeout: Duration,
 
-    /// Prints job, id and place as JSON
+    /// Prints job, id and path as JSON
     #[arg(long)]
     json: bool,
 }
@@ -46,7 +46,7 @@ impl Arguments {
         let operation = client.start_checkpoint(&job.jid, self.full).map_err(ClientError::into_error)?;
         let what = format!("the checkpoint of job {} ('{}')", job.jid, job.name);
         let id = result_of(&client, Some(&job.jid), &operation, &what, self.timeout)?;
-        // Who asks later may find it gone: the next ones push it out.
+        // Newer checkpoints may already have pushed this one out of the history.
         let history = client.checkpoints(&job.jid).map(|checkpoints| checkpoints.history).unwrap_or_default();
         let taken = history.into_iter().find(|checkpoint| checkpoint.id.to_string() == id);
         let path = taken.and_then(|checkpoint| checkpoint.external_path);

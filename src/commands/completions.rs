@@ -1,4 +1,4 @@
-//! `flott completions`: what a shell needs to complete command lines.
+//! `flott completions`: shell completion scripts.
 
 use std::process::ExitCode;
 
@@ -6,7 +6,7 @@ use clap::{Args, Command};
 use clap_complete::Shell;
 use flott::Result;
 
-/// Prints a script that completes command lines of flott in a shell.
+/// Prints a shell completion script for flott.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {

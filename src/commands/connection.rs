@@ -12,12 +12,12 @@ use super::known;
 /// The flag that names the cluster.
 #[derive(Args)]
 pub struct Target {
-    /// The cluster: REST addresses of its coordinators, any of which answers
+    /// The cluster: REST addresses of its coordinators, any of which will do
     #[arg(short = 'm', long, value_name = "HOST:PORT,..", env = COORDINATOR_VARIABLE, value_parser = addresses)]
     coordinator: Option<Named>,
 }
 
-/// What the flag says. A variable that is set but empty names no cluster.
+/// The flag's value. An empty variable counts as unset.
 #[derive(Clone)]
 struct Named(Option<Addresses>);
 
@@ -42,7 +42,7 @@ impl Target {
     }
 }
 
-/// The flags of a command that asks a cluster.
+/// The flags of a command that connects to a cluster.
 #[derive(Args)]
 pub struct Connection {
     #[command(flatten)]

@@ -25,14 +25,15 @@ use super::yarn::master::ApplicationMaster;
 
 /// Runs a coordinator until Ctrl-C or SIGTERM: it decides where jobs run, and serves the REST API.
 ///
-/// Jobs go on without their coordinator; one that comes back with its data directory (coordinator.data-dir) takes them over again.
+/// Jobs keep running without their coordinator; when restarted with its data directory
+/// (coordinator.data-dir), it takes them over again.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     settings: Settings,
 
-    /// Writes the address of the REST API to a file as soon as it answers
+    /// Writes the address of the REST API to a file once it is serving
     #[arg(long, value_name = "FILE")]
     address_file: Option<PathBuf>,
 
@@ -48,10 +49,10 @@ const EXAMPLES: &str = "Examples:
   flott coordinator -D coordinator.launcher=local -D worker.slots=4    workers on this host, when jobs want them";
 
 impl Arguments {
-    /// Runs until the end.
+    /// Runs until shutdown.
     pub fn run(self) -> Result<ExitCode> {
         let configuration = self.settings.start("coordinator")?;
-        // The log is a file that nobody may be looking at.
+        // The log is a file that may go unwatched.
         self.serve(&configuration).inspect_err(|error| tracing::error!(%error, "the coordinator ends"))?;
         Ok(ExitCode::SUCCESS)
     }
@@ -92,13 +93,13 @@ impl Arguments {
         let container = self.settings.container()?;
         let mut master = container.map(|it| ApplicationMaster::prepare(it, configuration)).transpose()?;
         if master.is_some() {
-            // Which port is free there, nobody has known before.
+            // The container's free port is not known in advance.
             rest.advertised_address = None;
         }
         let advertised =
             configuration.is_set(&options::REST_ADDRESS).then(|| rest.advertised_address.clone()).flatten();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        // Listens before anything is started, so that nothing is cut off.
+        // Install signal handlers before starting anything, so that a signal cannot cut startup short.
         let entered = runtime.enter();
         let mut signals = flott_host::EndSignals::listen()?;
         drop(entered);
@@ -134,7 +135,7 @@ impl Arguments {
         let server = match server {
             Ok(server) => server,
             Err(error) => {
-                // Else its temporary directory would stay.
+                // Otherwise its temporary directory would be left behind.
                 runtime.block_on(process.stop());
                 return Err(error);
             }
@@ -183,7 +184,7 @@ impl Arguments {
     }
 }
 
-/// Where changes are noted; nothing: in the log.
+/// The audit log; with `None`, changes go to the process log.
 fn audit(configuration: &Configuration) -> Result<Option<Audit>> {
     let folder = configuration.get(&options::LOG_DIR)?;
     let named = configuration.get(&options::COORDINATOR_AUDIT_LOG)?.map(PathBuf::from);
@@ -201,7 +202,7 @@ fn audit(configuration: &Configuration) -> Result<Option<Audit>> {
     })))
 }
 
-/// Where jobs that have ended are kept. A place that nobody named for them keeps no coordinator from starting.
+/// Opens the archive of ended jobs. Failing to open the default location does not prevent startup.
 fn shelf(configuration: &Configuration) -> Result<Option<Shelf>> {
     let Some(place) = ShelfOptions::of_coordinator(configuration)? else { return Ok(None) };
     match Shelf::open(place) {
@@ -214,7 +215,7 @@ fn shelf(configuration: &Configuration) -> Result<Option<Shelf>> {
     }
 }
 
-/// Waits until YARN has done with the master; for ever, where there is none.
+/// Waits until YARN dismisses the application master; forever if there is none.
 async fn cast(master: Option<&ApplicationMaster>) {
     match master {
         Some(master) => master.cast().await,
@@ -222,11 +223,11 @@ async fn cast(master: Option<&ApplicationMaster>) {
     }
 }
 
-/// Writes the file so that nobody reads half of it.
+/// Writes the file atomically.
 pub(super) fn write_at_once(file: &Path, address: impl std::fmt::Display) -> Result<()> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let write = || {
-        // Others may read it, as far as the umask lets them.
+        // Readable by others, subject to the umask.
         let mut part = tempfile::Builder::new().make_in(folder, |path| std::fs::File::create_new(path))?;
         writeln!(part, "{address}")?;
         part.persist(file).map(drop).map_err(|kept| kept.error)

@@ -16,20 +16,20 @@ use flott::schema::security::{Token, check_binding};
 use super::coordinator::write_at_once;
 use super::process::Settings;
 
-/// Shows jobs that have ended, from the directory in which coordinators keep them, until Ctrl-C or SIGTERM.
+/// Shows ended jobs from the coordinators' archive directory, until Ctrl-C or SIGTERM.
 ///
-/// It has the page and the REST API of a coordinator, and changes nothing. Archives of Apache Flink are shown as well.
+/// Serves a coordinator's web UI and REST API, read-only. Also shows Apache Flink archives.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     settings: Settings,
 
-    /// The directory, as path or URI; instead of historyserver.archive.fs.dir
+    /// The directory, as a path or URI; overrides historyserver.archive.fs.dir
     #[arg(value_name = "DIRECTORY")]
     folder: Option<String>,
 
-    /// Writes the address to a file as soon as it answers
+    /// Writes the address to a file once the server is up
     #[arg(long, value_name = "FILE")]
     address_file: Option<PathBuf>,
 }
@@ -39,7 +39,7 @@ const EXAMPLES: &str = "Examples:
   flott history-server --config conf/flott.yaml -D historyserver.web.port=8082";
 
 impl Arguments {
-    /// Runs until the end.
+    /// Runs until shutdown.
     pub fn run(self) -> Result<ExitCode> {
         let configuration = self.settings.start("history-server")?;
         self.serve(&configuration).inspect_err(|error| tracing::error!(%error, "the history server ends"))?;
@@ -69,7 +69,7 @@ impl Arguments {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             let mut signals = flott_host::EndSignals::listen()?;
-            // One without workers and jobs answers what is not about a job.
+            // An empty coordinator serves the requests that are not about a job.
             let (coordinator, handle) =
                 Coordinator::new(coordinator::Options::default(), InMemoryLink::new());
             let running = tokio::spawn(coordinator.run());

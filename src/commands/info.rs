@@ -12,17 +12,17 @@ use flott::client::views::{ExceptionEntry, JobDetails, count};
 use super::connection::Connection;
 use super::table::{Table, bytes, counted, duration, time};
 
-/// Shows a job: its vertices, how far they are, and why it failed.
+/// Shows a job: its vertices, their progress, and why it failed.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// The job's id, or the beginning of it
+    /// The job id, or a prefix of it
     job: String,
 
-    /// Prints the job as JSON, as the REST API gives it (/jobs/ID)
+    /// Prints the job as JSON, as returned by the REST API (/jobs/ID)
     #[arg(long)]
     json: bool,
 }
@@ -31,7 +31,7 @@ const EXAMPLES: &str = "Examples:
   flott info 3f9a
   flott info 3f9a --json | jq '.vertices[] | {name, status}'";
 
-/// Failures that are shown; the REST API has the others.
+/// Number of failures shown; the REST API has the rest.
 const FAILURES_SHOWN: usize = 3;
 
 impl Arguments {
@@ -48,7 +48,7 @@ impl Arguments {
         let mut details = client.job(&id).map_err(|error| error.into_error())?;
         count_what_sources_read(&client, &mut details);
         let failures = client.exceptions(&id).map_err(|error| error.into_error())?.exception_history.entries;
-        // Coordinators of an older Flott do not tell.
+        // Older coordinators lack this endpoint.
         let snapshots = client.retained(&id).ok();
         print!("{}", described(&details));
         print!(
@@ -62,11 +62,11 @@ impl Arguments {
     }
 }
 
-/// What a source reads comes from outside, and the API counts what comes from other tasks.
+/// The API counts only records from other tasks, not the external input of sources.
 fn count_what_sources_read(client: &Client, job: &mut JobDetails) {
     for vertex in job.vertices.iter_mut().filter(|vertex| vertex.metrics.read_records == 0) {
         let first_operator = vertex.name.split(" -> ").next().unwrap_or_default();
-        // What cannot be asked for now stays 0.
+        // An unavailable metric stays 0.
         let read = client.sums(&job.jid, &vertex.id, &[read_by_source(first_operator)]).unwrap_or_default();
         vertex.metrics.read_records = read.first().copied().unwrap_or(0);
     }
@@ -113,7 +113,7 @@ fn described(job: &JobDetails) -> String {
     format!("{text}\n{table}")
 }
 
-/// How many tasks run. One that has come to its end is not missing.
+/// Formats the number of running tasks. Finished tasks do not count as missing.
 pub fn running(running: u64, finished: u64, total: u64) -> String {
     match (finished, total.saturating_sub(running + finished)) {
         (0, _) => format!("{running} of {total} running"),
@@ -122,7 +122,7 @@ pub fn running(running: u64, finished: u64, total: u64) -> String {
     }
 }
 
-/// The snapshots that the job can go back to, or be started from again.
+/// The snapshots that the job can recover or be resubmitted from.
 fn retained(job: &JobDetails, failures: &[ExceptionEntry], snapshots: &[RetainedView]) -> String {
     let mut text = String::new();
     if !snapshots.is_empty() {
@@ -134,7 +134,7 @@ fn retained(job: &JobDetails, failures: &[ExceptionEntry], snapshots: &[Retained
         let (at, size) = (time(one.trigger_timestamp), bytes(one.state_size));
         text.push_str(&format!("  {} {kind}, {at} UTC, {size}{gone}: {}\n", one.id, one.external_path));
     }
-    // A failure of the snapshot itself names another one.
+    // If the snapshot itself caused the failure, the error already suggests another.
     let is_damaged = failures.first().is_some_and(|failure| failure.exception_name == "flott.Snapshot");
     if job.state == "FAILED" && !is_damaged {
         match snapshots.iter().find(|one| one.exists != Some(false)) {
@@ -150,7 +150,7 @@ fn retained(job: &JobDetails, failures: &[ExceptionEntry], snapshots: &[Retained
     text
 }
 
-/// What is wrong with the checkpoints of the job, if the latest have failed.
+/// Describes the job's checkpoint failures, if the latest ones failed.
 fn failing(history: &[CheckpointView]) -> String {
     let ended = history.iter().filter(|one| one.status != "IN_PROGRESS");
     let failed: Vec<_> = ended.take_while(|one| one.status == "FAILED").collect();

@@ -1,6 +1,6 @@
-//! Clusters that this user has started, and their secrets: so that `-m HOST:PORT` is enough to speak with them.
+//! Stores the secrets of clusters that this user started, so that `-m HOST:PORT` is enough to connect.
 //!
-//! One small file a cluster, readable by the user alone, below `$XDG_STATE_HOME/flott/clusters`.
+//! One small file per cluster, readable only by the user, under `$XDG_STATE_HOME/flott/clusters`.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -9,10 +9,10 @@ use flott::client::Addresses;
 use flott::schema::config::{Configuration, options};
 use flott::{Error, Result};
 
-/// Clusters that are remembered; the oldest go first.
+/// Maximum number of stored clusters; the oldest are evicted first.
 const KEPT_MAX: usize = 100;
 
-/// The folder, where the user has a home.
+/// The directory, if the user has a home.
 fn folder() -> Option<PathBuf> {
     let set = |name: &str| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
     let state = set("XDG_STATE_HOME").or_else(|| Some(set("HOME")?.join(".local/state")))?;
@@ -34,7 +34,7 @@ fn write(folder: &Path, address: &str, secret: &str) -> Result<()> {
     let write = || {
         flott_host::create_private_folder(folder)?;
         sweep(folder)?;
-        // Not written over: others may have been let read it.
+        // Recreate rather than overwrite: the old file may be readable by others.
         let _ = std::fs::remove_file(&path);
         let mut file = flott_host::private_file().write(true).create_new(true).open(&path)?;
         writeln!(file, "{secret}")
@@ -53,14 +53,14 @@ fn sweep(folder: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// The cluster at `address` is no more.
+/// Forgets the terminated cluster at `address`.
 pub fn forget(address: &str) {
     if let Some(folder) = folder() {
         let _ = std::fs::remove_file(folder.join(name(address)));
     }
 }
 
-/// `security.token-file=PATH`, where `configuration` names no secret and the cluster is one of those remembered.
+/// Returns `security.token-file=PATH` if `configuration` has no secret and the cluster is known.
 pub fn property(addresses: &Addresses, configuration: &Configuration) -> Option<String> {
     if configuration.is_set(&options::SECURITY_TOKEN) || configuration.is_set(&options::SECURITY_TOKEN_FILE) {
         return None;

@@ -10,26 +10,26 @@ use super::connection::Connection;
 use super::info::running;
 use super::table::{Table, duration, time};
 
-/// Lists the jobs of a cluster: those that have not ended, unless a flag says otherwise.
+/// Lists the jobs of a cluster; by default, only those that have not ended.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// All jobs, those that ended too
+    /// All jobs, including ended ones
     #[arg(short, long)]
     all: bool,
 
-    /// Jobs that run or are being restarted
+    /// Running or restarting jobs
     #[arg(short, long, conflicts_with = "all")]
     running: bool,
 
-    /// Jobs that wait for their first tasks
+    /// Jobs waiting for their first tasks
     #[arg(short, long, conflicts_with_all = ["all", "running"])]
     scheduled: bool,
 
-    /// Prints the list as JSON, as the REST API gives it (/jobs/overview)
+    /// Prints the list as JSON, as returned by the REST API (/jobs/overview)
     #[arg(long)]
     json: bool,
 }
@@ -63,7 +63,7 @@ impl Arguments {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// What is said in the place of an empty list.
+    /// The message for an empty list.
     fn nothing(&self, known: usize, ended: usize) -> String {
         let wanted = if self.scheduled { "waiting" } else { "running" };
         match known {

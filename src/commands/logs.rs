@@ -1,4 +1,4 @@
-//! `flott logs`: what a job has printed on a cluster.
+//! `flott logs`: the output of a job on a cluster.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -10,17 +10,17 @@ use flott::{Error, Result};
 
 use super::connection::Connection;
 
-/// Shows what a job has printed on the workers, also after its end.
+/// Shows a job's output on the workers, even after it has ended.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// The job's id, or the beginning of it
+    /// The job id, or a prefix of it
     job: String,
 
-    /// Shows the standard error of its processes, with warnings of Flott
+    /// Shows the standard error of its processes, including Flott's warnings
     #[arg(long)]
     errors: bool,
 }
@@ -30,7 +30,7 @@ const EXAMPLES: &str = "Examples:
   flott logs 3f9a --errors -m host:8081";
 
 impl Arguments {
-    /// Prints it.
+    /// Prints the logs.
     pub fn run(self) -> Result<ExitCode> {
         let client = self.connection.client()?;
         let job = client.find_job(&self.job)?;

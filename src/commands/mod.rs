@@ -1,9 +1,9 @@
 //! The command line.
 //!
-//! What lives here: one file a command; each gives clap its arguments and has a `run`. Who may call it: `main`. What must
-//! never happen here: work of the engine; a command hands over to the library, and prints.
+//! One file per command, each with its clap arguments and a `run`. Used by `main`. Engine logic never belongs
+//! here: a command calls the library and prints.
 //!
-//! Exit codes: 0 done, 1 failed, 2 wrong usage.
+//! Exit codes: 0 success, 1 failure, 2 usage error.
 
 mod cancel;
 mod certificates;
@@ -78,9 +78,9 @@ enum Command {
     Completions(completions::Arguments),
 }
 
-/// Parses the command line, obeys it, and gives the exit code.
+/// Parses and runs the command line, and returns the exit code.
 pub fn main() -> ExitCode {
-    // Clap prints mistakes itself, names the nearest command, and ends with code 2.
+    // Clap prints usage errors itself, suggests the closest command, and exits with code 2.
     let command = CommandLine::parse_from(yarn::flags::written_out(std::env::args_os())).command;
     secrets::hide();
     if matches!(
@@ -91,7 +91,7 @@ pub fn main() -> ExitCode {
             | Command::Cluster(_)
             | Command::Completions(_)
     ) {
-        // `flott list | head` ends silently; for commands that run on, a closed pipe stays an error.
+        // `flott list | head` exits silently; for long-running commands, a closed pipe remains an error.
         flott_host::end_on_closed_pipe();
     }
     let result = match command {

@@ -1,4 +1,4 @@
-//! Waiting for what a coordinator does on request, in front of a person.
+//! Waits for a coordinator operation and shows its progress.
 
 use std::io::IsTerminal;
 use std::net::IpAddr;
@@ -11,12 +11,12 @@ use flott::schema::config::options;
 use flott::{Error, ErrorKind, Result};
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// Between two questions whether it is done, at first and later.
+/// Initial and later poll intervals.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(25), Duration::from_millis(250)];
-/// For how long the first one counts.
+/// How long the initial interval applies.
 const SOON: Duration = Duration::from_secs(1);
 
-/// A line on a terminal's standard error that says what is waited for; nothing elsewhere.
+/// A progress line on standard error, shown only on a terminal.
 pub struct Wait {
     what: String,
     bar: Option<ProgressBar>,
@@ -42,7 +42,7 @@ impl Wait {
         self.bar.is_some()
     }
 
-    /// Draws the line, and waits a moment. An error when the time is over.
+    /// Draws the line and sleeps briefly. Fails on timeout.
     pub fn step(&self, how_far: &str) -> Result<()> {
         let waited = self.started.elapsed();
         if waited >= self.timeout {
@@ -64,7 +64,7 @@ impl Wait {
         Ok(())
     }
 
-    /// Whether a call that failed so is to be made again.
+    /// Whether to retry after this error.
     pub fn goes_on_after(&self, error: &ClientError) -> bool {
         error.is_transient() && self.started.elapsed() < self.timeout
     }
@@ -78,7 +78,7 @@ impl Drop for Wait {
     }
 }
 
-/// Waits for the end of an operation on a job, and gives its result. `what` names it: `the savepoint of job 3f9a`.
+/// Waits for an operation on a job and returns its result. `what` describes it: `the savepoint of job 3f9a`.
 pub fn result_of(
     client: &Client,
     job: Option<&str>,
@@ -103,7 +103,7 @@ pub fn result_of(
                     ),
                 ));
             }
-            // What was begun may go on while coordinators change places.
+            // The operation may continue during a coordinator failover.
             Err(error) if wait.goes_on_after(&error) => {}
             Err(error) => return Err(error.into_error().at(what)),
         }
@@ -111,7 +111,7 @@ pub fn result_of(
     }
 }
 
-/// How many tasks have handed in their part of the snapshot that is under way.
+/// How many tasks have acknowledged the snapshot in progress.
 fn how_far(client: &Client, job: Option<&str>, wait: &Wait) -> String {
     let Some(job) = job.filter(|_| wait.is_shown()) else { return String::new() };
     let history = client.checkpoints(job).map(|checkpoints| checkpoints.history).unwrap_or_default();
@@ -123,7 +123,7 @@ fn how_far(client: &Client, job: Option<&str>, wait: &Wait) -> String {
     }
 }
 
-/// A folder as hosts of the cluster are told of it: a relative path counts from here, not from where they are.
+/// Resolves a relative path against the client's working directory, before it is sent to the cluster.
 pub fn absolute(folder: &str) -> Result<String> {
     if folder.contains("://") || folder.starts_with('/') {
         return Ok(folder.to_string());
@@ -132,8 +132,8 @@ pub fn absolute(folder: &str) -> Result<String> {
     Ok(path.display().to_string())
 }
 
-/// The folder for a savepoint, as hosts of the cluster are told of it. Where all coordinators are on this host, a file in its place is
-/// refused; elsewhere the path may be another.
+/// The savepoint directory to send to the cluster. Rejects a path that is a file, but only if all
+/// coordinators are local: on other hosts it may be something else.
 pub fn savepoint_folder(client: &Client, folder: &str) -> Result<String> {
     let folder = absolute(folder)?;
     if client.addresses().iter().all(is_here) {
@@ -142,7 +142,7 @@ pub fn savepoint_folder(client: &Client, folder: &str) -> Result<String> {
     Ok(folder)
 }
 
-/// An error of a command that takes a savepoint; where none was taken for want of a folder, with what names one.
+/// If a savepoint failed because no directory is configured, explains how to set one.
 pub fn with_folder(error: Error, advice: &str) -> Error {
     match error.to_string().contains("no savepoint directory is configured") {
         true => Error::bad_input(format!(

@@ -1,4 +1,4 @@
-//! Files that only their owner may read, written whole.
+//! Atomically written files that only their owner can read.
 
 use std::io::Write;
 use std::path::Path;
@@ -6,7 +6,8 @@ use std::path::Path;
 use flott::{Error, Result};
 use tempfile::NamedTempFile;
 
-/// Writes a file, in the place of an old one if `replace` says so: then it belongs to whom the old one belonged, who goes on reading it.
+/// Writes a file. With `replace`, replaces an existing file and keeps its owner, who must still be able to
+/// read it.
 pub(super) fn write(path: &Path, text: &str, replace: bool) -> Result<()> {
     let failed = |error: std::io::Error| Error::io(path.display(), error);
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));

@@ -1,4 +1,4 @@
-//! What the commands that start a process of a cluster share: configuration and log.
+//! Configuration and logging for the commands that start a cluster process.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -12,17 +12,17 @@ use tracing_subscriber::EnvFilter;
 
 use super::yarn::container::Container;
 
-/// The variable that says what is logged, as `tracing` filters are written: `info`, `debug`, `flott_runtime=debug,warn`.
+/// The log filter variable, in `tracing` syntax: `info`, `debug`, `flott_runtime=debug,warn`.
 const FILTER_VARIABLE: &str = "FLOTT_LOG";
 
-/// What is logged if nothing is said. The library of the coordinators' log says many times a second that a member is gone; that
-/// roles and terms change is said by the journal.
+/// The Raft library is silenced because it logs an unreachable member many times per second. The journal logs
+/// role and term changes.
 const DEFAULT_FILTER: &str = "info,openraft=off";
 
-/// The flags of such a command.
+/// The flags shared by these commands.
 #[derive(Args)]
 pub struct Settings {
-    /// The configuration file; FLOTT_PROPERTIES, FLOTT_CONF_* and -D go over it
+    /// The configuration file; FLOTT_PROPERTIES, FLOTT_CONF_* and -D override it
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
@@ -30,13 +30,13 @@ pub struct Settings {
     #[arg(short = 'D', value_name = "KEY=VALUE")]
     properties: Vec<String>,
 
-    /// The process is in a container of YARN, which it gets its settings from; scripts/yarn-session.sh has it started so
+    /// Runs in a YARN container and takes its settings from there; used by scripts/yarn-session.sh
     #[arg(long, hide = true)]
     yarn: bool,
 }
 
 impl Settings {
-    /// Reads the configuration, and starts the log of the process `role`.
+    /// Reads the configuration and initialises logging for `role`.
     pub fn start(&self, role: &str) -> Result<Configuration> {
         let configuration = self.configuration()?;
         start_log(role, &configuration)?;
@@ -62,7 +62,7 @@ impl Settings {
         Ok(configuration)
     }
 
-    /// The container of YARN that the process is in, if it was started there.
+    /// This process's YARN container, if any.
     pub fn container(&self) -> Result<Option<Container>> {
         self.yarn.then(Container::of_this_process).transpose()
     }
@@ -76,7 +76,7 @@ impl Settings {
     }
 }
 
-/// What a file, the environment and pairs say, each over the one before.
+/// Merges the file, the environment and `pairs`; each overrides the previous.
 pub fn layers(file: Option<&Path>, pairs: &[String]) -> Result<Configuration> {
     let file = file.map_or_else(|| Ok(Configuration::new()), read)?;
     let pairs = Configuration::from_pairs(pairs)?;
@@ -90,12 +90,12 @@ fn read(path: &Path) -> Result<Configuration> {
     Ok(Configuration::from_yaml(&text, &path.display().to_string())?)
 }
 
-/// Lines go to a file of the log folder if one is set, else to the standard error.
+/// Logs to a file in the log directory if one is set, otherwise to standard error.
 fn start_log(role: &str, configuration: &Configuration) -> Result<()> {
     let filter = std::env::var(FILTER_VARIABLE).unwrap_or_else(|_| DEFAULT_FILTER.into());
     let filter = EnvFilter::try_new(&filter)
         .map_err(|error| Error::configuration(format!("{FILTER_VARIABLE} cannot be read: {error}")))?;
-    // Its traces have whole addresses, and those of HDFS have secrets in them.
+    // ureq traces full URLs, and HDFS URLs contain secrets.
     let filter = filter.add_directive("ureq=warn".parse().expect("a directive"));
     let builder = tracing_subscriber::fmt().with_env_filter(filter);
     match configuration.get(&options::LOG_DIR)? {

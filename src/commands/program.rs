@@ -1,4 +1,4 @@
-//! The program that `flott run` is given: finding it, and what to do where there is none.
+//! Locates the program for `flott run`, with advice if it is missing.
 
 use std::fs::File;
 use std::io::Read;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use flott::schema::nearest::nearest;
 use flott::{Error, Result};
 
-/// Bytes of a program that are looked at at once.
+/// Chunk size for scanning a program.
 const PIECE_BYTES: u64 = 1 << 20;
 
 /// The executable file that `program` names.
@@ -41,11 +41,11 @@ pub fn find_program(program: &Path) -> Result<PathBuf> {
         };
         return Err(Error::configuration(format!("{} is not executable; {advice}", found.display())));
     }
-    // Without a separator in it, a name would be looked for in PATH again.
+    // A name without a separator would be looked up in PATH again.
     Ok(if found.components().count() == 1 { Path::new(".").join(found) } else { found })
 }
 
-/// What makes a program of a source file. An example is built when it is named.
+/// Advice on building a source file. Examples are only built when named.
 fn how_to_build(source: &Path) -> String {
     let folder = source.parent().and_then(Path::file_name);
     match source.file_stem().filter(|_| folder.is_some_and(|folder| folder == "examples")) {
@@ -60,19 +60,19 @@ fn how_to_build(source: &Path) -> String {
     }
 }
 
-/// Whether a file is a program without Flott in it: without the names of the variables that every job looks for. A script may start one that has
-/// it.
+/// Whether a file is a binary without Flott, that is, without the variable names that every job reads.
+/// Scripts do not count: they may start a Flott program.
 pub fn is_foreign(program: &Path) -> bool {
     File::open(program).and_then(|file| lacks(file, b"FLOTT_")).unwrap_or(false)
 }
 
-/// Whether `program` is one for Linux and does not hold `word`.
+/// Whether `program` is a Linux binary that does not contain `word`.
 fn lacks(mut program: impl Read, word: &[u8]) -> std::io::Result<bool> {
     let mut piece = vec![0; 4];
     program.read_exact(&mut piece)?;
     let mut read = if piece == b"\x7fELF" { piece.len() } else { return Ok(false) };
     while read > 0 {
-        // The word may stand across two pieces.
+        // A match may span two chunks.
         piece.drain(..piece.len().saturating_sub(word.len() - 1));
         read = (&mut program).take(PIECE_BYTES).read_to_end(&mut piece)?;
         if piece.windows(word.len()).any(|found| found == word) {
@@ -90,7 +90,7 @@ fn search_path(name: &Path) -> Option<PathBuf> {
     std::env::split_paths(&std::env::var_os("PATH")?).map(|folder| folder.join(name)).find(is_program)
 }
 
-/// What may help: a neighbour of nearly the same name, or a word on how to build.
+/// Suggests a similarly named file in the same directory, or how to build the program.
 fn advice_for_missing(program: &Path) -> String {
     let folder = match program.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -120,7 +120,7 @@ mod tests {
         assert!(missing("wordcount").contains("did you mean"), "{}", missing("wordcount"));
         assert!(missing("wordcount").contains("/word_count?"), "{}", missing("wordcount"));
         assert!(missing("other").contains("cargo build --release"), "{}", missing("other"));
-        // Not missing, but out of reach.
+        // Inaccessible rather than missing.
         assert!(missing("word_count/job").contains("Not a directory"), "{}", missing("word_count/job"));
     }
 

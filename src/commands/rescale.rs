@@ -1,4 +1,4 @@
-//! `flott rescale`: gives a running job another parallelism.
+//! `flott rescale`: changes the parallelism of a running job.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -16,14 +16,15 @@ use serde_json::json;
 use super::connection::{Connection, length};
 use super::operation::Wait;
 
-/// Gives a running job another parallelism: it takes a checkpoint, and goes on from there with as many tasks.
+/// Changes the parallelism of a running job: it takes a checkpoint and resumes from it with the new number of
+/// tasks.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// The job's id, or the beginning of it
+    /// The job id, or a prefix of it
     job: String,
 
     /// Number of tasks of every vertex that may have more than one
@@ -34,11 +35,11 @@ pub struct Arguments {
     #[arg(long = "vertex", value_name = "UID=N")]
     vertices: Vec<String>,
 
-    /// Does not wait until the job runs so
+    /// Does not wait for the rescaled job to run
     #[arg(long)]
     no_wait: bool,
 
-    /// How long to wait for that; it goes on after that
+    /// How long to wait; rescaling continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "15 min", value_parser = length)]
     timeout: Duration,
 
@@ -117,11 +118,11 @@ impl Arguments {
         }
     }
 
-    /// The number of tasks that vertices are to have, by their ids.
+    /// The desired parallelism by vertex id.
     fn wanted(&self, job: &JobDetails) -> Result<BTreeMap<String, u32>> {
         let mut wanted = BTreeMap::new();
         if let Some(parallelism) = self.parallelism {
-            // What may have one task only stays as it is.
+            // Skip non-parallel vertices.
             let several = job.vertices.iter().filter(|vertex| vertex.max_parallelism != 1);
             wanted.extend(several.map(|vertex| (vertex.id.clone(), parallelism)));
         }
@@ -129,7 +130,7 @@ impl Arguments {
         Ok(wanted)
     }
 
-    /// Waits until the job runs with the tasks that were asked for. An error if it does not come to that.
+    /// Waits until the job runs with the requested parallelism, and fails if it does not.
     fn wait(
         &self,
         client: &Client,
@@ -151,7 +152,7 @@ impl Arguments {
                 Err(error) if wait.goes_on_after(&error) => "the coordinators change places".into(),
                 Err(error) => return Err(error.into_error()),
             };
-            // A coordinator tells what the job is about to get; one that has given it up, what it has.
+            // The coordinator reports the target parallelism, or the current one if it aborted the rescale.
             if client.requirements(&before.jid).is_ok_and(|now| now != *requirements) {
                 let reason = begun.map_or_else(String::new, |operation| reason_of(client, operation));
                 let text = format!("{what} was given up, and the job goes on as it was{reason}");
@@ -162,8 +163,8 @@ impl Arguments {
     }
 }
 
-/// The number of tasks of each vertex that is named, by its id. To name one twice, in whatever way, is a mistake: nobody knows which number is
-/// meant.
+/// The parallelism of each named vertex, by id. Naming a vertex twice, in any form, is ambiguous and an
+/// error.
 fn named(given: &[String], vertices: &[VertexDetails]) -> Result<BTreeMap<String, u32>> {
     let mut wanted: BTreeMap<String, (&str, u32)> = BTreeMap::new();
     for one in given {
@@ -191,7 +192,7 @@ fn parsed(given: &str) -> Result<(&str, u32)> {
     Ok((name.trim(), number))
 }
 
-/// The vertex that is meant by the uid of its first operator, its id or its name.
+/// Finds a vertex by the uid of its first operator, its id or its name.
 fn find<'a>(name: &str, vertices: &'a [VertexDetails]) -> Result<&'a VertexDetails> {
     let id = OperatorId::of_uid(name).to_string();
     let is_meant = |vertex: &&VertexDetails| [&id, name].contains(&vertex.id.as_str()) || vertex.name == name;
@@ -216,7 +217,7 @@ fn runs_with(job: &JobDetails, wanted: &BTreeMap<String, u32>) -> bool {
     job.state == "RUNNING" && job.vertices.iter().all(is_so)
 }
 
-/// Why the rescaling was given up, if the coordinator knows.
+/// Why the rescale was aborted, if the coordinator knows.
 fn reason_of(client: &Client, operation: &Operation) -> String {
     match client.outcome(operation) {
         Ok(Some(Outcome::Failed(reason))) => format!(": {reason}"),

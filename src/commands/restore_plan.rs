@@ -1,4 +1,4 @@
-//! What would become of a snapshot, for people: the output of `flott run --plan`.
+//! Formats a restore plan: the output of `flott run --plan`.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use flott::{Error, PlannedRestore, Result};
 
 use super::table::{Table, bytes};
 
-/// Prints what a program has noted, a line of JSON for each of its jobs. True: one of them would be refused.
+/// Prints the plans that a program recorded as one JSON line per job. Returns true if any job would be
+/// rejected.
 pub fn show(noted: &str, as_json: bool) -> Result<bool> {
     let mut refused = false;
     for line in noted.lines() {
@@ -77,7 +78,7 @@ fn of_operator(operator: &OperatorPlan) -> String {
         ]);
         let more = types.into_iter().skip(1);
         more.for_each(|line| table.row([String::new(), String::new(), String::new(), line, String::new()]));
-        // Reasons stand in full below the table of all operators.
+        // The full reasons are printed below the operator table.
         if state.fate != Fate::Refused {
             let details = state.details.iter().cloned();
             details.for_each(|line| {

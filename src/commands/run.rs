@@ -21,29 +21,32 @@ use super::yarn;
 
 /// Runs a job: a program built with the flott library, in an embedded cluster or in the one that -m names.
 ///
-/// In a cluster the program is uploaded and started on the workers, with the same arguments and settings; paths in them are paths
-/// of the workers, relative ones from this folder if they have it, and `flott logs` shows what the job prints. The program reads its configuration from its environment; what is given here goes over FLOTT_CONF_* and FLOTT_PROPERTIES, and
-/// what the program sets itself goes over that. Ctrl-C cancels the job, a second one ends the program at once.
+/// On a cluster, the program is uploaded and started on the workers with the same arguments and settings.
+/// Paths in them refer to the workers; relative paths start from the current directory if it exists there.
+/// `flott logs` shows the job's output. The program reads its configuration from its environment: flags
+/// override FLOTT_CONF_* and FLOTT_PROPERTIES, and the program's own settings override both. Ctrl-C cancels
+/// the job; a second one ends the program immediately.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     target: Target,
 
-    /// Where the job runs, in Flink's words: yarn-application is a cluster on YARN for this job alone, yarn-session the one that
-    /// yarn.application.id names
+    /// The deployment target, as in Flink: yarn-application starts a dedicated cluster on YARN, yarn-session
+    /// uses the one named by yarn.application.id
     #[arg(short = 't', long = "target", value_name = "TARGET")]
     place: Option<RunTarget>,
 
-    /// Submits the job to the cluster and does not wait for its end
+    /// Submits the job to the cluster and does not wait for it to end
     #[arg(short, long)]
     detached: bool,
 
-    /// Number of parallel tasks of an operator for which the job gives none [default: number of cores, in a cluster parallelism.default]
+    /// Parallelism of operators that do not set their own [default: number of cores, in a cluster
+    /// parallelism.default]
     #[arg(short, long, value_name = "N")]
     parallelism: Option<u32>,
 
-    /// Name of the job, in place of the one the program gives
+    /// Overrides the job name set by the program
     #[arg(short, long)]
     name: Option<String>,
 
@@ -51,32 +54,33 @@ pub struct Arguments {
     #[arg(short = 'D', value_name = "KEY=VALUE")]
     properties: Vec<String>,
 
-    /// Starts the job from this savepoint or checkpoint: its folder, as the hosts of the cluster see it
+    /// Starts the job from this savepoint or checkpoint directory, as seen by the cluster's hosts
     #[arg(short = 's', long = "from-savepoint", value_name = "PATH")]
     savepoint: Option<String>,
 
-    /// Drops state of the savepoint that no operator of the job claims; else such a savepoint is refused
+    /// Drops savepoint state that no operator of the job claims, instead of rejecting the savepoint
     #[arg(long, requires = "savepoint")]
     allow_non_restored_state: bool,
 
-    /// To whom the snapshot belongs afterwards: no-claim leaves it to you; with claim it is one of the job's own checkpoints, and is
-    /// deleted when newer ones have taken its place
+    /// Who owns the snapshot afterwards: no-claim leaves it to you; with claim it becomes one of the job's
+    /// checkpoints, and is deleted once newer ones supersede it
     #[arg(long, value_name = "MODE", requires = "savepoint")]
     claim_mode: Option<String>,
 
-    /// Runs nothing: shows what becomes of each state of the savepoint, and what would be refused. Exit code 1 if the job would be
+    /// Dry run: shows what would happen to each state in the savepoint, and what would be rejected. Exits
+    /// with 1 if the job would be rejected
     #[arg(long, requires = "savepoint", conflicts_with = "detached")]
     plan: bool,
 
-    /// Prints the job's summary as one line of JSON on the standard output as well; with --plan the plan
+    /// Also prints the job summary, or with --plan the plan, as one line of JSON on standard output
     #[arg(long)]
     json: bool,
 
-    /// The program: a path, or a name to be looked for in PATH
+    /// The program: a path, or a name to look up in PATH
     program: PathBuf,
 
-    /// Arguments of the program. Flags of this command stand in front of the program: what follows the first argument goes to the program, and
-    /// so does all behind `--`
+    /// Arguments for the program. Put this command's flags before the program: everything after the first
+    /// argument, or after `--`, goes to the program
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<OsString>,
 }
@@ -98,7 +102,7 @@ enum RunTarget {
 }
 
 impl Arguments {
-    /// Runs the program to its end. The exit code is the program's where it is one of ours, else 1.
+    /// Runs the program to completion. Returns its exit code if that is one of Flott's, otherwise 1.
     pub fn run(self) -> Result<ExitCode> {
         let mut properties = self.all_properties()?;
         let addresses = self.addresses(&properties)?;
@@ -107,7 +111,7 @@ impl Arguments {
                 "-d submits a job to a cluster, but none is named: say -m HOST:PORT, or set FLOTT_COORDINATOR",
             ));
         }
-        // Refused here, before anything has started.
+        // Reject invalid settings before starting anything.
         let configuration =
             flott::process_configuration()?.overlaid_with(Configuration::from_pairs(&properties)?);
         for (key, reason) in Configuration::from_pairs(&properties)?.keys_without_effect() {
@@ -139,13 +143,13 @@ impl Arguments {
             return self.plan_restore(command, &program, addresses.as_ref());
         }
         let Some(addresses) = addresses else {
-            // Not even if this command was started by a client.
+            // Do not submit, even if this command inherited a client's environment.
             command.env_remove(variables::SUBMIT).env_remove(variables::DETACHED);
             let notes = Notes::new()?;
             command.env(variables::SUBMITTED, &notes.path);
             flott_host::end_with_this_process(&mut command);
             let status = supervise(command, &program)?;
-            // A shell, say, may have started a job.
+            // A non-Flott program, such as a shell, may have started a job.
             if status.success() && notes.are_empty() && is_foreign(&program) {
                 eprintln!("no job was run: {} is no Flott job", program.display());
             }
@@ -175,7 +179,7 @@ impl Arguments {
         yarn::session::find(&configuration).map(Some)
     }
 
-    /// Runs the program in a cluster on YARN of its own.
+    /// Runs the program in a dedicated cluster on YARN.
     fn run_on_yarn(&self, program: &Path, properties: Vec<String>) -> Result<ExitCode> {
         if self.plan || self.json {
             return Err(Error::configuration(
@@ -191,7 +195,7 @@ impl Arguments {
         yarn::application::run(program, arguments.collect::<Result<_>>()?, properties, self.detached)
     }
 
-    /// Has the program say what would become of the snapshot, and shows it. What the program prints itself is not mixed with that.
+    /// Gets the restore plan from the program and prints it, separately from the program's own output.
     fn plan_restore(
         &self,
         mut command: Command,
@@ -218,7 +222,7 @@ impl Arguments {
         Ok(if refused { ExitCode::FAILURE } else { ended(program, status) })
     }
 
-    /// The pairs of `-D`, and those that the other flags stand for: they are more particular, so they come last.
+    /// The `-D` pairs, followed by those implied by other flags, which are more specific.
     fn all_properties(&self) -> Result<Vec<String>> {
         let mut properties = self.properties.clone();
         if let Some(path) = &self.savepoint {
@@ -234,7 +238,7 @@ impl Arguments {
     }
 }
 
-/// The first argument of the program that reads like a flag of this command.
+/// The first program argument that looks like a flag of this command.
 fn own_flag(arguments: &[OsString]) -> Option<&str> {
     let command = Arguments::augment_args(clap::Command::new("run"));
     let is_own = |word: &&str| {
@@ -246,7 +250,7 @@ fn own_flag(arguments: &[OsString]) -> Option<&str> {
     arguments.iter().filter_map(|word| word.to_str()).find(is_own)
 }
 
-/// A file in which the program notes what it has submitted.
+/// A file in which the program records its submissions.
 struct Notes {
     path: TempPath,
 }
@@ -271,7 +275,7 @@ impl Notes {
 fn supervise(mut command: Command, program: &Path) -> Result<ExitStatus> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        // Listens before the program starts, so that no signal ends this process alone.
+        // Install handlers before the program starts, so that no signal kills only this process.
         let mut signals = flott_host::EndSignals::listen()?;
         let child = command.spawn().map_err(|error| Error::io(program.display(), error))?;
         let id = child.id();
@@ -282,14 +286,14 @@ fn supervise(mut command: Command, program: &Path) -> Result<ExitStatus> {
                     let status = status.map_err(|_| Error::internal("the wait for the program ended early"))?;
                     return Ok(status?);
                 }
-                // The terminal has given the program its Ctrl-C already; it takes both for one.
+                // The terminal already sent Ctrl-C to the program, which treats both signals as one.
                 signal = signals.next() => flott_host::pass_on(signal, id),
             }
         }
     })
 }
 
-/// Waits for the program on a thread of its own.
+/// Waits for the program on a separate thread.
 fn wait_aside(mut child: Child) -> Result<oneshot::Receiver<std::io::Result<ExitStatus>>> {
     let (sender, receiver) = oneshot::channel();
     std::thread::Builder::new().name("flott-wait".into()).spawn(move || sender.send(child.wait()))?;
@@ -299,7 +303,7 @@ fn wait_aside(mut child: Child) -> Result<oneshot::Receiver<std::io::Result<Exit
 /// The same number on every Unix.
 const SIGKILL: i32 = 9;
 
-/// The exit code for what became of the program.
+/// Maps the program's exit status to an exit code.
 fn ended(program: &Path, status: ExitStatus) -> ExitCode {
     match (status.code(), flott_host::killed_by(status)) {
         (Some(code @ 0..=2), _) => ExitCode::from(code as u8),

@@ -1,33 +1,35 @@
-//! Keeps secrets that were given as arguments out of what `ps` shows.
+//! Hides secrets in command-line arguments from `ps`.
 //!
-//! Other users of a host can read the arguments of every process, as long as it lives. The system shows them from the memory in which the
-//! process has got them, so that it can cross them out. For the moment before that only a file or a variable helps.
+//! Other local users can read the arguments of any running process. The kernel serves them from the process's
+//! own memory, so the process can mask them. Only a file or an environment variable avoids the brief exposure
+//! before that.
 
 use flott::schema::config::is_secret;
 
-/// Crosses out the values of secret keys among the arguments. What the command needs of them must have been read; no other thread may run.
+/// Masks the values of secret keys in the arguments. Call after parsing them, while no other thread is
+/// running.
 pub fn hide() {
     let Some((start, arguments)) = shown() else { return };
     for (at, length) in secrets(&arguments) {
         for index in at..at + length {
-            // SAFETY: the system says that the arguments, which it has shown just now, are at `start`, in memory that belongs to this process
-            // for good and is its to write. Nobody reads it at the same time, for there is one thread.
+            // SAFETY: the kernel reports that the arguments just read are at `start`, in writable memory that
+            // this process owns for its lifetime. There is only one thread, so there are no concurrent reads.
             unsafe { ((start + index) as *mut u8).write_volatile(b'*') };
         }
     }
 }
 
-/// Where the arguments are in memory, and what is there.
+/// The address and contents of the arguments.
 fn shown() -> Option<(usize, Vec<u8>)> {
     let status = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The name of the program stands in brackets, and may hold anything. Behind it the third field is the first.
+    // The program name is in parentheses and may contain anything. Field 3 is the first after it.
     let mut fields = status.rsplit_once(')')?.1.split_whitespace().skip(48 - 3);
     let (start, end): (usize, usize) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
     let arguments = std::fs::read("/proc/self/cmdline").ok()?;
     (start != 0 && end.checked_sub(start) == Some(arguments.len())).then_some((start, arguments))
 }
 
-/// Places and lengths of secret values in `KEY=VALUE`, `-DKEY=VALUE`, with a zero behind each argument.
+/// Offsets and lengths of secret values in NUL-terminated `KEY=VALUE` and `-DKEY=VALUE` arguments.
 fn secrets(arguments: &[u8]) -> Vec<(usize, usize)> {
     let mut found = Vec::new();
     let mut start = 0;
@@ -37,7 +39,7 @@ fn secrets(arguments: &[u8]) -> Vec<(usize, usize)> {
         let pair = &argument[skipped..];
         if let Some(sign) = pair.iter().position(|byte| *byte == b'=')
             && std::str::from_utf8(&pair[..sign]).is_ok_and(is_secret)
-            // Where a secret is, is none.
+            // The path of a secret is not secret.
             && !pair[..sign].ends_with(b"-file")
         {
             found.push((start + skipped + sign + 1, pair.len() - sign - 1));

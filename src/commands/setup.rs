@@ -1,4 +1,4 @@
-//! `flott setup`: gives a project that depends on Flott the RocksDB that is compiled once for all.
+//! `flott setup`: points a project that depends on Flott to the shared RocksDB build.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -8,12 +8,13 @@ use flott::{Context, Error, Result};
 
 /// Makes a project that depends on Flott build quickly.
 ///
-/// RocksDB, a C++ library, is compiled once for all projects of this machine and kept in ~/.cache/flott (FLOTT_CACHE), and the project's
-/// .cargo/config.toml names that place. Without it each project compiles RocksDB itself, which takes several times as long.
+/// RocksDB, a C++ library, is compiled once for all projects on this machine and cached in ~/.cache/flott
+/// (FLOTT_CACHE); the project's .cargo/config.toml points there. Otherwise each project compiles RocksDB
+/// itself, which takes several times as long.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// The project's folder
+    /// The project directory
     #[arg(default_value = ".")]
     path: PathBuf,
 }
@@ -22,7 +23,7 @@ const EXAMPLES: &str = "Examples:
   flott setup ~/src/my_job
   cd ~/src/my_job && flott setup";
 
-/// The same that Flott's own scripts run.
+/// Also used by Flott's own scripts.
 const SCRIPT: &str = include_str!("../../scripts/lib/rocksdb.sh");
 
 impl Arguments {
@@ -34,7 +35,7 @@ impl Arguments {
     }
 }
 
-/// Compiles RocksDB if need be, and tells the project where it is.
+/// Compiles RocksDB if needed, and points the project to it.
 pub fn prepare(project: &Path) -> Result<()> {
     if !project.join("Cargo.toml").is_file() {
         return Err(Error::configuration(format!(

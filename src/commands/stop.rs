@@ -1,4 +1,4 @@
-//! `flott stop`: ends a job with a savepoint.
+//! `flott stop`: stops a job with a savepoint.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -12,33 +12,33 @@ use super::connection::{Connection, length};
 use super::operation::{Wait, result_of, savepoint_folder, with_folder};
 use super::savepoint::Format;
 
-/// Ends a job with a savepoint, from which it can be started again: every result up to there is committed.
+/// Stops a job with a savepoint that it can resume from; all output up to that point is committed.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// The job's id, or the beginning of it
+    /// The job id, or a prefix of it
     job: String,
 
-    /// Ends event time first: windows fire, timers are due. For a job that is not to go on
+    /// Ends event time first, so windows and timers fire. For a job that will not be resumed
     #[arg(short, long)]
     drain: bool,
 
-    /// Folder for the savepoint, in place of execution.checkpointing.savepoint-dir of the job
+    /// Directory for the savepoint; overrides the job's execution.checkpointing.savepoint-dir
     #[arg(short = 'p', long, value_name = "DIR")]
     savepoint_path: Option<String>,
 
-    /// Form of the savepoint's files
+    /// Savepoint format
     #[arg(long, alias = "type", value_enum, default_value_t = Format::Canonical)]
     format: Format,
 
-    /// Does not wait for the end
+    /// Does not wait for the job to end
     #[arg(long)]
     no_wait: bool,
 
-    /// How long to wait for the end; the job goes on ending after it
+    /// How long to wait for the job to end; the stop continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "15 min", value_parser = length)]
     timeout: Duration,
 

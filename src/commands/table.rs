@@ -1,26 +1,27 @@
-//! Tables for people, and the words in them.
+//! Text tables and formatting of their values.
 
 use std::fmt;
 
 use flott_schema::calendar::date_text;
 
-/// Longest cell, in characters; of a longer one the end is cut off.
+/// Maximum cell width in characters; longer cells are truncated.
 const CELL_MAX: usize = 80;
 
 /// Columns as wide as their widest cell.
 pub struct Table {
     rows: Vec<Vec<String>>,
-    /// Columns whose cells are numbers, put to the right.
+    /// Numeric columns, which are right-aligned.
     right: &'static [usize],
 }
 
 impl Table {
-    /// A table with these heads.
+    /// A table with these headers.
     pub fn new(heads: &[&str], right: &'static [usize]) -> Self {
         Table { rows: vec![heads.iter().map(|head| head.to_string()).collect()], right }
     }
 
-    /// Adds a row. What a person named may be long or hold line breaks: such cells are cut, and kept on their line.
+    /// Adds a row. User-supplied names may be long or contain line breaks, so cells are truncated and kept on
+    /// one line.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.rows.push(cells.into_iter().map(fitting).collect());
     }
@@ -68,13 +69,13 @@ impl fmt::Display for Table {
     }
 }
 
-/// A number of things: `1 slot`, `2 slots`.
+/// A count with its noun: `1 slot`, `2 slots`.
 pub fn counted(number: impl Into<u64>, thing: &str) -> String {
     let number = number.into();
     format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
 }
 
-/// A point in time (milliseconds since 1970) as `2026-11-22 16:05:12`, in UTC.
+/// A timestamp (milliseconds since 1970) as `2026-11-22 16:05:12`, in UTC.
 pub fn time(milliseconds: i64) -> String {
     if milliseconds < 0 {
         return "-".into();
@@ -84,7 +85,7 @@ pub fn time(milliseconds: i64) -> String {
     format!("{} {:02}:{:02}:{:02}", date_text(days), of_day / 3600, of_day / 60 % 60, of_day % 60)
 }
 
-/// A length of time in its two largest units: `340 ms`, `12.5 s`, `3 min 20 s`, `5 h 12 min`, `3 d 4 h`.
+/// A duration in its two largest units: `340 ms`, `12.5 s`, `3 min 20 s`, `5 h 12 min`, `3 d 4 h`.
 pub fn duration(milliseconds: i64) -> String {
     let milliseconds = milliseconds.max(0);
     let seconds = milliseconds / 1000;
@@ -97,7 +98,7 @@ pub fn duration(milliseconds: i64) -> String {
     }
 }
 
-/// A number of bytes in the unit that suits it.
+/// A byte count in a suitable unit.
 pub fn bytes(number: u64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let mut size = number as f64;

@@ -1,4 +1,4 @@
-//! `flott cluster token`: tokens for people.
+//! `flott cluster token`: manages user tokens.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -11,26 +11,26 @@ use flott::{Error, Result};
 
 use super::private_file;
 
-/// Gives somebody a token for the REST API, with a role.
+/// Issues a REST API token to a user, with a role.
 ///
-/// FILE keeps names, roles and hashes; coordinators find it by coordinator.users-file, and read it again when it changes. The token is printed
-/// once, and stands nowhere else.
+/// FILE stores names, roles and hashes; coordinators find it through coordinator.users-file, and reload it
+/// when it changes. The token is printed once and is not stored.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// The file of people; it is made if it is not there
+    /// The users file; created if missing
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Who gets the token
+    /// The user name
     #[arg(value_name = "NAME")]
     name: String,
 
-    /// What they may do: see (read), operate (jobs too), administer (the cluster too)
+    /// The user's role: see (read), operate (jobs too), administer (the cluster too)
     #[arg(long, default_value_t = Role::See, value_parser = role, conflicts_with = "remove")]
     role: Role,
 
-    /// Takes their token away
+    /// Revokes the user's token
     #[arg(long)]
     remove: bool,
 }

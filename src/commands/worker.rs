@@ -9,9 +9,11 @@ use flott::internal::worker::supervisor::{WorkerProcess, run};
 
 use super::process::Settings;
 
-/// Runs a worker until Ctrl-C or SIGTERM: it offers slots to the cluster, and runs jobs in processes of their own.
+/// Runs a worker until Ctrl-C or SIGTERM: it offers slots to the cluster, and runs jobs in separate
+/// processes.
 ///
-/// It looks for the coordinators of coordinator.members, or the one of coordinator.host and coordinator.port.
+/// It connects to the coordinators in coordinator.members, or to the one at coordinator.host and
+/// coordinator.port.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
@@ -24,7 +26,7 @@ const EXAMPLES: &str = "Examples:
   flott worker -D worker.slots=4 -D coordinator.host=control.example.com";
 
 impl Arguments {
-    /// Runs until the end.
+    /// Runs until shutdown.
     pub fn run(self) -> Result<ExitCode> {
         let configuration = self.settings.start("worker")?;
         let mut process = WorkerProcess::from_configuration(&configuration)?;

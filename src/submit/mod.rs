@@ -1,11 +1,11 @@
 //! A program that submits itself to a cluster.
 //!
 //! * [`submit`]: one execution of the program becomes a job of the cluster
-//! * `program`: the program's own file, and what it is started with again
-//! * `watch`: waiting for the end, with progress; `summary`: what is said of it then
+//! * `program`: the program's executable, and the arguments and settings to relaunch it with
+//! * `watch`: waits for the job and shows progress; `summary`: the final summary
 //!
-//! Who may call it: [`crate::Execute`], when `flott run` or a worker has started this program as a client. What must never
-//! happen here: running a task.
+//! Used by [`crate::Execute`] when `flott run` or a worker has started this program as a client. Must never
+//! run a task.
 
 mod program;
 mod summary;
@@ -32,17 +32,17 @@ use crate::result::JobResult;
 /// The media type of a submission.
 const CONTENT_TYPE: &str = "application/x-flott-submission";
 
-/// What `flott run`, or a worker that runs a stored program, asks of this one.
+/// Submission settings from `flott run`, or from a worker that runs a stored program.
 pub struct Target {
     addresses: Addresses,
     detached: bool,
-    /// Where the jobs are noted.
+    /// The file in which jobs are recorded.
     notes: Option<PathBuf>,
     plan_only: bool,
 }
 
 impl Target {
-    /// The target that the process environment names, if it names one.
+    /// The target set in the process environment, if any.
     pub fn of_this_process() -> Result<Option<Self>> {
         let Some(addresses) = std::env::var_os(variables::SUBMIT).filter(|value| !value.is_empty()) else {
             return Ok(None);
@@ -58,7 +58,7 @@ impl Target {
         }))
     }
 
-    /// Tells whoever started this program.
+    /// Records a line for the process that started this program.
     fn note(&self, line: &str) -> Result<()> {
         let Some(path) = &self.notes else { return Ok(()) };
         let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
@@ -69,12 +69,12 @@ impl Target {
 /// Tells `flott run` that a job has run in this process.
 pub fn note_run(job: JobId) {
     let Some(path) = std::env::var_os(variables::SUBMITTED).filter(|path| !path.is_empty()) else { return };
-    // Who wanted to know may be gone, and its file with it.
+    // The launching process and its file may be gone.
     let _ = std::fs::OpenOptions::new().append(true).open(path).and_then(|mut file| writeln!(file, "{job}"));
 }
 
-/// Submits execution number `execution` of this program, and waits for its end unless detached. `configuration` is that of
-/// the process.
+/// Submits execution number `execution` of this program, and waits for it unless detached. `configuration` is
+/// the process configuration.
 pub fn submit(
     target: &Target,
     program: &Arc<Program>,
@@ -158,7 +158,7 @@ fn upload(client: &Client, own: &program::Own) -> Result<(), ClientError> {
     }
 }
 
-/// The parallelism that the configuration gives vertices, over what the program says.
+/// The configured per-vertex overrides of the program's parallelism.
 pub fn parallelism_of(graph: &JobGraph, configuration: &Configuration) -> Result<BTreeMap<VertexId, u32>> {
     let option = &options::PIPELINE_PARALLELISM_OVERRIDES;
     for name in configuration.get(option)?.into_keys().filter(|name| name.parse::<VertexId>().is_err()) {
@@ -170,7 +170,7 @@ pub fn parallelism_of(graph: &JobGraph, configuration: &Configuration) -> Result
     graph.parallelism_overrides(configuration)
 }
 
-/// What is collected is collected where a sink runs, which is in another process.
+/// Results would be collected where the sink runs, in another process.
 fn refuse_collecting(program: &Program) -> Result<()> {
     match program.sink_in_memory() {
         Some(sink) => Err(Error::graph(format!(
@@ -196,7 +196,7 @@ mod tests {
         env.sequence(1, 3).collect_into(&Collected::new());
         let error = refuse_collecting(&env.compile("small").unwrap()).unwrap_err().to_string();
         assert!(error.contains("job 'small'") && error.contains("write them to files"), "{error}");
-        // Whatever its name is.
+        // Regardless of the sink's name.
         let env = StreamEnv::new();
         env.sequence(1, 3).collect_into(&Collected::new()).name("results");
         let error = refuse_collecting(&env.compile("small").unwrap()).unwrap_err().to_string();

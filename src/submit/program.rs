@@ -1,4 +1,4 @@
-//! The program's own file, and what it has to be started with to build the same graph again.
+//! The program's executable, and the arguments and settings it needs to rebuild the same graph.
 
 use std::fs::File;
 use std::io::Read;
@@ -10,28 +10,27 @@ use flott_schema::{Error, Result};
 use flott_worker::executor::FOLDER_KEY;
 use sha2::{Digest, Sha256};
 
-/// The file this process was started from, whatever has become of its path since.
+/// This process's executable, even if it has since been moved or deleted.
 const OWN: &str = "/proc/self/exe";
 
-/// What the system adds to the path of a program whose file is gone.
+/// Suffix that the kernel adds to the path of a deleted executable.
 const DELETED: &str = " (deleted)";
 
-/// Bytes that are read at once.
+/// Read buffer size.
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// This program.
 pub struct Own {
-    /// Where its file can be read.
+    /// A readable path to the executable.
     pub path: PathBuf,
     /// Its file name.
     pub name: String,
     /// Its SHA-256.
     pub digest: ProgramDigest,
-    /// Its size.
     pub size_bytes: u64,
 }
 
-/// This program, read to its end.
+/// Reads and hashes this program's executable.
 pub fn own() -> Result<Own> {
     if !flott_host::RUNS_WORKERS {
         return Err(Error::configuration(
@@ -59,7 +58,8 @@ pub fn own() -> Result<Own> {
     })
 }
 
-/// The name of the program at `path`, which is what the system says: it adds a word when the file has been replaced or deleted since.
+/// The program name from `path` as reported by the kernel, which adds a suffix if the file was replaced or
+/// deleted.
 fn name_of(path: &Path) -> String {
     let name = path.file_name().map_or_else(|| "program".into(), |name| name.to_string_lossy().into_owned());
     match name.strip_suffix(DELETED) {
@@ -68,10 +68,11 @@ fn name_of(path: &Path) -> String {
     }
 }
 
-/// The configuration of the job, and the folder of this process: the job's processes start there too, so that relative paths mean the same.
+/// The job configuration plus the current directory. The job's processes start there too, so that relative
+/// paths resolve alike.
 pub fn configuration_from_here(configuration: &Configuration) -> Vec<(String, String)> {
     let mut pairs = configuration_of_the_job(configuration);
-    // A folder that is gone, or not UTF-8, means nothing to others.
+    // A deleted or non-UTF-8 directory is of no use to other processes.
     let here = std::env::current_dir().ok().and_then(|folder| folder.into_os_string().into_string().ok());
     if let Some(folder) = here {
         pairs.retain(|(key, _)| key != FOLDER_KEY);
@@ -80,7 +81,7 @@ pub fn configuration_from_here(configuration: &Configuration) -> Vec<(String, St
     pairs
 }
 
-/// A folder for snapshots, as coordinators and workers are told of it: a relative path counts from here.
+/// Resolves a relative snapshot directory against the current directory, for coordinators and workers.
 pub fn from_here(folder: String) -> String {
     match folder.contains("://") || folder.starts_with('/') {
         true => folder,
@@ -96,12 +97,12 @@ pub fn arguments() -> Result<Vec<String>> {
     })
 }
 
-/// What the program must be configured with to build this graph in another process: everything that this process is, and the
-/// parallelism that [`crate::env`] would else work out from the host. The secret of the cluster does not belong to the job, nor does how S3
-/// is reached: workers know that.
+/// The configuration needed to rebuild this graph in another process: all of this process's settings, plus
+/// the parallelism that [`crate::env`] would otherwise derive from the host. Excludes the cluster secret and
+/// S3 access settings, which workers already have.
 pub fn configuration_of_the_job(configuration: &Configuration) -> Vec<(String, String)> {
     let mut pairs = configuration.flattened();
-    // How this process calls the cluster is no affair of the job's either.
+    // Also exclude this client's connection settings.
     let own = [
         options::SECURITY_TOKEN.key(),
         options::SECURITY_TOKEN_FILE.key(),
@@ -131,7 +132,7 @@ mod tests {
         assert!(std::env::current_exe().unwrap().ends_with(&own.name));
     }
 
-    /// Set in this test binary where it is the program that goes.
+    /// Set when this test binary acts as the program that gets deleted.
     const GOES: &str = "OWN_PROGRAM_GOES";
 
     #[test]

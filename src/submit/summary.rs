@@ -1,4 +1,4 @@
-//! What is said of a job of a cluster when it has ended: the numbers that the REST API has of it.
+//! The summary of an ended cluster job, built from REST API metrics.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::client::views::JobDetails;
 use crate::client::{Client, ClientError};
 use crate::result::JobResult;
 
-/// The result of a finished job. Numbers that cannot be read are left at 0: the job has finished nevertheless.
+/// The result of a finished job. Unavailable metrics stay 0: the job has finished regardless.
 pub fn summarised(client: &Client, job: JobId, graph: &JobGraph, details: &JobDetails) -> JobResult {
     let id = job.to_string();
     let vertices = graph.vertices.iter().map(|vertex| summary(client, &id, vertex, details));

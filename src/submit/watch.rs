@@ -1,4 +1,4 @@
-//! Waiting for the end of a job of a cluster, in front of a person.
+//! Waits interactively for a cluster job to end.
 
 use std::time::{Duration, Instant};
 
@@ -17,18 +17,18 @@ use crate::progress::Progress;
 use crate::restarts::{self, Failure, Restarts, Restored};
 use crate::result::JobResult;
 
-/// Between two questions how the job is doing, at first and later.
+/// Initial and later poll intervals for the job state.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(25), Duration::from_millis(250)];
-/// For how long the first one counts: short jobs are to end when they end.
+/// How long the initial interval applies, so that short jobs return promptly.
 const SOON: Duration = Duration::from_secs(1);
-/// How long coordinators may be silent before the wait is given up. Jobs run on without them, and so would this one.
+/// How long coordinators may be unreachable before the wait fails. The job keeps running without them.
 const SILENCE_MAX: Duration = Duration::from_secs(180);
-/// Workers that are asked whether a job has printed something.
+/// Maximum number of workers checked for job output.
 const ASKED_FOR_OUTPUT_MAX: usize = 16;
 
-/// Waits until the job has ended, shows how far it is, and cancels it on Ctrl-C. A job that did not finish is an error.
+/// Waits for the job to end, shows progress, and cancels it on Ctrl-C. Fails unless the job finished.
 pub fn to_the_end(client: Client, job: JobId, graph: &JobGraph) -> Result<JobResult> {
-    // A thread of its own: the caller may be inside a runtime.
+    // Use a separate thread: the caller may be inside a runtime.
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("flott-watch".into());
         let watched = thread.spawn_scoped(scope, || {
@@ -80,25 +80,25 @@ async fn watch(client: &Client, job: JobId, graph: &JobGraph) -> Result<JobResul
     outcome.and_then(|details| ended(client, job, graph, &details))
 }
 
-/// A job that is waited for.
+/// A job being watched.
 struct Watch<'a> {
     client: &'a Client,
     job: String,
     graph: &'a JobGraph,
     progress: Progress,
-    /// Since when no coordinator answers.
+    /// When the coordinators stopped responding.
     silent: Option<Instant>,
-    /// Whether it was said that the job waits for slots.
+    /// Whether the wait for slots has been reported.
     waits: bool,
-    /// What was said last of the workers that are to come.
+    /// The last reported status of pending workers.
     wanted: Option<WorkersOnDemand>,
-    /// When it was last restarted, as far as was told.
+    /// Time of the last reported restart.
     restarted_ms: u64,
     restarts: Restarts,
 }
 
 impl Watch<'_> {
-    /// How the job is doing; nothing if no coordinator can say it just now.
+    /// Polls the job's status; `None` if no coordinator is available.
     fn ask(&mut self) -> Result<Option<JobDetails>> {
         match self.client.job(&self.job) {
             Ok(details) => {
@@ -119,7 +119,7 @@ impl Watch<'_> {
         }
     }
 
-    /// Once a wait: that the job waits for slots, and for how many; and whatever is new of the workers that are to come.
+    /// Reports the number of slots needed, once per wait, and any news about pending workers.
     fn say_what_it_waits_for(&mut self, details: &JobDetails) {
         let Some(wait) = details.slot_wait else {
             (self.waits, self.wanted) = (false, None);
@@ -129,7 +129,7 @@ impl Watch<'_> {
             self.say_how_many_slots(wait);
         }
         if let Some(wanted) = &details.workers_on_demand {
-            // Their number alone changes with each one that comes.
+            // Ignore the count, which changes with every worker that joins.
             let is_news = self.wanted.as_ref().is_none_or(|said| said.obstacle != wanted.obstacle);
             if is_news {
                 self.progress.say(&wanted.to_string());
@@ -148,11 +148,11 @@ impl Watch<'_> {
         }
     }
 
-    /// Once for each restart: why, and what it goes on from.
+    /// Reports each restart once, with its cause and restore point.
     fn say_what_went_wrong(&mut self, details: &JobDetails) {
         let restarted_ms = details.timestamps.get("RESTARTING").copied().unwrap_or(0);
         if restarted_ms > self.restarted_ms && !matches!(details.state.as_str(), "FAILING" | "FAILED") {
-            // What cannot be read now is read with the next answer.
+            // On failure, retry at the next poll.
             let Ok(history) = self.client.exceptions(&self.job) else { return };
             self.restarted_ms = restarted_ms;
             let failures = history.exception_history.entries.into_iter().map(|entry| Failure {
@@ -179,7 +179,7 @@ impl Watch<'_> {
         }
     }
 
-    /// A job runs on without coordinators, so one that does not answer is waited for.
+    /// Jobs keep running without coordinators, so wait for one to respond.
     fn wait_for_the_cluster(&mut self, error: ClientError) -> Result<()> {
         let since = *self.silent.get_or_insert_with(|| {
             self.progress.say(&format!("waiting for the cluster: {error}"));
@@ -197,7 +197,7 @@ impl Watch<'_> {
         match self.client.cancel(&self.job) {
             Ok(()) => Ok(()),
             Err(error) => {
-                // It may have ended this moment; else the reader has to know that it goes on.
+                // The job may have just ended; otherwise the user must learn that it is still running.
                 match self.client.job(&self.job) {
                     Ok(details) if has_ended(&details.state) => Ok(()),
                     _ => Err(error
@@ -209,7 +209,7 @@ impl Watch<'_> {
     }
 }
 
-/// What the end of a job means for its program.
+/// Converts the job's final state to the program's result.
 fn ended(client: &Client, job: JobId, graph: &JobGraph, details: &JobDetails) -> Result<JobResult> {
     match details.state.as_str() {
         "FINISHED" => {
@@ -226,7 +226,7 @@ fn ended(client: &Client, job: JobId, graph: &JobGraph, details: &JobDetails) ->
             say_where_output_is(client, job);
             let failure = failure(client, job);
             let retained = client.retained(&job.to_string()).unwrap_or_default();
-            // A failure of the snapshot itself names another one.
+            // If the snapshot itself caused the failure, the error already suggests another.
             if failure.kind() != ErrorKind::Snapshot
                 && let Some(newest) = retained.iter().find(|one| one.exists != Some(false))
             {
@@ -237,10 +237,10 @@ fn ended(client: &Client, job: JobId, graph: &JobGraph, details: &JobDetails) ->
     }
 }
 
-/// The command that shows what the job has printed, if it has: that is not on this terminal.
+/// Prints the command that shows the job's output, if any, since it does not appear on this terminal.
 fn say_where_output_is(client: &Client, job: JobId) {
     let id = job.to_string();
-    // The job has ended, whether this can be asked or not.
+    // Best effort: the job has ended either way.
     let Ok(workers) = client.get::<Workers>("/taskmanagers") else { return };
     let has_output = |worker: &str| {
         let files = client.logs_on(worker, &id, Stream::Output).unwrap_or_default();
@@ -275,14 +275,15 @@ fn failure(client: &Client, job: JobId) -> Error {
     }
 }
 
-/// The first line of a failure, and the others. As in a stack trace of Java, the kind stands in front, which is left out.
+/// Splits a failure into its first line and the rest. Strips the leading error kind, written as in a Java
+/// stack trace.
 fn message_of(entry: &ExceptionEntry) -> (&str, &str) {
     let (message, rest) = entry.stacktrace.split_once('\n').unwrap_or((&entry.stacktrace, ""));
     let without = message.strip_prefix(&entry.exception_name);
     (without.map_or(message, |message| message.trim_start_matches(": ")), rest)
 }
 
-/// The kind of a failure by the class that the REST API names: `flott.UserCode`.
+/// Maps a class name from the REST API, such as `flott.UserCode`, to an error kind.
 fn kind_of(class: &str) -> ErrorKind {
     let kinds = [
         ErrorKind::BadInput,

@@ -1,4 +1,4 @@
-//! The group of coordinators: shown, and changed.
+//! Shows and changes the coordinator group.
 
 use std::process::ExitCode;
 
@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 use crate::commands::connection::Connection;
 use crate::commands::table::Table;
 
-/// Adds a coordinator to the group while jobs run: it gets the state and all programs, then its vote.
+/// Adds a coordinator to the group while jobs run: it receives the state and all programs, then becomes a
+/// voter.
 ///
-/// Start it first, with a data directory of its own: flott coordinator --join. Where it takes the place of one that is lost, remove
-/// that one first.
+/// Start it first, with its own data directory: flott coordinator --join. If it replaces a lost coordinator,
+/// remove that one first.
 #[derive(Args)]
 #[command(after_help = "Example:
   flott cluster add-coordinator -m a:8081 b:6123")]
@@ -22,12 +23,12 @@ pub struct Add {
     #[command(flatten)]
     connection: Connection,
 
-    /// Its control port (coordinator.port), as the others reach it
+    /// Its control address (coordinator.port), as reachable from the other coordinators
     #[arg(value_name = "HOST:PORT")]
     address: String,
 }
 
-/// Removes a coordinator from the group for good, whether it lives or not. One that lives ends by itself.
+/// Permanently removes a coordinator from the group, running or not. A running one shuts itself down.
 #[derive(Args)]
 #[command(after_help = "Examples:
   flott cluster remove-coordinator b:6123
@@ -36,13 +37,13 @@ pub struct Remove {
     #[command(flatten)]
     connection: Connection,
 
-    /// Its control port or its id, of which the beginning suffices, as `flott cluster status` shows them
+    /// Its control address, id or id prefix, as shown by `flott cluster status`
     #[arg(value_name = "HOST:PORT|ID")]
     member: String,
 }
 
 impl Add {
-    /// Adds it.
+    /// Adds the coordinator.
     pub fn run(self) -> Result<ExitCode> {
         let client = self.connection.client()?;
         let body = json!({ "address": self.address }).to_string();
@@ -54,10 +55,10 @@ impl Add {
 }
 
 impl Remove {
-    /// Removes it.
+    /// Removes the coordinator.
     pub fn run(self) -> Result<ExitCode> {
         let client = self.connection.client()?;
-        // An IPv6 address has brackets, which no path may have.
+        // The brackets of an IPv6 address are not allowed in a URL path.
         let name = self.member.replace('[', "%5B").replace(']', "%5D").replace(['/', '?', '#', ' '], "_");
         let answer: Value =
             client.delete_for(&format!("/coordinators/{name}")).map_err(ClientError::into_error)?;
@@ -66,14 +67,14 @@ impl Remove {
     }
 }
 
-/// The group for people.
+/// A human-readable description of the group.
 pub struct Described {
     pub text: String,
-    /// Whether the members that answer know none.
+    /// Whether no responding member knows a leader.
     pub without_leader: bool,
 }
 
-/// The group as the coordinator that is asked sees it; nothing where it is too old to say.
+/// The group as seen by the queried coordinator; empty if its version is too old.
 pub fn described(client: &Client) -> Described {
     let Ok(group) = client.get::<Coordinators>("/coordinators") else {
         return Described { text: String::new(), without_leader: false };

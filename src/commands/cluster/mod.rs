@@ -1,4 +1,4 @@
-//! `flott cluster`: the cluster itself.
+//! `flott cluster`: cluster administration.
 
 mod group;
 
@@ -39,7 +39,7 @@ struct Status {
     #[command(flatten)]
     connection: Connection,
 
-    /// Waits until the cluster answers and has N workers
+    /// Waits until the cluster responds and has N workers
     #[arg(long, value_name = "N")]
     wait: Option<u32>,
 
@@ -47,7 +47,7 @@ struct Status {
     #[arg(long, value_name = "DURATION", default_value = "30 s", value_parser = length, requires = "wait")]
     timeout: Duration,
 
-    /// Prints it as JSON: what the REST API gives for /overview, /taskmanagers and /coordinators
+    /// Prints JSON: the REST responses for /overview, /taskmanagers and /coordinators
     #[arg(long)]
     json: bool,
 }
@@ -57,11 +57,11 @@ const EXAMPLES: &str = "Examples:
   flott cluster status --wait 2 --timeout '10 s'
   flott cluster status --json | jq '.overview[\"slots-available\"]'";
 
-/// Between two questions whether the workers are there.
+/// Poll interval while waiting for workers.
 const INTERVAL: Duration = Duration::from_millis(20);
 
 impl Arguments {
-    /// Obeys the subcommand.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<ExitCode> {
         match self.command {
             Command::Status(status) => status.run(),
@@ -81,7 +81,7 @@ impl Status {
         }
         if self.json {
             let get = |path: &str| client.get::<serde_json::Value>(path).map_err(ClientError::into_error);
-            // An older coordinator does not know the question.
+            // Older coordinators lack this endpoint.
             let group = client.get::<serde_json::Value>("/coordinators").unwrap_or_default();
             let workers = get("/taskmanagers")?["taskmanagers"].take();
             println!(
@@ -94,7 +94,7 @@ impl Status {
         }
         let group = group::described(&client);
         if group.without_leader {
-            // Nobody answers the rest, and this is what one wants to know then.
+            // Without a leader the other requests fail, and the group is what the user needs to see.
             print!("{}", group.text);
         }
         let overview: Overview = client.get("/overview").map_err(ClientError::into_error)?;

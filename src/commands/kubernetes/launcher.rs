@@ -1,4 +1,4 @@
-//! Workers in pods, as the coordinator wants them.
+//! Launches worker pods at the coordinator's request.
 
 use std::path::Path;
 
@@ -11,21 +11,21 @@ use flott_kubernetes::mould::{Mould, Wanted};
 use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 
-/// Reports that may wait to be read; the thread of the keeper waits for room.
+/// Capacity of the report queue; the keeper thread blocks when it is full.
 const REPORTS_MAX: usize = 1_024;
 
-/// Starts workers in pods. Every coordinator of a group has one, and goes on with the pods of the others.
+/// Starts worker pods. Each coordinator in a group has a launcher, which adopts the others' pods.
 #[derive(Debug)]
 pub struct KubernetesLauncher {
     keeper: Keeper,
     reports: mpsc::Receiver<LaunchReport>,
-    /// Of a worker; none: as many as it has slots.
+    /// Cores per worker; `None` means one per slot.
     cores: Option<f64>,
     control_address: String,
 }
 
 impl KubernetesLauncher {
-    /// That of the pod in which this process runs.
+    /// Creates the launcher for the pod this process runs in.
     pub fn new(configuration: &Configuration) -> Result<Self> {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let folder = configuration.get(&options::KUBERNETES_ACCOUNT_DIR)?;
@@ -43,7 +43,7 @@ impl KubernetesLauncher {
         // A pod's host name is its own name, unless it shares the node's network.
         let own_pod = variable("POD_NAME").or_else(|| variable("HOSTNAME")).unwrap_or_default();
         let options = Options { access, mould, template: format!("{cluster}-worker"), own_pod };
-        // A coordinator that ends reads no more of them.
+        // A coordinator that is shutting down no longer reads reports.
         let report = move |report| drop(sender.blocking_send(translated(report, &cluster)));
         Ok(KubernetesLauncher {
             keeper: Keeper::start(options, report)?,

@@ -1,6 +1,6 @@
 //! Clusters on Kubernetes, for the command line.
 //!
-//! What lives here: [`launcher`], workers in pods, as the coordinator wants them. What must never happen here: calls of the API server, which
-//! are in `flott-kubernetes`.
+//! [`launcher`] starts worker pods at the coordinator's request. Calls to the API server belong in
+//! `flott-kubernetes`, never here.
 
 pub mod launcher;

@@ -12,16 +12,16 @@ use flott::{Context, Error, Result};
 use super::setup;
 use source::Source;
 
-/// Makes a project with one job, its test and its data, that is ready for `cargo run`.
+/// Creates a project with one job, its test and its data, ready for `cargo run`.
 ///
 /// It depends on the Flott that this command was built from. RocksDB, a C++ library that it needs, is compiled once for all projects.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// Folder of the project; its last part is the name
+    /// Project directory; its last component is the project name
     path: PathBuf,
 
-    /// Depends on Flott in this folder
+    /// Depends on Flott in this directory
     #[arg(long = "flott-path", value_name = "FOLDER", conflicts_with = "git")]
     flott: Option<PathBuf>,
 
@@ -39,12 +39,12 @@ const MANIFEST: &str = include_str!("template/manifest.toml");
 const FILES: [(&str, &str); 3] = [
     ("src/main.rs", include_str!("template/main.rs")),
     ("data/readings.csv", include_str!("template/data/readings.csv")),
-    // What names a folder of this machine is not for other machines.
+    // The cargo config contains a machine-specific path.
     (".gitignore", "/target\n/.cargo/config.toml\n"),
 ];
 
 impl Arguments {
-    /// Makes the project.
+    /// Creates the project.
     pub fn run(self) -> Result<ExitCode> {
         let name = project_name(&self.path)?;
         if fs::read_dir(&self.path).is_ok_and(|mut entries| entries.next().is_some()) {
@@ -61,7 +61,7 @@ impl Arguments {
         for (file, text) in FILES {
             write(&self.path.join(file), text)?;
         }
-        // Begins with the versions that Flott was tested with.
+        // Start from the dependency versions that Flott was tested with.
         if let Some(lock) = source.lock_file() {
             write(&self.path.join("Cargo.lock"), &lock)?;
         }
@@ -81,7 +81,7 @@ fn write(path: &Path, text: &str) -> Result<()> {
         .at(|| format!("cannot write {}", path.display()))
 }
 
-/// Names of crates that the project has already, and words of the language.
+/// Crate names that the project already uses, and Rust keywords.
 const RESERVED: &[&str] = &[
     "test", "flott", "std", "core", "alloc", "serde", "_", "as", "async", "await", "break", "const",
     "continue", "crate", "dyn", "else", "enum", "extern", "false", "fn", "for", "if", "impl", "in", "let",
@@ -90,7 +90,7 @@ const RESERVED: &[&str] = &[
     "final", "gen", "macro", "override", "priv", "try", "typeof", "unsized", "virtual", "yield",
 ];
 
-/// The last part of a path, if cargo takes it for a package.
+/// The last path component, if it is a valid cargo package name.
 fn project_name(path: &Path) -> Result<String> {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let fits = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')

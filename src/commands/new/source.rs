@@ -15,7 +15,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// A folder that somebody names.
+    /// A user-supplied directory.
     pub fn folder(folder: &Path) -> Result<Self> {
         let folder = fs::canonicalize(folder).at(|| format!("cannot find Flott in {}", folder.display()))?;
         match fs::read_to_string(folder.join("Cargo.toml")) {
@@ -24,7 +24,7 @@ impl Source {
         }
     }
 
-    /// A repository that somebody names, in a form that git and cargo take.
+    /// A user-supplied repository, in a form that git and cargo accept.
     pub fn git(text: &str) -> Result<Self> {
         match git_url(text.trim()) {
             Some(url) => Ok(Source::Git { url, revision: None }),
@@ -36,10 +36,10 @@ impl Source {
         }
     }
 
-    /// What this command was built from: what `cargo install` has noted of it, else the clone.
+    /// The source this command was built from: the one recorded by `cargo install`, or else the clone.
     pub fn of_this_command() -> Result<Self> {
         let program = std::env::current_exe().ok();
-        // `cargo install` puts programs into ROOT/bin, and notes their sources in ROOT/.crates.toml.
+        // `cargo install` puts programs into ROOT/bin, and records their sources in ROOT/.crates.toml.
         let root = program.as_deref().and_then(Path::parent).and_then(Path::parent);
         let installed = root.and_then(|root| fs::read_to_string(root.join(".crates.toml")).ok());
         if let Some(source) = installed.and_then(|text| installed_from_git(&text)) {
@@ -63,7 +63,7 @@ impl Source {
         }
     }
 
-    /// The versions of libraries that Flott was tested with, if they are known here.
+    /// The dependency versions that Flott was tested with, if available.
     pub fn lock_file(&self) -> Option<String> {
         let folder = match self {
             Source::Folder(folder) => folder,
@@ -73,13 +73,13 @@ impl Source {
     }
 }
 
-/// The URL for what git clones: a URL, `USER@HOST:PATH`, or a folder.
+/// Converts a git clone source (URL, `USER@HOST:PATH` or directory) to a URL.
 fn git_url(text: &str) -> Option<String> {
     if text.is_empty() || text.contains(|c: char| c.is_control()) {
         return None;
     }
     if let Ok(folder) = fs::canonicalize(text) {
-        // Of a bare repository, or of one with files.
+        // A bare repository, or one with a working tree.
         let is_repository = folder.join(".git").exists() || folder.join("HEAD").is_file();
         return is_repository
             .then(|| format!("file://{}", folder.to_string_lossy().replace('%', "%25").replace(' ', "%20")));
@@ -93,7 +93,7 @@ fn git_url(text: &str) -> Option<String> {
         return None;
     }
     let Some((scheme, rest)) = text.split_once("://") else {
-        // Cargo takes URLs only.
+        // Cargo accepts only URLs.
         let (host, path) = text.split_once(':')?;
         let is_short = host.contains('@') && is_host(host) && !path.is_empty();
         return is_short.then(|| format!("ssh://{host}/{}", path.trim_start_matches('/')));
@@ -107,7 +107,7 @@ fn git_url(text: &str) -> Option<String> {
     (fits && !path.trim_matches('/').is_empty()).then(|| text.to_string())
 }
 
-/// A string of TOML.
+/// Quotes a TOML string.
 fn quoted(text: &str) -> String {
     let mut quoted = String::from('"');
     for c in text.chars() {

@@ -1,4 +1,4 @@
-//! A manifest for people, and as JSON.
+//! Formats a manifest as text or JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ struct List<'a> {
     items: Vec<&'a [u8]>,
 }
 
-/// What a snapshot holds of an operator.
+/// An operator's state in a snapshot.
 struct State<'a> {
     tasks: Vec<u32>,
     lists: BTreeMap<&'a str, List<'a>>,
@@ -33,7 +33,7 @@ struct State<'a> {
 }
 
 impl<'a> State<'a> {
-    /// That of the operator with this id; nothing if it has none.
+    /// The state of operator `id`, if it has any.
     fn of(manifest: &'a Manifest, id: OperatorId) -> Option<Self> {
         let parts: Vec<(u32, &OperatorSnapshot)> = manifest
             .tasks
@@ -92,20 +92,20 @@ fn known(text: &str) -> &str {
     if text.is_empty() { "?" } else { text }
 }
 
-/// All files, each once, and their bytes.
+/// Number and total size of the distinct files.
 fn all_files(manifest: &Manifest) -> (usize, u64) {
     let files: BTreeSet<&SnapshotFile> = manifest.tasks.iter().flat_map(|task| task.files()).collect();
     (files.len(), files.iter().map(|file| file.size).sum())
 }
 
-/// Tasks of a vertex that had finished, and bytes of records in flight into it.
+/// The number of finished tasks of a vertex, and the bytes of its in-flight input.
 fn of_tasks(manifest: &Manifest, vertex: &ManifestVertex) -> (usize, u64) {
     let tasks = || manifest.tasks.iter().filter(|task| task.task.vertex == vertex.vertex);
     let in_flight = tasks().flat_map(|task| &task.channels).map(|channel| channel.file.size).sum();
     (tasks().filter(|task| task.finished).count(), in_flight)
 }
 
-/// The manifest as text for people.
+/// The manifest as human-readable text.
 pub fn as_text(folder: &Storage, manifest: &Manifest, entries: Option<&Entries>) -> String {
     let mut text = format!("{} {folder}\n", kind(manifest.kind));
     let mut line = |name: &str, value: String| text.push_str(&format!("  {name:<9} {value}\n"));

@@ -12,18 +12,18 @@ use serde_json::json;
 use super::super::connection::{Connection, length};
 use super::super::operation::{absolute, result_of};
 
-/// Deletes a savepoint: through the cluster, or, if none is named, from here.
+/// Deletes a savepoint through the cluster, or directly if no cluster is given.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// Its folder, or the _metadata in it
+    /// The savepoint directory, or its _metadata file
     #[arg(value_name = "PATH")]
     path: String,
 
-    /// How long to wait until it is gone
+    /// How long to wait for the deletion
     #[arg(long, value_name = "DURATION", default_value = "5 min", value_parser = length)]
     timeout: Duration,
 

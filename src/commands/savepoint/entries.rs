@@ -14,17 +14,16 @@ use super::values::Reader;
 /// Entries of a table, over all tasks.
 #[derive(Default)]
 pub struct TableEntries {
-    /// How many there are.
     pub count: u64,
     /// Bytes of their keys and values.
     pub bytes: u64,
-    /// Key and value of the first ones.
+    /// Keys and values of the first entries.
     pub shown: Vec<(Value, Value)>,
 }
 
-/// Entries by operator and name of the table.
+/// Entries by operator and table name.
 pub struct Entries {
-    /// How many are shown of each table and list.
+    /// Maximum entries shown per table or list.
     pub limit: usize,
     tables: BTreeMap<(OperatorId, String), TableEntries>,
 }
@@ -73,7 +72,7 @@ impl Entries {
         Ok(Entries { limit, tables })
     }
 
-    /// Those of a table.
+    /// The entries of a table.
     pub fn of(&self, operator: OperatorId, table: &str) -> Option<&TableEntries> {
         self.tables.get(&(operator, table.to_string()))
     }

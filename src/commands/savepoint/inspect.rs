@@ -1,4 +1,4 @@
-//! `flott savepoint inspect`: what a savepoint or checkpoint holds.
+//! `flott savepoint inspect`: shows the contents of a savepoint or checkpoint.
 
 use std::process::ExitCode;
 
@@ -12,11 +12,12 @@ use super::super::operation::absolute;
 use super::described::{as_json, as_text};
 use super::entries::Entries;
 
-/// Shows what a savepoint or checkpoint holds: operators, states, types, sizes, key groups. Reads its files; no cluster is asked.
+/// Shows the contents of a savepoint or checkpoint: operators, states, types, sizes, key groups. Reads its
+/// files directly, without a cluster.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// Its folder, or the _metadata in it
+    /// The snapshot directory, or its _metadata file
     #[arg(value_name = "PATH")]
     path: String,
 
@@ -24,15 +25,15 @@ pub struct Arguments {
     #[arg(long)]
     state: bool,
 
-    /// Entries that are shown of each state
+    /// Number of entries to show per state
     #[arg(long, value_name = "N", default_value_t = 20)]
     limit: usize,
 
-    /// Reads every file and compares it with its checksum
+    /// Reads every file and verifies its checksum
     #[arg(long)]
     verify: bool,
 
-    /// Sets a key of the configuration: how S3 is reached
+    /// Sets a configuration key, for access to S3
     #[arg(short = 'D', value_name = "KEY=VALUE")]
     properties: Vec<String>,
 
@@ -46,7 +47,7 @@ const EXAMPLES: &str = "Examples:
   flott savepoint inspect --json /checkpoints/3f9a1c.../chk-7 | jq '.vertices[].operators[].uid'";
 
 impl Arguments {
-    /// Prints what the manifest says.
+    /// Prints the manifest.
     pub fn run(self) -> Result<ExitCode> {
         let configuration =
             flott::process_configuration()?.overlaid_with(Configuration::from_pairs(&self.properties)?);
@@ -69,7 +70,7 @@ impl Arguments {
     }
 }
 
-/// Checks all files, each once; the error names the first that is not as it was written.
+/// Verifies each file once; the error names the first corrupt one.
 fn verify(folder: &Storage, manifest: &Manifest) -> Result<usize> {
     let mut files: Vec<_> = manifest.tasks.iter().flat_map(|task| task.files()).collect();
     files.sort();

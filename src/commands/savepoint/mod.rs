@@ -1,11 +1,11 @@
-//! `flott savepoint`: takes a savepoint, or looks at one, or deletes one.
+//! `flott savepoint`: takes, inspects or deletes a savepoint.
 //!
 //! * this file: `flott savepoint JOB [DIR]`
-//! * `inspect`: what a savepoint or checkpoint holds, read from its manifest; `described`: the same for people and as JSON; `entries`:
-//!   what its tables hold; `values`: bytes as values of a type
-//! * `dispose`: deleting one
+//! * `inspect`: reads a snapshot's contents from its manifest; `described`: formats them as text or JSON;
+//!   `entries`: table contents; `values`: decodes bytes by type
+//! * `dispose`: deletes a savepoint
 //!
-//! Who may call it: the command line. What must never happen here: a file of a snapshot that is written.
+//! Used by the command line. Must never write a snapshot file.
 
 mod described;
 mod dispose;
@@ -24,7 +24,7 @@ use serde_json::json;
 use super::connection::{Connection, length};
 use super::operation::{result_of, savepoint_folder, with_folder};
 
-/// Takes a savepoint of a job, which goes on; or looks at a savepoint, or deletes one.
+/// Takes a savepoint without stopping the job, or inspects or deletes a savepoint.
 #[derive(Args)]
 #[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct Arguments {
@@ -34,23 +34,23 @@ pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// The job's id, or the beginning of it
+    /// The job id, or a prefix of it
     #[arg(required = true)]
     job: Option<String>,
 
-    /// Folder for the savepoint, in place of execution.checkpointing.savepoint-dir of the job
+    /// Directory for the savepoint; overrides the job's execution.checkpointing.savepoint-dir
     #[arg(value_name = "DIR")]
     directory: Option<String>,
 
-    /// Form of the savepoint's files
+    /// Savepoint format
     #[arg(long, alias = "type", value_enum, default_value_t = Format::Canonical)]
     format: Format,
 
-    /// Does not wait until it is complete
+    /// Does not wait for completion
     #[arg(long)]
     no_wait: bool,
 
-    /// How long to wait until it is complete; it goes on after that
+    /// How long to wait for completion; the savepoint continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "15 min", value_parser = length)]
     timeout: Duration,
 
@@ -65,12 +65,12 @@ enum SavepointCommand {
     Dispose(dispose::Arguments),
 }
 
-/// Form of a savepoint's files.
+/// The file format of a savepoint.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Format {
-    /// Documented rows, which any state backend reads
+    /// A documented row format that any state backend can read
     Canonical,
-    /// The files of the state backend: quicker
+    /// The state backend's own files; faster
     Native,
 }
 
@@ -89,7 +89,7 @@ const EXAMPLES: &str = "Examples:
   flott savepoint dispose /shared/savepoints/savepoint-3f9a1c-0123456789ab";
 
 impl Arguments {
-    /// Takes the savepoint, or obeys the command behind the word.
+    /// Takes the savepoint, or runs the subcommand.
     pub fn run(self) -> Result<ExitCode> {
         match self.command {
             Some(SavepointCommand::Inspect(arguments)) => return arguments.run(),

@@ -1,11 +1,11 @@
-//! Stored values for people: bytes in postcard's format, read by the shape of their type.
+//! Decodes stored postcard values for display, using the shape of their type.
 
 use std::collections::HashMap;
 
 use flott::dataflow::types::{Shape, VariantShape};
 use serde_json::{Map, Value, json};
 
-/// Values within each other at most.
+/// Maximum nesting depth.
 const DEPTH_MAX: usize = 128;
 
 /// Reads values of one type.
@@ -14,12 +14,12 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// For values of the type with this text; one that is not known is shown as bytes.
+    /// A reader for the described type. Values of an unknown type are shown as bytes.
     pub fn new(type_text: &str) -> Self {
         Reader { shape: Shape::parse(type_text).ok() }
     }
 
-    /// The value, or, if the bytes are not one of the type, they themselves in hexadecimal digits.
+    /// The decoded value, or the bytes in hex if they do not match the type.
     pub fn show(&self, bytes: &[u8]) -> Value {
         let value = self.shape.as_ref().and_then(|shape| {
             let mut named = HashMap::new();
@@ -36,7 +36,7 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Notes the types with a name, to which recursive ones point.
+/// Collects the named types, which recursive types refer to.
 fn name<'s>(shape: &'s Shape, named: &mut HashMap<&'s str, &'s Shape>) {
     if let Shape::Struct { name, .. }
     | Shape::NewtypeStruct { name, .. }
@@ -66,7 +66,7 @@ fn name<'s>(shape: &'s Shape, named: &mut HashMap<&'s str, &'s Shape>) {
     }
 }
 
-/// A place in bytes. Nothing where they are not what the shape says.
+/// A cursor over bytes. Reads return `None` if the bytes do not match the shape.
 struct Read<'b, 's> {
     rest: &'b [u8],
     named: HashMap<&'s str, &'s Shape>,
@@ -89,7 +89,7 @@ impl<'s> Read<'_, 's> {
             Shape::U8 => self.byte()?.into(),
             Shape::I16 | Shape::I32 | Shape::I64 => i64::try_from(self.signed(64)?).ok()?.into(),
             Shape::U16 | Shape::U32 | Shape::U64 => u64::try_from(self.unsigned(64)?).ok()?.into(),
-            // JSON's numbers have no such size.
+            // Too large for JSON numbers.
             Shape::I128 => self.signed(128)?.to_string().into(),
             Shape::U128 => self.unsigned(128)?.to_string().into(),
             Shape::F32 => f32::from_le_bytes(self.take(4)?.try_into().ok()?).into(),
@@ -160,14 +160,14 @@ impl<'s> Read<'_, 's> {
         Some(taken)
     }
 
-    /// A length; one that is longer than all that follows is none, since an element takes a byte at least. Those of nothing do not,
-    /// and are not shown either where there are so many.
+    /// Reads a length, and rejects it if it exceeds the remaining bytes, since an element takes at least one.
+    /// Zero-sized elements take none, but that many of them are not shown either.
     fn length(&mut self) -> Option<usize> {
         let length = usize::try_from(self.unsigned(64)?).ok()?;
         (length <= self.rest.len()).then_some(length)
     }
 
-    /// A number of varying length: seven bits a byte, the low ones first.
+    /// Reads a varint: seven bits per byte, least significant first.
     fn unsigned(&mut self, bits: u32) -> Option<u128> {
         let mut number = 0;
         for shift in (0..bits).step_by(7) {

@@ -1,4 +1,5 @@
-//! `flott run --target yarn-application`: a cluster on YARN for one program, which its coordinator runs as a client. It ends with the program.
+//! `flott run --target yarn-application`: a dedicated cluster on YARN. Its coordinator runs the program as a
+//! client, and the cluster ends with the program.
 
 use std::fs::File;
 use std::path::Path;
@@ -17,12 +18,12 @@ use super::deploy::{Hadoop, Plan, why};
 use super::interrupt::Interrupt;
 use super::session::{client_of, end};
 
-/// Between two questions whether it has ended.
+/// Poll interval while waiting for completion.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// Memory of a worker where nothing is said.
+/// Default worker memory.
 const WORKER_MEMORY: MemorySize = MemorySize::from_mebibytes(2_048);
 
-/// Runs a program in a cluster of its own, and waits for its end unless detached.
+/// Runs a program in a dedicated cluster, and waits for it to end unless detached.
 pub fn run(
     program: &Path,
     arguments: Vec<String>,
@@ -71,7 +72,7 @@ pub fn run(
     }
 }
 
-/// Prints why workers do not come. On a thread that ends with the command, since a coordinator that is gone keeps its client waiting.
+/// Prints why workers fail to start. Uses a detached thread, since requests to a dead coordinator block.
 fn tell_obstacles(client: Client) {
     std::thread::spawn(move || {
         let mut told = None;
@@ -88,10 +89,10 @@ fn tell_obstacles(client: Client) {
     });
 }
 
-/// In the coordinator's container: runs the program to its end, as a client of this cluster. Where a coordinator before this one has
-/// submitted its job already, that one is waited for.
+/// Runs the program to completion in the coordinator's container, as a client of this cluster. If a previous
+/// coordinator already submitted the job, waits for that job instead.
 ///
-/// `configuration` is what the client had, with the cluster's secret.
+/// `configuration` is the client's configuration plus the cluster's secret.
 pub(super) fn run_job(job: &Job, rest: &str, configuration: &[(String, String)]) -> Result<Verdict> {
     let properties: Vec<_> = configuration.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let client = Client::new(rest.parse::<Addresses>()?, &Configuration::from_pairs(&properties)?)?;

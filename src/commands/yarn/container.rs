@@ -1,4 +1,5 @@
-//! What a process in a container of YARN knows: the client has handed it over in the file of tokens, which nobody else can read.
+//! The context of a process in a YARN container. The client passes it in the token file, which no one else
+//! can read.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,11 +18,11 @@ use super::meeting::Meeting;
 
 /// The name of the secret that holds [`Handed`].
 pub const HANDED: &str = "flott";
-/// The names of the programs in a container's folder.
+/// Program file names in a container's directory.
 pub const FLOTT: &str = "flott";
 pub const JOB: &str = "job";
 
-/// What a client hands to the containers of an application, as JSON. Both are of the same version.
+/// Data that the client passes to an application's containers, as JSON. Both sides run the same version.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Handed {
     /// `application_1700000000000_0001`.
@@ -31,11 +32,11 @@ pub struct Handed {
     /// `host:port` of the ResourceManagers, for masters.
     pub managers: Vec<String>,
     pub files: FileSystem,
-    /// Folder of the application in HDFS.
+    /// The application's HDFS directory.
     pub folder: String,
     /// The flott command.
     pub flott: Shipped,
-    /// The one program of this cluster, if it was made for one.
+    /// The program, if this cluster is dedicated to one.
     pub job: Option<Job>,
     /// On a cluster with Kerberos.
     pub delegation: Option<Delegation>,
@@ -45,11 +46,12 @@ pub struct Handed {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {
     pub arguments: Vec<String>,
-    /// `key=value`, over the configuration of the cluster.
+    /// `key=value` overrides of the cluster configuration.
     pub properties: Vec<String>,
 }
 
-/// What processes in containers find in their environment: HDFS is to know them as the user of the cluster, and not as that of the NodeManager.
+/// Environment variables for containers, so that they access HDFS as the cluster's user rather than the
+/// NodeManager's.
 pub fn environment(user: &str) -> BTreeMap<String, String> {
     [("HADOOP_USER_NAME".into(), user.into())].into()
 }
@@ -61,7 +63,7 @@ pub struct Container {
     pub id: String,
     /// `host:port` of its NodeManager.
     pub node: String,
-    /// Folder of the application on this host: it goes with the application, and not with the container.
+    /// The application's local directory; deleted with the application, not the container.
     pub folder: PathBuf,
     pub host: String,
     logs: String,
@@ -99,7 +101,8 @@ impl Container {
         })
     }
 
-    /// What the processes of a cluster are configured with here. Addresses are those of the node, so other nodes reach them.
+    /// The configuration for cluster processes in this container. Uses the node's address, so that other
+    /// nodes can reach them.
     pub fn configuration(&self) -> Result<Configuration> {
         let handed = self.handed.configuration.iter().map(|(key, value)| format!("{key}={value}"));
         let handed = Configuration::from_pairs(handed)?;
@@ -111,7 +114,7 @@ impl Container {
         }
         let ports = handed.get(&options::YARN_MASTER_PORT)?;
         all.overlay(handed);
-        // Several containers share a host, and none of them is on that of a configuration for hosts.
+        // Containers share hosts, and host-specific settings do not apply to them.
         let mut own = Configuration::new();
         own.set_option(&options::COORDINATOR_HOST, self.host.clone())?;
         own.set_option(&options::COORDINATOR_MEMBERS, Vec::new())?;
@@ -125,7 +128,7 @@ impl Container {
         own.set_option(&options::LOG_DIR, Some(self.logs.clone()))?;
         own.set(options::TMP_DIRS.key(), &self.folder.join("tmp").display().to_string())?;
         if !all.is_set(&options::HIGH_AVAILABILITY_CLUSTER_ID) {
-            // As Flink has it: applications never share their metadata.
+            // As in Flink, applications never share metadata.
             own.set_option(&options::HIGH_AVAILABILITY_CLUSTER_ID, self.handed.application.clone())?;
         }
         if let Some(keytab) = self.handed.delegation.as_ref().and_then(|it| it.keytab.as_ref()) {
@@ -143,12 +146,12 @@ impl Container {
         })
     }
 
-    /// Where the processes of the application find each other.
+    /// The application's discovery directory.
     pub fn meeting(&self) -> Result<Meeting> {
         Ok(Meeting::new(self.hdfs()?, &self.handed.folder))
     }
 
-    /// Tokens for a worker's container: new ones where there is a keytab, since those of this container expire.
+    /// Tokens for a worker container: fresh ones if there is a keytab, since this container's tokens expire.
     pub fn worker_tokens(&self) -> BTreeMap<String, Token> {
         if let Some(delegation) = self.handed.delegation.as_ref().filter(|it| it.keytab.is_some()) {
             match self.hdfs().and_then(|hdfs| delegation.tokens(&hdfs)) {
@@ -169,7 +172,7 @@ impl Container {
     }
 }
 
-/// Writes it, for this user only, into the container's folder, which YARN deletes with the container.
+/// Writes the keytab, owner-only, to the container's directory, which YARN deletes with the container.
 fn store_keytab(keytab: &[u8]) -> Result<String> {
     let store = || {
         let mut file = tempfile::Builder::new().suffix(".keytab").tempfile_in(std::env::current_dir()?)?;

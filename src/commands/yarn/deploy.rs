@@ -1,5 +1,5 @@
-//! A cluster gets to YARN: checked, its program put into HDFS, submitted, and awaited until its coordinator answers. What fails on the way is
-//! ended again.
+//! Deploys a cluster to YARN: validates it, uploads its program to HDFS, submits it, and waits for the
+//! coordinator. A failed deployment is torn down.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -25,12 +25,12 @@ use super::kerberos::Delegation;
 use super::meeting::{Meeting, Whereabouts};
 use crate::commands::known;
 
-/// Between two questions whether the coordinator answers, and of how many one goes to the ResourceManager.
+/// Poll interval for the coordinator, and the number of polls per ResourceManager query.
 const INTERVAL: Duration = Duration::from_millis(30);
 const ASKS_A_REPORT: u32 = 10;
-/// How long YARN may take to start the coordinator, before the user hears what it waits for.
+/// How long YARN may take to start the coordinator before the reason for the delay is printed.
 const COMPLAINT_AFTER: Duration = Duration::from_secs(5);
-/// Size of a program from which on it is worth to leave out what only debuggers read.
+/// Program size from which stripping debug information pays off.
 const LARGE_BYTES: u64 = 32 << 20;
 /// Prefix of settings that go to Hadoop, as in Flink: `flink.hadoop.KEY` sets KEY, `flink.yarn.KEY` sets yarn.KEY.
 const HADOOP_PREFIX: &str = "flink.hadoop.";
@@ -47,7 +47,7 @@ pub(super) struct Hadoop {
 }
 
 impl Hadoop {
-    /// The one that the configuration or the environment names.
+    /// The cluster named by the configuration or the environment.
     pub(super) fn of(configuration: &Configuration) -> Result<Self> {
         let folder = match configuration.get(&options::HADOOP_CONF_DIR)? {
             Some(folder) => PathBuf::from(folder),
@@ -64,7 +64,7 @@ impl Hadoop {
         let http = Http::of_site(&site, &user, &login)?;
         let hdfs = Hdfs::patient(site.file_system()?, http.clone(), Duration::ZERO);
         let staging = match configuration.get(&options::YARN_STAGING_DIRECTORY)? {
-            // The scheme and the NameNode are those of the cluster.
+            // Use the cluster's scheme and NameNode.
             Some(folder) => match folder.split_once("://") {
                 Some((_, rest)) => rest.find('/').map_or(String::new(), |at| rest[at..].to_string()),
                 None => folder,
@@ -86,7 +86,7 @@ impl Hadoop {
         })
     }
 
-    /// Where the processes of an application meet.
+    /// An application's discovery directory.
     pub(super) fn meeting(&self, application: &str) -> Result<Meeting> {
         Ok(Meeting::new(self.hdfs.clone(), &self.folder(application)))
     }
@@ -95,7 +95,7 @@ impl Hadoop {
         format!("{}/{application}", self.staging)
     }
 
-    /// Has a program in HDFS, once a version.
+    /// Uploads a program to HDFS, once per version.
     fn ship(&self, program: &Path) -> Result<Shipped> {
         let path = format!("{}/programs/{}", self.staging, digest(program)?);
         if let Some(status) = self.hdfs.status(&path)? {
@@ -110,7 +110,7 @@ impl Hadoop {
             program.display(),
             length.div_ceil(1 << 20)
         );
-        // Others may do the same at this moment.
+        // Other clients may upload concurrently.
         let part = format!("{path}.{}", std::process::id());
         self.hdfs.write(&part, length, file)?;
         if !self.hdfs.rename(&part, &path)? {
@@ -135,7 +135,7 @@ fn digest(program: &Path) -> Result<String> {
     }
 }
 
-/// A copy of a large program without its debug information, where this host has `strip`.
+/// A stripped copy of a large program, if this host has `strip`.
 fn without_debug_information(program: &Path) -> Result<Option<tempfile::NamedTempFile>> {
     if std::fs::metadata(program).map_or(0, |metadata| metadata.len()) < LARGE_BYTES {
         return Ok(None);
@@ -152,22 +152,22 @@ fn without_debug_information(program: &Path) -> Result<Option<tempfile::NamedTem
     Ok(status.is_ok_and(|status| status.success()).then_some(copy))
 }
 
-/// A cluster that is to be.
+/// A cluster to deploy.
 pub(super) struct Plan {
     pub(super) name: String,
     pub(super) configuration: Configuration,
-    /// The one program that it is made for, and its file.
+    /// The program that the cluster is dedicated to, and its file.
     pub(super) job: Option<(PathBuf, Job)>,
 }
 
-/// A cluster that answers.
+/// A running cluster.
 pub(super) struct Deployed {
     pub(super) application: String,
     pub(super) whereabouts: Whereabouts,
 }
 
 impl Plan {
-    /// Brings the cluster up. Returns when its coordinator answers.
+    /// Starts the cluster. Returns once its coordinator responds.
     pub(super) fn deploy(self, hadoop: &Hadoop, interrupt: &Interrupt) -> Result<Deployed> {
         if !flott_host::RUNS_WORKERS {
             return Err(Error::configuration(
@@ -179,7 +179,7 @@ impl Plan {
         let new = hadoop.manager.new_application()?;
         self.check_room(hadoop, new.maximum)?;
         let meeting = hadoop.meeting(&new.id)?;
-        // HDFS that takes no files is noticed here, before anything runs.
+        // Detects an unwritable HDFS before anything runs.
         meeting.open()?;
         let begun =
             self.submit(hadoop, &new.id, queue).and_then(|()| wait(hadoop, &new.id, &meeting, interrupt));
@@ -189,7 +189,7 @@ impl Plan {
                 Ok(Deployed { application: new.id, whereabouts })
             }
             Err(error) => {
-                // It may not have come so far; what counts is the first error.
+                // The application may not have been submitted; report only the first error.
                 let _ = hadoop.manager.kill(&new.id);
                 let _ = meeting.close();
                 Err(error)
@@ -197,7 +197,7 @@ impl Plan {
         }
     }
 
-    /// Refuses what can never run.
+    /// Rejects resource requests that can never be met.
     fn check_room(&self, hadoop: &Hadoop, maximum: Room) -> Result<()> {
         let cluster = hadoop.manager.metrics()?;
         if cluster.nodes == 0 {
@@ -223,7 +223,7 @@ impl Plan {
         let slots = u64::from(self.configuration.get(&options::WORKER_SLOTS)?);
         let workers = u64::from(self.configuration.get(&options::SLOTS_MIN)?).div_ceil(slots);
         let wanted = coordinator + worker * workers;
-        // A node that has just come is not counted yet.
+        // A node that has just joined is not counted yet.
         if cluster.total_mb > 0 && wanted > cluster.total_mb {
             return Err(Error::new(
                 ErrorKind::Resources,
@@ -297,13 +297,13 @@ fn mebibytes(bytes: u64) -> u64 {
     bytes.div_ceil(1 << 20)
 }
 
-/// The configuration for all processes, with the secret of the user's, or one of its own.
+/// The configuration for all processes, with the user's secret or a generated one.
 fn with_secret(configuration: &Configuration) -> Result<Vec<(String, String)>> {
     let mut token = Token::from_configuration(configuration, |path| std::fs::read_to_string(path))?;
     if token.is_none() {
         token = new_secret()?;
     }
-    // Files of this host are not there.
+    // Containers cannot read this host's files.
     let secrets = [
         options::SECURITY_TOKEN.key(),
         options::SECURITY_TOKEN_FILE.key(),
@@ -316,7 +316,7 @@ fn with_secret(configuration: &Configuration) -> Result<Vec<(String, String)>> {
     Ok(pairs)
 }
 
-/// How HDFS is reached stands in files of this host, which the others may not have.
+/// Inlines the HDFS settings from local files, which other hosts may lack.
 fn with_files(mut pairs: Vec<(String, String)>, site: &Site) -> Result<Vec<(String, String)>> {
     pairs.retain(|(key, _)| !flott_storage::is_folder(key));
     for (key, value) in site.of_files()? {
@@ -335,7 +335,8 @@ fn new_secret() -> Result<Token> {
     Token::new(&random.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
 }
 
-/// Waits until the coordinator answers, YARN says that there will be none, or the user has enough: a queue may be full for hours.
+/// Waits until the coordinator responds, YARN reports failure, or the user interrupts: a queue may be full
+/// for hours.
 fn wait(hadoop: &Hadoop, application: &str, meeting: &Meeting, interrupt: &Interrupt) -> Result<Whereabouts> {
     let begun = Instant::now();
     let mut has_complained = false;
@@ -365,7 +366,7 @@ fn wait(hadoop: &Hadoop, application: &str, meeting: &Meeting, interrupt: &Inter
     Err(Error::internal("the wait for the coordinator ended early"))
 }
 
-/// Why an application has ended, and where more is to be read.
+/// Why an application ended, and where its log is.
 pub(super) fn why(report: &Report) -> String {
     let logs = report.am_container_logs.as_ref().map_or(String::new(), |url| format!("; its log: {url}"));
     format!("{}{logs}", report.reason())

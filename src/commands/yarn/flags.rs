@@ -2,10 +2,10 @@
 
 use std::ffi::OsString;
 
-/// The commands that know them.
+/// The commands that accept these flags.
 const COMMANDS: [&str; 1] = ["yarn-session"];
 
-/// Short forms of Flink's script, and what they mean.
+/// The short flags of Flink's script, and their long forms.
 const FLAGS: &[(&str, &str)] = &[
     ("-at", "--applicationType"),
     ("-id", "--applicationId"),
@@ -18,7 +18,7 @@ const FLAGS: &[(&str, &str)] = &[
     ("-yd", "--detached"),
 ];
 
-/// The words of a command line, with Flink's short forms written out.
+/// Expands Flink's short flags in a command line.
 pub fn written_out(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
     if words.get(1).is_none_or(|command| COMMANDS.iter().all(|known| command != known)) {

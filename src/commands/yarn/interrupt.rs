@@ -1,16 +1,16 @@
-//! Ctrl-C and SIGTERM while a cluster starts or is watched: the cluster is to end first.
+//! Handles Ctrl-C and SIGTERM while starting or watching a cluster, so that the cluster shuts down first.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flott::{Error, ErrorKind, Result};
 
-/// Tells whether somebody wants this command to end. Whoever insists has it end at once.
+/// Tracks whether the command was interrupted. A repeated signal exits immediately.
 #[derive(Clone)]
 pub(super) struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
-    /// Listens from now on, in place of the default action.
+    /// Installs handlers in place of the default action.
     pub(super) fn listen() -> Result<Self> {
         let flag = Arc::new(AtomicBool::new(false));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -32,12 +32,12 @@ impl Interrupt {
         Ok(Interrupt(flag))
     }
 
-    /// Whether a signal has come.
+    /// Whether a signal has arrived.
     pub(super) fn has_come(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// An error when a signal has come.
+    /// Fails if a signal has arrived.
     pub(super) fn check(&self) -> Result<()> {
         match self.has_come() {
             true => Err(Error::new(ErrorKind::Cancelled, "interrupted")),

@@ -1,4 +1,5 @@
-//! What containers on a Kerberos cluster are given: a delegation token for HDFS, and the user's keytab if there is one.
+//! Container credentials on a Kerberos cluster: an HDFS delegation token, and the user's keytab if there is
+//! one.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +15,11 @@ use serde::{Deserialize, Serialize};
 pub struct Delegation {
     renewer: String,
     service: String,
-    /// Without it the application has HDFS only until its first token reaches its maximum lifetime.
+    /// Without a keytab, HDFS access ends when the first token reaches its maximum lifetime.
     pub keytab: Option<Vec<u8>>,
 }
 
-/// Without the keytab.
+/// Omits the keytab.
 impl std::fmt::Debug for Delegation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Delegation").field("service", &self.service).finish_non_exhaustive()

@@ -1,4 +1,4 @@
-//! Workers in containers of YARN, as the coordinator wants them.
+//! Launches workers in YARN containers at the coordinator's request.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,21 +13,21 @@ use tokio::sync::mpsc;
 
 use super::container::{Container, FLOTT, HANDED, environment};
 
-/// Reports that may wait to be read; the thread of the master waits for room.
+/// Capacity of the report queue; the master thread blocks when it is full.
 const REPORTS_MAX: usize = 1_024;
 /// Workers that start together share their tokens: fetching them blocks the master.
 const TOKENS_KEPT: Duration = Duration::from_secs(10);
-/// Memory of a worker where nothing is said.
+/// Default worker memory.
 const MEMORY_DEFAULT_MB: u64 = 1_024;
 
-/// What the launcher, which the coordinator owns, and the application master share. The master starts later: it has to say where clients find
-/// the REST API.
+/// State shared by the coordinator's launcher and the application master. The master starts later, because it
+/// must announce the REST address.
 #[derive(Clone)]
 pub(super) struct Shared(Arc<Mutex<State>>);
 
 struct State {
     master: Option<Master>,
-    /// What was said before there was a master.
+    /// Requests queued before the master started.
     early: Vec<Wish>,
     /// Where workers find the coordinator.
     control: String,
@@ -45,7 +45,7 @@ enum Wish {
 pub(super) struct YarnLauncher {
     shared: Shared,
     reports: mpsc::Receiver<LaunchReport>,
-    /// -1: as many as slots.
+    /// -1 means one per slot.
     cores: i32,
 }
 
@@ -84,7 +84,7 @@ impl YarnLauncher {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // Each change is a single step.
+        // Each update is a single step, so poisoning is harmless.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -96,22 +96,22 @@ impl Shared {
         }
     }
 
-    /// The master is there, and hears what was said before.
+    /// Sets the master and replays the queued requests.
     pub(super) fn set_master(&self, master: Master) {
         let mut state = self.state();
         std::mem::take(&mut state.early).into_iter().for_each(|wish| tell(&master, wish));
         state.master = Some(master);
     }
 
-    /// How the application has ended, should it end now.
+    /// Sets the final status to report if the application ends now.
     pub(super) fn set_verdict(&self, verdict: Verdict) {
         self.state().verdict = verdict;
     }
 
-    /// Where the master brings its reports. Blocks while many of them wait.
+    /// The master's report callback. Blocks while the queue is full.
     pub(super) fn reporter(&self) -> impl FnMut(Report) + Send + 'static {
         let sender = self.state().reports.clone();
-        // A coordinator that ends reads no more of them.
+        // A coordinator that is shutting down no longer reads reports.
         move |report| drop(sender.blocking_send(translated(report)))
     }
 
@@ -130,7 +130,7 @@ impl Shared {
             Launch {
                 files: [(FLOTT.into(), handed.flott.clone())].into(),
                 environment: environment(&handed.user),
-                // Names of workers need no quoting.
+                // Worker names need no quoting.
                 command: format!(
                     "exec ./{FLOTT} worker --yarn -D worker.id={} -D coordinator.host={host} -D coordinator.port={port} \
                      >{LOG_FOLDER}/flott-worker.out 2>&1",
@@ -171,7 +171,7 @@ impl Launcher for YarnLauncher {
         self.shared.wish(Wish::Adopt(known.into_iter().map(former).collect()));
     }
 
-    /// It is alone, and leads until it ends.
+    /// There is only one coordinator, which leads until it exits.
     fn follow(&mut self) {}
 
     fn start(&mut self, workers: Vec<WorkerRequest>) {

@@ -1,4 +1,4 @@
-//! The coordinator as application master: what it does beside leading its cluster.
+//! The coordinator's additional duties as YARN application master.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -17,9 +17,10 @@ use super::container::Container;
 use super::launcher::{Shared, YarnLauncher};
 use super::meeting::Whereabouts;
 
-/// How long the ResourceManager may be away before the coordinator ends; as Hadoop's `yarn.resourcemanager.connect.max-wait.ms`.
+/// How long the ResourceManager may be unreachable before the coordinator exits; like Hadoop's
+/// `yarn.resourcemanager.connect.max-wait.ms`.
 const SILENCE_MAX: Duration = Duration::from_secs(15 * 60);
-/// Between two attempts to say in HDFS where the coordinator is.
+/// Delay between attempts to publish the coordinator's address in HDFS.
 const ANNOUNCE_PAUSE: Duration = Duration::from_secs(2);
 
 /// The application master in this process.
@@ -27,12 +28,12 @@ pub struct ApplicationMaster {
     container: Container,
     shared: Shared,
     launcher: Option<YarnLauncher>,
-    /// YARN does not want this master any more.
+    /// Notified when YARN dismisses this master.
     cast: Arc<Notify>,
 }
 
 impl ApplicationMaster {
-    /// Makes ready, before the coordinator starts.
+    /// Prepares the master, before the coordinator starts.
     pub fn prepare(container: Container, configuration: &Configuration) -> Result<Self> {
         tracing::info!(
             application = container.handed.application,
@@ -44,12 +45,13 @@ impl ApplicationMaster {
         Ok(ApplicationMaster { container, shared, launcher: Some(launcher), cast: Arc::default() })
     }
 
-    /// What starts workers. Once.
+    /// Takes the worker launcher; `None` after the first call.
     pub fn launcher(&mut self) -> Option<Box<dyn Launcher>> {
         self.launcher.take().map(|launcher| Box::new(launcher) as Box<dyn Launcher>)
     }
 
-    /// The coordinator answers: registers with YARN, and tells workers and clients. `end` ends the cluster.
+    /// Once the coordinator is serving, registers with YARN and announces it to workers and clients. `end`
+    /// shuts down the cluster.
     pub fn begin(
         &self,
         configuration: &Configuration,
@@ -63,7 +65,7 @@ impl ApplicationMaster {
         let rest_port = rest.port();
         let [control, rest] = [control, rest].map(|address| format!("{host}:{}", address.port()));
         let tracking_url = format!("{scheme}://{rest}/");
-        // Where nothing is said, clients take http.
+        // Clients default to http.
         let rest = if scheme == "http" { rest } else { format!("{scheme}://{rest}") };
         let interval = configuration.get(&options::YARN_HEARTBEAT_INTERVAL)?;
         let request_interval = configuration.get(&options::YARN_REQUEST_INTERVAL)?;
@@ -119,12 +121,12 @@ impl ApplicationMaster {
         Ok(())
     }
 
-    /// Waits until YARN has done with this master: another attempt has taken its place, or the application was killed.
+    /// Waits until YARN dismisses this master: another attempt replaced it, or the application was killed.
     pub async fn cast(&self) {
         self.cast.notified().await;
     }
 
-    /// The cluster has ended: nobody needs its folder.
+    /// Deletes the cluster's directory after shutdown.
     pub fn close(&self) {
         if let Err(error) = self.container.meeting().and_then(|meeting| meeting.close()) {
             tracing::warn!(%error, "the application's folder in HDFS stays");
@@ -137,8 +139,8 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<()> {
     started.map(drop).map_err(|error| Error::io(format!("the thread {name}"), error))
 }
 
-/// An earlier coordinator of this application may have left its data on this host. They are of use if it was the last one: where another
-/// one has led since, elsewhere, they are old.
+/// An earlier coordinator of this application may have left data on this host. The data is usable only if no
+/// coordinator on another host has led since.
 fn drop_old_data(container: &Container, configuration: &Configuration) -> Result<()> {
     let Some(data) = configuration.get(&options::COORDINATOR_DATA_DIR)?.map(PathBuf::from) else {
         return Ok(());

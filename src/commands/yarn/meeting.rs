@@ -1,5 +1,5 @@
-//! Where the processes of an application and its clients find each other: a folder in HDFS that belongs to the user alone. The coordinator
-//! may come back on another host, and workers look there for it.
+//! Discovery for an application's processes and clients, through an HDFS directory private to the user. The
+//! coordinator may restart on another host, so workers look it up there.
 
 use flott::Result;
 use flott::internal::worker::session::Directory;
@@ -7,7 +7,7 @@ use flott_yarn::hdfs::Hdfs;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-/// The file in that folder.
+/// The file with the coordinator's address.
 const COORDINATOR: &str = "coordinator";
 
 /// Where the coordinator is.
@@ -19,11 +19,11 @@ pub struct Whereabouts {
     pub control: String,
     /// `host:port` for clients.
     pub rest: String,
-    /// What all of them have to show.
+    /// The secret that workers and clients must present.
     pub secret: String,
 }
 
-/// The folder of one application.
+/// An application's discovery directory.
 #[derive(Clone, Debug)]
 pub struct Meeting {
     hdfs: Hdfs,
@@ -31,7 +31,7 @@ pub struct Meeting {
 }
 
 impl Meeting {
-    /// The folder at this path.
+    /// The directory at this path.
     pub fn new(hdfs: Hdfs, folder: &str) -> Self {
         Meeting { hdfs, folder: folder.into() }
     }
@@ -40,22 +40,22 @@ impl Meeting {
         format!("{}/{COORDINATOR}", self.folder)
     }
 
-    /// Makes the folder.
+    /// Creates the directory.
     pub fn open(&self) -> Result<()> {
         self.hdfs.make_folder(&self.folder)
     }
 
-    /// Where the coordinator is; nothing: none has come up yet.
+    /// Looks up the coordinator; `None` if none has started yet.
     pub fn find(&self) -> Result<Option<Whereabouts>> {
         Ok(self.hdfs.read(&self.file())?.map(|text| serde_json::from_str(&text)).transpose()?)
     }
 
-    /// Says where the coordinator is from now on.
+    /// Publishes the coordinator's new address.
     pub fn announce(&self, whereabouts: &Whereabouts) -> Result<()> {
         self.hdfs.write_at_once(&self.file(), &serde_json::to_string(whereabouts)?)
     }
 
-    /// Removes the folder: the application is over.
+    /// Removes the directory once the application has ended.
     pub fn close(&self) -> Result<()> {
         self.hdfs.delete(&self.folder)
     }

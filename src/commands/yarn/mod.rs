@@ -1,9 +1,9 @@
 //! Clusters on Hadoop YARN, for the command line.
 //!
-//! What lives here, for clients: [`session`], the command that starts a cluster; [`application`], a cluster for one program; `deploy`, what
-//! both do; `flags`, Flink's way of writing them. For the processes in containers: [`container`], what they were handed; [`master`], the
-//! coordinator's part as application master; `launcher`, workers in containers; `meeting`, the place in HDFS where they find each other.
-//! What must never happen here: Hadoop's protocols, which are in `flott-yarn`.
+//! Client side: [`session`] starts a cluster; [`application`] starts one for a single program; `deploy` is
+//! shared by both; `flags` handles Flink's flag syntax. Container side: [`container`] holds the data from the
+//! client; [`master`] is the coordinator's application master role; `launcher` starts workers; `meeting` is
+//! discovery through HDFS. Hadoop's protocols belong in `flott-yarn`, never here.
 
 pub mod application;
 pub mod container;

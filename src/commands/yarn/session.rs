@@ -13,31 +13,31 @@ use super::deploy::{Deployed, Hadoop, Plan, why};
 use super::interrupt::Interrupt;
 use crate::commands::{known, process};
 
-/// Name of the application where the user gives none.
+/// Default application name.
 const NAME: &str = "Flott session cluster";
-/// Memory of a worker where nothing is said.
+/// Default worker memory.
 const WORKER_MEMORY: MemorySize = MemorySize::from_mebibytes(2_048);
-/// Between two questions whether the session lives.
+/// Poll interval for the session's state.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long a session may take to end by itself, before YARN ends it.
+/// Time allowed for a graceful shutdown before YARN kills the session.
 const END_MAX: Duration = Duration::from_secs(15);
 
 /// Starts a cluster on Hadoop YARN, for any number of jobs, and prints its address.
 ///
-/// HADOOP_CONF_DIR names the folder of Hadoop's configuration. Without -d the command stays, and ends the cluster on Ctrl-C. The flags are
-/// those of Flink's yarn-session.sh.
+/// HADOOP_CONF_DIR names Hadoop's configuration directory. Without -d the command stays attached, and stops
+/// the cluster on Ctrl-C. The flags match Flink's yarn-session.sh.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// Workers that are always there; others come when jobs want slots, and go when they are idle
+    /// Minimum number of workers; more start when jobs need slots, and stop when idle
     #[arg(short = 'n', long = "container", value_name = "N")]
     workers: Option<u32>,
 
-    /// Slots of a worker
+    /// Slots per worker
     #[arg(short = 's', long, value_name = "N")]
     slots: Option<u32>,
 
-    /// -jm: memory of the coordinator's container, such as 1g; a bare number counts megabytes [default: 1g]
+    /// -jm: memory of the coordinator's container, such as 1g; a bare number means megabytes [default: 1g]
     #[arg(long = "jobManagerMemory", value_name = "MEMORY", value_parser = memory)]
     coordinator_memory: Option<MemorySize>,
 
@@ -57,19 +57,19 @@ pub struct Arguments {
     #[arg(long = "applicationType", value_name = "TYPE")]
     kind: Option<String>,
 
-    /// -nl: label of the nodes on which it runs
+    /// -nl: label of the nodes to run on
     #[arg(long = "nodeLabel", value_name = "LABEL")]
     node_label: Option<String>,
 
-    /// Does not stay: the cluster runs until it is ended
+    /// Detaches: the cluster runs until it is stopped
     #[arg(short, long)]
     detached: bool,
 
-    /// -id: a session that runs, in place of a new one
+    /// -id: attaches to a running session instead of starting one
     #[arg(long = "applicationId", value_name = "ID")]
     application: Option<String>,
 
-    /// Shows what the YARN cluster has, and starts nothing
+    /// Shows the YARN cluster's resources, and starts nothing
     #[arg(short, long)]
     query: bool,
 
@@ -81,7 +81,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// -st: of no meaning any more
+    /// -st: obsolete, has no effect
     #[arg(long, hide = true)]
     streaming: bool,
 }
@@ -92,7 +92,7 @@ const EXAMPLES: &str = "Examples:
   scripts/yarn-session.sh -id application_1700000000000_0001       watches one that runs; Ctrl-C ends it
   scripts/yarn-session.sh -q";
 
-/// Memory, in megabytes where no unit is given, as Flink's script has it.
+/// Parses a memory size; the default unit is megabytes, as in Flink's script.
 fn memory(text: &str) -> std::result::Result<MemorySize, String> {
     match text.trim().parse::<u64>() {
         Ok(megabytes) => Ok(MemorySize::from_mebibytes(megabytes)),
@@ -101,7 +101,7 @@ fn memory(text: &str) -> std::result::Result<MemorySize, String> {
 }
 
 impl Arguments {
-    /// Starts a cluster, and stays with it unless detached.
+    /// Starts a cluster, and waits for it to end unless detached.
     pub fn run(self) -> Result<ExitCode> {
         let configuration = self.configuration()?;
         let hadoop = Hadoop::of(&configuration)?;
@@ -130,7 +130,7 @@ impl Arguments {
         stay(&hadoop, &deployed, &configuration, &interrupt)
     }
 
-    /// The configuration of the cluster: flags count more than `-D`, and these more than the file.
+    /// The cluster configuration: flags override `-D`, which overrides the file.
     fn configuration(&self) -> Result<Configuration> {
         let mut configuration = process::layers(self.config.as_deref(), &self.properties)?;
         let mut flags = Configuration::new();
@@ -165,7 +165,7 @@ impl Arguments {
     }
 }
 
-/// Where the session answers that `yarn.application.id` names.
+/// The address of the session named by `yarn.application.id`.
 pub fn find(configuration: &Configuration) -> Result<Addresses> {
     let application = configuration.get(&options::YARN_APPLICATION_ID)?;
     let application = application.ok_or_else(|| {
@@ -174,7 +174,7 @@ pub fn find(configuration: &Configuration) -> Result<Addresses> {
     attach(&Hadoop::of(configuration)?, &application)?.whereabouts.rest.parse()
 }
 
-/// A session that runs already.
+/// Attaches to a running session.
 fn attach(hadoop: &Hadoop, application: &str) -> Result<Deployed> {
     let report = hadoop.manager.report(application)?;
     let report = report.ok_or_else(|| {
@@ -222,7 +222,7 @@ fn stay(
             eprintln!("{application} has ended");
             return Ok(ExitCode::SUCCESS);
         }
-        // One that cannot be asked may well live.
+        // A failed query does not mean that the session has ended.
         if let Ok(Some(report)) = hadoop.manager.report(application)
             && report.has_ended()
         {
@@ -239,7 +239,7 @@ fn stay(
     }
 }
 
-/// Ends a cluster: asks its coordinator, and has YARN end it where that does not help.
+/// Stops a cluster through its coordinator, or has YARN kill it if that fails.
 pub(super) fn end(hadoop: &Hadoop, deployed: &Deployed, configuration: &Configuration) -> Result<()> {
     let client = client_of(deployed, configuration)?;
     let begun = Instant::now();
@@ -265,7 +265,7 @@ pub(super) fn client_of(deployed: &Deployed, configuration: &Configuration) -> R
     Client::new(addresses, &configuration.clone().overlaid_with(own))
 }
 
-/// What an application that has ended may leave.
+/// Cleans up after an application has ended.
 fn tidy(hadoop: &Hadoop, deployed: &Deployed) {
     known::forget(&deployed.whereabouts.rest);
     if let Err(error) = hadoop.meeting(&deployed.application).and_then(|meeting| meeting.close()) {
