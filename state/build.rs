@@ -1,4 +1,5 @@
-//! Says at once, and what to do, when RocksDB's crate could not be built: its own build script comes later, and panics.
+//! Fails early, with advice, if the RocksDB crate cannot be built: its own build script runs later, and
+//! panics.
 
 use std::path::Path;
 
@@ -10,7 +11,7 @@ fn main() {
     for variable in ["LIBCLANG_PATH", "LLVM_CONFIG_PATH", "ROCKSDB_LIB_DIR", "ROCKSDB_STATIC"] {
         println!("cargo::rerun-if-env-changed={variable}");
     }
-    // The search that the build script of RocksDB's crate does.
+    // The same search as in the RocksDB crate's build script.
     if let Err(reason) = clang_sys::load() {
         println!(
             "cargo::error=libclang is missing, which RocksDB's crate is built with; run: sudo apt-get install libclang-dev \
@@ -22,7 +23,7 @@ fn main() {
     }
 }
 
-/// A library that Flott has compiled has its version in the name of its folder.
+/// A library compiled by Flott has its version in the directory name.
 fn check_library(folder: &Path) {
     let name = folder.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
     let place = folder.display();

@@ -1,7 +1,7 @@
 //! How long snapshots take: `cargo run --release -p flott-state --example snapshots [rows] [folder]`.
 //!
-//! One task with one table; keys and values have 16 bytes each. Times are from the end of the task's own
-//! part, when all rows have been handed in, until everything is stored and synced.
+//! One task with one table; keys and values are 16 bytes each. Times run from the end of the task's own
+//! phase, when all rows have been submitted, until everything is stored and synced.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -71,7 +71,7 @@ struct Task {
 }
 
 impl Task {
-    /// Hands in every `step`th row; gives the times for that and for the rest.
+    /// Submits every `step`th row; returns the time for that and for the rest of the snapshot.
     fn snapshot(&mut self, kind: SnapshotKind, step: u64) -> Result<(Duration, Duration, TaskSnapshot)> {
         self.checkpoint += 1;
         let started = Instant::now();
@@ -155,7 +155,7 @@ fn measure(backend: Backend, rows: u64, folder: PathBuf) -> Result<()> {
     if task.state.wants_changes() {
         task.report("a tenth has changed", SnapshotKind::Checkpoint, 10)?;
         task.report("all has changed", SnapshotKind::Checkpoint, 1)?;
-        // Nobody changed anything.
+        // No rows changed.
         let rows = std::mem::replace(&mut task.rows, 0);
         task.report("nothing has changed", SnapshotKind::Checkpoint, 1)?;
         task.rows = rows;
@@ -173,7 +173,7 @@ fn main() -> Result<()> {
     let measured = [Backend::HashMap, Backend::RocksDb]
         .into_iter()
         .try_for_each(|backend| measure(backend, rows, folder.join(format!("{backend:?}"))));
-    // What a task leaves behind is deleted by others; the folder as a whole goes here.
+    // Tasks do not delete their own leftovers; remove the whole directory here.
     if let Err(error) = std::fs::remove_dir_all(&folder) {
         eprintln!("{}: {error}", folder.display());
     }

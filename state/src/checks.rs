@@ -1,8 +1,8 @@
-//! Files of a snapshot that a task works with before they have been read to the end.
+//! Background verification of snapshot files that a task is already using.
 //!
-//! A link to a file takes no time, reading a gigabyte does. So a task starts at once, and its files are compared with their checksums meanwhile. Nothing is
-//! built on them before that: no snapshot is handed in while files are unchecked, and damage fails the task. What the task reads earlier is covered by the
-//! checksums of RocksDB's blocks.
+//! Linking a file is instant, but reading a gigabyte is not. So a task starts immediately, and checksums are
+//! verified in the background. No snapshot is acknowledged while files are unverified, and corruption fails
+//! the task. RocksDB's block checksums cover earlier reads.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,29 +19,29 @@ use crate::pool::{lock, wait_until};
 /// How long a snapshot waits for the check.
 const DEADLINE: Duration = Duration::from_secs(3_600);
 
-/// A file that has not been compared with its checksum.
+/// A file whose checksum has not been verified.
 #[derive(Clone, Debug)]
 pub(crate) struct Unchecked {
     pub(crate) file: SnapshotFile,
-    /// The link to it.
+    /// The local link to the file.
     pub(crate) local: PathBuf,
-    /// Where it was found, if not where the snapshot is.
+    /// The backup that the file came from, if not from the snapshot.
     pub(crate) backup: Option<PathBuf>,
 }
 
 impl Unchecked {
-    /// Reads it. A backup that is damaged is deleted, so that it is not found again.
+    /// Verifies the file. Deletes a corrupt backup, so that it is not used again.
     pub(crate) fn check(&self, from: &RestoreFrom) -> Result<()> {
         files::verify(&self.file, &self.local).map_err(|error| self.refused(from, error))
     }
 
-    /// What it means that it cannot be read.
+    /// Classifies an error from reading the file.
     fn refused(&self, from: &RestoreFrom, error: Error) -> Error {
         let is_damage = error.kind() == ErrorKind::BadInput;
         match &self.backup {
             Some(backup) => {
                 discard(backup);
-                // The snapshot itself may be whole: the task can be tried again.
+                // The snapshot itself may be intact, so the task can be retried.
                 error.with_kind(ErrorKind::Io).at(format!("{from}, the copy in {}", backup.display()))
             }
             None if is_damage => error.with_kind(ErrorKind::Snapshot).at(from.to_string()),
@@ -50,29 +50,28 @@ impl Unchecked {
     }
 }
 
-/// The check of some files, on another thread.
+/// Verification of a set of files on another thread.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
-    /// What is to be checked.
+    /// The files to verify.
     files: OnceLock<(RestoreFrom, Vec<Unchecked>)>,
-    /// What it came to.
     result: Mutex<Option<std::result::Result<(), (ErrorKind, String)>>>,
     changed: Condvar,
     is_closed: AtomicBool,
 }
 
 impl Checks {
-    /// Nothing is to be checked.
+    /// A check with no files to verify.
     pub(crate) fn none() -> Arc<Self> {
         Arc::new(Checks { result: Mutex::new(Some(Ok(()))), ..Checks::default() })
     }
 
-    /// Says what is to be checked; to be called once, before anything is read.
+    /// Sets the files to verify. Call once, before any read.
     pub(crate) fn begin(&self, from: RestoreFrom, files: Vec<Unchecked>) {
         self.files.get_or_init(|| (from, files));
     }
 
-    /// Checks the files, until the first that is damaged; to be called once.
+    /// Verifies the files, stopping at the first corrupt one. Call once.
     pub(crate) fn run(&self) -> Result<()> {
         let Some((from, files)) = self.files.get() else { return Ok(()) };
         let one = |file: &Unchecked| match self.is_closed.load(Ordering::Acquire) {
@@ -89,12 +88,12 @@ impl Checks {
         result
     }
 
-    /// The task is gone: what has not been read need not be.
+    /// Skips the remaining files once the task has ended.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
     }
 
-    /// Waits for the end; an error names the damaged file.
+    /// Waits for verification; an error names the corrupt file.
     pub(crate) fn wait(&self) -> Result<()> {
         let deadline = Instant::now() + DEADLINE;
         let mut result = lock(&self.result);
@@ -113,8 +112,8 @@ impl Checks {
         }
     }
 
-    /// What could not be read, in the words of the damaged file if it is one of these. Does not wait for the check: whoever reads is the
-    /// slot's thread, and RocksDB names the file whose checksum is wrong.
+    /// Attributes a read error to the corrupt file, if it is one of these. Does not wait for verification:
+    /// the caller is the slot thread, and RocksDB names the file with the bad checksum.
     pub(crate) fn explain(&self, error: Error) -> Error {
         if error.kind() != ErrorKind::BadInput {
             return error;

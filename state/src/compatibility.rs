@@ -1,7 +1,7 @@
-//! What becomes of the states of a snapshot in a program, found before anything is started.
+//! Predicts how a program would restore each state of a snapshot, before anything starts.
 //!
-//! Who may call it: the client, which has the operators of a program at hand. What must never happen here: another answer than a task gives
-//! that starts from the snapshot (`operator`, `restored`).
+//! Used by the client, which has the program's operators. Must never disagree with a task that restores the
+//! snapshot (`operator`, `restored`).
 
 use std::collections::BTreeMap;
 
@@ -18,26 +18,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::evolution;
 
-/// What becomes of a state.
+/// The outcome of restoring a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
-    /// It is taken over as it is.
+    /// Restored unchanged.
     Kept,
-    /// It is taken over, and its values become values of another type.
+    /// Restored, with values converted to another type.
     Migrated,
-    /// Nobody wants it, and that is allowed.
+    /// Unclaimed, and allowed to be dropped.
     Dropped,
-    /// The snapshot has none of the kind: it begins empty.
+    /// Not in the snapshot; starts empty.
     New,
-    /// The job cannot start from the snapshot because of it.
+    /// Prevents the job from restoring the snapshot.
     Refused,
     /// Decided when the task opens: the operator could not be opened here.
     Undecided,
 }
 
 impl Fate {
-    /// For people.
+    /// The display name.
     pub fn word(self) -> &'static str {
         match self {
             Fate::Kept => "kept",
@@ -54,19 +54,19 @@ impl Fate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct StatePlan {
-    /// Its name in the operator.
+    /// The state's name within the operator.
     pub name: String,
-    /// What it is: `value`, `list`, `map`, `timers`, `window`, `split list`, `union list`, `broadcast list`, `enumerator`.
+    /// One of `value`, `list`, `map`, `timers`, `window`, `split list`, `union list`, `broadcast list`,
+    /// `enumerator`.
     pub kind: String,
-    /// Its type in the snapshot; nothing if it is new or its type is not known.
+    /// The type in the snapshot; `None` if the state is new or the type unknown.
     pub stored_type: Option<String>,
-    /// Its type in the program; nothing if it is dropped or its type is not known.
+    /// The type in the program; `None` if the state is dropped or the type unknown.
     pub type_now: Option<String>,
-    /// Bytes in the snapshot, where they are counted by state: the rows of tables are counted by operator.
+    /// Size in the snapshot, if tracked per state; table rows are counted per operator.
     pub bytes: Option<u64>,
-    /// What becomes of it.
     pub fate: Fate,
-    /// What changes, with the place in the type; or why it is refused or not decided.
+    /// The changes with their paths in the type, or why the state is refused or undecided.
     pub details: Vec<String>,
 }
 
@@ -74,35 +74,32 @@ pub struct StatePlan {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct OperatorPlan {
-    /// Its uid.
     pub uid: String,
-    /// Its name: in the program, if it is there.
+    /// The operator's name, from the program if present there.
     pub name: String,
-    /// Bytes of the files with its keyed state.
+    /// Size of its keyed state files.
     pub keyed_bytes: u64,
-    /// Its states.
     pub states: Vec<StatePlan>,
 }
 
-/// What becomes of a snapshot in a program.
+/// How a program would restore a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct RestorePlan {
     /// The job that took the snapshot.
     pub job: String,
-    /// Its name.
     pub job_name: String,
     /// The id of the snapshot.
     pub checkpoint: u64,
     /// The operators that have or had state, those of the program first.
     pub operators: Vec<OperatorPlan>,
-    /// What else stands in the way.
+    /// Other reasons that prevent the restore.
     pub obstacles: Vec<String>,
 }
 
 impl RestorePlan {
-    /// For a program with this graph, whose operators have declared these states. `ignore_unclaimed`: what nobody claims is dropped, else it is
-    /// refused.
+    /// Plans the restore for this graph and the declared states. Unclaimed state is dropped with
+    /// `ignore_unclaimed`, and refused otherwise.
     pub fn of(
         manifest: &Manifest,
         graph: &JobGraph,
@@ -138,7 +135,7 @@ impl RestorePlan {
         }
     }
 
-    /// Why the job cannot start from the snapshot, each reason with its place; none if it can.
+    /// Why the job cannot restore the snapshot, each reason with its location; empty if it can.
     pub fn refusals(&self) -> Vec<String> {
         let of_states = self.operators.iter().flat_map(|operator| {
             let refused = operator.states.iter().filter(|state| state.fate == Fate::Refused);
@@ -155,7 +152,7 @@ impl RestorePlan {
     }
 }
 
-/// What a snapshot has of an operator.
+/// An operator's state in a snapshot.
 struct Stored<'m> {
     operator: &'m ManifestOperator,
     vertex: &'m ManifestVertex,
@@ -179,7 +176,7 @@ impl<'m> Stored<'m> {
         files.into_iter().map(|file| file.size).sum()
     }
 
-    /// The list states that hold something, with their bytes over all tasks.
+    /// The non-empty list states, with their sizes summed over all tasks.
     fn lists(&self) -> BTreeMap<&'m str, (ListMode, &'m str, u64)> {
         let mut lists = BTreeMap::new();
         for list in self.states.iter().flat_map(|state| &state.lists).filter(|list| !list.is_empty()) {
@@ -194,7 +191,7 @@ impl<'m> Stored<'m> {
         self.states.iter().find_map(|state| state.enumerator.as_ref()).map(|bytes| bytes.len() as u64)
     }
 
-    /// All of its states, with one fate.
+    /// Assigns the same fate to all of the operator's states.
     fn all(&self, fate: Fate, details: &[String]) -> Vec<StatePlan> {
         let plan = |name: &str, kind: String, stored_type: Option<String>, bytes| StatePlan {
             name: name.into(),
@@ -248,7 +245,7 @@ fn list_kind(mode: ListMode) -> &'static str {
     }
 }
 
-/// An operator that the program does not have.
+/// Plans an operator that is missing from the program.
 fn of_nobody(stored: &Stored<'_>, known: &[&str], ignore_unclaimed: bool) -> OperatorPlan {
     let ManifestOperator { uid, name, .. } = stored.operator;
     let states = match ignore_unclaimed {
@@ -266,7 +263,7 @@ fn of_nobody(stored: &Stored<'_>, known: &[&str], ignore_unclaimed: bool) -> Ope
     OperatorPlan { uid: uid.clone(), name: name.clone(), keyed_bytes: stored.keyed_bytes(), states }
 }
 
-/// An operator of the program, with what the snapshot has of it.
+/// Plans an operator of the program against its stored state.
 fn of_operator(
     declared: &DeclaredOperator,
     vertex: Option<&Vertex>,
@@ -320,7 +317,7 @@ fn of_operator(
             details,
         });
     }
-    // Of a list that was empty nothing tells that it was there.
+    // An empty list leaves no trace in the snapshot.
     let is_new = stored.is_none();
     let new = declared.lists.iter().filter(|own| is_new && !lists.contains_key(own.name.as_str()));
     states.extend(new.map(|own| StatePlan {
@@ -351,7 +348,7 @@ fn of_operator(
     }
 }
 
-/// What becomes of states that an operator has not registered.
+/// Decides the fate of states that an operator has not registered.
 struct Unclaimed<'a> {
     declared: &'a DeclaredOperator,
     ignore_unclaimed: bool,
@@ -377,7 +374,7 @@ impl Unclaimed<'_> {
         })
     }
 
-    /// A list that nobody asks for goes without a word, as in Flink.
+    /// An unclaimed list is dropped silently, as in Flink.
     fn list(&self) -> (Fate, Vec<String>) {
         self.undecided().unwrap_or((Fate::Dropped, Vec::new()))
     }
@@ -397,7 +394,7 @@ fn of_table(own: &TableSpec, stored: Option<&TableSnapshot>) -> StatePlan {
     let keys = compared(&stored.key_type, &own.key_type);
     match keys.0 {
         Fate::Kept => {}
-        // Their bytes may be the same: only names or widths differ.
+        // The key encoding may be the same, if only names or widths differ.
         Fate::Migrated if is_same(&stored.key_type, &own.key_type) => {}
         _ => {
             let reason = format!(
@@ -411,7 +408,7 @@ fn of_table(own: &TableSpec, stored: Option<&TableSnapshot>) -> StatePlan {
     plan(fate, details)
 }
 
-/// Whether values of both types have the same bytes.
+/// Whether both types have the same encoding.
 fn is_same(stored: &str, now: &str) -> bool {
     evolution::plan(stored, now).is_ok_and(|plan| plan.is_none())
 }
@@ -429,7 +426,7 @@ fn compared(stored: &str, now: &str) -> (Fate, Vec<String>) {
     }
 }
 
-/// What stands in the way of records in flight.
+/// Reasons why in-flight records cannot be restored.
 fn in_flight(manifest: &Manifest, graph: &JobGraph, ignore_unclaimed: bool) -> Vec<String> {
     let has_records = |vertex: &&ManifestVertex| {
         let mut tasks = manifest.tasks.iter().filter(|task| task.task.vertex == vertex.vertex);

@@ -1,4 +1,4 @@
-//! What a plan says is what a task does that starts from the snapshot.
+//! A plan must match what a task does when it restores the snapshot.
 
 use flott_schema::graph::{ExecutionMode, OperatorSpec};
 use flott_schema::ids::{JobId, TaskId};
@@ -170,7 +170,7 @@ fn what_nobody_claims_is_refused_or_dropped_as_it_is_said() {
         ["new", "dropped", "dropped"]
     );
     assert!(plan.refusals().is_empty());
-    // A state of an operator that is still there.
+    // A state removed from an operator that still exists.
     let less = [declared("sum", &[], &[("operator.seen", "u32")])];
     let plan = RestorePlan::of(&manifest, &graph("sum", 2, 128), &less, true);
     assert_eq!(fates(&plan).iter().map(|(_, word, _)| *word).collect::<Vec<_>>(), ["dropped", "kept"]);

@@ -1,17 +1,17 @@
-//! The end of a process, while threads still work on state.
+//! Process exit while threads are still working on state.
 //!
-//! What lives here: a count of the pieces of work under way, and a wait for them when the process ends. Who may call it: the threads of the pool, and
-//! whoever opens a database. What must never happen here: a wait without an end.
+//! Counts the work in progress, and waits for it at exit. Used by pool threads and by code that opens a
+//! database. Must never wait indefinitely.
 //!
-//! RocksDB has objects that live as long as the process and are destroyed when it ends, whoever uses them: a thread that closes a database at that moment
-//! would take the process down with it. So the end waits for the work under way, and no other work begins.
+//! RocksDB's static objects are destroyed at exit even if in use, so a thread closing a database at that
+//! moment would crash the process. Exit therefore waits for work in progress, and blocks new work.
 
 use std::sync::{Condvar, Mutex, Once};
 use std::time::{Duration, Instant};
 
 use crate::pool::{lock, wait_until};
 
-/// How long the end of the process may wait.
+/// Maximum wait at exit.
 const WAIT: Duration = Duration::from_secs(5);
 
 static WORK: Mutex<Work> = Mutex::new(Work { under_way: 0, is_ending: false });
@@ -23,10 +23,10 @@ struct Work {
     is_ending: bool,
 }
 
-/// A piece of work that the end of the process waits for.
+/// Guard for work that process exit waits for.
 pub(crate) struct UnderWay;
 
-/// Begins a piece of work; does not return when the process is ending.
+/// Begins a unit of work; never returns if the process is exiting.
 pub(crate) fn begin() -> UnderWay {
     let mut work = lock(&WORK);
     while work.is_ending {
@@ -45,11 +45,11 @@ impl Drop for UnderWay {
     }
 }
 
-/// Has the end of the process wait for work. To be called when a database is open: what is asked for last comes first at the end, and RocksDB has asked
-/// for the destruction of its objects by then.
+/// Registers the exit handler. Call once a database is open: handlers run in reverse order, and RocksDB has
+/// registered its destructors by then.
 pub(crate) fn wait_at_the_end() {
     ASKED.call_once(|| {
-        // SAFETY: the function takes nothing, and unwinds nowhere: locks that are poisoned are taken all the same.
+        // SAFETY: the handler takes no arguments and never unwinds: it ignores lock poisoning.
         if unsafe { libc::atexit(end) } != 0 {
             tracing::warn!("the end of the process will not wait for work on state");
         }

@@ -1,4 +1,4 @@
-//! Files of snapshots: to and from the folders where they are kept.
+//! Uploads and downloads snapshot files.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -7,7 +7,7 @@ use flott_schema::snapshot::{ListSnapshot, Manifest, SnapshotFile};
 use flott_schema::{Error, Result};
 use flott_storage::{Storage, lists, manifest};
 
-/// Puts a local file, which is not changed any more, into `folder`.
+/// Stores an immutable local file in `folder`.
 pub(crate) fn put_file(folder: &str, name: &str, local: &Path) -> Result<SnapshotFile> {
     let folder = Storage::open(folder)?;
     folder.create()?;
@@ -21,8 +21,8 @@ pub(crate) fn put_bytes(folder: &str, name: &str, bytes: &[u8]) -> Result<Snapsh
     folder.put_atomic(name, bytes)
 }
 
-/// Makes `local` a file of the snapshot in `folder`; whether it has been checked. If not, [`verify`] is yet to be called. Ends with an error soon
-/// after `cancelled` is set.
+/// Fetches a snapshot file from `folder` to `local`. Returns whether it was verified; if not, call [`verify`]
+/// later. Fails soon after `cancelled` is set.
 pub(crate) fn get_file(
     folder: &str,
     file: &SnapshotFile,
@@ -30,7 +30,7 @@ pub(crate) fn get_file(
     cancelled: &AtomicBool,
 ) -> Result<bool> {
     let folder = Storage::open(folder)?;
-    // RocksDB goes on writing its manifest, and nothing else; its other files have a checksum for each block.
+    // RocksDB modifies only its manifest; its other files have per-block checksums.
     if file.name.ends_with(".sst") {
         folder.link_file(file, local, cancelled)
     } else {
@@ -38,8 +38,8 @@ pub(crate) fn get_file(
     }
 }
 
-/// Checks that `local` is that file of a snapshot. One that is not there any more was read to the end, and its blocks checked, by whoever has
-/// replaced it.
+/// Verifies `local` against the snapshot file. A missing file passes: whatever replaced it has read it fully
+/// and verified its blocks.
 pub(crate) fn verify(file: &SnapshotFile, local: &Path) -> Result<()> {
     let no_text = || Error::internal(format!("{}: not a text", local.display()));
     let folder = local.parent().and_then(Path::to_str).ok_or_else(no_text)?;
@@ -51,12 +51,12 @@ pub(crate) fn verify(file: &SnapshotFile, local: &Path) -> Result<()> {
     }
 }
 
-/// The bytes of a file of the snapshot in `folder`, checked.
+/// Reads and verifies a file of the snapshot in `folder`.
 pub(crate) fn get_bytes(folder: &str, file: &SnapshotFile) -> Result<Vec<u8>> {
     Storage::open(folder)?.read(file)
 }
 
-/// The items of a list state of the snapshot in `folder`, checked where they are in a file.
+/// The items of a list state of the snapshot in `folder`, verified if stored in a file.
 pub(crate) fn get_items(folder: &str, list: &ListSnapshot) -> Result<Vec<Vec<u8>>> {
     match list.file {
         None => Ok(list.items.clone()),
@@ -64,7 +64,8 @@ pub(crate) fn get_items(folder: &str, list: &ListSnapshot) -> Result<Vec<Vec<u8>
     }
 }
 
-/// Makes `local` the file of that name in a local folder, if it is that of the snapshot; whether it has been checked.
+/// Fetches the file from a local directory to `local`, if it matches the snapshot's. Returns whether it was
+/// verified.
 pub(crate) fn get_backup(
     folder: &Path,
     file: &SnapshotFile,
@@ -79,14 +80,15 @@ pub(crate) fn get_backup(
     if folder.join(&file.name).exists() { got().ok() } else { None }
 }
 
-/// Files asked after at a time where each takes a request.
+/// Maximum files checked at a time when each check is a request.
 const ASKED_MAX: usize = 32;
 
-/// Those of these files, which checkpoints have put into `folder`, that somebody has deleted. In a file system all are looked at; in a bucket
-/// some, others for another `turn`, so that a checkpoint does not take longer the more files there are.
+/// Finds which of these checkpoint files have been deleted from `folder`. Checks all files on a file system,
+/// but in a bucket only a subset that rotates with `turn`, so that checkpoint time does not grow with the
+/// file count.
 ///
 /// # Errors
-/// Where the storage does not say.
+/// If the storage cannot be queried.
 pub(crate) fn missing<'a>(
     folder: &str,
     files: impl ExactSizeIterator<Item = &'a SnapshotFile>,
@@ -103,12 +105,12 @@ pub(crate) fn missing<'a>(
     Ok(missing)
 }
 
-/// In how many turns so many files are asked after.
+/// The number of rounds needed to check this many files.
 fn turns_of(files: usize) -> usize {
     files.div_ceil(ASKED_MAX).max(1)
 }
 
-/// Deletes a file; one that is not there is deleted already.
+/// Deletes a file; a missing file is not an error.
 pub(crate) fn delete(folder: &str, name: &str) -> Result<()> {
     Storage::open(folder)?.delete(name).map(drop)
 }

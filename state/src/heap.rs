@@ -1,5 +1,5 @@
-//! Keyed state that is in memory alone: every snapshot holds all rows, in files of rows: one for each
-//! operator, or more of a large one.
+//! In-memory keyed state. Every snapshot holds all rows, in one row file per operator, or several for a large
+//! operator.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,8 +17,7 @@ use crate::pool::{guarded, lock};
 use crate::rows::{ROWS_FORMAT, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
 
-/// Snapshots that are remembered when a later one is complete: the word that they were given up comes soon
-/// or not at all.
+/// Maximum number of superseded snapshots to track: an abort notification arrives soon or never.
 const SUPERSEDED_MAX: usize = 16;
 
 /// Writes the rows of one operator.
@@ -27,13 +26,13 @@ pub(crate) struct HeapStore {
     stored: Arc<Mutex<BTreeMap<u64, Stored>>>,
 }
 
-/// A snapshot that is stored.
+/// A stored snapshot.
 struct Stored {
     folder: String,
     names: Vec<String>,
-    /// Whether the working files are to be kept when the snapshot is complete.
+    /// Whether to keep the working files once the snapshot completes.
     keep: bool,
-    /// Whether a later one is complete.
+    /// Whether a later snapshot has completed.
     is_superseded: bool,
 }
 
@@ -42,12 +41,12 @@ impl HeapStore {
         HeapStore { place, stored: Arc::default() }
     }
 
-    /// A snapshot is complete.
+    /// Called when a snapshot completes.
     pub(crate) fn completed(&self, checkpoint: u64) {
         let stored = lock(&self.stored).remove(&checkpoint);
         if stored.is_some_and(|stored| stored.keep) {
             let place = self.place.clone();
-            // Refused where too much waits: then there is no backup.
+            // If the queue is full, no backup is kept.
             drop(self.place.service.transfer.submit(move || {
                 if let Err(error) = place.keep_backup(checkpoint, &folder_of(&place, checkpoint)) {
                     tracing::warn!("the local backup of checkpoint {checkpoint} is not kept: {error}");
@@ -56,18 +55,18 @@ impl HeapStore {
         }
     }
 
-    /// A snapshot was given up.
+    /// Called when a snapshot is aborted.
     pub(crate) fn aborted(&self, checkpoint: u64) {
         let (stored, place) = (self.stored.clone(), self.place.clone());
-        // Refused where too much waits: then its files stay behind.
+        // If the queue is full, the files are left behind.
         drop(self.place.service.transfer.submit(move || {
             delete(&stored, checkpoint);
             discard(&folder_of(&place, checkpoint));
         }));
     }
 
-    /// A later snapshot is complete, and nobody has said what became of this one: its files stay, unless it is
-    /// said yet that it was given up.
+    /// Called when a later snapshot completes while this one's outcome is unknown. Its files stay, unless an
+    /// abort notification still arrives.
     pub(crate) fn superseded(&self, checkpoint: u64) {
         let mut all = lock(&self.stored);
         let Some(stored) = all.get_mut(&checkpoint) else { return };
@@ -80,7 +79,7 @@ impl HeapStore {
         drop(all);
         if had_backup {
             let place = self.place.clone();
-            // Refused where too much waits: then they go with the task's other working files.
+            // If the queue is full, the files are deleted with the task's other working files.
             drop(self.place.service.transfer.submit(move || discard(&folder_of(&place, checkpoint))));
         }
     }
@@ -104,7 +103,7 @@ impl HeapStore {
     }
 }
 
-/// Begins the names of files of rows; a number follows.
+/// Name prefix of row files; a number follows.
 const FILE: &str = "rows-";
 
 /// The working files of a snapshot.
@@ -112,7 +111,7 @@ fn folder_of(place: &OperatorFiles, checkpoint: u64) -> PathBuf {
     place.path(&format!("checkpoint-{checkpoint}"))
 }
 
-/// Deletes what a snapshot has stored that nobody will read.
+/// Deletes the stored files of a snapshot that will never be read.
 fn delete(stored: &Mutex<BTreeMap<u64, Stored>>, checkpoint: u64) {
     let removed = lock(stored).remove(&checkpoint);
     let Some(Stored { folder, names, .. }) = removed else { return };
@@ -158,7 +157,7 @@ impl Store for HeapStore {
     }
 }
 
-/// A snapshot whose files go to where it is kept.
+/// A snapshot being uploaded.
 struct Storing {
     place: Arc<OperatorFiles>,
     pending: Arc<Pending>,
@@ -168,7 +167,7 @@ struct Storing {
 }
 
 impl Storing {
-    /// It is known where they go, if anywhere.
+    /// Called once the target, or its absence, is known.
     fn submit(self, target: Option<SnapshotTarget>) {
         let (service, pending) = (self.place.service.clone(), self.pending.clone());
         let submitted = service.transfer.submit(move || match target {

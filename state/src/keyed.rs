@@ -1,4 +1,4 @@
-//! Where the rows of one operator in a task are kept, by either backend.
+//! Row storage of one operator in a task, for either backend.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -33,16 +33,16 @@ pub(crate) struct Keyed {
 enum Kept {
     Heap {
         store: Arc<HeapStore>,
-        /// What tables are loaded from, until the first snapshot.
+        /// Sources to load tables from, kept until the first snapshot.
         sources: RefCell<Vec<RowSource>>,
-        /// Tables whose values become others while they are loaded.
+        /// Migrations to apply to table values while loading.
         plans: RefCell<BTreeMap<u16, Plan>>,
     },
     Rocks(Arc<Members>),
 }
 
 impl Keyed {
-    /// Fetches the parts of a snapshot to start with, if there are any.
+    /// Opens the store, fetching the snapshot parts to restore, if any.
     pub(crate) fn open(
         place: Arc<OperatorFiles>,
         from: Option<(&RestoreFrom, Vec<RestoredPart>)>,
@@ -77,7 +77,7 @@ impl Keyed {
         Ok(Keyed { pipeline, store, place })
     }
 
-    /// Gives the rows of a table that the snapshot had.
+    /// Visits the restored rows of a table.
     pub(crate) fn load(&self, table: u16, row: &mut dyn FnMut(&[u8], &[u8]) -> Result<()>) -> Result<()> {
         let (sources, plans) = match &self.store {
             Kept::Heap { sources, plans, .. } => (sources.borrow(), plans.borrow()),
@@ -98,7 +98,7 @@ impl Keyed {
         sources.iter().try_for_each(|source| source.each_of(table, &mut rewritten))
     }
 
-    /// All tables have been loaded that ever will be.
+    /// Called once no more tables will be loaded.
     pub(crate) fn all_loaded(&self) {
         if let Kept::Heap { sources, .. } = &self.store {
             let count = sources.take().len();
@@ -106,7 +106,7 @@ impl Keyed {
         }
     }
 
-    /// Has the values of a table become what `plan` says: now, or while they are loaded.
+    /// Migrates a table's values with `plan`, now or while loading.
     pub(crate) fn evolve(&self, table: u16, plan: Plan) -> Result<()> {
         match &self.store {
             Kept::Heap { plans, .. } => drop(plans.borrow_mut().insert(table, plan)),
@@ -118,21 +118,21 @@ impl Keyed {
         Ok(())
     }
 
-    /// Rows of a table end with a stamp, and live so long behind it.
+    /// Sets a table's TTL, measured from the timestamp that ends each row.
     pub(crate) fn rows_expire(&self, table: u16, life_ms: i64) {
         if let Kept::Rocks(store) = &self.store {
             store.rows_expire(table, life_ms);
         }
     }
 
-    /// The processing time by which they do.
+    /// Sets the processing time used for expiry.
     pub(crate) fn set_time(&self, now_ms: i64) {
         if let Kept::Rocks(store) = &self.store {
             store.set_time(now_ms);
         }
     }
 
-    /// Begins a snapshot: gives the layer for its rows.
+    /// Begins a snapshot and returns the layer for its rows.
     pub(crate) fn begin(&self, pending: &Arc<Pending>, tables: Vec<TableSnapshot>) -> Result<Arc<Layer>> {
         if let Kept::Rocks(store) = &self.store {
             store.hold(pending.barrier.checkpoint);
@@ -140,7 +140,7 @@ impl Keyed {
         self.pipeline.begin(pending.clone(), tables)
     }
 
-    /// Forgets the rows of a table that nobody has registered.
+    /// Drops the rows of an unregistered table.
     pub(crate) fn drop_table(&self, table: u16) -> Result<()> {
         match &self.store {
             Kept::Heap { .. } => Ok(()),
@@ -148,7 +148,7 @@ impl Keyed {
         }
     }
 
-    /// Looks up rows, those that are on their way first.
+    /// Looks up rows, checking buffered rows first.
     pub(crate) fn fetch(
         &self,
         table: u16,
@@ -169,7 +169,7 @@ impl Keyed {
         store.get(table, keys, &missing, found)
     }
 
-    /// Gives rows in their order, those that are on their way among them.
+    /// Visits rows in order, including buffered rows.
     pub(crate) fn scan(
         &self,
         table: u16,
@@ -178,12 +178,12 @@ impl Keyed {
         row: ScannedRow<'_>,
     ) -> Result<Option<ScanPlace>> {
         let Kept::Rocks(store) = &self.store else { return Err(forgets_nothing()) };
-        // What is stored from here on is found in both.
+        // Rows flushed from here on appear in both the runs and the database.
         let waiting = self.pipeline.waiting()?;
         store.scan(&waiting, table, range, after, row)
     }
 
-    /// Takes rows that their table forgets.
+    /// Writes rows that their table evicts.
     pub(crate) fn write(&self, table: u16, rows: Box<dyn FrozenRows>) -> Result<()> {
         match &self.store {
             Kept::Rocks(_) => self.pipeline.write(table, rows),
@@ -191,7 +191,7 @@ impl Keyed {
         }
     }
 
-    /// A snapshot is complete.
+    /// Called when a snapshot completes.
     pub(crate) fn completed(&self, checkpoint: u64) {
         match &self.store {
             Kept::Heap { store, .. } => store.completed(checkpoint),
@@ -199,7 +199,7 @@ impl Keyed {
         }
     }
 
-    /// A snapshot was given up.
+    /// Called when a snapshot is aborted.
     pub(crate) fn aborted(&self, checkpoint: u64) {
         match &self.store {
             Kept::Heap { store, .. } => store.aborted(checkpoint),
@@ -207,7 +207,7 @@ impl Keyed {
         }
     }
 
-    /// A later snapshot is complete, and nobody has said what became of this one.
+    /// Called when a later snapshot completes while this one's outcome is unknown.
     pub(crate) fn superseded(&self, checkpoint: u64) {
         match &self.store {
             Kept::Heap { store, .. } => store.superseded(checkpoint),
@@ -215,7 +215,7 @@ impl Keyed {
         }
     }
 
-    /// The task is gone: nothing is begun any more.
+    /// Called when the task ends; starts no further work.
     pub(crate) fn close(&self) {
         self.pipeline.close();
         if let Kept::Rocks(store) = &self.store {
@@ -231,7 +231,7 @@ impl Keyed {
         }
     }
 
-    /// Waits until all files that it began with have been read to the end.
+    /// Waits until all restored files are verified.
     #[cfg(test)]
     pub(crate) fn wait_checked(&self) -> Result<()> {
         match &self.store {

@@ -1,4 +1,4 @@
-//! Rows on their way that belong together.
+//! Layers: groups of buffered rows.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,24 +11,24 @@ use crate::pool::{guarded, lock};
 use crate::rows::{RowBuffer, RowRef, Run, merge};
 use crate::snapshot::Pending;
 
-/// Rows that belong together.
+/// Buffered rows that are stored as a group.
 pub(crate) struct Layer {
-    /// The snapshot whose last rows these are; none: rows that were written outside of one.
+    /// The snapshot that this layer completes; `None` for rows written outside a snapshot.
     pub(crate) snapshot: Option<Arc<Pending>>,
     /// The tables of the operator at that time.
     pub(crate) tables: Vec<TableSnapshot>,
     rows: Mutex<Rows>,
-    /// Whether the task's thread may add rows, or sinks for them. Changed by that thread alone.
+    /// Whether the task thread may add rows or sinks. Only that thread changes the flag.
     is_open: AtomicBool,
     pub(crate) sinks_open: AtomicUsize,
-    /// Whether some of its rows got lost.
+    /// Whether any rows were lost.
     pub(crate) is_lost: AtomicBool,
-    /// A buffer is sorted when it has so many bytes.
+    /// Size at which a buffer is sorted into a run.
     run_bytes: usize,
     spares: Arc<Spares>,
 }
 
-/// Memory of runs that are stored, for the next ones: to get so much anew each time costs more than what is done with it.
+/// Buffers recycled from stored runs: allocating this much memory each time costs more than using it.
 #[derive(Debug, Default)]
 pub(crate) struct Spares(Mutex<Vec<RowBuffer>>);
 
@@ -37,7 +37,7 @@ impl Spares {
         lock(&self.0).pop().unwrap_or_default()
     }
 
-    /// Keeps what a layer has used, if nobody looks into it any more, but not more than `most_bytes`.
+    /// Recycles a layer's runs that have no readers left, up to `most_bytes`.
     pub(crate) fn keep(&self, runs: Vec<Arc<Run>>, most_bytes: usize) {
         let mut spares = lock(&self.0);
         let mut bytes: usize = spares.iter().map(RowBuffer::held_bytes).sum();
@@ -54,9 +54,9 @@ impl Spares {
 #[derive(Default)]
 struct Rows {
     open: RowBuffer,
-    /// From old to young.
+    /// Oldest first.
     runs: Vec<Arc<Run>>,
-    /// A part that is being stored, older than the others.
+    /// Runs being flushed, older than `runs`.
     storing: Vec<Arc<Run>>,
 }
 
@@ -79,7 +79,7 @@ impl Layer {
         })
     }
 
-    /// No more rows come, but through sinks that are open.
+    /// Accepts no more rows, except through open sinks.
     pub(crate) fn close(&self) {
         self.is_open.store(false, Ordering::Release);
     }
@@ -93,14 +93,14 @@ impl Layer {
         rows.open.memory_bytes() + rows.sorted_bytes()
     }
 
-    /// All rows that are not stored as sorted runs, from old to young.
+    /// All unflushed rows, as sorted runs, oldest first.
     pub(crate) fn runs(&self) -> Vec<Arc<Run>> {
         let mut rows = lock(&self.rows);
         rows.seal(self.run_bytes);
         rows.storing.iter().chain(&rows.runs).cloned().collect()
     }
 
-    /// A part that is large enough to be stored: it can be looked up until it is.
+    /// Returns a part to flush, if large enough. It stays readable until flushed.
     pub(crate) fn begin_part(&self, part_bytes: usize) -> Option<Vec<Arc<Run>>> {
         let mut rows = lock(&self.rows);
         if rows.sorted_bytes() < part_bytes {
@@ -110,23 +110,22 @@ impl Layer {
         Some(rows.storing.clone())
     }
 
-    /// The part is stored: gives its runs.
+    /// Called once the part is flushed; returns its runs.
     pub(crate) fn end_part(&self) -> Vec<Arc<Run>> {
         std::mem::take(&mut lock(&self.rows).storing)
     }
 
-    /// All is stored, and nobody adds anything: gives its runs.
+    /// Takes the runs, once all are flushed and no writers remain.
     pub(crate) fn take_runs(&self) -> Vec<Arc<Run>> {
         std::mem::take(&mut lock(&self.rows).runs)
     }
 
-    /// Gives the rows in order.
+    /// Visits the rows in order.
     pub(crate) fn each(&self, row: &mut dyn FnMut(RowRef<'_>) -> Result<()>) -> Result<()> {
         let runs = self.runs();
         merge(runs.iter().map(|run| &**run), row)
     }
 
-    /// Whether it has no rows.
     pub(crate) fn is_empty(&self) -> bool {
         let rows = lock(&self.rows);
         rows.open.is_empty() && rows.runs.is_empty()
@@ -155,8 +154,8 @@ impl Rows {
             return;
         }
         self.runs.push(Arc::new(std::mem::take(&mut self.open).sort()));
-        // Lookups seal too, and must not leave many small runs. A row is copied as often as the size of its
-        // run doubles.
+        // Lookups also seal, and must not leave many small runs. A row is copied each time its run doubles in
+        // size.
         while let [.., older, younger] = &self.runs[..]
             && older.len() <= 2 * younger.len()
             && older.memory_bytes() + younger.memory_bytes() <= run_bytes

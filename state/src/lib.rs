@@ -1,18 +1,17 @@
-//! State of tasks: where it is kept, how it gets into snapshots, and how it comes back.
+//! Task state: storage, snapshots and restore.
 //!
-//! What lives here: `options`, the settings; `service`, what the tasks of an executor share; `task` and
-//! `operator`, the state of a task and of each of its operators; `snapshot`, one snapshot of a task on its
-//! way; `pipeline` and `layer`, the way of rows from tables to files; `memory`, how it is divided; `keyed`, the
-//! rows of an operator by either of the two backends, `heap` and [`rocks`]; `evolution`, values whose type has
-//! changed; `compatibility`, what becomes of a snapshot in a program; [`rows`], rows as bytes
-//! and the file of rows that both read; `manifests`, waiting for the manifest that tasks start from; `restored`, what a task takes from it; `source`, rows of a
-//! snapshot in whatever form; `scan`, rows of a table in their order; `show`, rows for people; `files`, to and from the storage of snapshots; `place` and `pool`, working
-//! files and threads; `checks`, files that are read to the end while a task works with them.
+//! Modules: `options`, settings; `service`, resources shared by an executor's tasks; `task` and `operator`,
+//! per-task and per-operator state; `snapshot`, a task's pending snapshot; `pipeline` and `layer`, the write
+//! path from tables to files; `memory`, budgets; `keyed`, an operator's rows in either backend, `heap` or
+//! [`rocks`]; `evolution`, schema evolution; `compatibility`, restore plans; [`rows`], encoded rows and the
+//! row file that both backends read; `manifests`, loading the manifest to restore from; `restored`, a task's
+//! share of it; `source`, snapshot rows in any format; `scan`, ordered table scans; `show`, row inspection;
+//! `files`, transfers to and from snapshot storage; `place` and `pool`, working files and threads; `checks`,
+//! background verification of files in use.
 //!
-//! Who may call it: the worker, which opens a [`TaskBackend`] for each task and gives it to the operators as
-//! `flott_dataflow::snapshot::TaskState`. What must never happen here: work on a task's thread that grows
-//! with the state; a decision about which snapshots are taken or kept; a file of an earlier version that is
-//! not read.
+//! Used by the worker, which opens a [`TaskBackend`] for each task and passes it to the operators as
+//! `flott_dataflow::snapshot::TaskState`. Must never do work on a task thread that grows with state size,
+//! decide which snapshots are taken or kept, or stop reading files of an earlier version.
 
 mod checks;
 mod compatibility;

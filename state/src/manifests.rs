@@ -1,4 +1,4 @@
-//! The manifest that the tasks of an executor start from: read once for all of them, and not waited for without end.
+//! Loads the manifest that an executor's tasks restore from: once for all tasks, with a timeout.
 
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use flott_schema::{Error, ErrorKind, Result};
 
 use crate::pool::lock;
 
-/// Threads that may read manifests at a time: one does, and those before it hang in a storage that does not answer.
+/// Maximum concurrent reader threads: one active, plus earlier ones stuck on unresponsive storage.
 const READERS_MAX: usize = 4;
 
 /// The manifest that was read last, or is being read.
@@ -21,22 +21,23 @@ pub(crate) struct Manifests {
 #[derive(Debug, Default)]
 struct State {
     last: Option<(RestoreFrom, Stand)>,
-    /// Numbers what is read: what comes too late is of no use any more.
+    /// Sequence number of the current read, used to discard stale results.
     number: u64,
     readers: usize,
 }
 
-/// How far a manifest is.
+/// The load status of a manifest.
 #[derive(Debug)]
 enum Stand {
     Read(Arc<Manifest>),
-    /// That is for those who have waited; who comes later reads again.
+    /// Reported to current waiters only; later callers retry.
     Failed(ErrorKind, String),
     UnderWay,
 }
 
 impl Manifests {
-    /// The manifest of `from`, which `read` reads on a thread of its own unless it is there or under way. Waits for it as long as this.
+    /// Returns the manifest of `from`, waiting up to the given time. Runs `read` on a separate thread unless
+    /// the manifest is cached or already loading.
     pub(crate) fn get(
         self: &Arc<Self>,
         from: &RestoreFrom,
@@ -97,7 +98,7 @@ impl Manifests {
     }
 }
 
-/// A manifest being read; what came of it is told at the end, also after a panic.
+/// A read in progress; publishes its result when it ends, even after a panic.
 struct Reading {
     all: Arc<Manifests>,
     number: u64,
@@ -160,7 +161,7 @@ mod tests {
         }
     }
 
-    /// A storage that answers when it is told to.
+    /// A read that blocks until signalled.
     fn hanging(checkpoint: u64) -> (SyncSender<()>, impl FnOnce() -> Result<Manifest> + Send + 'static) {
         let (answer, word): (_, Receiver<()>) = sync_channel(1);
         let read = move || {
@@ -182,7 +183,7 @@ mod tests {
         assert_eq!(error.kind(), ErrorKind::Io);
         let text = error.to_string();
         assert!(text.contains("snapshot 3 in /snapshots") && text.contains("within 5 ms"), "{text}");
-        // The next attempt waits for the same answer.
+        // The next attempt waits for the same read.
         assert!(manifests.get(&from(3), SHORT, never).is_err());
         answer.send(()).unwrap();
         assert_eq!(manifests.get(&from(3), LONG, never).unwrap().checkpoint, 3);
@@ -245,7 +246,7 @@ mod tests {
         }
         let error = manifests.get(&from(9), LONG, never).unwrap_err().to_string();
         assert!(error.contains("4 manifests of other snapshots"), "{error}");
-        // One that comes late takes no other's place.
+        // A late result does not replace a newer one.
         answers.iter().for_each(|answer| answer.send(()).unwrap());
         while lock(&manifests.state).readers > 0 {
             std::thread::yield_now();

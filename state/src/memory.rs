@@ -1,39 +1,39 @@
-//! How the memory of a task for its state is divided.
+//! How a task's state memory is divided.
 //!
-//! Most of it belongs to the tables, where a row costs least to reach and no second copy of it is needed. RocksDB's cache
-//! holds indexes, filters, and the blocks that were read last, which are seldom read again: what is used often is in the
-//! tables. Rows that wait to be stored are gathered, so that files are not many and small.
+//! Most goes to the tables, where rows are cheapest to access and need no second copy. RocksDB's cache holds
+//! indexes, filters and recently read blocks, which are rarely read again because hot rows are in the tables.
+//! Writes are buffered to avoid many small files.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Parts of a task's memory. The cache and the rows that wait have one each, tables the others.
+/// Shares of a task's memory: one each for the cache and the write buffers, the rest for tables.
 const PARTS: usize = 8;
-/// The cache of a task whose memory for state is not limited, bytes.
+/// Cache size for a task with unlimited state memory.
 const CACHE_BYTES: usize = 64 << 20;
-/// Rows that may wait in any case, bytes.
+/// Minimum write buffer size.
 const WAITING_BYTES_MIN: usize = 64 << 10;
 
-/// Memory of a task for its state.
+/// A task's state memory budget.
 #[derive(Debug)]
 pub(crate) struct TaskMemory {
     /// 0: unlimited.
     bytes: usize,
-    /// Operators with keyed state share it equally.
+    /// Number of operators with keyed state, which share the budget equally.
     operators: AtomicUsize,
 }
 
 impl TaskMemory {
-    /// So many bytes; unlimited if 0.
+    /// A budget of `bytes`; unlimited if 0.
     pub(crate) fn new(bytes: usize) -> Self {
         TaskMemory { bytes, operators: AtomicUsize::new(0) }
     }
 
-    /// An operator more has keyed state.
+    /// Registers another operator with keyed state.
     pub(crate) fn add_operator(&self) {
         self.operators.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Bytes for what the databases of the task cache.
+    /// Cache size for the task's databases.
     pub(crate) fn cache_bytes(&self) -> usize {
         if self.bytes == 0 { CACHE_BYTES } else { self.bytes / PARTS }
     }
@@ -46,7 +46,7 @@ impl TaskMemory {
         }
     }
 
-    /// Bytes of rows of one operator that may wait to be stored, where `most` are enough.
+    /// Write buffer size for one operator, capped at `most`.
     pub(crate) fn waiting_bytes(&self, most: usize) -> usize {
         match self.bytes {
             0 => most,
@@ -54,8 +54,8 @@ impl TaskMemory {
         }
     }
 
-    /// Bytes of memory that one operator may hold back for rows to come, where rows of `waiting_bytes` may wait: twice as much
-    /// is in use where vectors have grown.
+    /// Bytes of spare buffers that one operator may keep, for a write buffer of `waiting_bytes`. Grown
+    /// vectors use twice that size.
     pub(crate) fn spare_bytes(&self, waiting_bytes: usize) -> usize {
         if self.bytes == 0 { waiting_bytes * 2 } else { waiting_bytes / 2 }
     }

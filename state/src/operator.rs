@@ -25,7 +25,7 @@ use crate::restored::{Restored, RestoredOperator};
 use crate::service::StateService;
 use crate::snapshot::{Part, Pending};
 
-/// What the operators of a task share.
+/// State shared by a task's operators.
 pub(crate) struct Shared {
     pub(crate) service: Arc<StateService>,
     pub(crate) task: TaskIdentity,
@@ -52,7 +52,7 @@ impl Drop for Shared {
     }
 }
 
-/// What an operator starts from, fetched.
+/// An operator's fetched state to restore.
 #[derive(Default)]
 pub(crate) struct Fetched {
     restored: RestoredOperator,
@@ -60,7 +60,7 @@ pub(crate) struct Fetched {
 }
 
 impl Fetched {
-    /// Fetches what `operator` starts from; on any thread.
+    /// Fetches the state to restore for `operator`; runs on any thread.
     pub(crate) fn fetch(
         service: &Arc<StateService>,
         task: &TaskIdentity,
@@ -105,13 +105,13 @@ fn open_keyed(
     Keyed::open(place, from, memory.clone())
 }
 
-/// The snapshot that operators hand in for at the moment.
+/// The snapshot that operators are currently writing to.
 pub(crate) struct Current {
     pub(crate) pending: Arc<Pending>,
     pub(crate) lists: BTreeMap<OperatorId, Vec<ListSnapshot>>,
-    /// Of each operator with tables, its layer, and the tables that have not been handed in.
+    /// For each operator with tables: its layer, and the tables not yet submitted.
     pub(crate) layers: BTreeMap<OperatorId, (Arc<Layer>, BTreeSet<u16>)>,
-    /// Whether it was given up: what is handed in is not for it.
+    /// Whether the snapshot was aborted; rows submitted later are not part of it.
     pub(crate) is_abandoned: bool,
 }
 
@@ -121,14 +121,14 @@ pub(crate) struct OperatorState {
     uid: RefCell<String>,
     shared: Rc<Shared>,
     restored: RestoredOperator,
-    /// Why what it starts from cannot be had, where nobody has been told yet.
+    /// A restore error that has not been reported yet.
     refused: Option<Error>,
     tables: RefCell<BTreeMap<String, TableSnapshot>>,
     keyed: OnceCell<Keyed>,
 }
 
 impl OperatorState {
-    /// State of `operator`, with what was fetched for it.
+    /// Opens `operator` with its fetched state.
     pub(crate) fn open(shared: Rc<Shared>, operator: OperatorId, fetched: Fetched) -> Self {
         let mut state = Self::new(shared, operator);
         state.restored = fetched.restored;
@@ -136,8 +136,8 @@ impl OperatorState {
         state
     }
 
-    /// State of an operator that was not named when its task was opened. What it starts from is fetched when
-    /// it registers its first table.
+    /// Opens an operator that was not listed when its task opened. Its state is fetched when it registers its
+    /// first table.
     pub(crate) fn open_late(shared: Rc<Shared>, operator: OperatorId) -> Self {
         let mut state = Self::new(shared, operator);
         match state.choose() {
@@ -159,7 +159,7 @@ impl OperatorState {
         }
     }
 
-    /// What it starts from.
+    /// Selects the operator's state from the snapshot.
     fn choose(&self) -> Result<RestoredOperator> {
         let Shared { service, task, restored, .. } = &*self.shared;
         choose(service, task, restored.as_ref(), self.operator)
@@ -172,7 +172,7 @@ impl OperatorState {
         }
     }
 
-    /// Makes the operator known to people.
+    /// Sets the uid shown in messages.
     pub(crate) fn name(&self, uid: &str) {
         uid.clone_into(&mut self.uid.borrow_mut());
     }
@@ -202,14 +202,14 @@ impl OperatorState {
         tables
     }
 
-    /// A snapshot begins: tables are not loaded any more.
+    /// Called when a snapshot begins; no more tables will be loaded.
     pub(crate) fn all_loaded(&self) {
         if let Some(keyed) = self.keyed.get() {
             keyed.all_loaded();
         }
     }
 
-    /// Begins its part of a snapshot.
+    /// Begins the operator's part of a snapshot.
     pub(crate) fn begin(&self, pending: &Arc<Pending>) -> Result<Option<(Arc<Layer>, BTreeSet<u16>)>> {
         let Some(keyed) = self.keyed.get() else { return Ok(None) };
         let tables = self.registered();
@@ -220,7 +220,7 @@ impl OperatorState {
         Ok(Some((keyed.begin(pending, tables)?, numbers)))
     }
 
-    /// The layer of a snapshot has been closed: it has passed, or was given up.
+    /// Called when a snapshot's layer closes, because the barrier passed or the snapshot was aborted.
     pub(crate) fn layer_closed(&self) {
         if let Some(keyed) = self.keyed.get() {
             keyed.pipeline.poke();
@@ -245,12 +245,12 @@ impl OperatorState {
         }
     }
 
-    /// An error if the state is not usable any more.
+    /// Fails if the state is no longer usable.
     pub(crate) fn check_usable(&self) -> Result<()> {
         self.keyed.get().map_or(Ok(()), |keyed| keyed.pipeline.check_usable())
     }
 
-    /// Refuses restored tables that were not registered, or drops them if that is allowed.
+    /// Rejects restored tables that were not registered, or drops them if allowed.
     pub(crate) fn check_claimed(&self) -> Result<()> {
         let Some(restored) = &self.shared.restored else { return Ok(()) };
         let registered = self.tables.borrow();
@@ -273,15 +273,15 @@ impl OperatorState {
         Ok(())
     }
 
-    /// The task is gone.
+    /// Called when the task ends.
     pub(crate) fn close(&self) {
         if let Some(keyed) = self.keyed.get() {
             keyed.close();
         }
     }
 
-    /// How stored values of a table become values of its type now, if they are not. Keys cannot change: they
-    /// say where a row belongs.
+    /// Plans the migration of a table's stored values, if needed. Keys cannot change, since they determine
+    /// where a row belongs.
     fn evolution(&self, spec: &TableSpec, stored: &TableSnapshot) -> Result<Option<Plan>> {
         let plan = |of: &str, stored: &str, now: &str| {
             if stored.is_empty() || now.is_empty() {
@@ -326,7 +326,7 @@ impl OperatorState {
         }
     }
 
-    /// Layers that are not stored, though all that can be stored is.
+    /// The number of layers left after flushing all that can be flushed.
     #[cfg(test)]
     pub(crate) fn layers_left(&self) -> usize {
         self.drain();
@@ -349,8 +349,8 @@ impl StateBackend for OperatorState {
                 stored.number
             }
             None => {
-                // Behind all there ever were, so that rows of a table that is dropped now are not taken for
-                // its.
+                // Use a number above all earlier ones, so that the new table does not inherit a dropped
+                // table's rows.
                 let stored = self.restored.tables.values().map(|table| table.number);
                 let last = stored.chain(tables.values().map(|table| table.number)).max();
                 last.map_or(Some(0), |last| last.checked_add(1)).ok_or_else(|| {
@@ -500,15 +500,15 @@ impl StateBackend for OperatorState {
 impl Drop for OperatorState {
     fn drop(&mut self) {
         self.close();
-        // Closing a database and deleting files takes time, which the thread of other tasks does not have.
-        // Where too much waits it is done here.
+        // Closing a database and deleting files is too slow for a thread shared with other tasks. If the
+        // queue is full, it happens here anyway.
         if let Some(keyed) = self.keyed.take() {
             drop(self.shared.service.transfer.submit(move || drop(keyed)));
         }
     }
 }
 
-/// Takes rows of a table that was not there when the snapshot began. They get lost.
+/// A sink for a table that did not exist when the snapshot began. Its rows are lost.
 struct Nowhere {
     place: String,
     pipeline: Option<Arc<Pipeline>>,

@@ -1,4 +1,4 @@
-//! What is settled for the state of an executor, and which task a backend is for.
+//! An executor's state settings, and the identity of a backend's task.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use flott_schema::ids::{AttemptId, JobId, OperatorId};
 use flott_schema::job::JobSettings;
 use flott_schema::key_group::KeyGroupRange;
 
-/// Rows in memory, of each operator in a task, before they are written to a file.
+/// Write buffer size per operator and task.
 const BUFFER_BYTES: usize = 64 << 20;
 
 /// Where tasks keep keyed state.
@@ -17,35 +17,35 @@ const BUFFER_BYTES: usize = 64 << 20;
 pub enum Backend {
     /// In memory; every snapshot holds all rows.
     HashMap,
-    /// In memory and in RocksDB: rows that memory has no room for can be fetched, and snapshots hold what has
-    /// changed.
+    /// In memory and in RocksDB: rows that do not fit in memory are fetched on demand, and snapshots are
+    /// incremental.
     #[default]
     RocksDb,
 }
 
-/// Settings of the state of all tasks of an executor.
+/// State settings for all tasks of an executor.
 #[derive(Clone, Debug)]
 pub struct StateOptions {
     /// Where tasks keep keyed state.
     pub backend: Backend,
-    /// Working files of this executor alone. What is in it when the service starts is deleted, but for the
-    /// backups of checkpoints.
+    /// This executor's private working directory. Cleared when the service starts, except for checkpoint
+    /// backups.
     pub directory: PathBuf,
     /// Threads that encode, sort and write rows; RocksDB has as many for compactions.
     pub threads: usize,
-    /// Threads that move files to and from the storage of snapshots.
+    /// Threads that move files to and from snapshot storage.
     pub transfer_threads: usize,
-    /// Bytes of rows on their way into files that an operator in a task keeps in memory at most, about.
+    /// Approximate limit on the write buffer of each operator in a task.
     pub buffer_bytes: usize,
-    /// Bytes that a list state may have in the manifest; one with more is put into a file.
+    /// Maximum size of a list state inlined in the manifest; larger ones go to a file.
     pub inline_bytes: usize,
-    /// Whether files of rows are compressed.
+    /// Whether row files are compressed.
     pub compress: bool,
-    /// Whether a lookup asks a Bloom filter before it reads a block.
+    /// Whether a lookup checks a Bloom filter before it reads a block.
     pub bloom_filter: bool,
-    /// Whether the files of the last completed checkpoint are kept here.
+    /// Whether the files of the last completed checkpoint are kept locally.
     pub local_backup: bool,
-    /// Whether a restart takes them, instead of fetching files.
+    /// Whether a restart uses the local backup instead of fetching files.
     pub recover_from_local: bool,
 }
 
@@ -66,7 +66,7 @@ impl StateOptions {
         }
     }
 
-    /// What the settings of a job say, with working files in `directory`.
+    /// Options from a job's settings, with working files in `directory`.
     pub fn of_job(settings: &JobSettings, directory: impl Into<PathBuf>) -> Self {
         let JobSettings { checkpoints, state, .. } = settings;
         StateOptions {
@@ -100,10 +100,10 @@ pub struct TaskIdentity {
     pub max_parallelism: u32,
     /// The operators of its chain.
     pub operators: Vec<OperatorId>,
-    /// Memory for its state, its share of that of the slot: for caches of RocksDB, and for what the tables of
-    /// operators keep. 0: unlimited. Tables that cannot be fetched from are not bounded by it.
+    /// The task's share of the slot's state memory, for RocksDB caches and operator tables; 0 means
+    /// unlimited. Does not limit tables that cannot fetch rows.
     pub memory_bytes: usize,
-    /// Set when the task is gone: what it starts from is not fetched any further.
+    /// Set when the task ends, to stop fetching its state.
     pub cancelled: Arc<AtomicBool>,
 }
 
@@ -113,7 +113,7 @@ impl TaskIdentity {
         KeyGroupRange::of_subtask(self.attempt.task.subtask, self.max_parallelism, self.parallelism)
     }
 
-    /// What tells the files of this deployment from those of any other of the job.
+    /// A file name stem unique to this attempt within the job.
     pub(crate) fn file_stem(&self, operator: OperatorId) -> String {
         let AttemptId { task, job_epoch, attempt } = self.attempt;
         format!("{operator}-{}-{job_epoch}.{attempt}", task.subtask)

@@ -1,10 +1,9 @@
-//! The way of an operator's rows from its tables to where they are stored, off the task's thread.
+//! The write path from an operator's tables to its store, off the task thread.
 //!
-//! Rows go in layers: those of a snapshot, and those that tables wrote in order to forget them. A layer takes
-//! rows in any order; when it is whole it is handed to the store, and one layer after the other; what a large
-//! one has gathered goes before, in parts. So rows that were written behind a barrier never get into the
-//! snapshot of that barrier, and an old row never covers a new one. Until its layer is stored, a row can be
-//! looked up in memory.
+//! Rows travel in layers, each holding either a snapshot's rows or rows that tables evicted. A layer accepts
+//! rows in any order. Complete layers go to the store one at a time; a large layer is flushed early, in
+//! parts. So rows written after a barrier never enter its snapshot, and an old row never shadows a new one. A
+//! row stays readable in memory until its layer is flushed.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -21,35 +20,35 @@ use crate::pool::{Pool, guarded, lock, wait_until};
 use crate::rows::Run;
 use crate::snapshot::{Part, Pending};
 
-/// A buffer is sorted when it has so large a share of the bytes that may wait, and a layer of written rows is stored then: while one is,
-/// the next is gathered.
+/// When a buffer reaches this fraction of the budget it is sorted, and a layer of evicted rows is flushed.
+/// The next one fills in the meantime.
 const RUNS_A_BUFFER: usize = 2;
-/// Pieces of a snapshot that may wait to be encoded.
+/// Maximum number of snapshot pieces queued for encoding.
 const PIECES_MAX: usize = 1_024;
-/// How long the task's thread waits for the background.
+/// How long the task thread waits for background work.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// Where layers go.
+/// The destination of layers.
 pub(crate) trait Store: Send + Sync {
-    /// Stores some of the rows of a layer before it is whole: sorted runs, from old to young, none empty.
+    /// Stores part of an incomplete layer: non-empty sorted runs, oldest first.
     fn part(&self, layer: &Layer, runs: &[Arc<Run>]) -> Result<()>;
 
-    /// Stores the rows of a layer that are left, and begins to write the snapshot that it ends, if any: the
-    /// end of that part is told to the snapshot, but an error that is returned is told by the caller.
+    /// Stores a layer's remaining rows, and starts writing the snapshot that it completes, if any. The store
+    /// reports that part's outcome to the snapshot, except for a returned error, which the caller reports.
     fn apply(&self, layer: &Layer) -> Result<()>;
 
-    /// Whether the state is not usable any more when the rows of one layer got lost.
+    /// Whether losing one layer's rows makes the state unusable.
     fn needs_all_layers(&self) -> bool;
 }
 
-/// The way of one operator's rows.
+/// The write path of one operator.
 pub(crate) struct Pipeline {
     /// Names the operator in errors.
     name: String,
     store: Arc<dyn Store>,
     pool: Arc<Pool>,
     memory: Arc<TaskMemory>,
-    /// Bytes of rows that may wait in memory before some are stored, if there is as much.
+    /// Bytes of rows to buffer before flushing, if the memory budget allows.
     buffer_bytes_max: usize,
     spares: Arc<Spares>,
     state: Mutex<State>,
@@ -58,14 +57,14 @@ pub(crate) struct Pipeline {
 
 #[derive(Default)]
 struct State {
-    /// From old to young.
+    /// Oldest first.
     layers: VecDeque<Arc<Layer>>,
     pieces: VecDeque<Piece>,
-    /// Whether a thread works on it.
+    /// Whether a thread is processing the pipeline.
     is_running: bool,
-    /// Why the state is not usable any more.
+    /// Why the state is no longer usable.
     broken: Option<String>,
-    /// Of what kind that is, unless it is a bug.
+    /// The kind of that error, unless it is a bug.
     broken_kind: Option<ErrorKind>,
     is_closed: bool,
 }
@@ -73,7 +72,7 @@ struct State {
 struct Piece {
     layer: Arc<Layer>,
     table: u16,
-    /// Memory that its rows take.
+    /// Memory used by the rows.
     bytes: usize,
     rows: Box<dyn FrozenRows>,
 }
@@ -98,7 +97,7 @@ impl Pipeline {
         self.buffer_bytes() / RUNS_A_BUFFER
     }
 
-    /// These runs are stored.
+    /// Recycles the buffers of flushed runs.
     fn keep_spares(&self, runs: Vec<Arc<Run>>) {
         self.spares.keep(runs, self.memory.spare_bytes(self.buffer_bytes()));
     }
@@ -107,7 +106,7 @@ impl Pipeline {
         Layer::new(snapshot, tables, self.run_bytes(), &self.spares)
     }
 
-    /// A layer for the rows of a snapshot. What is written from now on is not part of it.
+    /// Opens a layer for a snapshot's rows. Later writes are not part of it.
     pub(crate) fn begin(&self, snapshot: Arc<Pending>, tables: Vec<TableSnapshot>) -> Result<Arc<Layer>> {
         let mut state = lock(&self.state);
         self.check(&state)?;
@@ -118,14 +117,14 @@ impl Pipeline {
         Ok(layer)
     }
 
-    /// Takes rows of a table for a snapshot.
+    /// A sink for a table's rows in a snapshot.
     pub(crate) fn sink(self: &Arc<Self>, layer: Arc<Layer>, table: u16) -> Box<dyn FrozenSink> {
         layer.sinks_open.fetch_add(1, Ordering::AcqRel);
         Box::new(Sink { pipeline: self.clone(), layer, table, is_done: false })
     }
 
-    /// Takes rows of a table for a snapshot that is not wanted any more: they are stored where the rows that
-    /// this table wrote before are, and below those that it writes from now on.
+    /// A sink for a table's rows in an aborted snapshot. They are stored with the table's earlier writes, and
+    /// shadowed by later ones.
     pub(crate) fn late_sink(self: &Arc<Self>, table: u16) -> Box<dyn FrozenSink> {
         if !self.store.needs_all_layers() {
             return Box::new(Unwanted);
@@ -139,7 +138,7 @@ impl Pipeline {
         sink
     }
 
-    /// Looks whether there is something to do: layers have been closed.
+    /// Checks for work after layers have closed.
     pub(crate) fn poke(self: &Arc<Self>) {
         self.schedule(&mut lock(&self.state));
     }
@@ -148,7 +147,7 @@ impl Pipeline {
     pub(crate) fn write(self: &Arc<Self>, table: u16, rows: Box<dyn FrozenRows>) -> Result<()> {
         let mut state = lock(&self.state);
         self.check(&state)?;
-        // Pieces of a snapshot that waits for the task's thread itself cannot be waited for.
+        // Do not wait for a snapshot that is itself waiting for the task thread.
         let deadline = Instant::now() + DEADLINE;
         while state.front_is_ready() && state.written_bytes() > self.buffer_bytes() {
             self.schedule(&mut state);
@@ -181,8 +180,7 @@ impl Pipeline {
         encoded.map_err(|error| error.at(self.name.clone()))
     }
 
-    /// The sorted runs that hold rows which are not stored yet, from young to old. Waits until all that was
-    /// handed in has been encoded.
+    /// The sorted runs of unflushed rows, newest first. Waits until all submitted rows are encoded.
     pub(crate) fn waiting(self: &Arc<Self>) -> Result<Vec<Arc<Run>>> {
         let deadline = Instant::now() + DEADLINE;
         let mut state = lock(&self.state);
@@ -203,7 +201,7 @@ impl Pipeline {
         Ok(runs)
     }
 
-    /// Waits until every layer that is whole has been stored.
+    /// Waits until all complete layers are flushed.
     #[cfg(test)]
     pub(crate) fn drain(self: &Arc<Self>) {
         let mut state = lock(&self.state);
@@ -213,18 +211,18 @@ impl Pipeline {
         }
     }
 
-    /// Layers that are not stored.
+    /// The number of unflushed layers.
     #[cfg(test)]
     pub(crate) fn layers(&self) -> usize {
         lock(&self.state).layers.len()
     }
 
-    /// An error if the state is not usable any more.
+    /// Fails if the state is no longer usable.
     pub(crate) fn check_usable(&self) -> Result<()> {
         self.check(&lock(&self.state))
     }
 
-    /// Rows got lost: the state is not usable any more, if it needs them.
+    /// Records a loss of rows, which makes the state unusable if the store needs them.
     pub(crate) fn refuse(&self, error: &Error) {
         if self.store.needs_all_layers() {
             let mut state = lock(&self.state);
@@ -234,7 +232,7 @@ impl Pipeline {
         }
     }
 
-    /// The task is gone: what has not been begun is not done any more.
+    /// Called when the task ends; drops work that has not started.
     pub(crate) fn close(&self) {
         let mut state = lock(&self.state);
         state.is_closed = true;
@@ -304,7 +302,7 @@ impl Pipeline {
     fn run(self: Arc<Self>) {
         loop {
             let mut state = lock(&self.state);
-            // The piece stays in the queue while it is encoded, so that who looks up rows waits for it.
+            // The piece stays queued while it is encoded, so that lookups wait for it.
             if let Some(Piece { layer, table, rows, .. }) = state.pieces.front_mut() {
                 let (layer, table) = (layer.clone(), *table);
                 let rows = std::mem::replace(rows, Box::new(Nothing));
@@ -346,15 +344,16 @@ impl Pipeline {
         }
     }
 
-    /// What is left comes behind the work of other operators, so that one which fills faster than it stores does not
-    /// keep the thread. Whether there was room behind them.
+    /// Requeues the remaining work behind other operators, so that one that fills faster than it flushes
+    /// cannot hog the thread. Returns false if the queue is full.
     fn gives_way(self: &Arc<Self>) -> bool {
         self.changed.notify_all();
         let pipeline = self.clone();
         self.pool.submit(move || pipeline.run()).is_ok()
     }
 
-    /// Stores what a layer has gathered, if that is much: whether it was. Those before it are stored.
+    /// Flushes a layer's buffered rows if there are enough, and returns whether it did. Earlier layers are
+    /// already flushed.
     fn store_part(&self, layer: &Layer) -> bool {
         let Some(runs) = layer.begin_part(self.buffer_bytes()) else { return false };
         let stored = guarded(|| self.store.part(layer, &runs));
@@ -384,7 +383,7 @@ impl Pipeline {
         }
     }
 
-    /// Rows of a layer got lost: neither its snapshot nor what comes behind it can be right.
+    /// Handles a layer's lost rows, which invalidate its snapshot and everything after it.
     fn lose(&self, state: &mut MutexGuard<'_, State>, layer: &Layer, error: Error) -> Error {
         let error = error.at(self.name.clone());
         if self.store.needs_all_layers() {
@@ -398,7 +397,7 @@ impl Pipeline {
 }
 
 impl State {
-    /// What is written from now on goes into another layer.
+    /// Directs later writes to a new layer.
     fn close_written(&self) {
         if let Some(written) = self.layers.back().filter(|layer| layer.snapshot.is_none()) {
             written.close();
@@ -413,7 +412,7 @@ impl State {
         !self.pieces.iter().any(|piece| Arc::ptr_eq(&piece.layer, front))
     }
 
-    /// Whether no more pieces may wait, where their rows may take so many bytes. One may, whatever it takes.
+    /// Whether the piece queue is full for this budget. One piece always fits, whatever its size.
     fn pieces_are_many(&self, buffer_bytes: usize) -> bool {
         let bytes: usize = self.pieces.iter().map(|piece| piece.bytes).sum();
         self.pieces.len() >= PIECES_MAX || bytes > buffer_bytes
@@ -440,7 +439,7 @@ impl FrozenRows for Nothing {
     }
 }
 
-/// Takes rows that are not needed.
+/// A sink that discards rows.
 struct Unwanted;
 
 impl FrozenSink for Unwanted {
@@ -475,7 +474,7 @@ impl Drop for Sink {
     }
 }
 
-/// For errors inside a store: nothing to write for the snapshot of this layer.
+/// For errors inside a store: reports an empty part to this layer's snapshot.
 pub(crate) fn nothing_to_write(layer: &Layer) {
     if let Some(snapshot) = &layer.snapshot {
         snapshot.part_done(Ok((Part::None, 0)));

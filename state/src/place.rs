@@ -1,4 +1,4 @@
-//! Where the keyed state of an operator in a task is worked on.
+//! Working files for the keyed state of an operator in a task.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,9 +18,9 @@ pub(crate) struct OperatorFiles {
     pub(crate) service: Arc<StateService>,
     pub(crate) operator: OperatorId,
     pub(crate) key_groups: KeyGroupRange,
-    /// What tells its files from all others of the job.
+    /// File name stem, unique within the job.
     pub(crate) stem: String,
-    /// Goes with the last one who knows this place.
+    /// Deleted when the last reference is dropped.
     pub(crate) directory: Arc<WorkDirectory>,
     /// Where the files of completed checkpoints are kept.
     pub(crate) backup: PathBuf,
@@ -45,7 +45,7 @@ impl OperatorFiles {
         })
     }
 
-    /// A place beside this one for some of its key groups; `number` tells it from others.
+    /// Sibling working files for a subset of the key groups, identified by `number`.
     pub(crate) fn member(&self, number: usize, key_groups: KeyGroupRange) -> Result<Self> {
         let stem = format!("{}.{number}", self.stem);
         Ok(OperatorFiles {
@@ -64,7 +64,7 @@ impl OperatorFiles {
         self.directory.path().join(name)
     }
 
-    /// Moves working files of a completed checkpoint to the backup, in place of those of earlier ones.
+    /// Moves a completed checkpoint's working files to the backup, replacing earlier ones.
     pub(crate) fn keep_backup(&self, checkpoint: u64, folder: &std::path::Path) -> Result<()> {
         let backup = &self.backup;
         let refused = |error| Error::io(backup.display(), error);
@@ -78,7 +78,7 @@ impl OperatorFiles {
 }
 
 impl OperatorFiles {
-    /// Deletes backups of the task that are in the way: of key groups that it shares out in another way now, or does not have any more.
+    /// Deletes the task's stale backups, for key groups that it now partitions differently or no longer owns.
     fn discard_other_backups(&self) {
         let (own, task) = (self.key_groups, self.of_task);
         let folder = self.backup.parent().map(std::fs::read_dir);
@@ -93,7 +93,7 @@ impl OperatorFiles {
     }
 }
 
-/// Deletes a folder of working files; what stays behind goes with the task.
+/// Deletes a working directory; any leftovers are deleted with the task.
 pub(crate) fn discard(folder: &std::path::Path) {
     if let Err(error) = std::fs::remove_dir_all(folder)
         && error.kind() != std::io::ErrorKind::NotFound
@@ -102,7 +102,7 @@ pub(crate) fn discard(folder: &std::path::Path) {
     }
 }
 
-/// Puts a local file into the folder of a snapshot.
+/// Stores a local file in a snapshot's directory.
 pub(crate) fn put_own(
     target: &SnapshotTarget,
     stem: &str,

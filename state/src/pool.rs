@@ -1,4 +1,4 @@
-//! Threads that work off a bounded queue, and work spread over them.
+//! A thread pool with a bounded queue and a parallel for-each.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -11,15 +11,15 @@ use flott_schema::{Error, ErrorKind, Result};
 
 use crate::ending;
 
-/// Pieces of work that may wait.
+/// Queue capacity.
 const QUEUE_MAX: usize = 16 << 10;
 
-/// How long work that is spread over threads may take.
+/// Timeout for a parallel for-each.
 const SPREAD_DEADLINE: Duration = Duration::from_secs(3_600);
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Threads that end when the last one who may hand them work has gone, and the work is done.
+/// A pool whose threads exit once the last handle is dropped and the queue is drained.
 #[derive(Debug)]
 pub(crate) struct Pool {
     shared: Arc<Shared>,
@@ -43,12 +43,12 @@ impl std::fmt::Debug for Shared {
     }
 }
 
-/// A lock whose holder may have panicked: what it guards is whole between any two statements.
+/// Locks, ignoring poisoning: the guarded data is consistent between any two statements.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Waits for `condvar` until `deadline`; whether there is time left.
+/// Waits for `condvar` until `deadline`, and returns whether time remains.
 pub(crate) fn wait_until<'a, T>(
     condvar: &Condvar,
     guard: MutexGuard<'a, T>,
@@ -62,20 +62,20 @@ pub(crate) fn wait_until<'a, T>(
     (guard, true)
 }
 
-/// What a panic says.
+/// A panic's message.
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "a panic".into())
 }
 
-/// Runs `work`; a panic in it, say in a serialiser of the job's author, becomes an error.
+/// Runs `work` and turns a panic, for example in a user's serialiser, into an error.
 pub(crate) fn guarded<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work))
         .unwrap_or_else(|panic| Err(Error::user(format!("panicked: {}", panic_text(&*panic)))))
 }
 
 impl Pool {
-    /// Starts `threads` threads of this name.
+    /// Starts `threads` threads with this name.
     pub(crate) fn start(name: &str, threads: usize) -> Result<Self> {
         let shared = Arc::new(Shared { queue: Mutex::default(), added: Condvar::new() });
         let pool = Pool { shared, threads: threads.max(1) };
@@ -89,7 +89,7 @@ impl Pool {
         Ok(pool)
     }
 
-    /// Has `job` done on one of the threads.
+    /// Queues `job` for a pool thread.
     pub(crate) fn submit(&self, job: impl FnOnce() + Send + 'static) -> Result<()> {
         let mut queue = lock(&self.shared.queue);
         if queue.jobs.len() >= QUEUE_MAX {
@@ -106,8 +106,8 @@ impl Pool {
         Ok(())
     }
 
-    /// Does `work` for every item, several at once, this thread among them; gives the results in the order of
-    /// the items, or the first error.
+    /// Runs `work` on all items in parallel, also on the calling thread. Returns the results in item order,
+    /// or the first error.
     pub(crate) fn for_each<T, R>(
         &self,
         items: Vec<T>,
@@ -150,7 +150,7 @@ impl Shared {
                 match queue.jobs.pop_front() {
                     Some(job) => break job,
                     None if queue.is_closed => return,
-                    // Work comes, or the end: nothing is due at any time.
+                    // No timeout needed: only new work or shutdown matters.
                     None => queue = self.added.wait(queue).unwrap_or_else(PoisonError::into_inner),
                 }
             };
@@ -184,7 +184,7 @@ impl<T, R, W: Fn(&T) -> Result<R>> Spread<T, R, W> {
             let Some(item) = self.items.get(index) else { return };
             let result = guarded(|| (self.work)(item));
             if result.is_err() {
-                // Nobody needs what has not been begun.
+                // Skip the items not yet started.
                 let skipped =
                     self.items.len().saturating_sub(self.next.swap(self.items.len(), Ordering::Relaxed));
                 lock(&self.results).done += skipped;

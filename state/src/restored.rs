@@ -1,4 +1,4 @@
-//! What a task takes from the snapshot that it starts from: a choice made from the manifest alone.
+//! Selects a task's share of the snapshot it restores, using only the manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -17,41 +17,41 @@ use flott_schema::{Context, Error, ErrorKind, Result, fitting};
 use crate::files;
 use crate::options::TaskIdentity;
 
-/// The snapshot that a task starts from.
+/// The snapshot that a task restores.
 #[derive(Clone, Debug)]
 pub(crate) struct Restored {
     pub(crate) from: RestoreFrom,
     pub(crate) manifest: Arc<Manifest>,
 }
 
-/// State of an operator for a task, as a snapshot has it.
+/// One task's share of an operator's state in a snapshot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RestoredOperator {
     /// Its tables by name.
     pub(crate) tables: BTreeMap<String, TableSnapshot>,
-    /// Who holds its rows.
+    /// The parts that hold the operator's rows.
     pub(crate) parts: Vec<RestoredPart>,
     /// The items for this task.
     pub(crate) lists: BTreeMap<String, Vec<Vec<u8>>>,
 }
 
-/// Keyed state that one task has handed in, of which some belongs here.
+/// One old task's keyed state, some of which belongs to this task.
 #[derive(Clone, Debug)]
 pub(crate) struct RestoredPart {
     pub(crate) task: TaskId,
     pub(crate) snapshot: KeyedSnapshot,
-    /// What of it belongs here.
+    /// The part's key groups that this task owns.
     pub(crate) key_groups: KeyGroupRange,
-    /// Numbers of tables in it, and what they are here, where they differ.
+    /// Maps stored table numbers to current ones, where they differ.
     pub(crate) renumbered: BTreeMap<u16, u16>,
-    /// Where its files may be on this machine.
+    /// Where a local backup of the part's files may be.
     pub(crate) backup: PathBuf,
-    /// Set when the task that it belongs to here is gone.
+    /// Set when the restoring task ends.
     pub(crate) cancelled: Arc<AtomicBool>,
 }
 
 impl RestoredPart {
-    /// An error once the task is gone: what is not fetched need not be, and the next attempt needs the way.
+    /// Fails once the task has ended: further downloads are useless, and would hold up the next attempt.
     pub(crate) fn check_wanted(&self) -> Result<()> {
         match self.cancelled.load(Ordering::Acquire) {
             true => Err(Error::new(ErrorKind::Cancelled, "the task is gone")),
@@ -59,19 +59,19 @@ impl RestoredPart {
         }
     }
 
-    /// The number here of a table with this number there.
+    /// Maps a stored table number to the current one.
     pub(crate) fn number(&self, stored: u16) -> u16 {
         self.renumbered.get(&stored).copied().unwrap_or(stored)
     }
 
-    /// The number there of a table with this number here.
+    /// Maps a current table number to the stored one.
     pub(crate) fn stored_number(&self, number: u16) -> Option<u16> {
         self.snapshot.tables.iter().map(|table| table.number).find(|stored| self.number(*stored) == number)
     }
 }
 
 impl Restored {
-    /// Whether the task had finished: it itself, at the same parallelism, or all of its vertex.
+    /// Whether this task (at unchanged parallelism) or its whole vertex had finished.
     pub(crate) fn had_finished(&self, task: &TaskIdentity) -> bool {
         let id = task.attempt.task;
         let Some(vertex) = self.manifest.vertices.iter().find(|vertex| vertex.vertex == id.vertex) else {
@@ -91,7 +91,8 @@ impl Restored {
         self.manifest.vertices.iter().find(holds)
     }
 
-    /// How many key groups the vertex of `task` has from now on. One that is the only task for good goes on with those of its state.
+    /// The number of key groups of `task`'s vertex from now on. A non-parallel vertex keeps the number from
+    /// its state.
     pub(crate) fn max_parallelism(&self, task: &TaskIdentity) -> u32 {
         if task.max_parallelism != 1 {
             return task.max_parallelism;
@@ -103,7 +104,7 @@ impl Restored {
         task.operators.iter().filter_map(saved).max().unwrap_or(1)
     }
 
-    /// What the tasks have handed in for an operator, by their parallel indexes.
+    /// Each task's snapshot of an operator, ordered by subtask index.
     fn handed_in(&self, operator: OperatorId) -> Vec<(TaskId, &OperatorSnapshot)> {
         let of_task = |task: &'_ flott_schema::snapshot::TaskSnapshot| task.task;
         let mut all: Vec<(TaskId, &OperatorSnapshot)> = self
@@ -117,7 +118,7 @@ impl Restored {
         all
     }
 
-    /// The state of `operator` for `task`; `backup` says where files of a task may be on this machine.
+    /// The state of `operator` for `task`; `backup` locates a task's local backup.
     pub(crate) fn operator(
         &self,
         operator: OperatorId,
@@ -162,7 +163,7 @@ impl Restored {
         Ok(restored)
     }
 
-    /// The tables of all tasks under one set of numbers, the same in every task that looks at this manifest.
+    /// Numbers the tables of all tasks consistently; every task derives the same numbers from this manifest.
     fn tables(&self, keyed: &[(TaskId, &KeyedSnapshot)], restored: &mut RestoredOperator) -> Result<()> {
         let mut numbers = BTreeSet::new();
         for table in keyed.iter().flat_map(|(_, keyed)| &keyed.tables) {
@@ -218,7 +219,7 @@ impl Restored {
             let items = match mode {
                 ListMode::Union => all()?.collect(),
                 ListMode::Broadcast => get(parts[own as usize % parts.len()].1)?,
-                // As long as nobody comes or goes, everybody keeps what is his.
+                // At unchanged parallelism, each task keeps its own items.
                 ListMode::Split if parallelism == task.parallelism => {
                     let of_own = parts.iter().filter(|(subtask, _)| *subtask == own);
                     let of_own: Result<Vec<_>> = of_own.map(|(_, list)| get(list)).collect();
@@ -235,7 +236,7 @@ impl Restored {
 }
 
 impl Restored {
-    /// Text of the type of the items of a list state; empty if it is not known.
+    /// The item type of a list state, as text; empty if unknown.
     pub(crate) fn item_type(&self, operator: OperatorId, list: &str) -> &str {
         let operators = self.manifest.tasks.iter().flat_map(|task| &task.operators);
         let lists = operators.filter(|state| state.operator == Some(operator)).flat_map(|state| &state.lists);
@@ -244,8 +245,8 @@ impl Restored {
     }
 }
 
-/// State of a snapshot that no operator of a job claims is refused, unless it is to be dropped. `operators`:
-/// all of the job, with their uids.
+/// Rejects snapshot state that no operator claims, unless dropping it is allowed. `operators` lists all of
+/// the job's operators with their uids.
 pub fn check_operators<'a>(
     from: &RestoreFrom,
     manifest: &Manifest,

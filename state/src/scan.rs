@@ -1,4 +1,4 @@
-//! Rows of a table in their order, wherever they are: in the database, or in memory on their way there.
+//! Ordered table scans across the database and buffered rows.
 
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
@@ -10,8 +10,8 @@ use flott_schema::Result;
 use crate::rocks::Database;
 use crate::rows::Run;
 
-/// Gives the rows of a range behind a place, until `row` has it stop; then the place to go on behind. `waiting` are the runs that may not be in the
-/// database yet, from young to old.
+/// Visits the rows of a range after a position until `row` stops the scan, then returns the position to
+/// resume after. `waiting` holds the runs that may not be in the database yet, newest first.
 pub(crate) fn scan(
     database: &Database,
     waiting: &[Arc<Run>],
@@ -21,7 +21,7 @@ pub(crate) fn scan(
     row: ScannedRow<'_>,
 ) -> Result<Option<ScanPlace>> {
     let mut stored = database.rows_of(table);
-    // Where each run has come to, and where the rows of the key group end in it.
+    // The current position in each run.
     let mut places: Vec<usize> = Vec::with_capacity(waiting.len());
     let begin = after.map_or(range.key_groups.start, |place| u32::from(place.key_group));
     for group in begin..range.key_groups.end {
@@ -34,7 +34,7 @@ pub(crate) fn scan(
         let key_at = |run: &Run, index: usize| {
             let row = (index < run.len()).then(|| run.row(index))?;
             let is_wanted = row.key_group == group && row.table == table && range.is_below(row.key);
-            // The borrow is that of the run.
+            // The row borrows from the run, so return its index.
             is_wanted.then_some(index)
         };
         loop {

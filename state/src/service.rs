@@ -1,5 +1,5 @@
-//! What the tasks of an executor share for their state: threads, memory, working files, and the manifest they
-//! start from.
+//! State resources shared by an executor's tasks: threads, memory, working files, and the manifest to
+//! restore.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,39 +21,39 @@ use crate::pool::Pool;
 use crate::restored::RestoredPart;
 use crate::rocks::Tuning;
 
-/// Working files of deployments, below the directory of the executor.
+/// Subdirectory of the executor's directory for the attempts' working files.
 const WORK: &str = "work";
 /// Files of the last completed checkpoint of each task.
 const BACKUP: &str = "backup";
 
-/// How long a task waits for the manifest that it starts from. A manifest of a large job is read within a second.
+/// How long a task waits for the manifest to restore. Even a large job's manifest loads within a second.
 const MANIFEST_WAIT: Duration = Duration::from_secs(120);
 
-/// What the tasks of an executor share for their state.
+/// State resources shared by an executor's tasks.
 #[derive(Debug)]
 pub struct StateService {
     pub(crate) options: StateOptions,
     /// Encodes, sorts, writes rows.
     pub(crate) compute: Arc<Pool>,
-    /// Moves files. Apart from `compute`, so that slow storage does not hold up tables.
+    /// Transfers files. Separate from `compute`, so that slow storage does not block tables.
     pub(crate) transfer: Arc<Pool>,
     pub(crate) tuning: Tuning,
     manifests: Arc<Manifests>,
     /// The operators of the job's program, which take over the state of their predecessors.
     operators: Arc<[OperatorSpec]>,
-    /// Numbers the folders of working files: one that is being closed is never in the way of another.
+    /// Numbers the working directories, so that a new one never collides with one being closed.
     folders: AtomicUsize,
 }
 
 impl StateService {
-    /// Starts the threads, and empties the working directory. It goes with the service, but for backups of
-    /// jobs that were not released.
+    /// Starts the threads and clears the working directory. The directory is deleted with the service, except
+    /// for backups of unreleased jobs.
     pub fn start(options: StateOptions) -> Result<Arc<Self>> {
         Self::start_for(options, Vec::new())
     }
 
-    /// The same for a program with these operators, in its order: state of those that had no uid is found again, see
-    /// [`uids::adopt`].
+    /// Like `start`, given the program's operators in order, so that state of operators without a uid is
+    /// matched; see [`uids::adopt`].
     pub fn start_for(options: StateOptions, operators: Vec<OperatorSpec>) -> Result<Arc<Self>> {
         let work = options.directory.join(WORK);
         if work.exists() {
@@ -71,8 +71,8 @@ impl StateService {
         }))
     }
 
-    /// The manifest of a snapshot. The one that was read last is kept, since all tasks of an executor start
-    /// from the same. Waits for it for two minutes.
+    /// Loads a snapshot's manifest, waiting up to two minutes. The last one is cached, since all tasks of an
+    /// executor restore the same snapshot.
     pub fn manifest(&self, from: &RestoreFrom) -> Result<Arc<Manifest>> {
         let (folder, operators) = (from.folder.clone(), self.operators.clone());
         self.manifests.get(from, MANIFEST_WAIT, move || {
@@ -82,7 +82,7 @@ impl StateService {
         })
     }
 
-    /// Deletes the local backups of checkpoints: the job has ended.
+    /// Deletes the local checkpoint backups of a job that has ended.
     pub fn release(&self, job: JobId) -> Result<()> {
         let folder = self.options.directory.join(BACKUP).join(job.to_string());
         match fs::remove_dir_all(&folder) {
@@ -93,7 +93,7 @@ impl StateService {
         }
     }
 
-    /// An empty folder for working files; `name` is for people.
+    /// Creates an empty working directory; `name` is only for readability.
     pub(crate) fn work_directory(&self, name: &str) -> Result<Arc<WorkDirectory>> {
         let number = self.folders.fetch_add(1, Ordering::Relaxed);
         let path = self.options.directory.join(WORK).join(format!("{name}-{number}"));
@@ -101,7 +101,7 @@ impl StateService {
         Ok(Arc::new(WorkDirectory(path)))
     }
 
-    /// Where the backup of a completed checkpoint of an operator in a task is, of these key groups.
+    /// The path of an operator's local checkpoint backup in a task, for these key groups.
     pub(crate) fn backup(
         &self,
         job: JobId,
@@ -114,8 +114,8 @@ impl StateService {
         folder.join(operator.to_string()).join(range_name(key_groups))
     }
 
-    /// Gets a file of a snapshot: from the backup, if it is there and looks the same, else from where the
-    /// snapshot is. What is given back is yet to be checked. Refused once the task of `part` is gone.
+    /// Fetches a snapshot file from the local backup if that appears to match, otherwise from snapshot
+    /// storage. A returned file still needs verification. Fails once the task of `part` has ended.
     pub(crate) fn get_file(
         &self,
         part: &RestoredPart,
@@ -140,12 +140,12 @@ impl StateService {
     }
 }
 
-/// The name of a folder for what belongs to these key groups.
+/// The directory name for a key group range.
 pub(crate) fn range_name(key_groups: KeyGroupRange) -> String {
     format!("{}-{}", key_groups.start, key_groups.end)
 }
 
-/// What [`range_name`] has named.
+/// The inverse of [`range_name`].
 pub(crate) fn range_of(name: &str) -> Option<KeyGroupRange> {
     let (start, end) = name.split_once('-')?;
     Some(KeyGroupRange { start: start.parse().ok()?, end: end.parse().ok()? })
@@ -160,13 +160,13 @@ impl Drop for StateService {
         {
             tracing::warn!("{}: cannot be deleted: {error}", work.display());
         }
-        // What else is in it, backups or the files of somebody, stays.
+        // Leave any backups or foreign files in place.
         let _ = fs::remove_dir(directory.join(BACKUP));
         let _ = fs::remove_dir(directory);
     }
 }
 
-/// A folder that goes with the last one who needs it.
+/// A directory that is deleted when the last reference is dropped.
 #[derive(Debug)]
 pub(crate) struct WorkDirectory(PathBuf);
 

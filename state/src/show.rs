@@ -1,4 +1,4 @@
-//! The rows of a snapshot, for people who look at it.
+//! Reads a snapshot's rows for inspection.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,8 +12,8 @@ use crate::restored::RestoredPart;
 use crate::service::StateService;
 use crate::source::RowSource;
 
-/// Gives the rows (key group, number of the table, key, value) of the keyed state that `task` has handed in with the snapshot in
-/// `folder`, run by run, until `row` fails. `scratch` is a folder that is made, and is the caller's to delete.
+/// Visits the rows (key group, table number, key, value) of `task`'s keyed state in the snapshot in `folder`,
+/// run by run, until `row` fails. Creates the directory `scratch`, which the caller must delete.
 pub fn each_row(
     service: &Arc<StateService>,
     folder: &str,

@@ -1,5 +1,5 @@
-//! A snapshot of one task on its way: it is complete when the task has ended its part and every operator's
-//! rows are stored.
+//! A task's pending snapshot. It completes once the task has ended its part and every operator's rows are
+//! stored.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -16,9 +16,9 @@ use crate::pool::lock;
 /// Where the files of a snapshot go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotTarget {
-    /// Folder of this snapshot alone: path or URI.
+    /// This snapshot's own directory: path or URI.
     pub folder: String,
-    /// Folder of files that checkpoints share; none if it shares nothing.
+    /// Directory of files shared between checkpoints; `None` if the snapshot shares nothing.
     pub shared_folder: Option<String>,
 }
 
@@ -33,26 +33,26 @@ pub struct ChannelFrames {
     pub frames: Vec<u8>,
 }
 
-/// What belongs to a task's part of a snapshot beside the state of its operators.
+/// The contents of a task's snapshot other than operator state.
 #[derive(Clone, Debug, Default)]
 pub struct TaskExtras {
-    /// Whether the task has ended: then only the list states of its operators count.
+    /// Whether the task has finished; if so, only its operators' list states are kept.
     pub finished: bool,
     /// State of the split enumerator of a source.
     pub enumerator: Option<(OperatorId, Vec<u8>)>,
-    /// Records in flight, of an unaligned checkpoint.
+    /// In-flight records of an unaligned checkpoint.
     pub channels: Vec<ChannelFrames>,
-    /// What is known of the times; the rest is added.
+    /// The timings known so far; the rest are filled in later.
     pub times: SnapshotTimes,
 }
 
-/// Called once, from any thread: what the task hands in, or why it cannot.
+/// Called once, from any thread, with the task's snapshot or an error.
 pub type Done = Box<dyn FnOnce(Result<TaskSnapshot>) + Send>;
 
-/// Called when it is known where files go, which is nowhere for one that is not wanted.
+/// Called once the target is known; with `None` if the snapshot is no longer wanted.
 pub(crate) type Settled = Box<dyn FnOnce(Option<SnapshotTarget>) + Send>;
 
-/// A snapshot on its way.
+/// A snapshot in progress.
 pub(crate) struct Pending {
     pub(crate) barrier: Barrier,
     task: TaskId,
@@ -60,18 +60,18 @@ pub(crate) struct Pending {
 }
 
 struct State {
-    /// The end of the task's part, and the parts that are written in the background.
+    /// Outstanding parts: the task's own, plus those written in the background.
     parts_open: usize,
     is_given_up: bool,
-    /// Whether the task has ended: then only lists count.
+    /// Whether the task has finished; if so, only lists are kept.
     is_finished: bool,
     failed: Option<Error>,
     ended: Option<Ended>,
-    /// Who waits to know where files go.
+    /// Callbacks waiting for the target.
     waiting: Vec<Settled>,
     keyed: Vec<(OperatorId, KeyedSnapshot)>,
     channels: Vec<ChannelSnapshot>,
-    /// Lists that are in files.
+    /// Lists stored in files.
     lists: Vec<(OperatorId, ListSnapshot)>,
     written_bytes: u64,
 }
@@ -82,19 +82,19 @@ struct Ended {
     operators: BTreeMap<OperatorId, OperatorSnapshot>,
     times: SnapshotTimes,
     at: Instant,
-    /// Taken when it has been told.
+    /// Taken when called.
     done: Option<Done>,
 }
 
-/// Something that a background thread hands in.
+/// A background thread's contribution to a snapshot.
 pub(crate) enum Part {
     /// Keyed state of an operator.
     Keyed(OperatorId, KeyedSnapshot),
     /// Records in flight.
     Channels(Vec<ChannelSnapshot>),
-    /// Lists that are in files.
+    /// Lists stored in files.
     Lists(Vec<(OperatorId, ListSnapshot)>),
-    /// Nothing, since the task has ended or the snapshot is not wanted any more.
+    /// Nothing: the task has finished, or the snapshot is no longer wanted.
     None,
 }
 
@@ -118,17 +118,17 @@ impl Pending {
         }
     }
 
-    /// A part more to wait for.
+    /// Adds a part to wait for.
     pub(crate) fn add_part(&self) {
         lock(&self.state).parts_open += 1;
     }
 
-    /// The task has ended: nothing of its tables is wanted.
+    /// Marks the task as finished, so its tables are not needed.
     pub(crate) fn finish(&self) {
         self.change(|state| state.is_finished = true);
     }
 
-    /// The task has ended its part.
+    /// Ends the task's own part.
     pub(crate) fn end(
         &self,
         target: SnapshotTarget,
@@ -151,22 +151,22 @@ impl Pending {
         });
     }
 
-    /// Calls `settled` when it is known where files go: now, or from the thread that says so.
+    /// Calls `settled` once the target is known: immediately, or on the thread that decides it.
     pub(crate) fn when_settled(&self, settled: Settled) {
         self.change(|state| state.waiting.push(settled));
     }
 
-    /// Whether files may be wanted.
+    /// Whether files may still be needed.
     pub(crate) fn is_wanted(&self) -> bool {
         lock(&self.state).is_wanted()
     }
 
-    /// Whether nobody waits for it any more.
+    /// Whether the snapshot has been abandoned.
     pub(crate) fn is_lost(&self) -> bool {
         lock(&self.state).is_lost()
     }
 
-    /// A part is written, with so many bytes, or cannot be.
+    /// Records a written part and its size, or its failure.
     pub(crate) fn part_done(&self, result: Result<(Part, u64)>) {
         self.change(|state| {
             state.parts_open -= 1;
@@ -185,17 +185,17 @@ impl Pending {
         });
     }
 
-    /// It cannot be completed.
+    /// Fails the snapshot.
     pub(crate) fn fail(&self, error: Error) {
         self.change(|state| state.fail(error));
     }
 
-    /// It is not wanted any more.
+    /// Aborts the snapshot.
     pub(crate) fn give_up(&self) {
         self.change(|state| state.is_given_up = true);
     }
 
-    /// Changes what is known, and tells those who waited for it.
+    /// Updates the state and notifies waiters.
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = lock(&self.state);
         change(&mut state);
@@ -203,7 +203,7 @@ impl Pending {
         let is_settled = target.is_some() || !state.is_wanted();
         let waiting = if is_settled { std::mem::take(&mut state.waiting) } else { Vec::new() };
         let call = self.due(&mut state);
-        // Those who are told lock it again.
+        // The callbacks take the lock again.
         drop(state);
         waiting.into_iter().for_each(|settled| settled(target.clone()));
         if let Some((done, result)) = call {
@@ -211,7 +211,7 @@ impl Pending {
         }
     }
 
-    /// Whom to call with what, if it is time.
+    /// The completion callback and its result, if due.
     fn due(&self, state: &mut State) -> Option<(Done, Result<TaskSnapshot>)> {
         let is_whole = state.parts_open == 0;
         if !is_whole && !state.is_lost() {
@@ -220,7 +220,7 @@ impl Pending {
         let ended = state.ended.as_mut()?;
         let done = ended.done.take()?;
         if let Some(error) = state.failed.take() {
-            // Remembered: parts that are still being written see that they are not wanted.
+            // Keep the error, so that parts still being written see that they are not needed.
             state.failed = Some(Error::new(error.kind(), error.to_string()));
             return Some((done, Err(error)));
         }
@@ -254,7 +254,7 @@ impl Pending {
 }
 
 impl State {
-    /// The first reason counts.
+    /// Keeps the first error.
     fn fail(&mut self, error: Error) {
         self.failed.get_or_insert(error);
     }

@@ -1,4 +1,4 @@
-//! The rows of one task in a snapshot, in whatever form they are.
+//! Reads one task's rows from a snapshot, in any format.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::rocks::{Database, ROCKSDB_FORMAT, fetch_database};
 use crate::rows::{ROWS_FORMAT, RowBuffer, RowsFile, merge};
 use crate::service::StateService;
 
-/// Rows of a part of a snapshot, fetched.
+/// The fetched rows of a snapshot part.
 pub(crate) struct RowSource {
     /// Names the snapshot in errors.
     from: RestoreFrom,
@@ -27,7 +27,7 @@ enum Rows {
 }
 
 impl RowSource {
-    /// Gets the files of a part into `folder`, which is made.
+    /// Creates `folder` and fetches a part's files into it.
     pub(crate) fn fetch(
         service: &Arc<StateService>,
         from: &RestoreFrom,
@@ -40,7 +40,7 @@ impl RowSource {
                 let mut files = Vec::new();
                 for (index, file) in part.snapshot.files.iter().enumerate() {
                     let local = folder.join(format!("rows-{index}"));
-                    // Checked: its name is not that of a file with checksums of its own.
+                    // Verified during the fetch, since its name is not that of a file with block checksums.
                     service.get_file(part, from, file, &local)?;
                     files.push(RowsFile::open(&local).at(|| format!("{from}: {}", file.path))?);
                 }
@@ -48,7 +48,7 @@ impl RowSource {
             }
             ROCKSDB_FORMAT => {
                 let unchecked = fetch_database(service, from, part, folder)?;
-                // All is read, in the order of the keys: damage is named before.
+                // All rows will be read, in key order, so report corruption up front.
                 let snapshot = from.clone();
                 let part_of = part.clone();
                 let check =
@@ -67,7 +67,7 @@ impl RowSource {
         Ok(RowSource { from: from.clone(), part: part.clone(), rows })
     }
 
-    /// Gives the rows (key, value) of a table that belong here.
+    /// Visits the rows (key, value) of a table that this task owns.
     pub(crate) fn each_of(&self, table: u16, row: &mut dyn FnMut(&[u8], &[u8]) -> Result<()>) -> Result<()> {
         let Some(table) = self.part.stored_number(table) else { return Ok(()) };
         let (groups, row) = (self.part.key_groups, &mut |_, _, key: &[u8], value: &[u8]| row(key, value));
@@ -78,7 +78,7 @@ impl RowSource {
         result.at(|| self.from.to_string())
     }
 
-    /// How many runs of sorted rows there are. No two hold the same key.
+    /// The number of sorted runs. Their keys are disjoint.
     pub(crate) fn runs(&self) -> usize {
         match &self.rows {
             Rows::Files(files) => files.len(),
@@ -86,7 +86,7 @@ impl RowSource {
         }
     }
 
-    /// Gives the rows (key group, table, key, value) of a run that belong here, in their order.
+    /// Visits the rows (key group, table, key, value) of a run that this task owns, in order.
     pub(crate) fn each_sorted(
         &self,
         run: usize,
@@ -102,7 +102,7 @@ impl RowSource {
         if self.part.renumbered.is_empty() {
             return each(self.part.key_groups, row);
         }
-        // Other numbers, another order: a key group after the other.
+        // Renumbering tables changes the order, so re-sort one key group at a time.
         for group in self.part.key_groups.start..self.part.key_groups.end {
             let mut buffer = RowBuffer::default();
             each(KeyGroupRange { start: group, end: group + 1 }, &mut |key_group, table, key, value| {

@@ -1,4 +1,4 @@
-//! State of one task: what its operators hand in at a barrier, and what they start from.
+//! State of one task: snapshots and restore of its operators.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,25 +20,24 @@ use crate::restored::Restored;
 use crate::service::StateService;
 use crate::snapshot::{ChannelFrames, Done, Part, Pending, SnapshotTarget, TaskExtras};
 
-/// Snapshots that the task has taken part in and whose end is not known, and those known to be given up.
+/// How many unresolved snapshots, and how many aborted ones, a task tracks.
 const KEPT: usize = 64;
 
-/// State of one task. Its calls come from the task's thread; what takes time is done on the threads of the
-/// service.
+/// State of one task. Called on the task thread; slow work runs on the service's threads.
 pub struct TaskBackend {
     shared: Rc<Shared>,
     operators: RefCell<BTreeMap<OperatorId, Rc<OperatorState>>>,
-    /// Snapshots that have begun, until it is known whether they are complete.
+    /// Started snapshots whose outcome is not yet known.
     pending: RefCell<BTreeMap<u64, Arc<Pending>>>,
-    /// Those that all operators have handed in for, until the task ends its part.
+    /// Snapshots that all operators have submitted to, until the task ends its part.
     passed: RefCell<BTreeMap<u64, Passed>>,
-    /// The last ones that were given up: a barrier of theirs may still come.
+    /// Recently aborted snapshots, whose barriers may still arrive.
     given_up: RefCell<BTreeSet<u64>>,
-    /// Records that were in flight, until they are asked for.
+    /// Restored in-flight records, until taken.
     channels: RefCell<Vec<ChannelFrames>>,
 }
 
-/// What a task starts from, fetched on any thread, so that the task's own does not wait for files.
+/// A task's state to restore. Fetched on any thread, so that the task thread does not wait for files.
 pub struct FetchedTask {
     service: Arc<StateService>,
     task: TaskIdentity,
@@ -49,10 +48,10 @@ pub struct FetchedTask {
 }
 
 impl FetchedTask {
-    /// Fetches what `task` starts from, if it starts from a snapshot. This may take long.
+    /// Fetches the state of `task`, if it restores a snapshot. May be slow.
     ///
-    /// An error names the snapshot, and the file that is missing or damaged. There is one if there are records in flight and
-    /// the vertex has another parallelism now.
+    /// Errors name the snapshot and the missing or corrupt file. Also fails if there are in-flight records
+    /// and the vertex's parallelism has changed.
     pub fn fetch(
         service: &Arc<StateService>,
         mut task: TaskIdentity,
@@ -74,7 +73,7 @@ impl FetchedTask {
         Ok(FetchedTask { service: service.clone(), task, restored, memory, operators, channels })
     }
 
-    /// How many key groups the task's vertex has: as many as the state that it starts from, where the vertex has one task for good.
+    /// The number of key groups of the task's vertex; for a non-parallel vertex, that of the restored state.
     pub fn max_parallelism(&self) -> u32 {
         self.task.max_parallelism
     }
@@ -125,9 +124,9 @@ struct Passed {
 }
 
 impl TaskBackend {
-    /// Opens the state of a task. What it starts from is fetched: this may take long.
+    /// Opens the state of a task. Fetches the state to restore, which may be slow.
     ///
-    /// An error names the snapshot, and the file that is missing or damaged.
+    /// Errors name the snapshot and the missing or corrupt file.
     pub fn open(
         service: &Arc<StateService>,
         task: TaskIdentity,
@@ -136,7 +135,7 @@ impl TaskBackend {
         Ok(FetchedTask::fetch(service, task, restore)?.open())
     }
 
-    /// Whether the task had finished before the snapshot that it starts from.
+    /// Whether the task had finished before the restored snapshot.
     pub fn had_finished(&self) -> bool {
         self.shared.restored.as_ref().is_some_and(|restored| restored.had_finished(&self.shared.task))
     }
@@ -146,15 +145,15 @@ impl TaskBackend {
         self.channels.take()
     }
 
-    /// To be called when all operators have opened: tables of the snapshot that none has registered are
-    /// refused, or dropped if that is allowed. Not for a task that had finished.
+    /// Call once all operators have opened, unless the task had finished. Rejects restored tables that no
+    /// operator registered, or drops them if allowed.
     pub fn check_claimed(&self) -> Result<()> {
         self.operators.borrow().values().try_for_each(|operator| operator.check_claimed())
     }
 
-    /// Begins the task's part of a snapshot. The operators hand in what they have; then comes
-    /// [`passed`](Self::passed). One that was given up before may begin: then nothing is stored for it. After
-    /// an error the task must fail: rows got lost, and no later snapshot can be right.
+    /// Begins the task's part of a snapshot. The operators then submit their state, followed by
+    /// [`passed`](Self::passed). An already aborted snapshot may begin, but stores nothing. On error the task
+    /// must fail: rows were lost, so no later snapshot can be correct.
     pub fn begin(&self, barrier: &Barrier) -> Result<()> {
         let unfinished = self.shared.current.borrow().as_ref().map(|one| one.pending.barrier.checkpoint);
         if let Some(unfinished) = unfinished {
@@ -183,9 +182,9 @@ impl TaskBackend {
         Ok(())
     }
 
-    /// The barrier of the snapshot at hand has left the last operator: all have set their lists, and taken
-    /// sinks for all tables, unless the task has `finished`. Rows may still come through these sinks. What is
-    /// handed in behind it belongs to another snapshot.
+    /// Called when the current barrier has left the last operator. All operators have set their lists and,
+    /// unless the task has `finished`, taken sinks for all tables. Rows may still arrive through these sinks;
+    /// anything else submitted later belongs to another snapshot.
     pub fn passed(&self, checkpoint: u64, finished: bool) {
         let current =
             self.shared.current.borrow_mut().take_if(|one| one.pending.barrier.checkpoint == checkpoint);
@@ -205,14 +204,14 @@ impl TaskBackend {
         self.close(&layers);
     }
 
-    /// No more sinks are taken for these layers: what is behind them can be stored.
+    /// Closes these layers to new sinks, so that later layers can be flushed.
     fn close(&self, layers: &BTreeMap<OperatorId, (Arc<Layer>, BTreeSet<u16>)>) {
         layers.values().for_each(|(layer, _)| layer.close());
         self.operators.borrow().values().for_each(|operator| operator.layer_closed());
     }
 
-    /// Ends the task's part of a snapshot that has [`passed`](Self::passed): at any time and in any order.
-    /// `done` is called when all of it is stored, or with the reason why it cannot be.
+    /// Ends the task's part of a snapshot that has [`passed`](Self::passed), at any time and in any order.
+    /// Calls `done` once everything is stored, or with the error.
     pub fn end(&self, checkpoint: u64, target: SnapshotTarget, mut extras: TaskExtras, done: Done) {
         let Some(Passed { pending, mut lists }) = self.passed.borrow_mut().remove(&checkpoint) else {
             done(Err(if self.given_up.borrow().contains(&checkpoint) {
@@ -226,7 +225,7 @@ impl TaskBackend {
         if !channels.is_empty() {
             self.store_channels(&pending, target.folder.clone(), channels);
         }
-        // What a task that has ended hands in goes into all later manifests, which outlive this snapshot's files.
+        // A finished task's state goes into all later manifests, which outlive this snapshot's files.
         if !extras.finished {
             let large = self.large_lists(&mut lists);
             if !large.is_empty() {
@@ -236,7 +235,7 @@ impl TaskBackend {
         pending.end(target, extras, lists, done);
     }
 
-    /// Takes out the lists that are too large to stand in the manifest.
+    /// Extracts the lists that are too large to inline in the manifest.
     fn large_lists(
         &self,
         lists: &mut BTreeMap<OperatorId, Vec<ListSnapshot>>,
@@ -253,7 +252,7 @@ impl TaskBackend {
         large
     }
 
-    /// What tells this deployment's files in the folder of a snapshot from those of others.
+    /// A file name stem unique to this attempt within a snapshot directory.
     fn stem(&self) -> String {
         let task = &self.shared.task.attempt;
         format!("{}-{}-{}.{}", task.task.vertex, task.task.subtask, task.job_epoch, task.attempt)
@@ -277,7 +276,7 @@ impl TaskBackend {
         self.store(pending, store);
     }
 
-    /// Has a part of a snapshot stored on another thread.
+    /// Stores a part of a snapshot on another thread.
     fn store(&self, pending: &Arc<Pending>, store: impl FnOnce() -> Result<(Part, u64)> + Send + 'static) {
         pending.add_part();
         let part_of = pending.clone();
@@ -304,8 +303,8 @@ impl TaskBackend {
         self.store(pending, move || store(channels));
     }
 
-    /// A snapshot is complete: later ones may build on it. Older checkpoints whose end is not known are not
-    /// waited for any more; savepoints, which the user asked for, are.
+    /// Called when a snapshot completes; later ones may build on it. Supersedes older unresolved checkpoints,
+    /// but not savepoints, which the user requested.
     pub fn completed(&self, checkpoint: u64) {
         let of_user = |one: &Pending| one.barrier.kind.is_savepoint();
         let completed = self.pending.borrow_mut().remove(&checkpoint);
@@ -320,14 +319,14 @@ impl TaskBackend {
         older.into_iter().for_each(|older| self.supersede(older));
     }
 
-    /// A snapshot was given up: what has been stored for it alone is deleted, and its barrier may still come.
+    /// Called when a snapshot is aborted; deletes the files stored only for it. Its barrier may still arrive.
     pub fn aborted(&self, checkpoint: u64) {
         self.give_up(checkpoint);
         self.operators.borrow().values().for_each(|operator| operator.aborted(checkpoint));
     }
 
-    /// Nobody waits for a snapshot any more. If it was handed in, and complete without this task having been
-    /// told, its files are needed: they stay.
+    /// Stops waiting for a snapshot, but keeps its files: if acknowledged, it may have completed without this
+    /// task being notified.
     fn supersede(&self, checkpoint: u64) {
         self.give_up(checkpoint);
         self.operators.borrow().values().for_each(|operator| operator.superseded(checkpoint));
@@ -347,7 +346,7 @@ impl TaskBackend {
         drop(given_up);
         let mut current = self.shared.current.borrow_mut();
         let current = current.as_mut().filter(|one| one.pending.barrier.checkpoint == checkpoint);
-        // What operators still hand in for it goes to where rows are worked with, and nothing waits for that.
+        // Rows that operators still submit for it go to the working state, and nothing waits for them.
         let layers = current.map(|current| {
             current.is_abandoned = true;
             std::mem::take(&mut current.layers)
@@ -357,7 +356,7 @@ impl TaskBackend {
         }
     }
 
-    /// Does not wait any more for the oldest snapshots, where there are too many whose end nobody tells.
+    /// Supersedes the oldest snapshots if too many are unresolved.
     fn bound(&self) {
         while self.pending.borrow().len() > KEPT {
             let Some(oldest) = self.pending.borrow().keys().next().copied() else { return };

@@ -1,4 +1,4 @@
-//! Keyed state whose types have changed between a snapshot and the start from it, over both backends.
+//! Keyed state whose types change between snapshot and restore, on both backends.
 
 use std::fmt::Debug;
 use std::rc::Rc;
@@ -26,13 +26,13 @@ use flott_state::{
 use flott_storage::{Storage, manifest};
 
 const KEY_GROUPS: u32 = 16;
-/// The harness calls its operator so.
+/// The uid of the harness's operator.
 const UID: &str = "test";
 
-/// Key, and what is put into its states: nothing, if they are to be told.
+/// A key and the value to put into its states; `None` emits the states instead.
 type Order = (String, Option<u32>);
 
-/// What it was.
+/// The old type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Visit {
     page: u8,
@@ -40,7 +40,7 @@ struct Visit {
     count: u32,
 }
 
-/// What it is now.
+/// The new type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct VisitNow {
     count: i64,
@@ -48,7 +48,7 @@ struct VisitNow {
     labels: Vec<String>,
 }
 
-/// What it cannot be.
+/// An incompatible type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct VisitNever {
     count: u8,
@@ -188,7 +188,7 @@ fn values_entries_and_elements_become_what_their_type_has_become() {
         let folder = directory.path().join("chk-1").to_string_lossy().into_owned();
         let from = snapshot(&kept, &mut task, &folder);
 
-        // The same as if it had been of the new type all the time.
+        // The result must match a run that always used the new type.
         let (_, mut alone) = open::<VisitNow>(&service, 1, None).unwrap();
         alone.push_all(orders(300)).unwrap();
         let (_now, mut task) = open::<VisitNow>(&service, 2, Some(&from)).unwrap();

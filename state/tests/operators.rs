@@ -1,5 +1,5 @@
-//! Operators with keyed state over both backends: what they give over snapshots and restarts, at changing parallelism and with little memory,
-//! is what they give alone.
+//! Keyed operators on both backends: their output across snapshots, restarts and rescales, with little
+//! memory, must match a standalone run.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -26,10 +26,10 @@ use flott_state::{
 const JOB: JobId = JobId(1);
 const VERTEX: VertexId = VertexId(2);
 const KEY_GROUPS: u32 = 16;
-/// The harness calls its operator so.
+/// The uid of the harness's operator.
 const UID: &str = "test";
 
-/// Key, what to do, a number.
+/// Key, operation, number.
 type Order = (String, u8, i64);
 type Op = Harness<Order, (), Order>;
 type Make = fn(HarnessBuilder<Order>) -> Result<Op>;
@@ -120,7 +120,7 @@ struct Tasks {
     attempt: u32,
 }
 
-/// A snapshot on its way.
+/// A snapshot in progress.
 struct Taking {
     checkpoint: u64,
     parts: Vec<Receiver<Result<TaskSnapshot>>>,
@@ -189,7 +189,7 @@ impl Tasks {
         self.directory.path().join("snapshots").join(name).to_string_lossy().into_owned()
     }
 
-    /// The barrier passes; what has to be handed in may come later.
+    /// Passes a barrier; rows may be submitted later.
     fn barrier(&mut self) -> Taking {
         self.checkpoint += 1;
         let checkpoint = self.checkpoint;
@@ -201,7 +201,7 @@ impl Tasks {
             backend.begin(&Barrier::of_checkpoint(checkpoint)).unwrap();
             task.barrier(checkpoint).unwrap();
             let (send, part) = sync_channel(1);
-            // Nobody listens any more when a snapshot is given up at the end.
+            // The receiver is gone when a snapshot is aborted at the end.
             let told = Box::new(move |result| drop(send.send(result)));
             backend.passed(checkpoint, false);
             backend.end(checkpoint, target.clone(), TaskExtras::default(), told);
@@ -251,7 +251,7 @@ impl Tasks {
     }
 }
 
-/// Numbers that look random and are the same every time (Marsaglia: *Xorshift RNGs*, 2003).
+/// Deterministic pseudo-random numbers (Marsaglia: *Xorshift RNGs*, 2003).
 struct Numbers(u64);
 
 impl Numbers {
@@ -293,7 +293,7 @@ fn check(backend: Backend, memory_bytes: usize, keys: u64, make: Make, seed: u64
                 behind.clear();
             }
             1 => {
-                // From the snapshot; what came behind it comes again.
+                // Restore the snapshot and replay the input after it.
                 let Some(taken) = taking.take() else { continue };
                 let from = tasks.complete(taken);
                 tasks.start(1 + numbers.below(4) as u32, Some(&from));

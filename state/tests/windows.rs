@@ -1,5 +1,5 @@
-//! Windows over RocksDB whose state is more than ten times the memory that it may take: they give what they should, memory does not grow, and a
-//! restart loads nothing.
+//! Windows on RocksDB with state over ten times the memory budget: results are correct, memory does not grow,
+//! and a restart loads nothing.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -39,14 +39,14 @@ const KEYS: u64 = 60_000;
 const BATCH: u64 = 1024;
 /// A quarter is for caches.
 const MEMORY_BYTES: usize = 3 << 20;
-/// What an accumulator holds besides its sum.
+/// Padding per accumulator, besides its sum.
 const PADDING_BYTES: usize = 500;
-/// Keys that may be in memory at a time, copies among them: those that the memory has room for, a page of a firing, the rows of a page that are
-/// gone, a batch and what it misses, and rows on their way.
+/// Maximum keys in memory at once, including copies: those within the budget, one page of a firing, one page
+/// of deleted rows, a batch and its misses, and buffered rows.
 const HELD_MAX: usize = 20_000;
 
 static HELD: AtomicUsize = AtomicUsize::new(0);
-/// The most that were held at a time.
+/// Peak number of keys held.
 static MOST: AtomicUsize = AtomicUsize::new(0);
 
 /// A key that is counted as long as it is held in memory.
@@ -79,7 +79,7 @@ impl<'de> Deserialize<'de> for Counted {
     }
 }
 
-/// Sums, with much beside the sum.
+/// A sum with a padded accumulator.
 #[derive(Clone)]
 struct Large;
 
@@ -276,11 +276,11 @@ impl Job {
 }
 
 impl Running {
-    /// A record of each key.
+    /// Pushes one record per key.
     fn push_all(&mut self, timestamp_ms: i64, number: u64) {
         for first in (0..KEYS).step_by(BATCH as usize) {
             let mut batch: Batch<(u64, u64)> = Batch::default();
-            // Far apart, so that no two batches meet in the same blocks.
+            // Scatter the keys, so that no two batches hit the same blocks.
             let keys = (first..KEYS.min(first + BATCH)).map(|key| key * 7919 % KEYS);
             keys.for_each(|key| batch.push((key, number + key), timestamp_ms));
             self.task.push(0, Box::new(batch)).unwrap();
@@ -309,7 +309,8 @@ impl Running {
     }
 }
 
-/// What windows that end at these times give, where each key's sum is that of `numbers` and its own for each of them.
+/// Expected output of windows that end at these times: for each key, the sum of `number + key` over
+/// `numbers`.
 fn expected(windows: &[(i64, &[u64])]) -> BTreeMap<(i64, u64), u64> {
     let sum = |key: u64, numbers: &[u64]| numbers.iter().map(|number| number + key).sum();
     windows
@@ -327,7 +328,7 @@ fn check(loaded_max: usize, build: Build, expected_at: &[(i64, &[(i64, &[u64])])
     let first = job.checkpoint(&mut running, 1);
     running.push_all(12_000, 300);
     drop(running);
-    // What came behind the checkpoint comes again.
+    // Replay the input after the checkpoint.
     let mut running = job.start(Some(&first));
     assert!(HELD.load(Ordering::Relaxed) <= loaded_max, "a restart has loaded {HELD:?} keys");
     running.push_all(2000, 300);
@@ -346,11 +347,11 @@ fn check(loaded_max: usize, build: Build, expected_at: &[(i64, &[(i64, &[u64])])
     assert_eq!(HELD.load(Ordering::Relaxed), 0);
 }
 
-// One test: all count the same keys.
+// A single test, because all cases share the key counter.
 #[test]
 fn windows_of_more_than_ten_times_the_memory_fire_exactly_and_do_not_grow() {
     const TEN: Duration = Duration::from_secs(10);
-    // Two slices of as many states as there are keys.
+    // Two slices, each with one state per key.
     assert!(2 * KEYS as usize * PADDING_BYTES > 10 * (MEMORY_BYTES - MEMORY_BYTES / 4));
     check(
         0,
@@ -383,7 +384,7 @@ fn windows_of_more_than_ten_times_the_memory_fire_exactly_and_do_not_grow() {
         },
         &[(6_999, &[(7000, &[1, 300])]), (15_999, &[(16_000, &[20])])],
     );
-    // With a trigger a restart reads all rows, and keeps what there is room for.
+    // With a trigger, a restart reads all rows and keeps those that fit.
     check(
         5000,
         |stream| {

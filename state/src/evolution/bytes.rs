@@ -1,10 +1,9 @@
-//! Values in postcard's format (<https://postcard.jamesmunns.com/wire-format>): how long they are, and
-//! numbers.
+//! Value lengths and number encodings in the postcard format (<https://postcard.jamesmunns.com/wire-format>).
 
 use flott_dataflow::types::{Shape, VariantShape};
 use flott_schema::{Error, Result};
 
-/// Bytes that are not what the type says.
+/// The error for bytes that do not match their type.
 pub(super) fn unreadable() -> Error {
     Error::bad_input("a stored value is not of the type that its table names; the snapshot is damaged")
 }
@@ -16,7 +15,7 @@ pub(super) fn take<'a>(bytes: &mut &'a [u8], length: usize) -> Result<&'a [u8]> 
     Ok(front)
 }
 
-/// Takes a number of varying length, with as many bits as any has.
+/// Reads a varint of any width.
 pub(super) fn take_varint(bytes: &mut &[u8]) -> Result<u128> {
     let mut number: u128 = 0;
     for shift in (0..u128::BITS).step_by(7) {
@@ -37,7 +36,7 @@ pub(super) fn put_varint(mut number: u128, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
-/// Signed numbers with the sign in the lowest bit.
+/// Zigzag encoding: the sign goes in the lowest bit.
 pub(super) fn zigzag(number: i128) -> u128 {
     ((number << 1) ^ (number >> 127)) as u128
 }
@@ -46,7 +45,7 @@ fn take_count(bytes: &mut &[u8]) -> Result<usize> {
     usize::try_from(take_varint(bytes)?).map_err(|_| unreadable())
 }
 
-/// Takes the number of elements that follow. Elements without bytes are no reason to count for long.
+/// Reads an element count, capped so that zero-sized elements cannot cause a very long loop.
 pub(super) fn take_length(bytes: &mut &[u8]) -> Result<usize> {
     let count = take_count(bytes)?;
     if count > u32::MAX as usize { Err(unreadable()) } else { Ok(count) }
@@ -104,13 +103,13 @@ pub(super) fn skip(shape: &Shape, bytes: &mut &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// Appends the least value of a type; false if it has none.
+/// Appends the zero value of a type; false if it has none.
 pub(super) fn put_least(shape: &Shape, out: &mut Vec<u8>) -> bool {
     match shape {
         Shape::Unit => {}
         Shape::F32 => out.extend_from_slice(&[0; 4]),
         Shape::F64 => out.extend_from_slice(&[0; 8]),
-        // The text of the character 0.
+        // The NUL character, encoded as a string.
         Shape::Char => out.extend_from_slice(&[1, 0]),
         Shape::Tuple(elements) | Shape::TupleStruct { elements, .. } => {
             return elements.iter().all(|element| put_least(element, out));
@@ -118,7 +117,7 @@ pub(super) fn put_least(shape: &Shape, out: &mut Vec<u8>) -> bool {
         Shape::Struct { fields, .. } => return fields.iter().all(|(_, field)| put_least(field, out)),
         Shape::NewtypeStruct { inner, .. } => return put_least(inner, out),
         Shape::Enum { .. } | Shape::Recursive(_) | Shape::Unknown(_) => return false,
-        // A number, none, or nothing of many.
+        // Zero, `None`, or an empty collection.
         _ => out.push(0),
     }
     true

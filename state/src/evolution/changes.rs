@@ -1,8 +1,8 @@
-//! What differs between two types of which values of one become values of the other, in words for people.
+//! Human-readable differences between a type and the type it migrates to.
 
 use flott_dataflow::types::{Shape, VariantShape};
 
-/// Every change with its place in the type, in the order of the type; none if only names of types differ.
+/// Every change with its path, in declaration order; empty if only type names differ.
 pub(super) fn between(from: &Shape, to: &Shape) -> Vec<String> {
     let mut changes = Changes { path: Vec::new(), found: Vec::new() };
     changes.value(from, to);
@@ -76,7 +76,7 @@ impl Changes {
     }
 
     fn variants(&mut self, from: &[(String, VariantShape)], to: &[(String, VariantShape)]) {
-        // A variant with several names stands under all of them.
+        // A variant with aliases matches any of them.
         let same =
             |one: &str, other: &str| one.split('|').any(|one| other.split('|').any(|other| one == other));
         for (name, now) in to {
@@ -92,7 +92,7 @@ impl Changes {
         self.order(names(from), names(to), "variants");
     }
 
-    /// Notes if what both have stands in another order: their bytes differ then.
+    /// Records a reordering of the common members, which changes the encoding.
     fn order(&mut self, mut from: Vec<&str>, mut to: Vec<&str>, what: &str) {
         let all_now = to.clone();
         to.retain(|name| from.contains(name));

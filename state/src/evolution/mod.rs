@@ -1,14 +1,12 @@
-//! Values of a type that has changed since they were stored.
+//! Schema evolution: migrates stored values whose type has changed.
 //!
-//! What lives here: `plan`, whether values of one shape can become
-//! values of another, and how; `bytes`, how long a value in postcard's format is; `rewrite`, one value after
-//! the other. Who may call it: the state of an operator, when a table is registered. What must never happen
-//! here: a guess. What has no rule is refused, with the place in the type.
+//! `plan` decides whether and how one shape converts to another; `bytes` finds the length of a postcard
+//! value; `rewrite` converts values one by one. Used by operator state when a table is registered. Must never
+//! guess: a change without a rule is rejected, with its path in the type.
 //!
-//! What may change: fields that are added get the least value of their type (0, false, an empty text, none),
-//! as far as it has one; fields that are gone are left out; fields and variants may change places, and
-//! variants be added; integers and floats may get wider, and anything may become optional. Names of types say
-//! nothing: names of fields and variants do.
+//! Allowed changes: added fields get their type's zero value (0, false, empty string, `None`), if it has one;
+//! removed fields are dropped; fields and variants may be reordered, and variants added; integers and floats
+//! may be widened, and anything may become optional. Type names are ignored; field and variant names matter.
 
 mod bytes;
 mod changes;
@@ -22,7 +20,7 @@ use flott_schema::{Error, Result};
 
 pub(crate) use plan::Plan;
 
-/// What differs between the types with these texts, of which the one can become the other; in words.
+/// Describes the differences between two compatible types, given as text.
 pub(crate) fn changes(stored: &str, now: &str) -> Vec<String> {
     match (Shape::parse(stored), Shape::parse(now)) {
         (Ok(stored), Ok(now)) => changes::between(&stored, &now),
@@ -30,8 +28,8 @@ pub(crate) fn changes(stored: &str, now: &str) -> Vec<String> {
     }
 }
 
-/// How values stored as `stored` become values of type `now`, both given by their texts. None: they are
-/// values of that type already.
+/// Plans the migration from type `stored` to type `now`, both given as text. `None` if no migration is
+/// needed.
 pub(crate) fn plan(stored: &str, now: &str) -> Result<Option<Plan>> {
     if stored == now {
         return Ok(None);

@@ -1,31 +1,30 @@
-//! Whether values of one shape can become values of another, and how.
+//! Decides whether and how values of one shape convert to another.
 
 use flott_dataflow::types::{Shape, VariantShape};
 
 use super::bytes::put_least;
 
-/// How a value becomes one of another shape.
+/// How to convert a value to another shape.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Plan {
-    /// It is one: its bytes are taken over.
+    /// No conversion: the bytes are copied.
     Same(Shape),
-    /// Another number of the same value.
+    /// Re-encodes a number, keeping its value.
     Number(Number),
-    /// It becomes optional.
+    /// The value becomes optional.
     Some(Box<Plan>),
     Option(Box<Plan>),
     Seq(Box<Plan>),
     Map(Box<Plan>, Box<Plan>),
     Fields(Fields),
-    /// For each variant, its new number and what becomes of its content.
+    /// For each variant, its new index and the plan for its payload.
     Enum(Vec<(u32, Plan)>),
 }
 
-/// Numbers whose bytes differ though their values are the same. Those of 16 bits and more have the same bytes
-/// in all widths.
+/// Numeric conversions that change the encoding. Integers of 16 bits or more encode alike in all widths.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Number {
-    /// A byte becomes a number of varying length.
+    /// A byte becomes a varint.
     UnsignedByte,
     UnsignedByteToSigned,
     SignedByte,
@@ -33,25 +32,25 @@ pub(crate) enum Number {
     Float,
 }
 
-/// Fields one after the other.
+/// A sequence of fields.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Fields {
-    /// The stored ones in their order.
+    /// The stored fields, in order.
     pub(super) stored: Vec<Shape>,
     pub(super) now: Vec<Field>,
 }
 
-/// A field as it is now.
+/// A field of the new type.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Field {
-    /// That stored field.
+    /// Taken from the stored field at this index.
     Stored(usize, Plan),
-    /// A new one, with these bytes.
+    /// A new field, filled with these bytes.
     New(Vec<u8>),
 }
 
 impl Fields {
-    /// Whether all are what and where they were.
+    /// Whether all fields keep their encoding and position.
     fn is_same(&self) -> bool {
         let same = |(at, field): (usize, &Field)| match field {
             Field::Stored(stored, plan) => *stored == at && plan.is_same(),
@@ -67,7 +66,7 @@ fn place(path: &[String]) -> String {
     if path.is_empty() { "the value".into() } else { format!("'{}'", path.join(".")) }
 }
 
-/// Bits of an integer, and whether it has a sign.
+/// An integer's bit width and signedness.
 fn integer(shape: &Shape) -> Option<(u32, bool)> {
     Some(match shape {
         Shape::I8 => (8, true),
@@ -85,15 +84,15 @@ fn integer(shape: &Shape) -> Option<(u32, bool)> {
 }
 
 impl Plan {
-    /// Whether nothing has to be done.
+    /// Whether no conversion is needed.
     pub(super) fn is_same(&self) -> bool {
         matches!(self, Plan::Same(_))
     }
 
-    /// The plan from one shape to another, or why there is none; `path` leads to the place in the type.
+    /// The plan from one shape to another, or why there is none; `path` is the current position in the type.
     pub(super) fn of(from: &Shape, to: &Shape, path: &mut Vec<String>) -> Planned {
         let plan = Self::changed(from, to, path)?;
-        // Where no part changes, the bytes of the whole are the same.
+        // If no part changes, the whole encoding is unchanged.
         let is_same = match &plan {
             Plan::Option(inner) | Plan::Seq(inner) => inner.is_same(),
             Plan::Map(key, value) => key.is_same() && value.is_same(),
@@ -156,7 +155,7 @@ impl Plan {
     }
 }
 
-/// Whether the shape says too little to find where a value ends.
+/// Whether the shape is too vague to find where a value ends.
 fn is_unknown(shape: &Shape) -> bool {
     matches!(shape, Shape::Recursive(_) | Shape::Unknown(_))
 }
@@ -202,7 +201,7 @@ fn enumerated(
     let mut variants = Vec::with_capacity(from.len());
     for (name, content) in from {
         path.push(name.clone());
-        // A variant with several names stands under all of them.
+        // A variant with aliases matches any of them.
         let is_it = |now: &str| now.split('|').any(|now| name.split('|').any(|name| name == now));
         let Some(at) = to.iter().position(|(now, _)| is_it(now)) else {
             return Err(format!("variant {} is gone, and values of it may be stored", place(path)));
@@ -225,7 +224,7 @@ fn enumerated(
     Ok(Plan::Enum(variants))
 }
 
-/// A list of fields of which none has changed is taken over as a tuple.
+/// An unchanged field list is copied as a tuple.
 fn whole(plan: Plan, stored: &[Shape]) -> Plan {
     let same = matches!(&plan, Plan::Fields(fields) if fields.is_same());
     if same { Plan::Same(Shape::Tuple(stored.to_vec())) } else { plan }

@@ -1,4 +1,4 @@
-//! Rewrites values by a plan.
+//! Rewrites values according to a plan.
 
 use flott_schema::Result;
 
@@ -6,7 +6,7 @@ use super::bytes::{put_varint, skip, take, take_length, take_varint, unreadable,
 use super::plan::{Field, Fields, Number, Plan};
 
 impl Plan {
-    /// Appends to `out` what becomes of a stored value. It may be followed by others, which are taken over.
+    /// Converts a stored value and appends it to `out`. Trailing bytes are an error.
     pub(crate) fn rewrite(&self, mut stored: &[u8], out: &mut Vec<u8>) -> Result<()> {
         self.one(&mut stored, out)?;
         if stored.is_empty() { Ok(()) } else { Err(unreadable()) }
@@ -61,7 +61,7 @@ impl Plan {
 
 impl Fields {
     fn rewrite(&self, stored: &mut &[u8], out: &mut Vec<u8>) -> Result<()> {
-        // Where each stored field begins: they may have changed places.
+        // Find the start of each stored field, since fields may be reordered.
         let mut begins = Vec::with_capacity(self.stored.len());
         for shape in &self.stored {
             begins.push(*stored);

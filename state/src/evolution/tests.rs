@@ -1,4 +1,4 @@
-//! Stored values against what serde makes of the new type.
+//! Checks migrated values by decoding them as the new type with serde.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ fn shape<T: DeserializeOwned>() -> String {
     Shape::of::<T>().canonical_text()
 }
 
-/// What becomes of `stored` as a `To`.
+/// Migrates `stored` to a `To`.
 fn become_as<From: Serialize + DeserializeOwned, To: DeserializeOwned + 'static>(stored: &From) -> To {
     let mut bytes = Vec::new();
     encode_value(stored, &mut bytes).unwrap();
@@ -127,7 +127,7 @@ proptest! {
         let plan = plan(&shape::<Old>(), &shape::<New>()).unwrap().unwrap();
         let mut rewritten = Vec::new();
         if plan.rewrite(&bytes, &mut rewritten).is_ok() {
-            // Texts are taken over as they are, whether or not they are texts.
+            // Strings are copied without UTF-8 validation.
             let _ = decode_value::<New>(&rewritten);
         }
     }

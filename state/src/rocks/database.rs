@@ -1,4 +1,4 @@
-//! One database.
+//! A single RocksDB database.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,22 +17,22 @@ use crate::ending;
 use crate::rows::RowRef;
 
 const COLUMN_FAMILY: &str = "default";
-/// Bytes of key group and table in front of a key.
+/// Size of the key prefix: key group and table.
 const HEAD_BYTES: usize = 4;
-/// Rows looked up at once: each that is found holds a block of its file in memory until it is read.
+/// Lookup batch size: each hit pins a block in memory until it is read.
 const FOUND_AT_ONCE: usize = 256;
 
 /// A database with the rows of one operator in one task.
 pub(crate) struct Database {
     database: DB,
     options: Options,
-    /// Rows that are dropped when files are merged.
+    /// Decides which rows compaction drops.
     pub(super) expiry: Arc<Expiry>,
     directory: PathBuf,
     next_file: AtomicU64,
 }
 
-/// An error of RocksDB.
+/// Converts a RocksDB error.
 pub(super) fn refused(directory: &Path, error: &rocksdb::Error) -> Error {
     let kind = match error.kind() {
         rocksdb::ErrorKind::Corruption => ErrorKind::BadInput,
@@ -47,7 +47,7 @@ fn head(key_group: u16, table: u16) -> [u8; HEAD_BYTES] {
 }
 
 impl Database {
-    /// Opens the database in `directory`, or makes one.
+    /// Opens or creates the database in `directory`.
     pub(crate) fn open(directory: &Path, tuning: &Tuning) -> Result<Self> {
         let expiry = Arc::<Expiry>::default();
         let mut options = tuning.options().clone();
@@ -57,7 +57,7 @@ impl Database {
         Self::of(database, directory, options, expiry)
     }
 
-    /// Opens a database that nobody writes.
+    /// Opens a database read-only.
     pub(crate) fn open_to_read(directory: &Path, tuning: &Tuning) -> Result<Self> {
         let options = tuning.options().clone();
         let families = [(COLUMN_FAMILY, options.clone())];
@@ -80,7 +80,7 @@ impl Database {
         refused(&self.directory, error)
     }
 
-    /// Writes rows, which `rows` gives in order, as files that become part of the database.
+    /// Writes the sorted rows from `rows` to SST files and ingests them.
     pub(crate) fn write(
         &self,
         rows: impl FnOnce(&mut dyn FnMut(RowRef<'_>) -> Result<()>) -> Result<()>,
@@ -91,7 +91,7 @@ impl Database {
         self.ingest(files.finish()?)
     }
 
-    /// Makes files of sorted rows part of the database. They must not overlap each other.
+    /// Ingests SST files, which must not overlap.
     pub(crate) fn ingest(&self, files: Vec<PathBuf>) -> Result<()> {
         if files.is_empty() {
             return Ok(());
@@ -101,14 +101,14 @@ impl Database {
             .map_err(|error| self.refused(&error))
     }
 
-    /// Links all files as they are now into a new folder.
+    /// Hard-links the current files into a new directory.
     pub(crate) fn checkpoint(&self, to: &Path) -> Result<()> {
         Checkpoint::new(&self.database)
             .and_then(|checkpoint| checkpoint.create_checkpoint(to))
             .map_err(|error| self.refused(&error))
     }
 
-    /// Looks up rows; `found` gets the position of each key that has one, and its value.
+    /// Looks up rows; calls `found` with the key's position and the value for each hit.
     pub(crate) fn get(
         &self,
         table: u16,
@@ -146,14 +146,14 @@ impl Database {
         Ok(())
     }
 
-    /// The rows of one table, to be looked through in their order.
+    /// An ordered cursor over one table.
     pub(crate) fn rows_of(&self, table: u16) -> TableRows<'_> {
         let iterator = self.database.raw_iterator_opt(Tuning::page());
         TableRows { database: self, iterator, table, sought: Vec::new() }
     }
 
-    /// Gives the rows (key group, table, key, value) of these key groups, and of one table if one is named,
-    /// in their order.
+    /// Visits the rows (key group, table, key, value) of these key groups in order, optionally for one table
+    /// only.
     pub(crate) fn each(
         &self,
         key_groups: KeyGroupRange,
@@ -164,7 +164,7 @@ impl Database {
         let mut group = key_groups.start;
         while group < key_groups.end {
             iterator.seek(head(group as u16, table.unwrap_or(0)));
-            // Without a table all groups follow each other; with one, each has to be looked for.
+            // Without a table filter the groups are contiguous; with one, each needs a seek.
             let mut next = key_groups.end;
             while let Some((key, value)) = iterator.item() {
                 let Some((front, key)) = key.split_first_chunk::<HEAD_BYTES>() else {
@@ -231,7 +231,7 @@ impl Database {
         self.database.flush().map_err(|error| self.refused(&error))
     }
 
-    /// Puts other values in place of those of a table: `value` appends what becomes of one.
+    /// Rewrites a table's values; `value` appends the replacement for each.
     pub(crate) fn rewrite(
         &self,
         table: u16,
@@ -248,26 +248,26 @@ impl Database {
         })
     }
 
-    /// Number of files of sorted rows.
+    /// Number of SST files.
     #[cfg(test)]
     pub(crate) fn files(&self) -> usize {
         self.database.live_files().map_or(0, |files| files.len())
     }
 
-    /// Waits until no files are to be merged any more.
+    /// Waits until no compactions are pending.
     #[cfg(test)]
     pub(crate) fn settle(&self) {
         self.database.wait_for_compact(&rocksdb::WaitForCompactOptions::default()).unwrap();
     }
 
-    /// Makes few files of many.
+    /// Runs a full compaction.
     #[cfg(test)]
     pub(crate) fn compact(&self) {
         self.database.compact_range::<&[u8], &[u8]>(None, None);
     }
 }
 
-/// A place among the rows of one table.
+/// A cursor over the rows of one table.
 pub(crate) struct TableRows<'a> {
     database: &'a Database,
     iterator: DBRawIterator<'a>,
@@ -276,13 +276,13 @@ pub(crate) struct TableRows<'a> {
 }
 
 impl TableRows<'_> {
-    /// Goes to the first row of a key group from `key` on, or to what comes behind it; never back.
+    /// Seeks forward, never back, to the first row at or after `key_group` and `key`.
     pub(crate) fn seek(&mut self, key_group: u16, key: &[u8]) -> Result<()> {
         let is_first = self.sought.is_empty();
         self.sought.clear();
         self.sought.extend_from_slice(&head(key_group, self.table));
         self.sought.extend_from_slice(key);
-        // Where key groups in between have no rows it is there already, or at the end.
+        // If the key groups in between are empty, the iterator is already there or at the end.
         let is_there = match self.iterator.key() {
             Some(at) => at >= &self.sought[..],
             None => !is_first,
@@ -293,13 +293,13 @@ impl TableRows<'_> {
         self.check()
     }
 
-    /// The row (key, value), if it is one of this key group and table.
+    /// The current row (key, value), if it is in this key group and table.
     pub(crate) fn row(&self, key_group: u16) -> Option<(&[u8], &[u8])> {
         let (key, value) = self.iterator.item()?;
         key.strip_prefix(&head(key_group, self.table)).map(|key| (key, value))
     }
 
-    /// Goes to the next row.
+    /// Advances to the next row.
     pub(crate) fn next(&mut self) -> Result<()> {
         self.iterator.next();
         self.check()
@@ -310,7 +310,7 @@ impl TableRows<'_> {
     }
 }
 
-/// Sorted rows on their way into files that can be ingested.
+/// Writes sorted rows to SST files for ingestion.
 pub(super) struct SortedFiles<'a> {
     options: &'a Options,
     directory: &'a Path,
@@ -331,7 +331,7 @@ impl<'a> SortedFiles<'a> {
         refused(self.directory, error)
     }
 
-    /// Adds a row; they come in order.
+    /// Adds a row; rows must be in order.
     pub(super) fn row(&mut self, row: RowRef<'_>) -> Result<()> {
         if self.bytes >= FILE_BYTES {
             self.end_file()?;

@@ -1,8 +1,8 @@
-//! Rows that live for a limited time, dropped when files are merged.
+//! A compaction filter that drops rows whose TTL has expired.
 //!
-//! Tables hide what has expired, and remove what they meet. Of what nobody asks for again this gets rid: no work of its own,
-//! since files are merged anyway. It goes by the time that the task goes by: never by the clock of the machine, which may be
-//! another one, or be ahead. And no row goes that lived at the barrier of a snapshot before the snapshot has its files.
+//! Tables hide expired rows and remove those they access. This filter removes the rest, at no extra cost
+//! since compaction runs anyway. It uses the task's time, never the system clock, which may differ or be
+//! ahead. Rows that were live at a barrier are kept until that snapshot has pinned its files.
 
 use std::collections::BTreeMap;
 use std::ffi::CStr;
@@ -16,7 +16,7 @@ use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilt
 use crate::pool::lock;
 
 const NAME: &CStr = c"flott-expiry";
-/// Bytes of a stamp between 1970 and 2039: a varint of zigzag, from 2^35 up to 2^42.
+/// Size of a timestamp between 1970 and 2039: a zigzag varint from 2^35 up to 2^42.
 const STAMP_BYTES: usize = 6;
 const STAMP_MS_MIN: i64 = 1 << 34;
 const STAMP_MS_END: i64 = 1 << 41;
@@ -24,13 +24,13 @@ const STAMP_MS_END: i64 = 1 << 41;
 /// Which rows of a database have expired.
 #[derive(Debug)]
 pub(super) struct Expiry {
-    /// How long rows live behind the stamps with which they end, milliseconds, by the number of their table.
+    /// TTL in milliseconds by table number, measured from the timestamp that ends each row.
     lives: Mutex<BTreeMap<u16, i64>>,
-    /// The last time that the task has gone by.
+    /// The task's latest time.
     now_ms: AtomicI64,
-    /// That time at the barrier of each snapshot that has not got its files, by its checkpoint id.
+    /// The task's time at the barrier of each snapshot that has not pinned its files, by checkpoint id.
     barriers: Mutex<BTreeMap<u64, i64>>,
-    /// The first of those times.
+    /// The earliest of those times.
     held_ms: AtomicI64,
 }
 
@@ -42,25 +42,26 @@ impl Default for Expiry {
 }
 
 impl Expiry {
-    /// Rows of this table live so long behind their stamps.
+    /// Sets a table's TTL.
     pub(super) fn rows_expire(&self, table: u16, life_ms: i64) {
         lock(&self.lives).insert(table, life_ms);
     }
 
-    /// The task goes by this time.
+    /// Sets the task's time.
     pub(super) fn set_time(&self, now_ms: i64) {
-        // Whoever sees this time sees what was held before.
+        // A thread that sees this time also sees earlier holds.
         self.now_ms.store(now_ms, Ordering::Release);
     }
 
-    /// The barrier of a snapshot has come: until [`release`](Self::release) nothing goes that lives now. On the task's thread.
+    /// Called on the task thread at a barrier: keeps all currently live rows until
+    /// [`release`](Self::release).
     pub(super) fn hold(&self, checkpoint: u64) {
         let mut barriers = lock(&self.barriers);
         barriers.insert(checkpoint, self.now_ms.load(Ordering::Relaxed));
         self.hold_first(&barriers);
     }
 
-    /// The snapshot has its files, or needs none.
+    /// Called once the snapshot has pinned its files, or needs none.
     pub(super) fn release(&self, checkpoint: u64) {
         let mut barriers = lock(&self.barriers);
         barriers.remove(&checkpoint);
@@ -72,14 +73,14 @@ impl Expiry {
         self.held_ms.store(first_ms, Ordering::Release);
     }
 
-    /// By which time rows go.
+    /// The time that expiry is checked against.
     fn time_ms(&self) -> i64 {
         let now_ms = self.now_ms.load(Ordering::Acquire);
         now_ms.min(self.held_ms.load(Ordering::Acquire))
     }
 }
 
-/// Makes a filter for each time that files are merged.
+/// Creates a filter for each compaction.
 pub(super) struct DropExpired(pub(super) Arc<Expiry>);
 
 pub(super) struct Expired {
@@ -106,7 +107,7 @@ impl CompactionFilter for Expired {
         let (Some(life_ms), Some(stamp_ms)) = (life_ms, stamp_at_the_end(value)) else {
             return CompactionDecision::Keep;
         };
-        // At each row, since merging takes long.
+        // Read for every row, since compactions are long.
         let time_ms = self.expiry.time_ms();
         match time_ms < STAMP_MS_END && stamp_ms.saturating_add(*life_ms) <= time_ms {
             true => CompactionDecision::Remove,
@@ -119,13 +120,13 @@ impl CompactionFilter for Expired {
     }
 }
 
-/// The stamp with which a value ends; none if it has none, or it is not certain where it begins. Read from its end a varint is
-/// as long as there are bytes in front with their highest bit set, and what stands in front of it may have such bytes too. But
-/// every stamp of these decades has the same length.
+/// The timestamp that ends a value; `None` if it is absent or its start is ambiguous. A varint cannot be
+/// parsed backwards, because the preceding data may also have high bits set. But all timestamps of these
+/// decades have the same length.
 fn stamp_at_the_end(value: &[u8]) -> Option<i64> {
     let (_, stamp) = value.split_at_checked(value.len().checked_sub(STAMP_BYTES)?)?;
     let (last, front) = stamp.split_last()?;
-    // A last byte of zero is a stamp of zero.
+    // A final zero byte is the timestamp zero.
     if *last == 0 || *last >= 0x80 || front.iter().any(|byte| *byte < 0x80) {
         return None;
     }
@@ -156,19 +157,19 @@ mod tests {
             assert_eq!(ends_with(value, 0), None, "it has none");
             assert_eq!(ends_with(value, -today), None);
         }
-        // A stamp of a clock that began with 0 is shorter: it is not certain where it begins, so the row stays.
+        // A clock that starts at 0 yields shorter timestamps, whose start is ambiguous, so the row stays.
         assert_eq!(ends_with(b"x", 100_000), None);
         assert_eq!(stamp_at_the_end(b""), None);
     }
 
     #[test]
     fn what_a_short_stamp_and_the_bytes_in_front_look_like_is_never_a_stamp_of_today() {
-        // Together with high bytes in front a short one may be read as a longer one.
+        // After bytes with the high bit set, a short timestamp may be misread as a longer one.
         let read = ends_with(&[0xff; 8], 100_000);
         assert!(read.is_none_or(|stamp_ms| stamp_ms < STAMP_MS_END));
     }
 
-    /// Whether a row of this table with this age at 1,800,000,000,000 goes.
+    /// Whether a row of this table and age is dropped at time 1,800,000,000,000.
     fn goes(filter: &mut Expired, table: u8, age_ms: i64) -> bool {
         let mut value = b"value".to_vec();
         encode_value(&(1_800_000_000_000i64 - age_ms), &mut value).unwrap();

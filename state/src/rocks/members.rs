@@ -1,6 +1,7 @@
-//! The databases of one operator in a task: mostly one, or one for each task whose key groups it has taken over.
+//! The databases of one operator in a task: usually one, or one per task whose key groups it took over.
 //!
-//! Each has key groups of its own, so a row is in one of them; each is a keyed state of its own in snapshots.
+//! Their key groups are disjoint, so each row is in one database. Each is a separate keyed state in
+//! snapshots.
 
 use std::sync::Arc;
 
@@ -17,19 +18,19 @@ use crate::pipeline::{Pipeline, Store};
 use crate::rows::Run;
 use crate::scan::scan;
 
-/// The databases, in the order of their key groups, which are all of the task's.
+/// The databases in key group order; together they cover all of the task's key groups.
 pub(crate) struct Members {
     stores: Vec<RocksStore>,
 }
 
-/// What is left to do for a database that has begun.
+/// Deferred work for a newly opened database.
 pub(crate) struct Rest {
     unchecked: Vec<Unchecked>,
     has_others: bool,
 }
 
 impl Members {
-    /// Of one operator; at least one.
+    /// Takes an operator's databases; there must be at least one.
     pub(crate) fn new(begun: Vec<Begun>) -> (Self, Vec<Rest>) {
         let (mut stores, mut rest) = (Vec::new(), Vec::new());
         for Begun { place, database, reusable, unchecked, has_others } in begun {
@@ -39,8 +40,8 @@ impl Members {
         (Members { stores }, rest)
     }
 
-    /// Reads the files that the databases began with to the end, and then deletes rows of others, on the threads of
-    /// the service. Damage makes the state unusable.
+    /// Verifies the restored files, then deletes rows of foreign key groups, on the service's threads.
+    /// Corruption makes the state unusable.
     pub(crate) fn check(
         self: &Arc<Self>,
         from: &RestoreFrom,
@@ -60,7 +61,7 @@ impl Members {
                     return pipeline.refuse(&error);
                 }
                 if has_others && let Err(error) = store.database.keep(store.place().key_groups) {
-                    // They take room, and no more.
+                    // The rows only waste space.
                     tracing::warn!("rows of other key groups are not deleted: {error}");
                 }
             })?;
@@ -68,7 +69,7 @@ impl Members {
         Ok(())
     }
 
-    /// Looks up rows; `found` gets the position of each key that has one, and its value.
+    /// Looks up rows; calls `found` with the key's position and the value for each hit.
     pub(crate) fn get(
         &self,
         table: u16,
@@ -78,7 +79,7 @@ impl Members {
     ) -> Result<()> {
         for store in &self.stores {
             let key_groups = store.place().key_groups;
-            // A file may hold rows of others, which are not to be found.
+            // Files may hold rows of foreign key groups, which must stay hidden.
             let is_here = |position: &&usize| is_of(key_groups, keys[**position].0);
             let some: Vec<usize>;
             let here = if positions.iter().all(|position| is_here(&position)) {
@@ -94,7 +95,7 @@ impl Members {
         Ok(())
     }
 
-    /// Gives the rows (key group, table, key, value) of one table.
+    /// Visits the rows (key group, table, key, value) of one table.
     pub(crate) fn each(
         &self,
         table: u16,
@@ -106,7 +107,7 @@ impl Members {
         })
     }
 
-    /// Gives rows in their order, with those of `waiting`: see [`scan`].
+    /// Visits rows in order, merged with `waiting`: see [`scan`].
     pub(crate) fn scan(
         &self,
         waiting: &[Arc<Run>],
@@ -133,17 +134,17 @@ impl Members {
         Ok(None)
     }
 
-    /// Rows of a table end with a stamp, and live so long behind it.
+    /// Sets a table's TTL, measured from the timestamp that ends each row.
     pub(crate) fn rows_expire(&self, table: u16, life_ms: i64) {
         self.stores.iter().for_each(|store| store.database.expiry.rows_expire(table, life_ms));
     }
 
-    /// The processing time by which they do.
+    /// Sets the processing time used for expiry.
     pub(crate) fn set_time(&self, now_ms: i64) {
         self.stores.iter().for_each(|store| store.database.expiry.set_time(now_ms));
     }
 
-    /// The barrier of a snapshot has come: what lives at it is in the snapshot.
+    /// Called at a barrier: rows that are live now must be in the snapshot.
     pub(crate) fn hold(&self, checkpoint: u64) {
         self.stores.iter().for_each(|store| store.database.expiry.hold(checkpoint));
     }
@@ -153,7 +154,7 @@ impl Members {
         self.stores.iter().try_for_each(|store| store.database.drop_table(table, store.place().key_groups))
     }
 
-    /// Puts other values in place of those of a table: `value` appends what becomes of one.
+    /// Rewrites a table's values; `value` appends the replacement for each.
     pub(crate) fn rewrite(
         &self,
         table: u16,
@@ -185,7 +186,7 @@ impl Members {
         &self.stores[0]
     }
 
-    /// Waits until all files have been read to the end.
+    /// Waits until all files are verified.
     #[cfg(test)]
     pub(crate) fn wait_checked(&self) -> Result<()> {
         self.stores.iter().try_for_each(|store| store.checks.wait())
@@ -204,7 +205,7 @@ impl Store for Members {
 
     fn apply(&self, layer: &Layer) -> Result<()> {
         if let Some(pending) = &layer.snapshot {
-            // One is counted already.
+            // One part is already counted.
             (1..self.stores.len()).for_each(|_| pending.add_part());
         }
         self.stores.iter().try_for_each(|store| store.apply(layer))
@@ -216,7 +217,7 @@ impl Store for Members {
 }
 
 impl RocksStore {
-    /// What could not be read, in the words of the damaged file if there is one.
+    /// Attributes a read error to the corrupt file, if there is one.
     fn explain(&self, error: Error) -> Error {
         self.checks.explain(error)
     }

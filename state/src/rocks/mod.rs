@@ -1,14 +1,13 @@
 //! Keyed state in RocksDB: one database for each operator with keyed state in a task.
 //!
-//! What lives here: `tuning`, the settings and the memory that databases share; `database`, one database and
-//! its files; `expiry`, rows that are dropped when files are merged; `uploads`, which files snapshots hold already; `store`, how rows and snapshots get there;
-//! `restore`, how a database begins. Who may call it: the backend of a task. What must never happen here: a
-//! row in a memtable. Rows come sorted, as files that are ingested, so that a snapshot has nothing to flush;
-//! and a lookup waits for nobody.
+//! Modules: `tuning`, shared settings and memory; `database`, one database and its files; `expiry`, the TTL
+//! compaction filter; `uploads`, which files are already uploaded; `store`, writing rows and snapshots;
+//! `restore`, initialising a database. Used by a task's backend. Rows must never enter a memtable: they are
+//! ingested as sorted files, so snapshots have nothing to flush and lookups never wait.
 //!
-//! A row's key is key group, table (both big endian) and key: the order of [`crate::rows`]. One database an
-//! operator, not one a task: then the files in a manifest belong to the operator whose rows they hold, and
-//! few tasks have more than one.
+//! A row's key is key group, table (both big endian) and key: the order of [`crate::rows`]. Databases are per
+//! operator, not per task, so that files in a manifest belong to the operator whose rows they hold. Few tasks
+//! have more than one.
 
 mod database;
 mod expiry;
@@ -25,5 +24,5 @@ pub(crate) use restore::{Begun, fetch_database, restore};
 pub(crate) use store::RocksStore;
 pub(crate) use tuning::Tuning;
 
-/// The form of RocksDB's files, in manifests.
+/// The format name of RocksDB files in manifests.
 pub const ROCKSDB_FORMAT: &str = "rocksdb-1";

@@ -1,8 +1,7 @@
-//! How databases begin: with the files of a snapshot as they are, and with the rows of those that cannot be used
-//! as they are.
+//! Restores databases by adopting a snapshot's files, or by copying the rows of files that cannot be adopted.
 //!
-//! Files are linked where they can be, and none is read before the task goes on. A task that takes over the key
-//! groups of several has a database for each.
+//! Files are hard-linked where possible, and none is read before the task resumes. A task that takes over the
+//! key groups of several tasks has a database for each.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,24 +20,24 @@ use crate::rows::RowRef;
 use crate::service::StateService;
 use crate::source::RowSource;
 
-/// Databases that a task goes on with as they are. Rows of further parts are added to them one by one.
+/// Maximum number of databases that a task adopts. Further parts are copied into them row by row.
 const MEMBERS_MAX: usize = 8;
 
-/// A database that has begun.
+/// A newly opened database.
 pub(crate) struct Begun {
-    /// Its place, with the key groups that it has from now on.
+    /// Its working files and the key groups it now owns.
     pub(crate) place: Arc<OperatorFiles>,
     pub(crate) database: Database,
-    /// A shared folder, and files of the database in it that may be named again.
+    /// A shared directory, and the database's files in it that checkpoints may reuse.
     pub(crate) reusable: Option<(String, Vec<SnapshotFile>)>,
-    /// Files that are yet to be read to the end.
+    /// Files not yet verified.
     pub(crate) unchecked: Vec<Unchecked>,
-    /// Whether it may hold rows of other key groups, which nobody looks at.
+    /// Whether it may hold rows of foreign key groups, which are never read.
     pub(crate) has_others: bool,
 }
 
 impl Begun {
-    /// A database without rows.
+    /// An empty database.
     pub(crate) fn empty(place: &Arc<OperatorFiles>) -> Result<Self> {
         let database = Database::open(&place.path("db"), &place.service.tuning)?;
         let (place, unchecked) = (place.clone(), Vec::new());
@@ -46,22 +45,21 @@ impl Begun {
     }
 }
 
-/// What becomes one database: a part whose files it begins with, and parts whose rows are added.
+/// The inputs of one database: a base part whose files it adopts, and parts whose rows are copied in.
 struct Group {
     base: Option<RestoredPart>,
     key_groups: KeyGroupRange,
     others: Vec<(usize, RestoredPart)>,
 }
 
-/// Shares the key groups of a task out to the parts whose files can be used as they are, and the other parts to
-/// these.
+/// Assigns the task's key groups to the adoptable parts, and the remaining parts to those.
 fn group(key_groups: KeyGroupRange, mut parts: Vec<RestoredPart>) -> Vec<Group> {
     parts.sort_by_key(|part| part.key_groups.start);
     let overlap = parts.windows(2).any(|pair| pair[1].key_groups.start < pair[0].key_groups.end);
     let rows_of = |part: &RestoredPart| part.key_groups.end - part.key_groups.start;
     let usable = |part: &RestoredPart| part.snapshot.format == ROCKSDB_FORMAT && part.renumbered.is_empty();
     let mut bases: Vec<usize> = (0..parts.len()).filter(|index| usable(&parts[*index])).collect();
-    // The largest stay as they are. Where parts overlap only one can: a row must be looked for in one place.
+    // Adopt the largest parts. If parts overlap, adopt only one: each row must have a single location.
     bases.sort_by_key(|index| std::cmp::Reverse(rows_of(&parts[*index])));
     bases.truncate(if overlap { 1 } else { MEMBERS_MAX });
     bases.sort_unstable();
@@ -69,7 +67,7 @@ fn group(key_groups: KeyGroupRange, mut parts: Vec<RestoredPart>) -> Vec<Group> 
     let mut waiting = Vec::new();
     for (index, part) in parts.into_iter().enumerate() {
         if bases.contains(&index) {
-            // The first one has all that comes before it.
+            // The first base also covers all key groups before it.
             let start = if groups.is_empty() { key_groups.start } else { part.key_groups.start };
             if let Some(last) = groups.last_mut() {
                 last.key_groups.end = start;
@@ -88,7 +86,7 @@ fn group(key_groups: KeyGroupRange, mut parts: Vec<RestoredPart>) -> Vec<Group> 
     groups
 }
 
-/// Makes the databases of an operator out of the parts of a snapshot: each in the folder `db` of its place.
+/// Builds an operator's databases from snapshot parts, each under `db` in its working directory.
 pub(crate) fn restore(
     place: &Arc<OperatorFiles>,
     from: &RestoreFrom,
@@ -105,7 +103,7 @@ pub(crate) fn restore(
     place.service.transfer.for_each(placed, move |(place, group)| begin(place, &snapshot, group))
 }
 
-/// Begins one database.
+/// Restores one database.
 fn begin(place: &Arc<OperatorFiles>, from: &RestoreFrom, group: &Group) -> Result<Begun> {
     let directory = place.path("db");
     let Group { base, key_groups, others } = group;
@@ -120,7 +118,8 @@ fn begin(place: &Arc<OperatorFiles>, from: &RestoreFrom, group: &Group) -> Resul
     let database = opened.map_err(|error| explain(from, &unchecked, error)).at(|| from.to_string())?;
     let mut has_others = false;
     if let Some(part) = base {
-        // Where its key groups are more than those of the part, rows of others must not be found among them.
+        // If the database covers more key groups than the part, the part's foreign rows must not become
+        // visible.
         if part.key_groups != *key_groups || !others.is_empty() {
             database.keep(part.key_groups)?;
         } else {
@@ -128,7 +127,7 @@ fn begin(place: &Arc<OperatorFiles>, from: &RestoreFrom, group: &Group) -> Resul
         }
     }
     for runs in sorted {
-        // Those of each run together, since runs may overlap.
+        // Ingest run by run, since runs may overlap.
         runs.into_iter().try_for_each(|files| database.ingest(files))?;
     }
     let own = base.as_ref().filter(|_| from.own);
@@ -136,12 +135,12 @@ fn begin(place: &Arc<OperatorFiles>, from: &RestoreFrom, group: &Group) -> Resul
     Ok(Begun { place: place.clone(), database, reusable, unchecked, has_others })
 }
 
-/// Why a database cannot be opened, in the words of its damaged file if there is one.
+/// Attributes an open error to the corrupt file, if there is one.
 fn explain(from: &RestoreFrom, files: &[Unchecked], error: Error) -> Error {
     files.iter().find_map(|file| file.check(from).err()).unwrap_or(error)
 }
 
-/// The files in the folder that checkpoints share, and that folder.
+/// The shared checkpoint directory, and the files that are in it.
 fn shared_files(from: &RestoreFrom, files: &[SnapshotFile]) -> Option<(String, Vec<SnapshotFile>)> {
     let (parent, _) = from.folder.trim_end_matches('/').rsplit_once('/')?;
     let folder_of = |file: &SnapshotFile| {
@@ -153,7 +152,7 @@ fn shared_files(from: &RestoreFrom, files: &[SnapshotFile]) -> Option<(String, V
     Some((folder, files))
 }
 
-/// Gets the files of a database into a new folder; those given back are yet to be checked.
+/// Fetches a database's files into a new directory; returns those not yet verified.
 pub(crate) fn fetch_database(
     service: &Arc<StateService>,
     from: &RestoreFrom,
@@ -182,7 +181,7 @@ pub(crate) fn fetch_database(
     Ok(got.into_iter().flatten().collect())
 }
 
-/// Names in a manifest become names of files here: they must stay in their folder.
+/// Names from a manifest become local file names, and must not escape their directory.
 fn check_name(from: &RestoreFrom, name: &str) -> Result<()> {
     let stem = name.strip_suffix(".sst").or_else(|| name.strip_prefix("MANIFEST-"));
     if stem.is_some_and(|stem| !stem.is_empty() && stem.bytes().all(|byte| byte.is_ascii_digit())) {
@@ -191,7 +190,7 @@ fn check_name(from: &RestoreFrom, name: &str) -> Result<()> {
     Err(Error::bad_input(format!("{from}: '{name}' is no file of RocksDB; the snapshot is damaged")))
 }
 
-/// Writes the rows of a part that belong here into files that can be ingested.
+/// Writes this database's rows from a part to SST files for ingestion.
 fn sort_part(
     place: &Arc<OperatorFiles>,
     from: &RestoreFrom,

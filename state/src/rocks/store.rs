@@ -1,4 +1,4 @@
-//! How rows and snapshots of one operator get into its database, and from there to the storage of snapshots.
+//! Writes one operator's rows to its database, and its snapshots to snapshot storage.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,18 +22,18 @@ use crate::pool::{guarded, lock};
 use crate::rows::{ROWS_FORMAT, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
 
-/// The database of one operator, and what is stored of it.
+/// One operator's database and its upload state.
 pub(crate) struct RocksStore {
-    /// In front of the place: its folder goes last.
+    /// Declared before `place`, so that the directory is deleted last.
     pub(crate) database: Database,
     place: Arc<OperatorFiles>,
     uploads: Arc<Mutex<Uploads>>,
     is_closed: Arc<AtomicBool>,
-    /// Of the files that the database began with.
+    /// Verification of the restored files.
     pub(super) checks: Arc<Checks>,
 }
 
-/// A snapshot whose files are held, and which waits to know where they go.
+/// A snapshot whose files are pinned, waiting for its target.
 struct PinnedSnapshot {
     place: Arc<OperatorFiles>,
     pending: Arc<Pending>,
@@ -52,8 +52,8 @@ struct Writing {
 }
 
 impl RocksStore {
-    /// `reusable`: a shared folder, and the files in it that the database began with. `awaits_checks`: nothing is
-    /// handed in before these have been checked.
+    /// `reusable` is a shared directory and the restored files in it. With `awaits_checks`, no snapshot is
+    /// acknowledged until the restored files are verified.
     pub(crate) fn new(
         place: Arc<OperatorFiles>,
         database: Database,
@@ -70,13 +70,13 @@ impl RocksStore {
         &self.place
     }
 
-    /// The task is gone: what is being written is not finished.
+    /// Called when the task ends; abandons writes in progress.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
         self.checks.close();
     }
 
-    /// A snapshot is complete.
+    /// Called when a snapshot completes.
     pub(crate) fn completed(&self, checkpoint: u64) {
         let kept = lock(&self.uploads).completed(checkpoint);
         if let Some(folder) = kept {
@@ -90,26 +90,26 @@ impl RocksStore {
         }
     }
 
-    /// A later snapshot is complete, and nobody has said what became of this one.
+    /// Called when a later snapshot completes while this one's outcome is unknown.
     pub(crate) fn superseded(&self, checkpoint: u64) {
         let local = lock(&self.uploads).superseded(checkpoint);
         if let Some(folder) = local {
-            // Refused where too much waits: then it goes with the task's other working files.
+            // If the queue is full, the directory is deleted with the task's other working files.
             drop(self.place.service.transfer.submit(move || discard(&folder)));
         }
     }
 
-    /// A snapshot was given up.
+    /// Called when a snapshot is aborted.
     pub(crate) fn aborted(&self, checkpoint: u64) {
         let stored = lock(&self.uploads).aborted(checkpoint);
         if let Some(stored) = stored {
-            // Refused where too much waits: then its files stay behind.
+            // If the queue is full, the files are left behind.
             drop(self.place.service.transfer.submit(move || delete(stored)));
         }
     }
 }
 
-/// Deletes what a snapshot has written that nobody will read.
+/// Deletes the files written by a snapshot that will never be read.
 fn delete(stored: Stored) {
     for (folder, name) in &stored.written {
         if let Err(error) = files::delete(folder, name) {
@@ -122,7 +122,7 @@ fn delete(stored: Stored) {
 }
 
 impl Store for RocksStore {
-    // Rows of a snapshot that is given up stay too: the database is what the task works with.
+    // Keeps the rows of aborted snapshots too: the database is the task's working state.
     fn part(&self, _: &Layer, runs: &[Arc<Run>]) -> Result<()> {
         let key_groups = self.place.key_groups;
         self.database.write(|row| {
@@ -158,7 +158,7 @@ impl Store for RocksStore {
             is_closed: self.is_closed.clone(),
             checks: self.checks.clone(),
         };
-        // From here on an error is one of the snapshot, not of the state.
+        // From here on, errors fail the snapshot but not the state.
         let linked = self.database.checkpoint(&held.folder);
         self.database.expiry.release(checkpoint);
         if let Err(error) = linked.and_then(|()| held.begin()) {
@@ -174,8 +174,7 @@ impl Store for RocksStore {
     }
 }
 
-/// Which files there are in a folder, by their names: those of sorted rows, and the one that says where they
-/// belong.
+/// The names of the SST files and the RocksDB manifest in a directory.
 struct Files {
     sorted: Vec<String>,
     manifest: String,
@@ -204,8 +203,7 @@ impl PinnedSnapshot {
         self.pending.barrier.checkpoint
     }
 
-    /// Decides which files have to be stored, before a later snapshot does, and has that done when it is known
-    /// where they go.
+    /// Selects the files to upload, before a later snapshot does, and uploads them once the target is known.
     fn begin(self) -> Result<()> {
         let kind = self.pending.barrier.kind;
         let files = match kind {
@@ -221,7 +219,7 @@ impl PinnedSnapshot {
         Ok(())
     }
 
-    /// It is known where the files go, if anywhere.
+    /// Called once the target, or its absence, is known.
     fn submit(self, target: Option<SnapshotTarget>, files: Option<Files>) {
         let (service, pending, uploads) =
             (self.place.service.clone(), self.pending.clone(), self.uploads.clone());
@@ -258,7 +256,7 @@ impl Writing {
         let mut stored = Stored::default();
         let result = guarded(|| {
             if let Some(folder) = &shared {
-                // What somebody has deleted is stored again: a snapshot names nothing that is not there.
+                // Upload deleted files again: a snapshot must not reference missing files.
                 for name in files::missing(folder, again.values(), checkpoint)? {
                     again.remove(&name);
                 }
@@ -271,7 +269,7 @@ impl Writing {
         } else {
             discard(&held.folder);
         }
-        // One that nobody waits for was or will be aborted: whoever comes second deletes.
+        // An abandoned snapshot was or will be aborted. The later of upload and abort deletes its files.
         let mut uploads = lock(&held.uploads);
         let mut unwanted = uploads.stored(checkpoint, stored);
         if unwanted.is_none() && (result.is_err() || held.pending.is_lost()) {
@@ -284,8 +282,8 @@ impl Writing {
         held.pending.part_done(result);
     }
 
-    /// The folder of shared files, if it lies beside that of the snapshot: so they can be named relative to
-    /// it.
+    /// The shared directory, if it is a sibling of the snapshot's, so that relative paths can refer to its
+    /// files.
     fn shared_folder(&self) -> Option<String> {
         let shared = self
             .target
@@ -358,7 +356,8 @@ impl Writing {
             lock(log).push((self.target.folder.clone(), file.path.clone()));
             return Ok(file);
         };
-        // With the id of the checkpoint: what is given up can be deleted, whatever others have stored since.
+        // Include the checkpoint id, so that an aborted checkpoint's files can be deleted regardless of later
+        // uploads.
         let unique = format!("{}-{}.{name}", self.held.place.stem, self.held.checkpoint());
         let file = files::put_file(shared, &unique, &local)?;
         lock(log).push((shared.to_owned(), unique.clone()));
@@ -366,7 +365,7 @@ impl Writing {
         Ok(SnapshotFile { name: name.into(), path: format!("../{folder}/{unique}"), ..file })
     }
 
-    /// Writes all rows in the form that every backend reads.
+    /// Writes all rows in the canonical format, which every backend reads.
     fn write_rows(&self) -> Result<(Part, u64)> {
         let service = &self.held.place.service;
         let database = Database::open_to_read(&self.held.folder, &service.tuning)?;

@@ -10,22 +10,22 @@ use rocksdb::{
 use crate::options::StateOptions;
 use crate::pool::lock;
 
-/// By this size the cache is divided into parts, bytes.
+/// Initial cache size, which determines the number of shards.
 const CACHE_BYTES: usize = 64 << 20;
-/// Size of a file that is written in one piece.
+/// Target size of an SST file.
 pub(crate) const FILE_BYTES: u64 = 64 << 20;
 /// Files a database keeps open.
 const OPEN_FILES_MAX: i32 = 512;
-/// Files that may overlap: one or more come with each checkpoint, and they hold nobody up.
+/// Overlapping files allowed: each checkpoint adds one or more, and they cause no stalls.
 const OVERLAPPING_FILES: i32 = 8;
 const BITS_PER_KEY: f64 = 10.0;
-/// Read at once of each file that is compacted: there are about ten, and none of this is in the cache's share.
+/// Readahead per compaction input file. There are about ten, and this memory is outside the cache budget.
 const COMPACTION_READ_BYTES: usize = 512 << 10;
 
 /// Settings of the databases of an executor.
 pub(crate) struct Tuning {
     options: Options,
-    /// Blocks, indexes and filters of all databases, with the sum of what their tasks give.
+    /// Block, index and filter cache of all databases, and the sum of their tasks' shares.
     cache: Mutex<(Cache, usize)>,
 }
 
@@ -38,13 +38,12 @@ impl std::fmt::Debug for Tuning {
 impl Tuning {
     pub(crate) fn new(state: &StateOptions) -> Self {
         let mut blocks = BlockBasedOptions::default();
-        // Its size here decides into how many parts it is divided, so that threads do not wait for each
-        // other.
+        // The initial size sets the number of shards, which avoid contention between threads.
         let cache = Cache::new_lru_cache(CACHE_BYTES);
         blocks.set_block_cache(&cache);
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
-        // In pieces: the index or the filter of a whole file may be larger than the cache.
+        // Partitioned: a whole file's index or filter may be larger than the cache.
         blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         blocks.set_partition_filters(true);
         blocks.set_pin_top_level_index_and_filter(true);
@@ -56,7 +55,7 @@ impl Tuning {
         options.create_if_missing(true);
         options.set_block_based_table_factory(&blocks);
         options.set_compression_type(DBCompressionType::Lz4);
-        // Most keys that are looked up have a row: where the last of them are, a filter would only take memory.
+        // Most lookups are hits, so filters on the last level would only waste memory.
         options.set_optimize_filters_for_hits(true);
         options.set_compaction_readahead_size(COMPACTION_READ_BYTES);
         options.set_max_open_files(OPEN_FILES_MAX);
@@ -64,7 +63,7 @@ impl Tuning {
         options.set_target_file_size_base(FILE_BYTES);
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_level_zero_file_num_compaction_trigger(OVERLAPPING_FILES);
-        // Nothing goes through memtables but what cuts key groups off.
+        // Only the deletions that trim key groups go through memtables.
         options.set_write_buffer_size(1 << 20);
         options.set_log_level(LogLevel::Warn);
         options.set_keep_log_file_num(1);
@@ -76,7 +75,7 @@ impl Tuning {
         &self.options
     }
 
-    /// A task has come that gives so much to the cache, or goes.
+    /// Adds or removes a task's share of the cache.
     pub(crate) fn resize_cache(&self, bytes: usize, comes: bool) {
         let mut cache = lock(&self.cache);
         let (cache, capacity) = &mut *cache;
@@ -84,14 +83,14 @@ impl Tuning {
         cache.set_capacity(*capacity);
     }
 
-    /// For files that were written to be ingested.
+    /// Options for ingesting SST files.
     pub(crate) fn ingest() -> IngestExternalFileOptions {
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
         options
     }
 
-    /// For reading some rows in their order.
+    /// Options for short ordered scans.
     pub(crate) fn page() -> ReadOptions {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
@@ -99,7 +98,7 @@ impl Tuning {
         options
     }
 
-    /// For reading all rows once.
+    /// Options for a one-time full scan.
     pub(crate) fn scan() -> ReadOptions {
         let mut options = ReadOptions::default();
         options.fill_cache(false);

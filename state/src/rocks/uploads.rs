@@ -1,35 +1,33 @@
-//! Which files of a database the storage of snapshots holds.
+//! Tracks which files of a database are in snapshot storage.
 //!
-//! A file of sorted rows never changes, so a checkpoint names again what the last completed one has stored.
-//! What a pending checkpoint has stored is not named by another one: it may be given up, and its files are
-//! deleted then.
+//! SST files are immutable, so a checkpoint reuses the files of the last completed one. Files uploaded by a
+//! pending checkpoint are not reused: they are deleted if it is aborted.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use flott_schema::snapshot::{SnapshotFile, SnapshotKind};
 
-/// Snapshots that are remembered when a later one is complete: the word that they were given up comes soon
-/// or not at all.
+/// Maximum number of superseded snapshots to track: an abort notification arrives soon or never.
 const SUPERSEDED_MAX: usize = 16;
 
-/// What is known of stored files.
+/// Bookkeeping of uploaded files.
 #[derive(Debug, Default)]
 pub(super) struct Uploads {
-    /// The shared folder, and the files of the last completed checkpoint in it by the names in the database.
+    /// The shared directory, and the last completed checkpoint's files in it, by their names in the database.
     completed: Option<(String, BTreeMap<String, SnapshotFile>)>,
     pending: BTreeMap<u64, PendingUpload>,
 }
 
 #[derive(Debug, Default)]
 struct PendingUpload {
-    /// The user's snapshots share nothing, and checkpoints nothing with them.
+    /// Savepoints and other snapshots never share files.
     is_savepoint: bool,
     shared_folder: Option<String>,
-    /// Files it names again, by their names in the database.
+    /// Reused files, by their names in the database.
     reused: BTreeMap<String, SnapshotFile>,
     is_given_up: bool,
-    /// Once it is stored.
+    /// Set once uploaded.
     stored: Option<Stored>,
 }
 
@@ -38,24 +36,24 @@ struct PendingUpload {
 pub(super) struct Stored {
     /// All of its files that may be shared.
     pub(super) shared: Vec<SnapshotFile>,
-    /// Folder and name of every file that it wrote.
+    /// Directory and name of every file that the snapshot wrote.
     pub(super) written: Vec<(String, String)>,
-    /// Working files of the snapshot, if they are to be kept when it is complete.
+    /// The snapshot's working files, if they are kept after completion.
     pub(super) local: Option<PathBuf>,
 }
 
 impl Uploads {
-    /// For a database that begins with these files, which are in this shared folder.
+    /// For a database restored from these files in this shared directory.
     pub(super) fn restored(shared_folder: String, files: Vec<SnapshotFile>) -> Self {
         let files = files.into_iter().map(|file| (file.name.clone(), file)).collect();
         Uploads { completed: Some((shared_folder, files)), pending: BTreeMap::new() }
     }
 
-    /// Begins a snapshot of files with these names, where it is not yet known where it goes.
+    /// Begins a snapshot of the named files, before its target is known.
     ///
-    /// A file must outlive the snapshot that names it again. When a checkpoint that is pending now is
-    /// completed, the one before it may go with all files that no completed one names. So a file is named
-    /// again only if all pending checkpoints do so too.
+    /// A file must outlive the snapshot that reuses it. When a pending checkpoint completes, its predecessor
+    /// may be deleted, with all files that no completed checkpoint references. So a file is reused only if
+    /// all pending checkpoints reuse it too.
     pub(super) fn begin<'a>(
         &mut self,
         checkpoint: u64,
@@ -75,8 +73,7 @@ impl Uploads {
         self.pending.insert(checkpoint, pending);
     }
 
-    /// The snapshot goes to this shared folder, if it shares anything; gives the files that it need not
-    /// store.
+    /// Sets the snapshot's shared directory, if any; returns the files that need no upload.
     pub(super) fn aim(
         &mut self,
         checkpoint: u64,
@@ -90,7 +87,8 @@ impl Uploads {
         pending.reused.clone()
     }
 
-    /// The snapshot is stored. Given back if it was given up meanwhile: then its files are to be deleted.
+    /// Records a finished upload. Returns it if the snapshot was aborted meanwhile; the caller must then
+    /// delete its files.
     pub(super) fn stored(&mut self, checkpoint: u64, stored: Stored) -> Option<Stored> {
         match self.pending.get_mut(&checkpoint) {
             Some(pending) if !pending.is_given_up => {
@@ -104,12 +102,12 @@ impl Uploads {
         }
     }
 
-    /// The snapshot is complete. Gives its working files, if there are any to be kept.
+    /// Records completion. Returns the snapshot's working files, if they are to be kept.
     pub(super) fn completed(&mut self, checkpoint: u64) -> Option<PathBuf> {
         let pending = self.pending.remove(&checkpoint).filter(|pending| !pending.is_given_up)?;
         let stored = pending.stored?;
         if !pending.is_savepoint {
-            // One that shares nothing leaves nothing to share.
+            // A checkpoint without a shared directory leaves nothing to reuse.
             self.completed = pending.shared_folder.map(|folder| {
                 (folder, stored.shared.into_iter().map(|file| (file.name.clone(), file)).collect())
             });
@@ -117,8 +115,9 @@ impl Uploads {
         stored.local
     }
 
-    /// A later snapshot is complete, and nobody has said what became of this one. If it was handed in it may be
-    /// complete too: then its files stay, unless it is said yet that it was given up. Gives its working files.
+    /// Called when a later snapshot completes while this one's outcome is unknown. If acknowledged, it may
+    /// have completed too, so its files stay unless an abort notification still arrives. Returns its working
+    /// files.
     pub(super) fn superseded(&mut self, checkpoint: u64) -> Option<PathBuf> {
         let pending = self.pending.get_mut(&checkpoint)?;
         pending.is_given_up = true;
@@ -131,12 +130,12 @@ impl Uploads {
         local
     }
 
-    /// Nothing is or will be stored of the snapshot.
+    /// Forgets a snapshot that has stored nothing and never will.
     pub(super) fn forget(&mut self, checkpoint: u64) {
         self.pending.remove(&checkpoint);
     }
 
-    /// The snapshot was given up. What it had stored by now is to be deleted.
+    /// Records an abort. Returns the files stored so far, to be deleted.
     pub(super) fn aborted(&mut self, checkpoint: u64) -> Option<Stored> {
         let pending = self.pending.get_mut(&checkpoint)?;
         pending.is_given_up = true;
@@ -215,7 +214,7 @@ mod tests {
         begin(&mut uploads, 2, &["a"]);
         uploads.stored(1, stored(&[("a", 1)]));
         uploads.completed(1);
-        // When 2 is completed, 1 goes and its file with it.
+        // When 2 completes, 1 is deleted along with its file.
         assert!(begin(&mut uploads, 3, &["a"]).is_empty());
         uploads.stored(2, stored(&[("a", 2)]));
         uploads.completed(2);

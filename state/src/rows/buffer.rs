@@ -1,4 +1,4 @@
-//! Rows in memory: gathered in any order, then sorted.
+//! In-memory rows: appended in any order, then sorted.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -7,10 +7,10 @@ use flott_schema::{Error, Result};
 
 use super::filter::{Filter, hash_of};
 
-/// In place of a value's length: the row is gone.
+/// The value length that marks a tombstone.
 const GONE: u32 = u32::MAX;
 
-/// Bytes of a key that an entry holds, so that most comparisons need not look at the key itself.
+/// Key bytes inlined in an entry, so that most comparisons need not read the key itself.
 const PREFIX_BYTES: usize = 12;
 
 /// A row.
@@ -19,39 +19,39 @@ pub(crate) struct RowRef<'a> {
     pub(crate) key_group: u16,
     pub(crate) table: u16,
     pub(crate) key: &'a [u8],
-    /// None: there is no such row any more.
+    /// `None` is a tombstone.
     pub(crate) value: Option<&'a [u8]>,
 }
 
-/// Where a row is, and how it sorts.
+/// A row's location and sort key.
 #[derive(Clone, Copy, Debug)]
 struct Entry {
-    /// Key group, table and the first bytes of the key, filled up with zeros. Where two differ, the rows are
-    /// in this order.
+    /// Key group, table and the first bytes of the key, zero-padded. Rows with different prefixes sort by
+    /// prefix.
     prefix: u128,
-    /// Where key and value begin; in a buffer, grows with the order in which rows came.
+    /// Offset of key and value; in a buffer, increases with insertion order.
     at: u64,
     key_bytes: u32,
     value_bytes: u32,
 }
 
-/// Rows in the order in which they came.
+/// Rows in insertion order.
 #[derive(Debug, Default)]
 pub(crate) struct RowBuffer {
     bytes: Vec<u8>,
     entries: Vec<Entry>,
 }
 
-/// Rows in their order, one for each key.
+/// Sorted rows, one per key.
 #[derive(Debug)]
 pub(crate) struct Run {
     bytes: Vec<u8>,
     entries: Vec<Entry>,
-    /// Made when a row is looked up: most runs are only written.
+    /// Built on the first lookup: most runs are only written.
     filter: OnceLock<Filter>,
 }
 
-/// A row that is looked up.
+/// A lookup key.
 pub(crate) struct WantedRow<'a> {
     prefix: u128,
     key: &'a [u8],
@@ -96,16 +96,16 @@ impl Entry {
     }
 }
 
-/// Rows of up to so many bytes on average are moved into their order.
+/// Maximum average row size for which the bytes are reordered.
 const GATHERED_BYTES_MAX: usize = 64;
-/// What a thread keeps at most for the next run, bytes.
+/// Maximum size of the buffer that a thread keeps for the next run.
 const SPARE_BYTES_MAX: usize = 1 << 20;
 
-/// Moves the bytes of small rows into the order of their entries while they are in the processor's caches: so they are read
-/// one behind the other when the run is merged, and not each from a page of its own.
+/// Reorders the bytes of small rows to match their entries while still in the CPU cache, so that merging
+/// reads them sequentially instead of touching a page per row.
 fn gather(bytes: Vec<u8>, entries: &mut [Entry]) -> Vec<u8> {
     thread_local! {
-        /// The buffer that the last run of this thread has left.
+        /// The buffer left over from this thread's previous run.
         static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
     }
     if bytes.len() / GATHERED_BYTES_MAX > entries.len() {
@@ -126,7 +126,7 @@ fn gather(bytes: Vec<u8>, entries: &mut [Entry]) -> Vec<u8> {
 }
 
 impl RowBuffer {
-    /// Adds a row. Of several rows of one key the last counts.
+    /// Adds a row. The last row for a key wins.
     pub(crate) fn push(
         &mut self,
         key_group: u16,
@@ -150,14 +150,14 @@ impl RowBuffer {
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(value.unwrap_or_default());
         if self.bytes.len() as u64 == entry.at {
-            // No two rows begin at the same place, whatever they hold.
+            // Keep offsets unique, even for empty rows.
             self.bytes.push(0);
         }
         self.entries.push(entry);
         Ok(())
     }
 
-    /// An empty buffer in the memory of a run that is not needed any more.
+    /// An empty buffer that reuses a discarded run's memory.
     pub(crate) fn reusing(run: Run) -> Self {
         let Run { mut bytes, mut entries, .. } = run;
         bytes.clear();
@@ -170,7 +170,7 @@ impl RowBuffer {
         self.bytes.len() + self.entries.len() * size_of::<Entry>()
     }
 
-    /// Bytes of memory that it holds, also for rows to come.
+    /// Bytes allocated, including spare capacity.
     pub(crate) fn held_bytes(&self) -> usize {
         self.bytes.capacity() + self.entries.capacity() * size_of::<Entry>()
     }
@@ -179,12 +179,12 @@ impl RowBuffer {
         self.entries.is_empty()
     }
 
-    /// The rows in their order.
+    /// Sorts the rows into a run.
     pub(crate) fn sort(self) -> Run {
         let RowBuffer { bytes, mut entries } = self;
         entries.sort_unstable_by(|a, b| {
             let by_key = || a.key(&bytes).cmp(b.key(&bytes));
-            // Of one key, the last row comes first, and is the one that is kept.
+            // For equal keys, the latest row sorts first and is kept.
             a.prefix.cmp(&b.prefix).then_with(by_key).then_with(|| b.at.cmp(&a.at))
         });
         entries.dedup_by(|a, b| a.prefix == b.prefix && a.key(&bytes) == b.key(&bytes));
@@ -209,19 +209,19 @@ impl Run {
         self.entries[index].row(&self.bytes)
     }
 
-    /// How row `index` sorts: whole where the prefixes differ.
+    /// The sort prefix of row `index`; decides the order if prefixes differ.
     pub(crate) fn prefix(&self, index: usize) -> u128 {
         self.entries[index].prefix
     }
 
-    /// The index of the first row of a table's key, or of what comes behind it.
+    /// The index of the first row at or after the given key.
     pub(crate) fn position(&self, key_group: u16, table: u16, key: &[u8]) -> usize {
         let prefix = prefix_of(key_group, table, key);
         let order = |entry: &Entry| entry.prefix.cmp(&prefix).then_with(|| entry.key(&self.bytes).cmp(key));
         self.entries.partition_point(|entry| order(entry).is_lt())
     }
 
-    /// The value of a row; `Some(None)` if it says that there is none any more.
+    /// The value of a row; `Some(None)` for a tombstone.
     pub(crate) fn get(&self, wanted: &WantedRow<'_>) -> Option<Option<&[u8]>> {
         let filter = self.filter.get_or_init(|| {
             let rest = |entry: &Entry| entry.key(&self.bytes).get(PREFIX_BYTES..).unwrap_or_default();

@@ -1,16 +1,17 @@
-//! Which rows a sorted run may have: a Bloom filter whose bits for a row are in one word (Putze, Sanders, Singler: *Cache-,
-//! Hash- and Space-Efficient Bloom Filters*, 2007), so that a lookup in several runs looks at one line of memory for most.
+//! A blocked Bloom filter for sorted runs, with all bits of a row in one word (Putze, Sanders, Singler:
+//! *Cache-, Hash- and Space-Efficient Bloom Filters*, 2007), so that a lookup touches just one cache line for
+//! most runs.
 
-/// Bits a row has at least. With three of them set, about one in fifty lookups is in vain.
+/// Minimum bits per row. With three bits set, the false positive rate is about one in fifty.
 const BITS_A_ROW: usize = 12;
 
 #[derive(Debug)]
 pub(super) struct Filter {
-    /// A power of two in number.
+    /// The length is a power of two.
     words: Vec<u64>,
 }
 
-/// What a filter knows of a row: from its prefix, and what of its key is not in that.
+/// Hashes a row's prefix and the rest of its key.
 pub(super) fn hash_of(prefix: u128, rest: &[u8]) -> u64 {
     // Multiplied and folded, as in wyhash (Wang Yi).
     let fold = |a: u64, b: u64| {

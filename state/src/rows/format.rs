@@ -1,4 +1,4 @@
-//! The file `rows-1`: rows in a form that any backend reads. Frozen: what is said here never changes.
+//! The `rows-1` file format, which any backend can read. This specification is frozen.
 //!
 //! ```text
 //! file    = header, block*, index, footer
@@ -10,18 +10,18 @@
 //!           end of key groups u32, CRC-32C of the footer so far u32, "FLOTROWE"
 //! ```
 //!
-//! Numbers are little endian. A block's CRC-32C is over its 13 bytes in front of it and its payload as it is
-//! stored. Compression 0: none; 1: LZ4, one block. Uncompressed, a payload is a list of sections, each with the
-//! rows of one table in one key group:
+//! Numbers are little endian. A block's CRC-32C covers the 13 preceding bytes and the payload as stored.
+//! Compression 0: none; 1: LZ4, one block. An uncompressed payload is a list of sections, each with the rows
+//! of one table in one key group:
 //!
 //! ```text
 //! section = key group u16, table u16, rows u32, row*
 //! row     = key bytes u32, value bytes u32, key, value
 //! ```
 //!
-//! Rows are in the order of (key group, table, key as bytes), each key once, none without a value. An operator
-//! in a task may have handed in several files, each in order; a key is in one of them. Key groups count from 0 to
-//! the operator's max parallelism. What keys and values hold is said by the table in the manifest.
+//! Rows are sorted by (key group, table, key as bytes), with unique keys and no tombstones. An operator in a
+//! task may write several files, each sorted; a key appears in only one. Key groups range from 0 to the
+//! operator's max parallelism. The table's entry in the manifest describes the keys and values.
 
 use flott_schema::{Error, Result};
 
@@ -35,10 +35,10 @@ pub(super) const FOOTER_BYTES: usize = 44;
 pub(super) const PLAIN: u8 = 0;
 pub(super) const LZ4: u8 = 1;
 
-/// A block is ended behind the row with which it has so many bytes.
+/// A block ends after the row that brings it to this size.
 pub(super) const BLOCK_BYTES: usize = 64 << 10;
 
-/// Takes numbers and bytes off the front of what was read; `None` where it ends too early.
+/// Consumes numbers and bytes from a slice; `None` if the input is truncated.
 pub(super) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -61,7 +61,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// What is wrong with a file.
+/// The error for a corrupt file.
 pub(super) fn damaged(what: impl std::fmt::Display) -> Error {
     Error::bad_input(format!("the file of rows is damaged: {what}"))
 }

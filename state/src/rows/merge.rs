@@ -1,4 +1,4 @@
-//! Several sorted runs as one.
+//! Merges sorted runs.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
@@ -8,9 +8,9 @@ use flott_schema::Result;
 
 use super::buffer::{RowRef, Run};
 
-/// The next row of a run. Runs are numbered by age; of one key, the row of the youngest run comes first.
+/// The next row of a run. Runs are numbered by age; for equal keys, the newest run comes first.
 struct Cursor<'a> {
-    /// How the row sorts, mostly.
+    /// Decides most comparisons.
     prefix: u128,
     run: &'a Run,
     age: usize,
@@ -22,7 +22,7 @@ impl Cursor<'_> {
         self.run.row(self.index)
     }
 
-    /// On to the next row; whether there is one.
+    /// Advances to the next row; false at the end.
     fn advance(&mut self) -> bool {
         self.index += 1;
         let is_there = self.index < self.run.len();
@@ -54,7 +54,7 @@ impl PartialEq for Cursor<'_> {
 
 impl Eq for Cursor<'_> {}
 
-/// Gives the rows of all runs in order, one for each key: that of the last run that has one.
+/// Visits the rows of all runs in order, one per key; the last run with that key wins.
 pub(crate) fn merge<'a>(
     runs: impl IntoIterator<Item = &'a Run>,
     each: &mut dyn FnMut(RowRef<'_>) -> Result<()>,
@@ -85,7 +85,7 @@ pub(crate) fn merge<'a>(
     Ok(())
 }
 
-/// The same for two, as most often.
+/// The common case of two runs.
 fn merge_two(older: &Run, younger: &Run, each: &mut dyn FnMut(RowRef<'_>) -> Result<()>) -> Result<()> {
     let (mut old, mut young) = (0, 0);
     while old < older.len() && young < younger.len() {

@@ -1,10 +1,10 @@
 //! Rows of keyed state as bytes.
 //!
-//! What lives here: `buffer`, rows in memory, gathered and sorted; `filter`, which of them a run may have; `merge`, several sorted runs as one;
-//! `format`, `writer`, `reader`: the file `rows-1`. Who may call it: the backends. What must never happen
-//! here: knowledge of tables' types, of snapshots, or of RocksDB.
+//! Modules: `buffer`, in-memory buffers and sorted runs; `filter`, their Bloom filters; `merge`, merging
+//! runs; `format`, `writer`, `reader`, the `rows-1` file. Used by the backends. Must never know about table
+//! types, snapshots or RocksDB.
 //!
-//! Rows are in the order of (key group, table, key), where keys compare as bytes.
+//! Rows are sorted by (key group, table, key), where keys compare as bytes.
 
 mod buffer;
 mod filter;
@@ -20,5 +20,5 @@ pub(crate) use merge::merge;
 pub(crate) use reader::RowsFile;
 pub(crate) use writer::RowsWriter;
 
-/// The form of a file of rows, in manifests.
+/// The format name of row files in manifests.
 pub const ROWS_FORMAT: &str = "rows-1";

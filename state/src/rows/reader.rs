@@ -1,4 +1,4 @@
-//! Reads a file of rows.
+//! Reads a row file.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use super::format::{
     damaged, rows_of,
 };
 
-/// A file of rows, of which the head and the index have been read.
+/// A row file whose header and index are loaded.
 #[derive(Debug)]
 pub(crate) struct RowsFile {
     path: PathBuf,
@@ -28,7 +28,7 @@ struct Block {
 }
 
 impl RowsFile {
-    /// Opens a file, and checks head, end and index.
+    /// Opens a file, and checks its header, footer and index.
     pub(crate) fn open(path: &Path) -> Result<Self> {
         Self::read(path).at(|| path.display().to_string())
     }
@@ -90,8 +90,8 @@ impl RowsFile {
         Ok(RowsFile { path: path.into(), file, blocks })
     }
 
-    /// Gives the rows (key group, table, key, value) of these key groups, and of one table if one is named,
-    /// in their order.
+    /// Visits the rows (key group, table, key, value) of these key groups in order, optionally for one table
+    /// only.
     pub(crate) fn each(
         &self,
         key_groups: KeyGroupRange,
@@ -101,7 +101,7 @@ impl RowsFile {
         let mut stored = Vec::new();
         let mut raw = Vec::new();
         for (index, block) in self.blocks.iter().enumerate() {
-            // Rows up to and including those at the place where the next block begins may be in this one.
+            // This block may hold rows up to and including the next block's first key group and table.
             let last = self.blocks.get(index + 1).map_or((u16::MAX, u16::MAX), |next| next.first);
             if !may_hold(block.first, last, key_groups, table) {
                 continue;
@@ -123,7 +123,7 @@ impl RowsFile {
         Ok(())
     }
 
-    /// Reads a block's payload into `raw`; gives the number of its rows.
+    /// Reads a block's payload into `raw`; returns its row count.
     fn read_block(&self, block: Block, stored: &mut Vec<u8>, raw: &mut Vec<u8>) -> Result<u32> {
         stored.resize((block.end - block.offset) as usize, 0);
         flott_host::read_exact_at(&self.file, stored, block.offset)?;
@@ -145,7 +145,7 @@ impl RowsFile {
         match compression {
             PLAIN => raw.extend_from_slice(payload),
             LZ4 => {
-                // LZ4 makes at most 255 bytes of one.
+                // LZ4 expands by a factor of at most 255.
                 if raw_bytes as usize > payload.len().saturating_mul(256) {
                     return Err(damaged("a block says that it holds more than it can"));
                 }
@@ -165,8 +165,8 @@ impl RowsFile {
     }
 }
 
-/// Whether rows from `first` to `last` (key group, table), both included, can be of these key groups and this
-/// table.
+/// Whether the inclusive range `first` to `last` (key group, table) can hold rows of these key groups and
+/// this table.
 fn may_hold(first: (u16, u16), last: (u16, u16), key_groups: KeyGroupRange, table: Option<u16>) -> bool {
     let from = u32::from(first.0).max(key_groups.start);
     let to = u32::from(last.0).min(key_groups.end.saturating_sub(1));
@@ -174,7 +174,7 @@ fn may_hold(first: (u16, u16), last: (u16, u16), key_groups: KeyGroupRange, tabl
         return false;
     }
     let Some(table) = table else { return true };
-    // Whole key groups lie between, or the place in one of the groups at the ends is in reach.
+    // Either whole key groups lie in between, or the table is in range in the first or last group.
     (from..=to).any(|group| {
         let place = (group as u16, table);
         (first..=last).contains(&place)

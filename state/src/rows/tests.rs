@@ -1,4 +1,4 @@
-//! Rows in memory and in files, against sorted maps; and damaged files.
+//! Tests of row buffers and files against a sorted-map model, and of corrupt files.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +18,7 @@ type Stored = Vec<(Key, Vec<u8>)>;
 
 const ALL: KeyGroupRange = KeyGroupRange { start: 0, end: 1 << 15 };
 
-/// Keys that differ in length and behind zeros, around the length of a prefix.
+/// Keys around the prefix length that differ in length and after zero bytes.
 fn key() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![vec(0..3u8, 0..4), vec(0..2u8, 10..15)]
 }
@@ -106,7 +106,7 @@ proptest! {
         std::fs::write(&path, &bytes).unwrap();
         match read(&path, ALL, None) {
             Err(error) => prop_assert!(error.to_string().contains("rows"), "{}", error),
-            // What the header keeps free says nothing.
+            // Reserved header bytes are ignored.
             Ok(found) => prop_assert!(!cut && (10..16).contains(&at) && found == rows),
         }
     }

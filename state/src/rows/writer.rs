@@ -1,4 +1,4 @@
-//! Writes a file of rows.
+//! Writes a row file.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -9,7 +9,7 @@ use flott_schema::{Error, Result};
 
 use super::format::{BLOCK_BYTES, BLOCK_HEAD_BYTES, END_MAGIC, HEADER_BYTES, LZ4, MAGIC, PLAIN, VERSION};
 
-/// A file of rows being written.
+/// A row file being written.
 pub(crate) struct RowsWriter {
     path: PathBuf,
     file: BufWriter<File>,
@@ -22,7 +22,7 @@ pub(crate) struct RowsWriter {
     block: Vec<u8>,
     block_rows: u32,
     block_first: (u16, u16),
-    /// Key group and table of the last section of the block, and where its number of rows stands.
+    /// Key group and table of the block's last section, and the offset of its row count.
     section: Option<((u16, u16), usize)>,
     compressed: Vec<u8>,
 }
@@ -53,11 +53,11 @@ impl RowsWriter {
         Ok(writer)
     }
 
-    /// Adds a row. They must come in order, each key once.
+    /// Adds a row. Rows must be sorted, with unique keys.
     pub(crate) fn row(&mut self, key_group: u16, table: u16, key: &[u8], value: &[u8]) -> Result<()> {
         debug_assert!(self.key_groups.contains(key_group.into()));
         let place = (key_group, table);
-        // What a payload's length counts must fit into 32 bits.
+        // The payload length must fit in 32 bits.
         if self.block.len() + key.len() + value.len() > u32::MAX as usize / 2 {
             self.end_block()?;
             if key.len() + value.len() > u32::MAX as usize / 2 {
@@ -96,7 +96,7 @@ impl RowsWriter {
         Ok(())
     }
 
-    /// Writes what is left; gives the number of rows.
+    /// Finishes the file; returns the row count.
     pub(crate) fn finish(mut self) -> Result<u64> {
         self.end_block()?;
         let index = std::mem::take(&mut self.index);

@@ -1,4 +1,4 @@
-//! Files that are missing, cut or changed; folders that cannot be written.
+//! Missing, truncated or modified files, and unwritable directories.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -123,7 +123,7 @@ fn a_folder_that_cannot_be_written_fails_the_snapshot_and_not_the_state() {
             }
             tasks.iter().for_each(|task| task.backend.aborted(checkpoint));
             fs::remove_file(cluster.directory.path().join("snapshots")).unwrap();
-            // Nothing of what was handed in got lost.
+            // No submitted rows were lost.
             let expected = all_rows(&tasks);
             let taken = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
             assert_eq!(cluster.restored(2, &taken), expected);

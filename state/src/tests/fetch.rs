@@ -1,4 +1,4 @@
-//! Rows that tables forget, and look up again.
+//! Rows that tables evict and fetch again.
 
 use flott_dataflow::snapshot::TaskState;
 use flott_schema::snapshot::SnapshotKind;
@@ -22,7 +22,7 @@ fn rows_can_be_fetched_wherever_they_are_at_the_moment() {
     tasks[0].backend.state_of(keyed_operator()).drain();
     assert_eq!(tasks[0].first.fetch(0..9), rows(&[(1, "stored"), (2, "stored"), (3, "stored")]));
 
-    // Written: in memory, in front of what is stored.
+    // Buffered writes shadow stored rows.
     table(&mut tasks, 2, Some("written"));
     table(&mut tasks, 4, Some("written"));
     tasks[0].first.write_out();
@@ -31,14 +31,14 @@ fn rows_can_be_fetched_wherever_they_are_at_the_moment() {
         rows(&[(1, "stored"), (2, "written"), (3, "stored"), (4, "written")])
     );
 
-    // Handed in for a snapshot that cannot go on, since the second table is not handed in.
+    // Submitted to a snapshot that is stalled, waiting for the second table.
     let checkpoint = cluster.begin(&mut tasks, SnapshotKind::Checkpoint);
     table(&mut tasks, 3, None);
     table(&mut tasks, 4, Some("frozen"));
     tasks[0].first.freeze();
     assert_eq!(tasks[0].first.fetch(0..9), rows(&[(1, "stored"), (2, "written"), (4, "frozen")]));
 
-    // Written behind the barrier: not part of the snapshot.
+    // Written after the barrier: not part of the snapshot.
     let at_barrier = tasks[0].first.fetch(0..9);
     table(&mut tasks, 1, None);
     table(&mut tasks, 4, Some("behind"));

@@ -1,4 +1,4 @@
-//! Sequences of checkpoints, of which each one must be what the state was at its barrier.
+//! Sequences of checkpoints, each of which must match the state at its barrier.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,15 +18,14 @@ enum Step {
         key: u32,
         value: Option<u16>,
     },
-    /// Rows leave the memory of the tables.
+    /// Evicts rows from the tables.
     WriteOut,
     Snapshot(SnapshotKind),
-    /// Given up: before its end, or when it is stored.
+    /// Aborted, either before it ends or after it is stored.
     Abort {
         early: bool,
     },
-    /// Two checkpoints under way at once; the first is completed behind the barrier of the second, or given
-    /// up.
+    /// Two concurrent checkpoints; the first completes or is aborted after the second's barrier.
     Overlap {
         completes: bool,
         /// The second is stored first.
@@ -56,10 +55,10 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What has been taken, with the rows at that time.
+/// The snapshots taken, with their expected rows.
 #[derive(Default)]
 struct Kept {
-    /// Whether only the last completed checkpoint is kept, as a coordinator may be told to.
+    /// Whether only the last completed checkpoint is retained, as a coordinator can be configured to do.
     last_alone: bool,
     taken: Vec<(Taken, (Rows, Rows))>,
 }
@@ -76,7 +75,7 @@ impl Kept {
         {
             let (before, _) = self.taken.remove(at);
             let still: Vec<String> = files(&snapshot).into_iter().map(|file| file.path).collect();
-            // Tasks that began with the rows of one name its files both.
+            // Tasks restored from the same task both reference its files.
             let paths: BTreeSet<String> = files(&before).into_iter().map(|file| file.path).collect();
             for path in paths.iter().filter(|path| !still.contains(path)) {
                 std::fs::remove_file(Path::new(&before.from.folder).join(path)).unwrap();
@@ -208,7 +207,7 @@ fn a_checkpoint_stores_what_is_new_and_names_the_rest_again() {
     let state = |taken: &Taken| taken.manifest.tasks[0].times.state_bytes;
     assert!(written(&second) < written(&first) && state(&second) > state(&first));
 
-    // One that was given up leaves nothing behind, and nothing builds on it.
+    // An aborted checkpoint leaves no files, and nothing builds on it.
     set(&mut tasks, false, 8, Some("small"));
     let checkpoint = cluster.begin(&mut tasks, SnapshotKind::Checkpoint);
     let given_up = cluster.end(&mut tasks, checkpoint, SnapshotKind::Checkpoint).unwrap();
@@ -234,7 +233,7 @@ fn a_checkpoint_stores_what_is_new_and_names_the_rest_again() {
     set(&mut tasks, true, 9, Some("small"));
     let fourth = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
     assert!(shared(&third).iter().all(|path| shared(&fourth).contains(path)));
-    // But of the user's snapshots nothing is named again.
+    // But files of user-owned snapshots are never reused.
     let mut foreign = third.clone();
     foreign.from.own = false;
     let mut tasks = cluster.tasks(1, Some(&foreign));

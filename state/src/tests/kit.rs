@@ -1,4 +1,4 @@
-//! A job of tests: tasks of one vertex with two operators, of which the first has keyed state.
+//! A test job: one vertex with two operators, the first with keyed state.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -38,11 +38,11 @@ pub(super) fn other_operator() -> OperatorId {
 }
 
 pub(super) fn group_of(key: u32) -> u16 {
-    // Any spread will do; this one mixes neighbours.
+    // Any hash will do; this one scatters adjacent keys.
     (key.wrapping_mul(2_654_435_761) >> 16) as u16 % KEY_GROUPS as u16
 }
 
-/// Typed rows on their way.
+/// Frozen typed rows.
 pub(super) struct Frozen(pub(super) Vec<(u32, Option<String>)>);
 
 impl FrozenRows for Frozen {
@@ -57,7 +57,7 @@ impl FrozenRows for Frozen {
     }
 }
 
-/// A table of an operator, as simple as can be.
+/// A minimal operator table.
 pub(super) struct Table {
     pub(super) state: Rc<dyn StateBackend>,
     pub(super) id: TableId,
@@ -96,7 +96,7 @@ impl Table {
         self.state.write(self.id, Box::new(Frozen(rows))).unwrap();
     }
 
-    /// Hands in what is due, in pieces.
+    /// Submits the rows due for a snapshot, in pieces.
     pub(super) fn freeze(&mut self) {
         let changed = std::mem::take(&mut self.changed);
         let rows: Vec<_> = match self.state.wants_changes() {
@@ -132,7 +132,7 @@ pub(super) struct Task {
 }
 
 impl Task {
-    /// A task whose first table has been registered in a way of its own.
+    /// A task whose first table was registered by the caller.
     pub(super) fn of(backend: Rc<TaskBackend>, state: Rc<dyn StateBackend>, id: TableId, rows: Rows) -> Self {
         let second = Table::open(state.clone(), "second").unwrap();
         let first = Table { state, id, rows, changed: BTreeMap::new() };
@@ -142,7 +142,7 @@ impl Task {
 }
 
 impl Task {
-    /// Hands in everything, and lets the barrier pass.
+    /// Submits everything, and lets the barrier pass.
     pub(super) fn hand_in(&mut self, checkpoint: u64) {
         self.first.freeze();
         self.second.freeze();
@@ -207,7 +207,7 @@ impl Cluster {
         Cluster { service: StateService::start(options).unwrap(), directory, checkpoint: 0, attempt: 0 }
     }
 
-    /// The same files, and executors with other settings.
+    /// Switches to executors with other settings, keeping the files.
     pub(super) fn switch(&mut self, backend: Backend) {
         self.attempt += 1;
         let directory = self.directory.path().join(format!("executor-{}", self.attempt));
@@ -236,7 +236,7 @@ impl Cluster {
         Ok(Task { backend, first, second, key_groups, subtask })
     }
 
-    /// The task of a vertex that has one for good.
+    /// The task of a non-parallel vertex.
     pub(super) fn only_task(&mut self, from: Option<&Taken>) -> Task {
         self.attempt += 1;
         let identity = TaskIdentity { max_parallelism: 1, ..identity(0, 1, self.attempt) };
@@ -259,7 +259,7 @@ impl Cluster {
         self.checkpoint
     }
 
-    /// Begins a snapshot in all tasks; ends it in none.
+    /// Begins a snapshot in all tasks, without ending it.
     pub(super) fn begin(&mut self, tasks: &mut [Task], kind: SnapshotKind) -> u64 {
         let checkpoint = self.next();
         for task in tasks {
@@ -268,13 +268,13 @@ impl Cluster {
         checkpoint
     }
 
-    /// Hands in everything, and waits until it is stored.
+    /// Submits everything, and waits until it is stored.
     pub(super) fn end(&self, tasks: &mut [Task], checkpoint: u64, kind: SnapshotKind) -> Result<Taken> {
         tasks.iter_mut().for_each(|task| task.hand_in(checkpoint));
         self.store(tasks, checkpoint, kind)
     }
 
-    /// Waits until what was handed in is stored.
+    /// Waits until the submitted state is stored.
     pub(super) fn store(&self, tasks: &[Task], checkpoint: u64, kind: SnapshotKind) -> Result<Taken> {
         let end = |task: &Task| {
             let (send, done) = sync_channel(1);
@@ -283,7 +283,7 @@ impl Cluster {
             done
         };
         let waiting: Vec<_> = tasks.iter().map(end).collect();
-        // All have ended before one is looked at.
+        // Wait for all tasks before checking any result.
         let results: Vec<Result<TaskSnapshot>> = waiting.iter().map(wait).collect();
         let parts: Result<Vec<TaskSnapshot>> = results.into_iter().collect();
         Ok(self.manifest(checkpoint, kind, parts?))
@@ -324,14 +324,14 @@ impl Cluster {
         taken
     }
 
-    /// The rows of both tables that tasks of this parallelism start with.
+    /// The rows of both tables after a restore at this parallelism.
     pub(super) fn restored(&mut self, parallelism: u32, from: &Taken) -> (Rows, Rows) {
         let tasks = self.tasks(parallelism, Some(from));
         all_rows(&tasks)
     }
 }
 
-/// The rows of both tables of all tasks, each of which has its own key groups alone.
+/// The rows of both tables across all tasks; each task must hold only its own key groups.
 pub(super) fn all_rows(tasks: &[Task]) -> (Rows, Rows) {
     let mut all = (Rows::new(), Rows::new());
     for task in tasks {

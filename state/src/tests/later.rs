@@ -1,4 +1,4 @@
-//! What a snapshot waits for beside the rows of its tables: work that operators have left, and large lists.
+//! Snapshot parts other than table rows: deferred operator work, and large lists.
 
 use std::sync::mpsc::{TryRecvError, sync_channel};
 
@@ -28,7 +28,7 @@ fn a_task_has_handed_in_when_the_work_is_done_that_its_operators_have_left() {
     let (send, done) = sync_channel(1);
     let told = Box::new(move |result| send.send(result).unwrap());
     tasks[0].backend.end(checkpoint, cluster.target(checkpoint, CHECKPOINT), TaskExtras::default(), told);
-    // All else can be done, and is.
+    // Everything else completes.
     begins.recv_timeout(std::time::Duration::from_secs(60)).unwrap();
     tasks[0].backend.state_of(super::kit::keyed_operator()).drain();
     assert_eq!(done.try_recv().unwrap_err(), TryRecvError::Empty);
@@ -48,7 +48,7 @@ fn a_snapshot_fails_with_the_work_that_it_waits_for() {
     cluster.take(&mut tasks, CHECKPOINT);
 }
 
-/// Items of a list that are more than may stand in the manifest, and fewer.
+/// Items for lists above and below the manifest's inline limit.
 fn items(count: usize, of: &str) -> Vec<Vec<u8>> {
     (0..count).map(|number| format!("{of}.{number}").into_bytes()).collect()
 }
@@ -91,7 +91,7 @@ fn lists_that_are_too_large_for_the_manifest_are_in_files_and_come_back_as_other
         expected.sort_unstable();
         assert!(all == expected);
     }
-    // One that is damaged is named.
+    // The error names a corrupt file.
     let list = taken.manifest.tasks[1].operators.iter().flat_map(|operator| &operator.lists);
     let file = list.filter_map(|list| list.file.clone()).next().unwrap();
     std::fs::write(std::path::Path::new(&taken.from.folder).join(&file.path), b"other").unwrap();

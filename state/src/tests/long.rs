@@ -1,4 +1,4 @@
-//! What holds over a long run: files do not become many, and rows that nobody needs any more go.
+//! Long-run properties: the file count stays bounded, and obsolete rows are dropped.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,7 +12,7 @@ use flott_schema::snapshot::SnapshotKind;
 use super::kit::*;
 use crate::{Backend, TaskBackend};
 
-/// Files of a task that a checkpoint names at most: some that overlap each other, and those that hold the rest.
+/// Maximum files per task in a checkpoint: a few overlapping ones, plus those that hold the rest.
 const FILES_MAX: usize = 12;
 
 #[test]
@@ -36,13 +36,13 @@ fn a_hundred_small_checkpoints_name_few_files_each_and_what_they_do_not_name_can
         let named: BTreeSet<String> =
             files(&taken).into_iter().map(|file| file.path).filter(|path| path.starts_with("../")).collect();
         assert!(named.len() <= FILES_MAX, "checkpoint {round} names {} files", named.len());
-        // As a coordinator does that keeps one checkpoint.
+        // Like a coordinator that retains one checkpoint.
         for path in before.difference(&named) {
             std::fs::remove_file(folder.join(path)).unwrap();
         }
         before = named;
         last = Some(taken);
-        // Files are merged in the background; what is merged here is in the next one.
+        // Compaction runs in the background; its output goes into the next checkpoint.
         tasks[0].backend.state_of(keyed_operator()).database().unwrap().database.settle();
     }
     let last = last.unwrap();
@@ -51,7 +51,7 @@ fn a_hundred_small_checkpoints_name_few_files_each_and_what_they_do_not_name_can
     assert_eq!(cluster.restored(2, &last), all_rows(&tasks));
 }
 
-/// Rows as state with a time to live stores them: a value, and when it was last renewed.
+/// Rows as TTL state stores them: a value and its last refresh time.
 struct Stamped(Vec<(u32, i64)>);
 
 impl FrozenRows for Stamped {
@@ -68,11 +68,12 @@ impl FrozenRows for Stamped {
     }
 }
 
-/// A time long ago: tasks do not go by the clock of the machine.
+/// Far in the past: tasks do not use the system clock.
 const NOON_MS: i64 = 1_700_000_000_000;
 const HOUR_MS: i64 = 3_600_000;
 
-/// A task with 300 rows in each table, stored at noon, each with the age that `age_ms` says. Those of the first live for an hour.
+/// A task with 300 rows per table, stored at noon with ages from `age_ms`. The first table has a one-hour
+/// TTL.
 fn with_rows(cluster: &mut Cluster, age_ms: impl Fn(u32) -> i64) -> [Task; 1] {
     let mut tasks = [cluster.tasks(1, None).remove(0)];
     let [task] = &tasks;
@@ -81,7 +82,7 @@ fn with_rows(cluster: &mut Cluster, age_ms: impl Fn(u32) -> i64) -> [Task; 1] {
         let rows = (0..300).map(|key| (key, NOON_MS - age_ms(key))).collect();
         table.state.write(table.id, Box::new(Stamped(rows))).unwrap();
     }
-    // The last bit of rows waits for more of them: a snapshot has all stored.
+    // A snapshot flushes the rows that are still buffered.
     cluster.take(&mut tasks, SnapshotKind::Checkpoint);
     tasks
 }
@@ -96,7 +97,7 @@ fn count(state: &Rc<dyn StateBackend>, table: TableId) -> usize {
     count
 }
 
-/// Rows of both tables that are left when files have been merged at this time.
+/// The row counts of both tables after a compaction at this time.
 fn left(task: &Task, now_ms: Option<i64>) -> (usize, usize) {
     let Task { first, second, .. } = task;
     now_ms.into_iter().for_each(|now_ms| first.state.set_time(now_ms));
@@ -107,7 +108,7 @@ fn left(task: &Task, now_ms: Option<i64>) -> (usize, usize) {
 #[test]
 fn rows_whose_time_is_over_are_dropped_when_files_are_merged() {
     let mut cluster = Cluster::new(Backend::RocksDb);
-    // The rows of the second table are as old, and live for ever.
+    // The second table's rows are just as old, but have no TTL.
     let age_ms = |key: u32| if key.is_multiple_of(3) { 2 * HOUR_MS } else { 0 };
     let [task] = with_rows(&mut cluster, age_ms);
     assert_eq!(left(&task, None), (300, 300), "the task has not said what time it is");

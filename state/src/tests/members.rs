@@ -1,4 +1,4 @@
-//! Tasks that go on with the files of others as they are, and read them to the end behind that.
+//! Tasks that adopt other tasks' files and verify them in the background.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,7 +18,7 @@ fn keyed(taken: &Taken) -> Vec<&KeyedSnapshot> {
     operators.flat_map(|operator| &operator.keyed).collect()
 }
 
-/// The files of sorted rows.
+/// The SST files.
 fn sorted(taken: &Taken) -> BTreeSet<String> {
     files(taken).into_iter().filter(|file| file.name.ends_with(".sst")).map(|file| file.path).collect()
 }
@@ -38,7 +38,7 @@ fn a_task_that_takes_over_others_stores_none_of_their_rows_again() {
     let parts: Vec<_> =
         keyed(&again).iter().map(|part| (part.key_groups.start, part.key_groups.end)).collect();
     assert_eq!(parts, [(0, 2), (2, 4), (4, 6), (6, 8)], "each keeps its key groups");
-    // What changes goes to where it belongs, and comes back from there, also through a savepoint.
+    // Updates go to the right database and are restored from it, also through a savepoint.
     let mut expected = expected;
     for key in [3, 30, 77, 150] {
         set(&mut tasks, false, key, Some("changed"));
@@ -71,16 +71,16 @@ fn damage_that_is_found_late_fails_the_task_and_gets_into_no_snapshot() {
     let path: PathBuf = Path::new(&taken.from.folder).join(&file.path);
     let whole = fs::read(&path).unwrap();
     let mut damaged = whole.clone();
-    // In a row, which nobody reads when the database is opened.
+    // Corrupt a row, which is not read when the database opens.
     damaged[10] ^= 1;
-    // All links to it are damaged with it, as the disk would do it.
+    // This affects all hard links, as disk corruption would.
     fs::write(&path, &damaged).unwrap();
     let open = |cluster: &Cluster| TaskBackend::open(&cluster.service, identity(0, 1, 9), Some(&taken.from));
     let task = open(&cluster).unwrap();
     let state = task.state_of(keyed_operator());
     let error = state.wait_checked().unwrap_err().to_string();
     assert!(error.contains(&file.path) && error.contains("checksum"), "{error}");
-    // The word reaches the task a moment later.
+    // The error reaches the task shortly after.
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
     while state.check_usable().is_ok() {
         assert!(std::time::Instant::now() < deadline, "the task does not hear of it");
@@ -123,7 +123,7 @@ fn damage_that_the_task_reads_itself_is_named_at_once_though_the_check_has_not_b
         damaged[10] ^= 1;
         fs::write(&path, damaged).unwrap();
 
-        // The threads on which files are checked have something else to do.
+        // Keep the verification threads busy.
         let (hold, held) = mpsc::sync_channel::<()>(1);
         let held = Arc::new(Mutex::new(held));
         for _ in 0..64 {
@@ -166,7 +166,7 @@ fn a_damaged_copy_on_the_local_disk_is_not_used_twice() {
     let copy = kept.join(&file.name);
     let mut damaged = fs::read(&copy).unwrap();
     damaged[10] ^= 1;
-    // A file of its own, as on another disk.
+    // A separate copy, as on another disk.
     fs::remove_file(&copy).unwrap();
     fs::write(&copy, damaged).unwrap();
     let task = TaskBackend::open(&cluster.service, identity(0, 1, 9), Some(&taken.from)).unwrap();

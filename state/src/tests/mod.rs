@@ -1,5 +1,4 @@
-//! Tasks with state, driven as a job drives them: what they hand in becomes a manifest, from which others
-//! start.
+//! Drives stateful tasks as a job would: their snapshots form a manifest, from which other tasks restore.
 
 mod damage;
 mod fetch;

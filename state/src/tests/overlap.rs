@@ -1,5 +1,4 @@
-//! Several snapshots under way, of which each has what was there at its own barrier, and snapshots that are
-//! given up, which hold nothing up.
+//! Concurrent snapshots each capture the state at their own barrier, and aborted snapshots block nothing.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -33,7 +32,7 @@ fn eventually(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-/// Rows of all sorts, and then others in their places.
+/// Writes a mix of rows, replacing those of earlier calls.
 fn change(tasks: &mut [Task], to: &str) {
     for key in 0..40 {
         set(tasks, key % 2 == 0, key, (key % 3 > 0 || to.len().is_multiple_of(2)).then_some(to));
@@ -119,15 +118,15 @@ fn what_is_behind_a_snapshot_is_stored_before_it_ends() {
     for _ in 0..20 {
         change(&mut tasks, "behind the barrier");
         write_out(&mut tasks, Backend::RocksDb);
-        // The last may still take rows.
+        // The last layer may still be open.
         assert!(layers_left(&tasks[0]) <= 1);
     }
     let taken = cluster.store(&tasks, checkpoint, CHECKPOINT).unwrap();
     assert_eq!(cluster.restored(1, &taken), rows);
 }
 
-/// Hands in for a snapshot that is given up, by `give_up` and before its first or second table; looks that it
-/// holds nothing up and that no row is lost.
+/// Submits to a snapshot that is aborted at step `after`, such as before its first or second table; checks
+/// that nothing blocks and no row is lost.
 fn given_up(backend: Backend, after: usize) {
     let mut cluster = Cluster::with(backend, |options| options.buffer_bytes = 400);
     let mut tasks = cluster.tasks(1, None);
@@ -147,7 +146,7 @@ fn given_up(backend: Backend, after: usize) {
     abort(&tasks[0]);
     tasks[0].first.freeze();
     abort(&tasks[0]);
-    // Rows that are newer than those of the second table, which are on their way yet.
+    // Rows newer than the second table's, which are still pending.
     tasks[0].first.set(5, Some("newer"));
     if backend == Backend::RocksDb {
         tasks[0].first.write_out();
@@ -207,7 +206,7 @@ fn a_snapshot_that_is_given_up_when_it_has_passed_leaves_nothing_behind() {
     }
 }
 
-/// Whether there is something of this name.
+/// Whether the tree has an entry with this name.
 fn walk(folder: &Path, name: &str) -> bool {
     let Ok(entries) = std::fs::read_dir(folder) else { return false };
     entries.flatten().any(|entry| entry.file_name() == name || walk(&entry.path(), name))
@@ -259,7 +258,7 @@ fn a_complete_checkpoint_ends_older_ones_but_no_savepoint() {
         assert!(error.contains("given up"), "{error}");
         let savepoint = cluster.store(&tasks, passed[1].0, NATIVE).unwrap();
         assert_eq!(cluster.restored(1, &savepoint), passed[1].1);
-        // And a savepoint ends no checkpoint.
+        // And a savepoint does not supersede a checkpoint.
         let first = cluster.begin(&mut tasks, CHECKPOINT);
         tasks[0].hand_in(first);
         cluster.take(&mut tasks, NATIVE);
@@ -279,14 +278,14 @@ fn a_checkpoint_whose_end_was_missed_keeps_its_files_and_later_ones_stay_increme
         (checkpoint, cluster.end(tasks, checkpoint, CHECKPOINT).unwrap())
     };
     let (second, files_of_second) = missed(&mut cluster, &mut tasks, "second");
-    // All was compacted: what the second has named again is not there any more.
+    // A full compaction removes the files that the second checkpoint reused.
     tasks[0].backend.state_of(keyed_operator()).database().unwrap().database.compact();
     let third = cluster.take(&mut tasks, CHECKPOINT);
     set(&mut tasks, false, 2, Some("fourth"));
     let fourth = cluster.take(&mut tasks, CHECKPOINT);
     assert!(shared(&third).iter().all(|path| shared(&fourth).contains(path)), "it was stored again");
     assert!(shared(&files_of_second).iter().all(|path| is_there(&files_of_second, path)));
-    // It was given up after all.
+    // The abort notification arrives late.
     tasks[0].backend.aborted(second);
     let own = shared(&files_of_second).pop().unwrap();
     eventually("its file stays behind", || !is_there(&files_of_second, &own));

@@ -1,4 +1,4 @@
-//! Other numbers of tasks: key groups and items find their new owners.
+//! Rescaling redistributes key groups and list items.
 
 use flott_dataflow::snapshot::TaskState;
 use flott_schema::snapshot::SnapshotKind;
@@ -28,7 +28,7 @@ fn key_groups_move_with_all_of_their_rows() {
     }
 }
 
-/// Window operators over whole streams had as many key groups as any others once, and have one now.
+/// Non-keyed window operators used to have as many key groups as other operators, and now have one.
 #[test]
 fn the_only_task_of_a_vertex_goes_on_with_the_key_groups_of_its_state() {
     for backend in [Backend::HashMap, Backend::RocksDb] {
@@ -43,7 +43,7 @@ fn the_only_task_of_a_vertex_goes_on_with_the_key_groups_of_its_state() {
             assert_eq!(all_rows(&tasks), expected, "{backend:?}");
             set(&mut tasks, false, 60, Some(&format!("{kind:?}")));
             taken = cluster.take(&mut tasks, kind);
-            // What the leader says of the vertex is what the graph says.
+            // The leader records the vertex's value from the graph.
             taken.manifest.vertices[0].max_parallelism = 1;
             write_manifest(&taken.from.folder, &taken.manifest);
         }
@@ -100,7 +100,7 @@ fn tables_that_tasks_had_numbered_differently_come_together() {
         }
         let mut expected = all_rows(&tasks);
         let mut taken = cluster.take(&mut tasks, CANONICAL);
-        // As if the second task had met its tables the other way round.
+        // As if the second task had registered its tables in reverse order.
         let tables = &mut taken.manifest.tasks[1].operators;
         let keyed = tables.iter_mut().find(|one| one.operator == Some(keyed_operator())).unwrap();
         for table in &mut keyed.keyed[0].tables {

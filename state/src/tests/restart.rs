@@ -1,4 +1,4 @@
-//! What tasks hand in, and what they start from at the same parallelism.
+//! Snapshot and restore at the same parallelism.
 
 use std::sync::mpsc::sync_channel;
 
@@ -31,7 +31,7 @@ fn tasks_start_with_what_was_handed_in_for_every_kind_of_snapshot_and_backend() 
             fill(&mut tasks);
             let taken = cluster.take(&mut tasks, kind);
             let expected = all_rows(&tasks);
-            // The tasks live on: those that start now must not disturb them.
+            // The old tasks are still running; the new ones must not disturb them.
             assert_eq!(cluster.restored(2, &taken), expected, "{backend:?} {kind:?}");
             let restored = cluster.tasks(2, Some(&taken));
             assert!(restored[0].first.state.is_restored());
@@ -181,7 +181,7 @@ fn other_types_are_refused_with_the_names_of_both() {
         other.key_type = "i32".into();
         let error = state.table(other).unwrap_err().to_string();
         assert!(error.contains("keys of type u32") && error.contains("registered with i32"), "{error}");
-        // What would do for values does not for keys.
+        // A change that is allowed for values is rejected for keys.
         let mut other = spec("first");
         other.key_type = "u32?".into();
         let error = state.table(other).unwrap_err().to_string();
@@ -206,7 +206,7 @@ fn values_become_what_their_type_has_become() {
         let first = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
         let expected = all_rows(&tasks).0;
         cluster.switch(then);
-        // The texts of these tests are taken for arrays of bytes.
+        // The test strings are interpreted as byte arrays.
         let typed = |cluster: &Cluster, taken: &Taken, value_type: &str| -> Vec<(Task, Rows)> {
             let open = |subtask| {
                 let task = identity(subtask, 2, 20 + taken.from.checkpoint as u32);
@@ -252,7 +252,7 @@ fn values_become_what_their_type_has_become() {
             tasks.push(task);
         }
         assert_eq!(tasks.iter().map(|task| task.first.rows.len()).sum::<usize>(), expected.len());
-        // The next snapshot has them as they are now.
+        // The next snapshot holds the migrated values.
         let second = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
         let again = typed(&cluster, &second, "B{b: u8?, new: u64, a: [u8; 7]}");
         assert_eq!(again.iter().map(|(_, rows)| rows.len()).sum::<usize>(), expected.len());
@@ -339,7 +339,7 @@ fn a_restart_from_the_local_backup_needs_no_files_of_the_snapshot() {
         set(&mut tasks, false, 1, Some("later"));
         let taken = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
         let expected = all_rows(&tasks);
-        // The move to the backup is the last piece of work on files.
+        // The move to the backup is the last file operation.
         let service = cluster.service.clone();
         let kept = |service: &StateService| {
             tasks.iter().all(|task| {

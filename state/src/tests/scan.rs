@@ -1,4 +1,4 @@
-//! Rows in their order, wherever they are.
+//! Ordered scans across buffered and stored rows.
 
 use std::ops::ControlFlow;
 
@@ -14,13 +14,13 @@ use crate::Backend;
 #[derive(Clone, Debug)]
 enum Step {
     Set(u32, Option<u8>),
-    /// To memory, or on to the database.
+    /// Writes to the buffer, and possibly on to the database.
     Write,
-    /// A snapshot that holds what was changed, and which may end later.
+    /// A snapshot of the changes, which may end later.
     Snapshot,
-    /// All that can be stored is.
+    /// Flushes everything that can be flushed.
     Drain,
-    /// Key groups, keys from and below, rows a page.
+    /// Key groups, key range (end exclusive), rows per page.
     Scan(u32, u32, u32, Option<u32>, usize),
 }
 
@@ -71,7 +71,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
     #[test]
     fn a_scan_gives_what_a_map_would(steps in steps()) {
-        // Little goes to the database early.
+        // A small buffer forces early flushes.
         let mut cluster = Cluster::with(Backend::RocksDb, |options| options.buffer_bytes = 600);
         let mut tasks = cluster.tasks(1, None);
         let mut open: Option<u64> = None;

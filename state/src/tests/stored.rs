@@ -1,4 +1,4 @@
-//! Databases of the first version are read for ever. The sample of a file of rows is in `rows/tests.rs`.
+//! Version 1 databases must stay readable. The row file sample is in `rows/tests.rs`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ fn write(tuning: &Tuning, folder: &Path) {
     written.unwrap();
 }
 
-/// The files that a snapshot has of a database.
+/// The database files that a snapshot includes.
 fn files(folder: &Path) -> Vec<PathBuf> {
     let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let is_kept = |path: &PathBuf| {

@@ -1,4 +1,4 @@
-//! Operators that share a thread store their rows by turns.
+//! Operators that share a thread flush their rows round-robin.
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,7 @@ use crate::rows::Run;
 
 const WAIT: Duration = Duration::from_secs(60);
 
-/// Says which layers it gets, and takes its time over the first one.
+/// Logs the layers it receives, and stalls on the first.
 struct Named {
     name: &'static str,
     log: Arc<Mutex<Vec<&'static str>>>,
