@@ -1,5 +1,5 @@
-//! Folders and files in HDFS. A file is written under a hidden name, brought to the disks of the DataNodes and renamed, so that it is never seen
-//! in part.
+//! Directories and files in HDFS. A file is written under a hidden name, synced on the DataNodes and renamed,
+//! so that partial files are never visible.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -14,20 +14,20 @@ use crate::local::UNFINISHED;
 use crate::storage::Entry;
 use crate::sum::Sum;
 
-/// Bytes that are handed on at once.
+/// Chunk size for transfers.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// A folder or file in HDFS.
+/// A directory or file in HDFS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HdfsPath {
-    /// Of the cluster; empty: the one that Hadoop's configuration names.
+    /// The cluster; empty for the default in Hadoop's configuration.
     authority: String,
-    /// With a slash in front and none behind; empty: the whole file system.
+    /// With a leading slash and no trailing one; empty for the root.
     path: String,
 }
 
 impl HdfsPath {
-    /// What the part of a URI behind `hdfs:` or `webhdfs:` names. An error says what is wrong with it.
+    /// Parses the part of a URI after `hdfs:` or `webhdfs:`. The error says what is wrong.
     pub(crate) fn parse(scheme: &str, rest: &str) -> std::result::Result<Self, String> {
         let (authority, path) = match rest.strip_prefix("//") {
             Some(rest) => rest.split_at(rest.find('/').unwrap_or(rest.len())),
@@ -46,7 +46,7 @@ impl HdfsPath {
         root.at(path).ok_or_else(|| "its path leads out of the file system".to_string())
     }
 
-    /// The place by its path from this one; `..` leads upwards. Nothing if it leads out of the file system.
+    /// Resolves a relative path, which may contain `..`. `None` if it escapes the root.
     pub(crate) fn at(&self, path: &str) -> Option<Self> {
         let mut parts: Vec<&str> = self.path.split('/').filter(|part| !part.is_empty()).collect();
         for part in path.split('/') {
@@ -60,7 +60,7 @@ impl HdfsPath {
         Some(HdfsPath { authority: self.authority.clone(), path })
     }
 
-    /// Its URI, the same for all ways of writing it.
+    /// The canonical URI.
     pub(crate) fn uri(&self) -> String {
         match self.authority.contains("://") {
             true => format!("{}{}", self.authority, self.full_path()),
@@ -68,7 +68,7 @@ impl HdfsPath {
         }
     }
 
-    /// Whether it is the whole file system.
+    /// Whether this is the file system root.
     pub(crate) fn is_root(&self) -> bool {
         self.path.is_empty()
     }
@@ -94,17 +94,17 @@ impl HdfsPath {
         call(&self.files()?, self.full_path()).map_err(|error| self.failed(error))
     }
 
-    /// Makes the folder and those above it, unless they are there.
+    /// Creates the directory and any missing parents.
     pub(crate) fn create(&self) -> Result<()> {
         self.with(Hdfs::make_folders)
     }
 
-    /// Writes the file that this names, below `root`, which has to be there: what was in it would be missing in a new one.
+    /// Writes this file under `root`, which must exist: a recreated root would lack its earlier contents.
     pub(crate) fn put(&self, root: &HdfsPath, bytes: &[u8]) -> Result<()> {
         self.write(root, bytes.len() as u64, &mut || Ok(Box::new(bytes)))
     }
 
-    /// The same from a local file.
+    /// Like `put`, from a local file.
     pub(crate) fn put_file(&self, root: &HdfsPath, source: &Path) -> Result<Sum> {
         let length = std::fs::metadata(source).map_err(|error| Error::io(source.display(), error))?.len();
         let sum = Cell::new(Sum::default());
@@ -121,7 +121,7 @@ impl HdfsPath {
         let (files, folder) = (self.files()?, self.above());
         let is_there = files.exists(folder.full_path()).map_err(|error| folder.failed(error))?;
         if !is_there {
-            // Without the root this is its error.
+            // Fails if the root is missing.
             root.with(Hdfs::look)?;
             folder.create()?;
         }
@@ -131,7 +131,7 @@ impl HdfsPath {
             .create(&hidden, length, source)
             .and_then(|()| flott_faults::write("storage.rename"))
             .and_then(|()| match files.rename_over(&hidden, &self.path) {
-                // Done by an attempt whose answer was lost: nobody else knows the name.
+                // An attempt whose response was lost did the rename: no one else knows the name.
                 Err(error) if error.kind() == io::ErrorKind::NotFound && files.exists(&self.path)? => Ok(()),
                 renamed => renamed,
             });
@@ -143,7 +143,7 @@ impl HdfsPath {
         })
     }
 
-    /// Gives the bytes of the file in order.
+    /// Streams the file's bytes in order.
     pub(crate) fn get(&self, take: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
         let length = self.file_length()?;
         let mut reader = Reader::new(self.files()?, &self.path, length);
@@ -156,7 +156,7 @@ impl HdfsPath {
         }
     }
 
-    /// A piece of the file; one that ends before is an error.
+    /// Reads a byte range; fails if the file is too short.
     pub(crate) fn get_piece(&self, offset: u64, length: usize) -> Result<Vec<u8>> {
         let mut bytes = vec![0; length];
         let reader = Reader::new(self.files()?, &self.path, self.file_length()?);
@@ -172,7 +172,7 @@ impl HdfsPath {
         }
     }
 
-    /// What stands in the folder, in the order of the names.
+    /// Lists the directory, sorted by name.
     pub(crate) fn list(&self) -> Result<Vec<Entry>> {
         let entries = self.with(Hdfs::list)?.into_iter();
         let entries = entries.filter(|entry| !entry.name.starts_with(UNFINISHED));
@@ -183,23 +183,23 @@ impl HdfsPath {
         Ok(entries)
     }
 
-    /// Whether there is a file or folder of this name.
+    /// Whether the file or directory exists.
     pub(crate) fn exists(&self) -> Result<bool> {
         self.with(Hdfs::exists)
     }
 
-    /// Deletes the file; says whether there was one.
+    /// Deletes the file; returns whether it existed.
     pub(crate) fn delete(&self) -> Result<bool> {
         self.with(|files, path| files.remove(path, false))
     }
 
-    /// Deletes the folder and all there is in it; says whether there was one.
+    /// Deletes the directory recursively; returns whether it existed.
     pub(crate) fn delete_tree(&self) -> Result<bool> {
         self.with(|files, path| files.remove(path, true))
     }
 }
 
-/// A file, and the sum of what was read of it.
+/// A file reader that checksums the bytes read.
 struct Summed<'a> {
     file: File,
     sum: &'a Cell<Sum>,

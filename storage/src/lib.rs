@@ -1,18 +1,20 @@
-//! The files of snapshots.
+//! Storage for snapshot files.
 //!
-//! * [`Storage`]: a folder at a path or URI. What is put into it is there as a whole, and on the disk, or not at all
-//! * [`Entry`]: what stands in a folder
-//! * [`manifest`]: the file that makes a folder a snapshot
+//! * [`Storage`]: a directory at a path or URI. Writes are atomic and durable
+//! * [`Entry`]: a directory entry
+//! * [`manifest`]: the file that makes a directory a snapshot
 //! * [`lists`]: files of list states
 //! * [`remote`]: plain files in HDFS and S3, for file sources and sinks
-//! * [`configure`]: how this process reaches S3 and HDFS; [`keys_of`] and [`is_key`]: keys that say so
-//! * [`check_places`]: whether what a job names can be reached by this build
-//! * inside: `location` reads URIs, `local` is the file system, `hdfs` that of Hadoop, `s3` are buckets, `sum` reads and copies with a checksum
+//! * [`configure`]: sets up this process's access to S3 and HDFS; [`keys_of`] and [`is_key`]: the keys for
+//!   that
+//! * [`check_places`]: whether this build supports a job's storage locations
+//! * internal: `location` parses URIs, `local`, `hdfs` and `s3` are the backends, `sum` reads and copies with
+//!   a checksum
 //!
-//! Who may call it: the state backends and the runtime of tasks, which write and read files of snapshots; the coordinator, which
-//! writes manifests and deletes what nobody needs; the command line. All calls block: they belong on threads of their own. What must
-//! never happen here: a file that can be seen before it is whole, a file that is read back unchecked
-//! (but a link, which its caller has to check), knowledge of what stands in it.
+//! Used by the state backends and the task runtime, which write and read snapshot files; by the coordinator,
+//! which writes manifests and deletes unused files; and by the command line. All calls block, so run them on
+//! dedicated threads. Must never expose a partial file, read a file back unverified (except a link, which the
+//! caller must verify), or interpret file contents.
 
 mod hdfs;
 pub mod lists;

@@ -1,7 +1,7 @@
-//! Files of list states that are too large to stand in the manifest.
+//! Files for list states that are too large to inline in the manifest.
 //!
-//! Their form: the magic `FLOTTLST`, the version 1 (32 bits) and the number of items (32 bits), then each item as its length (32 bits) and its
-//! bytes; all numbers in little-endian order. The checksum stands in the manifest.
+//! Format: the magic `FLOTTLST`, the version 1 (32 bits) and the number of items (32 bits), then each item as
+//! its length (32 bits) and its bytes; all numbers are little-endian. The checksum is in the manifest.
 
 use flott_schema::error::ErrorKind;
 use flott_schema::snapshot::{ListSnapshot, Manifest};
@@ -12,7 +12,7 @@ use crate::storage::Storage;
 const MAGIC: [u8; 8] = *b"FLOTTLST";
 const VERSION: u32 = 1;
 
-/// The bytes of a file with these items.
+/// Encodes items as a list file.
 pub fn encode(items: &[Vec<u8>]) -> Result<Vec<u8>> {
     let length = |count: usize| {
         u32::try_from(count).map_err(|_| {
@@ -33,7 +33,7 @@ pub fn encode(items: &[Vec<u8>]) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The items in the bytes of a file. An error says what is wrong with them.
+/// Decodes a list file. The error says what is wrong.
 pub fn decode(bytes: &[u8]) -> Result<Vec<Vec<u8>>> {
     let damaged =
         |reason: &str| Error::new(ErrorKind::BadInput, format!("the file of a list state {reason}"));
@@ -56,7 +56,7 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<Vec<u8>>> {
         }
     }
     let count = number(take(4)?) as usize;
-    // Each takes four bytes at least, whatever the number says.
+    // Do not trust the count: each item takes at least four bytes.
     let mut items = Vec::with_capacity(count.min(bytes.len() / 4));
     for _ in 0..count {
         let length = number(take(4)?) as usize;
@@ -65,7 +65,7 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<Vec<u8>>> {
     if rest.is_empty() { Ok(items) } else { Err(damaged("goes on behind its last item")) }
 }
 
-/// The items of a list state of the snapshot in the folder, wherever they are.
+/// The items of a list state of the snapshot in `folder`, inline or from a file.
 pub fn items(folder: &Storage, list: &ListSnapshot) -> Result<Vec<Vec<u8>>> {
     match &list.file {
         None => Ok(list.items.clone()),
@@ -75,7 +75,7 @@ pub fn items(folder: &Storage, list: &ListSnapshot) -> Result<Vec<Vec<u8>>> {
     }
 }
 
-/// Reads all items into the manifest of the snapshot in the folder, to look at them.
+/// Inlines all list items into the manifest of the snapshot in `folder`, for inspection.
 pub fn bring_in(folder: &Storage, manifest: &mut Manifest) -> Result<()> {
     let operators = manifest.tasks.iter_mut().flat_map(|task| &mut task.operators);
     for list in operators.flat_map(|operator| &mut operator.lists).filter(|list| list.file.is_some()) {
@@ -96,7 +96,7 @@ mod tests {
         vec![vec![1, 2, 3], vec![], vec![255; 300]]
     }
 
-    /// `UPDATE=1` writes a sample that is missing, and changes none.
+    /// `UPDATE=1` writes a missing sample, but never changes one.
     #[test]
     fn a_file_of_the_first_version_is_read_for_ever() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/list-1.bin");

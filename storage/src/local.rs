@@ -1,5 +1,5 @@
-//! Files and folders of the file system. A file is written under another name, brought to the disk and renamed, so that it is never
-//! seen in part; folders are brought to the disk too.
+//! The local file system. A file is written under a temporary name, synced and renamed, so that partial files
+//! are never visible. Directories are synced too.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
@@ -12,17 +12,17 @@ use tempfile::TempPath;
 use crate::storage::Entry;
 use crate::sum::{CopyError, Sum, copy};
 
-/// With it begin the names of files that are not whole yet; they are not listed.
+/// Name prefix of incomplete files, which listings omit.
 pub(crate) const UNFINISHED: &str = ".unfinished-";
-/// Random letters behind it. Containers that share a folder have the same process ids, so those tell nobody apart.
+/// Length of the random suffix. Process ids are not unique across containers that share a directory.
 const RANDOM_LETTERS: usize = 16;
 
-/// The error of a failure at `path`.
+/// An I/O error at `path`.
 pub(crate) fn failed(path: &Path, error: io::Error) -> Error {
     Error::io(path.display(), error)
 }
 
-/// Makes the folder and those above it, and brings them to the disk.
+/// Creates and syncs the directory and its parents.
 pub(crate) fn create(folder: &Path) -> Result<()> {
     if folder.is_dir() {
         return Ok(());
@@ -33,7 +33,7 @@ pub(crate) fn create(folder: &Path) -> Result<()> {
     create_one(folder)
 }
 
-/// Makes one folder in one that is there.
+/// Creates a directory whose parent exists.
 fn create_one(folder: &Path) -> Result<()> {
     match fs::create_dir(folder) {
         Ok(()) => folder.parent().map_or(Ok(()), sync_folder),
@@ -42,7 +42,8 @@ fn create_one(folder: &Path) -> Result<()> {
     }
 }
 
-/// Makes the folders from `root` to the file; `root` itself has to be there: what was in it would be missing in a new one.
+/// Creates the directories between `root` and the file. `root` must exist: a recreated root would lack its
+/// earlier contents.
 fn create_between(root: &Path, file: &Path) -> Result<()> {
     let Some(folder) = file.parent().filter(|folder| *folder != root && !folder.is_dir()) else {
         return Ok(());
@@ -55,15 +56,15 @@ fn sync_folder(folder: &Path) -> Result<()> {
     flott_host::sync_folder(folder).map_err(|error| failed(folder, error))
 }
 
-/// A file that is being written. It goes when this is dropped, unless it was finished.
+/// A file being written. Deleted on drop unless finished.
 struct Unfinished<'a> {
-    /// Removed when it is dropped. After a rename there is nothing under this name, except if both were links to one file.
+    /// Removed on drop. A rename leaves nothing under this name, unless both names were links to one file.
     path: TempPath,
     target: &'a Path,
 }
 
 impl<'a> Unfinished<'a> {
-    /// Has `make` make a file beside `target`, under a name that nobody has; it must fail where there is one.
+    /// Calls `make` to create a uniquely named file next to `target`; `make` must fail if the file exists.
     fn beside<F>(target: &'a Path, make: impl FnMut(&Path) -> io::Result<F>) -> io::Result<(F, Self)> {
         let folder = target.parent().unwrap_or(target);
         let mut names = tempfile::Builder::new();
@@ -77,7 +78,7 @@ impl<'a> Unfinished<'a> {
         Self::beside(target, |path| File::create_new(path))
     }
 
-    /// Brings it to the disk under its own name.
+    /// Syncs the file and renames it to its final name.
     fn finish(self, file: &File) -> Result<()> {
         file.sync_all().map_err(|error| failed(self.target, error))?;
         flott_faults::write("storage.rename").map_err(|error| failed(self.target, error))?;
@@ -87,7 +88,7 @@ impl<'a> Unfinished<'a> {
     }
 }
 
-/// Writes a file, in place of one that is there.
+/// Writes a file, replacing any existing one.
 pub(crate) fn write(root: &Path, target: &Path, bytes: &[u8]) -> Result<()> {
     create_between(root, target)?;
     let (file, unfinished) = create_with(target, bytes).map_err(|error| failed(target, error))?;
@@ -104,7 +105,7 @@ fn create_with<'a>(target: &'a Path, bytes: &[u8]) -> io::Result<(File, Unfinish
     Ok((file, unfinished))
 }
 
-/// Makes `target` the same file as `source`, by a link if the file system has one, else by a copy.
+/// Hard-links `source` to `target`, or copies it if linking is not possible.
 pub(crate) fn link(root: &Path, source: &Path, target: &Path) -> Result<Sum> {
     create_between(root, target)?;
     flott_faults::write("storage.link").map_err(|error| failed(target, error))?;
@@ -118,8 +119,8 @@ pub(crate) fn link(root: &Path, source: &Path, target: &Path) -> Result<Sum> {
     Ok(sum)
 }
 
-/// Makes `target` the same file as `source`, unread, and gives its length; none if there is no link between the two. It need not outlive
-/// the machine: nothing is brought to the disk.
+/// Hard-links `source` to `target` without reading it, and returns its length; `None` if linking is not
+/// possible. Does not sync: the link need not survive a machine crash.
 pub(crate) fn link_unread(source: &Path, target: &Path) -> Result<Option<u64>> {
     match fs::hard_link(source, target) {
         Ok(()) => {
@@ -131,7 +132,8 @@ pub(crate) fn link_unread(source: &Path, target: &Path) -> Result<Option<u64>> {
     }
 }
 
-/// Makes a file of what `fill` writes, which is to pass `check` before the file can be seen. Ends with an error soon after `cancelled` is set.
+/// Creates a file from the output of `fill`, which must pass `check` before the file becomes visible. Fails
+/// soon after `cancelled` is set.
 pub(crate) fn receive(
     root: &Path,
     target: &Path,
@@ -153,7 +155,7 @@ pub(crate) fn receive(
     unfinished.finish(&file)
 }
 
-/// Copies a file that is to pass `check`, which is told what was copied before the copy can be seen.
+/// Copies a file. The copy must pass `check` before it becomes visible.
 pub(crate) fn copy_checked(
     root: &Path,
     source: &Path,
@@ -165,7 +167,7 @@ pub(crate) fn copy_checked(
     copy_file(source, target, cancelled, check).map(drop)
 }
 
-/// A file that is read until nobody waits for it any more.
+/// A file reader that stops when cancelled.
 struct Watched<'a> {
     file: &'a File,
     cancelled: &'a AtomicBool,
@@ -201,14 +203,15 @@ fn copy_file(
     Ok(sum)
 }
 
-/// Bytes and checksum of a file.
+/// Size and checksum of a file.
 pub(crate) fn sum(file: &File) -> io::Result<Sum> {
     copy(file, io::sink()).map_err(|error| match error {
         CopyError::Source(error) | CopyError::Target(error) => error,
     })
 }
 
-/// Opens a file to read it. What is no regular file is refused: to open a pipe would wait for somebody to write, and a device may have no end.
+/// Opens a regular file for reading. Rejects other kinds: opening a pipe would wait for a writer, and a
+/// device may be endless.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     match fs::metadata(path)? {
         metadata if metadata.is_file() => File::open(path),
@@ -217,7 +220,7 @@ pub(crate) fn open(path: &Path) -> io::Result<File> {
     }
 }
 
-/// A whole file.
+/// Reads a whole file.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let read = open(path).and_then(|mut file| file.read_to_end(&mut bytes));
@@ -225,7 +228,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The path without links in it; `None` if nothing is there.
+/// The path with symlinks resolved; `None` if it does not exist.
 pub(crate) fn resolved(path: &Path) -> Result<Option<PathBuf>> {
     match fs::canonicalize(path) {
         Ok(path) => Ok(Some(path)),
@@ -234,7 +237,7 @@ pub(crate) fn resolved(path: &Path) -> Result<Option<PathBuf>> {
     }
 }
 
-/// A piece of a file; one that ends before is an error.
+/// Reads a byte range; fails if the file is too short.
 pub(crate) fn read_at(path: &Path, offset: u64, length: usize) -> Result<Vec<u8>> {
     let mut bytes = vec![0; length];
     let read = open(path).and_then(|file| flott_host::read_exact_at(&file, &mut bytes, offset));
@@ -242,7 +245,7 @@ pub(crate) fn read_at(path: &Path, offset: u64, length: usize) -> Result<Vec<u8>
     Ok(bytes)
 }
 
-/// What stands in a folder, in the order of the names.
+/// Lists a directory, sorted by name.
 pub(crate) fn list(folder: &Path) -> Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for entry in fs::read_dir(folder).map_err(|error| failed(folder, error))? {
@@ -256,7 +259,7 @@ pub(crate) fn list(folder: &Path) -> Result<Vec<Entry>> {
                 let is_folder = metadata.is_dir();
                 entries.push(Entry { name, size: if is_folder { 0 } else { metadata.len() }, is_folder });
             }
-            // It went meanwhile.
+            // Deleted concurrently.
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(failed(&entry.path(), error)),
         }
@@ -265,12 +268,12 @@ pub(crate) fn list(folder: &Path) -> Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// Whether it was there is not an error.
+/// Returns whether the file existed; a missing one is not an error.
 pub(crate) fn delete(file: &Path) -> Result<bool> {
     gone(file, fs::remove_file(file))
 }
 
-/// Whether it was there is not an error.
+/// Returns whether the directory existed; a missing one is not an error.
 pub(crate) fn delete_tree(folder: &Path) -> Result<bool> {
     gone(folder, fs::remove_dir_all(folder))
 }

@@ -1,4 +1,4 @@
-//! Where a folder is: what a path or URI says.
+//! Parses paths and URIs into storage locations.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -11,22 +11,24 @@ use crate::s3::Bucket;
 /// Schemes that this build can read and write.
 const SCHEMES: [&str; 6] = ["file", "hdfs", "webhdfs", "s3", "s3a", "s3p"];
 
-/// Schemes of Flink's that it cannot, so that none of ours is taken for what was meant.
+/// Flink schemes that this build does not support, listed so that they are not mistaken for typos of
+/// supported ones.
 const OTHERS: [&str; 12] =
     ["viewfs", "swebhdfs", "gs", "oss", "abfs", "abfss", "wasb", "wasbs", "azure", "http", "https", "ftp"];
 
-/// A place that a path or URI names.
+/// A parsed path or URI.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Location {
-    /// A path of the file system, absolute and without `.` and `..`.
+    /// A local path, absolute and without `.` and `..`.
     Local(PathBuf),
-    /// A folder in HDFS.
+    /// A directory in HDFS.
     Hdfs(HdfsPath),
-    /// A folder in a bucket of S3.
+    /// A directory in an S3 bucket.
     Bucket(Bucket),
 }
 
-/// Reads a path (`/data`, `data`) or URI (`file:///data`, `file:/data`, `hdfs://namenode:8020/data`, `s3://bucket/data`). A relative path counts from the process's folder.
+/// Parses a path (`/data`, `data`) or URI (`file:///data`, `file:/data`, `hdfs://namenode:8020/data`,
+/// `s3://bucket/data`). Relative paths resolve against the working directory.
 pub(crate) fn parse(uri: &str) -> Result<Location> {
     let wrong = |reason: &str| Err(Error::configuration(format!("'{uri}' names no folder: {reason}")));
     if uri.trim().is_empty() {
@@ -35,7 +37,7 @@ pub(crate) fn parse(uri: &str) -> Result<Location> {
     let Some((scheme, rest)) = scheme_of(uri) else { return local(uri, Path::new(uri)) };
     match scheme.to_ascii_lowercase().as_str() {
         "file" => match rest.strip_prefix("//") {
-            // A host, of which only this one is meant.
+            // The host part may only name the local host.
             Some(rest) => match rest.split_once('/') {
                 Some(("" | "localhost", path)) => {
                     local(uri, &Path::new("/").join(path.trim_start_matches('/')))
@@ -66,7 +68,7 @@ pub(crate) fn parse(uri: &str) -> Result<Location> {
     }
 }
 
-/// Scheme and rest of a URI; nothing for a path. One letter is a drive, not a scheme.
+/// Scheme and rest of a URI; `None` for a path. One letter is a drive, not a scheme.
 pub(crate) fn scheme_of(uri: &str) -> Option<(&str, &str)> {
     let (scheme, rest) = uri.split_once(':')?;
     let is_scheme = scheme.len() > 1
@@ -81,7 +83,7 @@ fn local(uri: &str, path: &Path) -> Result<Location> {
     Ok(Location::Local(plain(&path)))
 }
 
-/// The path without `.` and `..`; a link on the way is not followed.
+/// Removes `.` and `..` from a path, without following symlinks.
 pub(crate) fn plain(path: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for component in path.components() {

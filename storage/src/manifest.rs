@@ -1,7 +1,8 @@
-//! The manifest: the file that makes a folder a snapshot. It is written last.
+//! The manifest: the file that makes a directory a snapshot. It is written last.
 //!
-//! Its form: the magic `FLOTTSNP`, the version (1, or 2 where list states are in files) and the CRC-32C of the body (32 bits each), the length of the body (64 bits), all in
-//! little-endian order; then the body, a Cap'n Proto message of `schema/capnp/snapshot.capnp`.
+//! Format: the magic `FLOTTSNP`, the version (1, or 2 if list states are in files) and the CRC-32C of the
+//! body (32 bits each), the length of the body (64 bits), all little-endian; then the body, a Cap'n Proto
+//! message of `schema/capnp/snapshot.capnp`.
 
 use flott_schema::error::ErrorKind;
 use flott_schema::snapshot::{MANIFEST_FILE, Manifest};
@@ -11,15 +12,15 @@ use flott_schema::{Error, Result};
 use crate::storage::Storage;
 
 const MAGIC: [u8; 8] = *b"FLOTTSNP";
-/// Where all list states stand in it, so that an older Flott reads it too.
+/// Used if all list states are inline, so that older Flott versions can read the manifest.
 const VERSION_INLINE: u32 = 1;
-/// Where some are in files: an older Flott would take them to be empty.
+/// Used if some list states are in files, which older versions would read as empty.
 const VERSION: u32 = 2;
 const HEADER_BYTES: usize = 24;
-/// How Flink's manifests begin.
+/// The magic number of Flink's manifests.
 const FLINK_MAGIC: [u8; 4] = 0x4960_672d_u32.to_be_bytes();
 
-/// Writes the manifest into the folder of its snapshot, whose files are all there. Gives its size in bytes.
+/// Writes the manifest to its snapshot's directory, once all files are stored. Returns its size in bytes.
 pub fn write(folder: &Storage, manifest: &Manifest) -> Result<u64> {
     let bytes = encode(manifest).map_err(|error| error.at(place(folder)))?;
     folder.put_atomic(MANIFEST_FILE, &bytes).map(|file| file.size)
@@ -38,12 +39,12 @@ pub fn read(folder: &Storage) -> Result<Manifest> {
     decode(&bytes).map_err(|error| error.at(place(folder)))
 }
 
-/// Deletes a savepoint: its manifest, so that it is none any more should the rest take long or fail, then the files that the manifest names, then
-/// the folder, if nothing else is in it. Files of others in the folder stay, and so does what links lead to. A checkpoint is refused: its files may be shared,
-/// and its job deletes it.
+/// Deletes a savepoint: first the manifest, which invalidates it even if the rest is slow or fails, then the
+/// files it lists, then the directory if empty. Keeps unrelated files and symlink targets. Rejects
+/// checkpoints: their files may be shared, and their job deletes them.
 pub fn dispose(folder: &Storage) -> Result<()> {
     let manifest = read(folder)?;
-    // By a link to the folder the folder itself is meant; links in it lead to what is not the savepoint's.
+    // Follow a symlink to the directory, but not symlinks inside it: their targets are not the savepoint's.
     let folder = &folder.resolved()?;
     let own = |name: &str| match folder.is_own(name)? {
         true => Ok(()),
@@ -58,7 +59,7 @@ pub fn dispose(folder: &Storage) -> Result<()> {
             manifest.job
         )));
     }
-    // A savepoint shares nothing, whatever somebody has written into its manifest.
+    // A savepoint shares no files, whatever its manifest claims.
     let named = manifest.tasks.iter().flat_map(|task| task.files()).map(|file| file.path.as_str());
     let named: Vec<&str> = named.filter(|path| !path.contains("..")).collect();
     named.iter().try_for_each(|path| own(path))?;
@@ -69,13 +70,13 @@ pub fn dispose(folder: &Storage) -> Result<()> {
     folder.delete_if_empty().map(drop)
 }
 
-/// The folder of the snapshot that a user names by its folder or by its manifest.
+/// The snapshot directory, given its path or that of its manifest.
 pub fn folder_of(uri: &str) -> Result<Storage> {
     let folder = uri.trim_end_matches('/');
     Storage::open(folder.strip_suffix(MANIFEST_FILE).filter(|rest| rest.ends_with('/')).unwrap_or(uri))
 }
 
-/// The bytes of the file.
+/// Encodes a manifest file.
 pub fn encode(manifest: &Manifest) -> Result<Vec<u8>> {
     let body = to_bytes(manifest)?;
     let operators = manifest.tasks.iter().flat_map(|task| &task.operators);
@@ -90,7 +91,7 @@ pub fn encode(manifest: &Manifest) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The manifest in the bytes of the file. An error says what is wrong with them.
+/// Decodes a manifest file. The error says what is wrong.
 pub fn decode(bytes: &[u8]) -> Result<Manifest> {
     if bytes.starts_with(&FLINK_MAGIC) {
         return Err(damaged("it is one of Flink, whose snapshots Flott does not read"));

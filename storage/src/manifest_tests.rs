@@ -1,4 +1,4 @@
-//! The form of the file is frozen, and whatever is broken in it is named.
+//! The manifest format is frozen, and errors identify any corruption.
 
 use std::path::Path;
 
@@ -57,7 +57,7 @@ fn folder() -> (tempfile::TempDir, Storage) {
     (folder, storage)
 }
 
-/// `UPDATE=1` writes a sample that is missing, and changes none.
+/// `UPDATE=1` writes a missing sample, but never changes one.
 #[test]
 fn a_manifest_of_the_first_version_is_read_for_ever() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/manifest-1.bin");
@@ -172,7 +172,7 @@ fn disposing_of_a_savepoint_leaves_the_files_of_others_alone() {
     assert_eq!(left, ["photos", "thesis.txt"]);
     assert!(dispose(&folder).unwrap_err().to_string().contains("holds no snapshot"));
 
-    // With nothing of others in it, the folder goes too.
+    // Without unrelated files, the directory is deleted too.
     let other = Storage::open(parent.path().join("other").to_str().unwrap()).unwrap();
     other.create().unwrap();
     write(&other, &manifest()).unwrap();
@@ -189,13 +189,13 @@ fn disposing_of_a_savepoint_leaves_the_files_of_others_alone() {
 fn a_manifest_that_is_no_regular_file_is_refused_at_once() {
     let (root, storage) = folder();
     let path = root.path().join(MANIFEST_FILE);
-    // To open a pipe that nobody writes to would wait for ever.
+    // Opening a pipe with no writer would block forever.
     let made = std::process::Command::new("mkfifo").arg(&path).status().unwrap();
     assert!(made.success());
     let error = read(&storage).unwrap_err().to_string();
     assert!(error.contains("no regular file") && error.contains(MANIFEST_FILE), "{error}");
     std::fs::remove_file(&path).unwrap();
-    // It has no end.
+    // An endless device.
     std::os::unix::fs::symlink("/dev/zero", &path).unwrap();
     assert!(read(&storage).unwrap_err().to_string().contains("no regular file"));
 }
@@ -226,7 +226,7 @@ fn a_savepoint_that_is_named_by_a_link_goes_and_what_links_in_it_lead_to_stays()
     dispose(&by_link).unwrap();
     assert!(!place.exists(), "the folder that the link led to is what was meant");
 
-    // A manifest of somebody else says nothing of the files here.
+    // Another savepoint's manifest does not describe the files here.
     let other = parent.path().join("other");
     std::fs::create_dir(&other).unwrap();
     write(&Storage::open(other.to_str().unwrap()).unwrap(), &manifest()).unwrap();

@@ -1,4 +1,4 @@
-//! Whether the places that a job names can be reached by this build.
+//! Checks that this build supports a job's storage locations.
 
 use flott_schema::config::options::{CHECKPOINTING_DIR, RECOVERY_PATH, SAVEPOINT_DIR};
 use flott_schema::job::JobSpec;
@@ -6,8 +6,8 @@ use flott_schema::{Context, Result};
 
 use crate::storage::Storage;
 
-/// Refuses a job whose snapshots are to go where this build cannot write, or that is to start from where it cannot read. Nothing is
-/// reached for: only what cannot be right anywhere is refused.
+/// Rejects a job whose snapshot or restore locations this build does not support. Does not access storage, so
+/// it rejects only locations that are invalid on every host.
 pub fn check_places(spec: &JobSpec) -> Result<()> {
     let settings = &spec.settings.checkpoints;
     let places = [

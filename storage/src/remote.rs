@@ -1,4 +1,4 @@
-//! Files in HDFS and S3 behind the operations of a file system, for the file sources and sinks.
+//! A file system interface to HDFS and S3, for file sources and sinks.
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -13,7 +13,7 @@ use crate::s3::Bucket;
 /// The largest object that S3 copies in one request, and so the largest that can be renamed.
 pub const OBJECT_BYTES_MAX: u64 = 5 << 30;
 
-/// What a path or URI names.
+/// A parsed path or URI.
 pub enum Target {
     /// A path on this host.
     Local(PathBuf),
@@ -22,7 +22,7 @@ pub enum Target {
 }
 
 impl Target {
-    /// Reads a URI; anything else is a local path, and stays as it is. No server is contacted.
+    /// Parses a URI; anything else is kept as a local path. No server is contacted.
     pub fn parse(text: &str) -> Result<Self> {
         // What `Path::parent` leaves of `hdfs:///name`.
         if matches!(text, "hdfs:" | "file:") {
@@ -39,10 +39,9 @@ impl Target {
     }
 }
 
-/// What a server knows about a file or folder.
+/// Metadata of a remote file or directory.
 #[derive(Clone, Copy, Debug)]
 pub struct Status {
-    /// Whether it is a folder.
     pub is_folder: bool,
     /// Bytes.
     pub length: u64,
@@ -58,7 +57,7 @@ impl Status {
     }
 }
 
-/// A file or folder in HDFS or S3. Calls block; errors have the kinds of the local file system's.
+/// A file or directory in HDFS or S3. Calls block; error kinds match the local file system's.
 #[derive(Clone, Debug)]
 pub struct Remote(System);
 
@@ -105,7 +104,8 @@ impl Remote {
         })
     }
 
-    /// Creates the file, and the folders above it, with the content of `source`. It is durable when this returns.
+    /// Creates the file and its parent directories, with the content of `source`. It is durable when this
+    /// returns.
     pub fn upload(&self, mut source: &File) -> io::Result<()> {
         let length = source.metadata()?.len();
         source.rewind()?;

@@ -1,4 +1,4 @@
-//! How this process reaches what is not in its file system.
+//! This process's settings for remote storage.
 
 use flott_hadoop::hdfs;
 use flott_hadoop::kerberos::Login;
@@ -8,15 +8,15 @@ use flott_schema::config::options::{HADOOP_CONF_DIR, KERBEROS_KEYTAB, KERBEROS_P
 
 use crate::s3;
 
-/// In front of properties that go to Hadoop, as in Flink.
+/// Prefix of properties passed to Hadoop, as in Flink.
 const HADOOP: &str = "flink.hadoop.";
 
-/// Keys of a configuration that say how storage is reached, with their values, secrets included: for processes that this one starts.
+/// The storage settings in a configuration, including secrets, for passing to child processes.
 pub fn keys_of(configuration: &Configuration) -> Vec<(String, String)> {
     configuration.flattened().into_iter().filter(|(key, _)| is_key(key)).collect()
 }
 
-/// Whether the key says how storage is reached.
+/// Whether the key is a storage setting.
 pub fn is_key(key: &str) -> bool {
     s3::settings::is_key(key)
         || key.starts_with(HADOOP)
@@ -24,12 +24,12 @@ pub fn is_key(key: &str) -> bool {
         || [KERBEROS_KEYTAB.key(), KERBEROS_PRINCIPAL.key()].contains(&key)
 }
 
-/// Whether the key names the folder of Hadoop's files; the second one is its name in Flink's settings for YARN.
+/// Whether the key sets Hadoop's configuration directory; the second key is Flink's YARN equivalent.
 pub fn is_folder(key: &str) -> bool {
     key == HADOOP_CONF_DIR.key() || key == "env.yarn.conf.dir"
 }
 
-/// Sets how this process reaches storage from now on; of what there is no word, that stays.
+/// Updates this process's storage settings; a storage system that `pairs` does not mention is unchanged.
 pub fn configure(pairs: &[(String, String)]) -> Result<()> {
     s3::settings::configure(pairs)?;
     let folder = pairs.iter().find(|(key, _)| is_folder(key));

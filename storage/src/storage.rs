@@ -1,4 +1,4 @@
-//! A folder, wherever it is.
+//! A directory in any supported storage.
 
 use std::fmt;
 use std::path::{Component, Path};
@@ -12,21 +12,20 @@ use crate::local;
 use crate::location::{self, Location};
 use crate::sum::Sum;
 
-/// An invariant of places below a folder.
+/// An invariant of paths under a directory.
 const BELOW: &str = "what is below a folder is in the same storage";
 
-/// What stands in a folder.
+/// A directory entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry {
-    /// Its name in the folder.
+    /// The name within the directory.
     pub name: String,
-    /// Bytes of a file; 0 of a folder.
+    /// File size in bytes; 0 for a directory.
     pub size: u64,
-    /// Whether it is a folder.
     pub is_folder: bool,
 }
 
-/// A folder at a path or URI. Names are paths below it, divided by `/`. Cheap to clone; calls block.
+/// A directory at a path or URI. Names are relative paths separated by `/`. Cheap to clone; calls block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Storage {
     uri: String,
@@ -40,8 +39,8 @@ impl fmt::Display for Storage {
 }
 
 impl Storage {
-    /// The folder at a path or URI, whether it is there or not: `/data/a`, `file:///data/a`, `hdfs://namenode:8020/a`, `s3://bucket/a`. A
-    /// relative path counts from the process's folder.
+    /// The directory at a path or URI, which need not exist: `/data/a`, `file:///data/a`,
+    /// `hdfs://namenode:8020/a`, `s3://bucket/a`. Relative paths resolve against the working directory.
     pub fn open(uri: &str) -> Result<Self> {
         Ok(Self::at(location::parse(uri)?))
     }
@@ -50,12 +49,12 @@ impl Storage {
         Storage { uri: uri_of(&location), location }
     }
 
-    /// Its URI (`file:///data/a`), the same for all ways of writing it.
+    /// The canonical URI (`file:///data/a`).
     pub fn uri(&self) -> &str {
         &self.uri
     }
 
-    /// Its path, where it is in the file system.
+    /// The path, if the directory is local.
     pub fn local_path(&self) -> Option<&Path> {
         match &self.location {
             Location::Local(path) => Some(path),
@@ -63,12 +62,12 @@ impl Storage {
         }
     }
 
-    /// A folder by its path from this one; `..` leads upwards.
+    /// The directory at a relative path, which may contain `..`.
     pub fn folder(&self, path: &str) -> Result<Storage> {
         self.place(path).map(Self::at)
     }
 
-    /// The same folder without links on the way to it; an error if it is not there. Elsewhere there are no links.
+    /// This directory with symlinks resolved; fails if it does not exist. Remote storage has no symlinks.
     pub fn resolved(&self) -> Result<Storage> {
         match &self.location {
             Location::Local(root) => {
@@ -80,8 +79,8 @@ impl Storage {
         }
     }
 
-    /// Whether a name means a file of this folder: not what a link leads to, and nothing beyond one. What is not there is no other's. To be
-    /// asked of a [`resolved`](Self::resolved) folder.
+    /// Whether `name` is this directory's own file, rather than a symlink or a path through one. Missing
+    /// files count as its own. Call on a [`resolved`](Self::resolved) directory.
     pub fn is_own(&self, name: &str) -> Result<bool> {
         match self.below(name)? {
             Location::Local(path) => Ok(local::resolved(&path)?.is_none_or(|resolved| resolved == path)),
@@ -89,7 +88,7 @@ impl Storage {
         }
     }
 
-    /// Makes the folder and those above it, unless they are there. In a bucket there is nothing to make.
+    /// Creates the directory and any missing parents. A no-op in a bucket.
     pub fn create(&self) -> Result<()> {
         match &self.location {
             Location::Local(root) => local::create(root),
@@ -98,8 +97,8 @@ impl Storage {
         }
     }
 
-    /// Writes a file, whole and brought to the disk before this returns; one of that name is replaced. The folder has to be there;
-    /// folders that the name goes through are made.
+    /// Writes a file atomically and durably, replacing any existing one. This directory must exist;
+    /// subdirectories in `name` are created.
     pub fn put_atomic(&self, name: &str, bytes: &[u8]) -> Result<SnapshotFile> {
         match (&self.location, self.below(name)?) {
             (Location::Local(root), Location::Local(path)) => local::write(root, &path, bytes)?,
@@ -110,7 +109,7 @@ impl Storage {
         Ok(snapshot_file(name, Sum::of(bytes)))
     }
 
-    /// The same with the content of a local file, which must not be changed afterwards: it may become the very file, by a link.
+    /// Like `put_atomic`, from a local file. The source may be hard-linked, so it must not change afterwards.
     pub fn put_file(&self, name: &str, source: &Path) -> Result<SnapshotFile> {
         let sum = match (&self.location, self.below(name)?) {
             (Location::Local(root), Location::Local(path)) => local::link(root, source, &path)?,
@@ -121,7 +120,7 @@ impl Storage {
         Ok(snapshot_file(name, sum))
     }
 
-    /// A whole file, unchecked; for files with a checksum of their own.
+    /// Reads a whole file without verifying it; for files with their own checksum.
     pub fn get(&self, name: &str) -> Result<Vec<u8>> {
         match self.place(name)? {
             Location::Local(path) => local::read(&path),
@@ -129,7 +128,7 @@ impl Storage {
         }
     }
 
-    /// A whole file of a snapshot in this folder, checked. The error names one that is missing or not what was written.
+    /// Reads and verifies a whole snapshot file. The error names a missing or corrupt file.
     pub fn read(&self, file: &SnapshotFile) -> Result<Vec<u8>> {
         let place = self.place(&file.path)?;
         let bytes = match &place {
@@ -141,7 +140,7 @@ impl Storage {
         Ok(bytes)
     }
 
-    /// `length` bytes of a file of a snapshot, unchecked but for its length; for files whose parts have checksums of their own.
+    /// Reads `length` bytes of a snapshot file, checking only the length; for files with block checksums.
     pub fn read_at(&self, file: &SnapshotFile, offset: u64, length: usize) -> Result<Vec<u8>> {
         let piece = match self.place(&file.path)? {
             Location::Local(path) => local::read_at(&path, offset, length),
@@ -151,7 +150,7 @@ impl Storage {
         piece.map_err(|error| self.damaged(error))
     }
 
-    /// Checks a file of a snapshot without keeping it.
+    /// Verifies a snapshot file without keeping its contents.
     pub fn verify(&self, file: &SnapshotFile) -> Result<()> {
         let place = self.place(&file.path)?;
         let sum = match &place {
@@ -171,8 +170,8 @@ impl Storage {
         self.check(&place, file, sum.map_err(|error| self.damaged(error))?)
     }
 
-    /// Copies a file of a snapshot to a local path, checked: what is wrong is not seen there. The folder of `target` has to be there.
-    /// Ends with an error soon after `cancelled` is set.
+    /// Copies a snapshot file to a local path and verifies it; a corrupt copy never becomes visible. The
+    /// parent of `target` must exist. Fails soon after `cancelled` is set.
     pub fn get_file(&self, file: &SnapshotFile, target: &Path, cancelled: &AtomicBool) -> Result<()> {
         let place = self.place(&file.path)?;
         let folder = target.parent().unwrap_or(target);
@@ -186,10 +185,10 @@ impl Storage {
         got.map_err(|error| self.damaged(error))
     }
 
-    /// Makes `target` a file of a snapshot that is never changed and whose parts have checksums of their own. Where it can be the very file,
-    /// by a link, it is not read: only its length is checked, the answer is `false`, and it is the caller's to [`verify`](Self::verify) it
-    /// soon. Else it is copied, checked, and the answer is `true`. The folder of `target` has to be there.
-    /// A copy ends with an error soon after `cancelled` is set.
+    /// Fetches an immutable snapshot file with block checksums to `target`. If it can be hard-linked, checks
+    /// only its length and returns `false`; the caller must [`verify`](Self::verify) it soon. Otherwise
+    /// copies and verifies it, and returns `true`. The parent of `target` must exist. A copy fails soon after
+    /// `cancelled` is set.
     pub fn link_file(&self, file: &SnapshotFile, target: &Path, cancelled: &AtomicBool) -> Result<bool> {
         let place = self.place(&file.path)?;
         let linked = match &place {
@@ -200,7 +199,7 @@ impl Storage {
             Some(size) => {
                 let known = self.check(&place, file, Sum { size, crc32c: file.crc32c });
                 if known.is_err() {
-                    // What is damaged is not seen.
+                    // Do not leave a corrupt file visible.
                     let _ = local::delete(target);
                 }
                 known.map(|()| false)
@@ -209,8 +208,8 @@ impl Storage {
         }
     }
 
-    /// What stands in the folder, in the order of the names. It is an error if the folder is not there; but a bucket has no empty folders, so
-    /// there it is one in which nothing stands.
+    /// Lists the directory, sorted by name. A missing directory is an error, except in a bucket, which has no
+    /// empty directories and returns an empty list.
     pub fn list(&self) -> Result<Vec<Entry>> {
         match &self.location {
             Location::Local(root) => local::list(root),
@@ -219,7 +218,7 @@ impl Storage {
         }
     }
 
-    /// Whether there is a file or folder of that name; in a bucket, whether there is a file.
+    /// Whether a file or directory with this name exists; in a bucket, only files count.
     pub fn exists(&self, name: &str) -> Result<bool> {
         match self.place(name)? {
             Location::Local(path) => path.try_exists().map_err(|error| local::failed(&path, error)),
@@ -228,7 +227,7 @@ impl Storage {
         }
     }
 
-    /// Deletes a file; says whether there was one.
+    /// Deletes a file; returns whether it existed.
     pub fn delete(&self, name: &str) -> Result<bool> {
         flott_faults::point("storage.delete");
         match self.below(name)? {
@@ -238,7 +237,7 @@ impl Storage {
         }
     }
 
-    /// Deletes files, each of which may be gone already. Gives those that may still be there, with the first reason.
+    /// Deletes files, ignoring missing ones. Returns those that may remain, with the first error.
     pub fn delete_all<'a>(&self, names: &[&'a str]) -> Option<(Vec<&'a str>, Error)> {
         let mut kept: Option<(Vec<&str>, Error)> = None;
         let mut keep = |names: &[&'a str], error| {
@@ -264,7 +263,7 @@ impl Storage {
         kept
     }
 
-    /// Deletes the folder and all there is in it; says whether there was one.
+    /// Deletes the directory recursively; returns whether it existed.
     pub fn delete_tree(&self) -> Result<bool> {
         let whole = |what: &str| Error::bad_input(format!("'{self}' is the whole {what}; it is not deleted"));
         match &self.location {
@@ -277,7 +276,7 @@ impl Storage {
         }
     }
 
-    /// Deletes the folder if nothing is in it; says whether it is gone.
+    /// Deletes the directory if it is empty; returns whether it is gone.
     pub fn delete_if_empty(&self) -> Result<bool> {
         match self.list() {
             Ok(entries) if entries.is_empty() => match self.location {
@@ -289,7 +288,7 @@ impl Storage {
         }
     }
 
-    /// The place that a name means, which may lead upwards: files that snapshots share stand beside their folders.
+    /// Resolves a name, which may contain `..`: shared files are stored next to the snapshot directories.
     fn place(&self, name: &str) -> Result<Location> {
         let wrong = || Error::bad_input(format!("'{name}' is no path from the folder '{self}'"));
         let relative = Path::new(name);
@@ -303,7 +302,7 @@ impl Storage {
         }
     }
 
-    /// The place of a file below the folder.
+    /// Resolves a name that must stay inside the directory.
     fn below(&self, name: &str) -> Result<Location> {
         let is_plain = |component| matches!(component, Component::Normal(_));
         if name.is_empty() || !Path::new(name).components().all(is_plain) {
@@ -328,7 +327,7 @@ impl Storage {
         Err(Error::new(ErrorKind::BadInput, text))
     }
 
-    /// A file that is missing is no failure that a retry can help.
+    /// A missing file is not a retryable failure.
     fn damaged(&self, error: Error) -> Error {
         let cause = error.source().and_then(|source| source.downcast_ref::<std::io::Error>());
         match cause.map(std::io::Error::kind) {
@@ -349,7 +348,7 @@ fn uri_of(location: &Location) -> String {
     }
 }
 
-/// Gives the bytes of a file that comes over the network, in order; `size` is what it should have, if that is known.
+/// Streams a remote file's bytes in order; `size` is the expected size, if known.
 fn fetch(place: &Location, size: Option<u64>, take: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
     match place {
         Location::Local(path) => local::read(path).and_then(|bytes| take(&bytes)),
@@ -358,7 +357,7 @@ fn fetch(place: &Location, size: Option<u64>, take: &mut dyn FnMut(&[u8]) -> Res
     }
 }
 
-/// A whole one.
+/// Fetches a whole file.
 fn bytes_of(place: &Location, size: Option<u64>) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut take = |piece: &[u8]| {

@@ -1,4 +1,4 @@
-//! Folders of the file system: what is there is whole, and what is not as it was written is named.
+//! Local storage: visible files are complete, and errors name corrupt ones.
 
 use std::fs;
 use std::sync::atomic::AtomicBool;
@@ -42,7 +42,7 @@ fn what_is_put_is_read_back() {
 #[test]
 fn containers_that_share_a_folder_do_not_take_each_others_files() {
     let (root, storage) = folder();
-    // What a process of this number writes in another container, where processes are counted from 1 as well.
+    // Files of a process with the same id in another container, where ids also start at 1.
     let others: Vec<_> =
         (0..1_000).map(|at| root.path().join(format!(".unfinished-{}-{at}", std::process::id()))).collect();
     for other in &others {
@@ -68,7 +68,7 @@ fn files_go_in_and_out_as_links_or_copies_and_are_checked() {
     folder.create().unwrap();
     let file = folder.put_file("state.sst", &source).unwrap();
     assert_eq!(file.size, bytes.len() as u64);
-    // The link that was renamed is not left behind under its first name.
+    // The renamed link does not remain under its temporary name.
     assert_eq!(fs::read_dir(root.path().join("chk-1")).unwrap().count(), 1);
     let again = folder.put_file("state.sst", &source).unwrap();
     assert_eq!(again, file);
@@ -82,7 +82,7 @@ fn files_go_in_and_out_as_links_or_copies_and_are_checked() {
     folder.get_file(&file, &copied, &wanted).unwrap();
     assert!(!folder.link_file(&file, &linked, &wanted).unwrap(), "a link is not read");
     assert!(fs::read(&copied).unwrap() == bytes && fs::read(&linked).unwrap() == bytes);
-    // A copy can be changed; what the snapshot holds stays as it is.
+    // Changing a copy does not affect the snapshot.
     fs::write(&copied, b"changed").unwrap();
     folder.verify(&file).unwrap();
 }
@@ -141,7 +141,7 @@ fn damage_is_named_with_the_file() {
 #[test]
 fn a_file_that_cannot_be_written_leaves_nothing_behind_and_says_where() {
     let (root, storage) = folder();
-    // A folder stands where the file is to be: the last step fails.
+    // A directory occupies the file's path, so the last step fails.
     fs::create_dir_all(root.path().join("taken/inside")).unwrap();
     let source = root.path().join("source");
     fs::write(&source, b"bytes").unwrap();
@@ -154,7 +154,7 @@ fn a_file_that_cannot_be_written_leaves_nothing_behind_and_says_where() {
     let left: Vec<_> = fs::read_dir(root.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left.len(), 2, "{left:?}");
 
-    // A file stands where a folder is to be.
+    // A file occupies a directory's path.
     let error = storage.put_atomic("source/part", b"bytes").unwrap_err().to_string();
     assert!(error.contains(&source.display().to_string()), "{error}");
     let error = storage.folder("source/folder").unwrap().create().unwrap_err().to_string();

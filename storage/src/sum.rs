@@ -2,10 +2,10 @@
 
 use std::io::{ErrorKind, Read, Write};
 
-/// Bytes read at once.
+/// Read buffer size.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// Bytes and CRC-32C of what was read.
+/// Size and CRC-32C of the data read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sum {
     pub size: u64,
@@ -25,14 +25,14 @@ impl Sum {
     }
 }
 
-/// Why a copy came to nothing: which side failed.
+/// Which side of a copy failed.
 #[derive(Debug)]
 pub(crate) enum CopyError {
     Source(std::io::Error),
     Target(std::io::Error),
 }
 
-/// Copies all there is to read.
+/// Copies until end of input.
 pub(crate) fn copy(mut source: impl Read, mut target: impl Write) -> Result<Sum, CopyError> {
     let mut sum = Sum::default();
     let mut piece = vec![0; PIECE_BYTES];

@@ -1,4 +1,5 @@
-//! Files of snapshots in a real HDFS, and what it says when it takes none. Where it cannot be had, the tests say why they are left out.
+//! Snapshot files in a real HDFS, and its errors when it rejects writes. If HDFS is unavailable, the tests
+//! are skipped with a reason.
 
 #[path = "../../hadoop/tests/server/mod.rs"]
 mod server;
@@ -57,7 +58,7 @@ fn what_is_put_is_read_back() {
     assert_eq!((storage.read(&empty).unwrap(), storage.get("empty").unwrap()), (vec![], vec![]));
     let entry = |name: &str, size, is_folder| Entry { name: name.into(), size, is_folder };
     assert_eq!(storage.list().unwrap(), [entry("empty", 0, false), entry("keyed-1", 0, true)]);
-    // As a manifest names what checkpoints share, and as others name the same cluster.
+    // A manifest's path to a shared file, with other URIs for the same cluster.
     let shared = SnapshotFile { path: format!("../chk-1/{}", again.path), ..again };
     for place in ["hdfs://NN/put/chk-2", "webhdfs://WEB/put/chk-2"] {
         let place = place.replace("NN", &server.name_node).replace("WEB", &server.web);
@@ -78,7 +79,7 @@ fn files_are_deleted_alone_together_and_with_their_folder() {
     assert_eq!(names(&storage), ["chk-1"]);
     assert!(!storage.delete_if_empty().unwrap());
     assert!(storage.delete_tree().unwrap() && !storage.delete_tree().unwrap());
-    // Whoever is late does not bring the folder back, in which others would miss what was there.
+    // A late write must not recreate the directory, which would lack its earlier contents.
     let late = storage.put_atomic("chk-2/a", b"1").unwrap_err();
     assert!(late.to_string().contains("deleted/job"), "{late}");
     assert!(storage.list().is_err() && !storage.exists("chk-2").unwrap());
@@ -105,7 +106,7 @@ fn large_files_are_checked_on_their_way_back() {
     assert!(error.to_string().contains("missing or cut short: hdfs:///large/lost"), "{error}");
 }
 
-/// How often the DataNode has brought a block to its disk.
+/// How many block syncs the DataNode has done.
 fn synced(server: &Server) -> u64 {
     let site = Site::read(&server.folder, "root", []).unwrap();
     let address = site.get("dfs.datanode.http.address").unwrap().unwrap();
@@ -173,7 +174,7 @@ fn a_name_node_that_is_away_is_waited_for_as_long_as_configured() {
     }
 }
 
-/// With a cluster of its own: nobody else writes there, and in safe mode nobody can.
+/// Uses its own cluster: other tests must not write to it, and safe mode would block them.
 #[test]
 fn files_are_on_the_disk_and_safe_mode_is_named() {
     let Some(server) = server::start(server::HDFS) else { return };

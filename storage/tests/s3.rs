@@ -1,4 +1,4 @@
-//! Files of snapshots in a bucket of a real S3 server. Where it cannot be had, the tests say why they are left out.
+//! Snapshot files on a real S3 server. If it is unavailable, the tests are skipped with a reason.
 
 #[path = "../../tests/s3_server/mod.rs"]
 mod s3_server;
@@ -13,7 +13,7 @@ use flott_schema::snapshot::SnapshotFile;
 use flott_storage::{Entry, Storage, configure};
 use s3_server::S3Server;
 
-/// One test at a time: how S3 is reached is settled for the whole process.
+/// Serialises the tests: S3 settings are process-wide.
 static TURN: Mutex<()> = Mutex::new(());
 
 struct Turn {
@@ -67,7 +67,7 @@ fn what_is_put_is_read_back() {
     let inner = storage.folder("keyed-1").unwrap();
     assert_eq!(inner.uri(), "s3://bucket/put/chk-1/keyed-1");
     assert_eq!(inner.list().unwrap(), [entry("000012.sst", 5, false)]);
-    // As a manifest names what checkpoints share.
+    // A manifest's path to a shared file.
     let shared = SnapshotFile { path: "../chk-1/keyed-1/000012.sst".into(), ..again };
     assert_eq!(folder("put/chk-2").read(&shared).unwrap(), b"other");
     assert!(storage.exists("empty").unwrap() && !storage.exists("full").unwrap());
@@ -96,12 +96,12 @@ fn large_files_go_in_parts_and_are_checked_on_their_way_back() {
     let file = storage.put_atomic("bytes", &content).unwrap();
     assert!(storage.read(&file).unwrap() == content);
 
-    // What cannot be read here is nothing there.
+    // An unreadable source creates no object.
     let unreadable = storage.put_file("nothing", local.path()).unwrap_err().to_string();
     assert!(unreadable.contains(&local.path().display().to_string()), "{unreadable}");
     assert!(!storage.exists("nothing").unwrap());
 
-    // A bit that flips in the middle is seen, and no file is left that has it.
+    // A flipped bit in the middle is detected, and no corrupt file is left.
     let object = server.object("large/many");
     let mut damaged = fs::read(&object).unwrap();
     let middle = damaged.len() / 2;
@@ -172,14 +172,14 @@ fn files_are_deleted_one_by_one_many_at_once_and_with_their_folder() {
         storage.put_atomic(name, name.as_bytes()).unwrap();
     }
     let (some, rest) = names.split_at(50);
-    // More than one request may name, most of which are not there.
+    // More names than fit in one request, most of them missing.
     let absent: Vec<String> = (0..2_500).map(|number| format!("absent-{number}")).collect();
     let some: Vec<&str> = some.iter().chain(&absent).map(String::as_str).collect();
     assert!(storage.delete_all(&some).is_none());
     assert!(some.iter().take(50).all(|name| !storage.exists(name).unwrap()));
     assert!(rest.iter().all(|name| storage.exists(name).unwrap()));
     assert!(!storage.delete_if_empty().unwrap());
-    // A folder whose name begins alike is another.
+    // A directory that shares a name prefix is unaffected.
     let other = folder("delete-not");
     other.put_atomic("file", b"1").unwrap();
     assert_eq!((storage.delete_tree().unwrap(), storage.delete_tree().unwrap()), (true, false));

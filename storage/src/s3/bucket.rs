@@ -1,4 +1,4 @@
-//! A folder in a bucket.
+//! A directory in a bucket.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -22,7 +22,7 @@ use crate::sum::Sum;
 /// Objects listed and deleted in one go.
 const DELETED_AT_ONCE: usize = 2_000;
 
-/// A folder in a bucket: what the keys of its objects begin with.
+/// A directory in a bucket: a key prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bucket {
     bucket: String,
@@ -31,7 +31,7 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    /// The folder that the part of a URI behind `s3://` names. An error says what is wrong with it.
+    /// Parses the part of a URI after `s3://`. The error says what is wrong.
     pub(crate) fn parse(rest: &str) -> std::result::Result<Self, String> {
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
         let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || b"-._".contains(&letter);
@@ -42,7 +42,7 @@ impl Bucket {
         root.folder(key).ok_or_else(|| "its path leads out of the bucket".to_string())
     }
 
-    /// The folder by its path from this one; `..` leads upwards. Nothing if it leads out of the bucket.
+    /// Resolves a relative path, which may contain `..`. `None` if it escapes the bucket.
     pub(crate) fn folder(&self, path: &str) -> Option<Self> {
         let mut parts: Vec<&str> = self.key.split('/').filter(|part| !part.is_empty()).collect();
         for part in path.split('/') {
@@ -55,18 +55,18 @@ impl Bucket {
         Some(Bucket { bucket: self.bucket.clone(), key: parts.join("/") })
     }
 
-    /// Its URI, the same for all ways of writing it.
+    /// The canonical URI.
     pub(crate) fn uri(&self) -> String {
         let slash = if self.key.is_empty() { "" } else { "/" };
         format!("s3://{}{slash}{}", self.bucket, self.key)
     }
 
-    /// Whether it is the whole bucket.
+    /// Whether this is the bucket root.
     pub(crate) fn is_root(&self) -> bool {
         self.key.is_empty()
     }
 
-    /// The client, and the key of what this names.
+    /// The client and the object key.
     fn open(&self) -> Result<(Arc<AmazonS3>, Path)> {
         let key = Path::parse(&self.key).map_err(|error| {
             Error::bad_input(format!("'{}' is no name of an object: {error}", self.uri()))
@@ -74,7 +74,7 @@ impl Bucket {
         Ok((client(&self.bucket)?, key))
     }
 
-    /// Writes the object that this names.
+    /// Writes this object.
     pub(crate) fn put(&self, bytes: &[u8]) -> Result<()> {
         let (client, key) = self.open()?;
         if bytes.len() as u64 <= transfer::PART_BYTES {
@@ -83,7 +83,7 @@ impl Bucket {
         self.put_from(bytes.len() as u64, bytes)
     }
 
-    /// The same from `length` bytes of a reader.
+    /// Like `put`, from `length` bytes of a reader.
     pub(crate) fn put_from(&self, length: u64, source: impl io::Read) -> Result<()> {
         let (client, key) = self.open()?;
         match transfer::put(&client, &self.uri(), &key, length, source) {
@@ -93,7 +93,7 @@ impl Bucket {
         }
     }
 
-    /// The same from a local file.
+    /// Like `put`, from a local file.
     pub(crate) fn put_file(&self, source: &LocalPath) -> Result<Sum> {
         let (client, key) = self.open()?;
         let unreadable = |error: io::Error| Error::io(source.display(), error);
@@ -105,19 +105,20 @@ impl Bucket {
         })
     }
 
-    /// Gives the bytes of the object in order; `size` is what it should have, if that is known.
+    /// Streams the object's bytes in order; `size` is the expected size, if known.
     pub(crate) fn get(&self, size: Option<u64>, take: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
         let (client, key) = self.open()?;
         transfer::get(&client, &self.uri(), &key, size, take)
     }
 
-    /// A piece of the object; one that ends before is an error.
+    /// Reads a byte range; fails if the object is too short.
     pub(crate) fn get_piece(&self, offset: u64, length: usize) -> Result<Vec<u8>> {
         let (client, key) = self.open()?;
         transfer::get_piece(&client, &self.uri(), &key, offset, length)
     }
 
-    /// What stands in the folder, in the order of the names. Nothing if it is not there: a folder is there while something is in it.
+    /// Lists the directory, sorted by name. Empty if it is missing: directories exist only while they have
+    /// contents.
     pub(crate) fn list(&self) -> Result<Vec<Entry>> {
         let entry = |(name, status): (String, Status)| Entry {
             name,
@@ -129,7 +130,7 @@ impl Bucket {
         Ok(entries)
     }
 
-    /// The same with modification times, in no order.
+    /// Like `list`, with modification times and unsorted.
     pub(crate) fn statuses(&self) -> Result<Vec<(String, Status)>> {
         let (client, key) = self.open()?;
         let folder = key.clone();
@@ -137,12 +138,12 @@ impl Bucket {
         let name = |path: &Path| path.filename().unwrap_or_default().to_string();
         let folders = listed.common_prefixes.iter();
         let folders = folders.map(|path| (name(path), Status::FOLDER));
-        // What has the name of the folder is its marker, an empty object that other programs make.
+        // Skip the directory marker, an empty object that other programs create under the directory's name.
         let files = listed.objects.iter().filter(|one| one.location != folder);
         Ok(folders.chain(files.map(|one| (name(&one.location), status_of(one)))).collect())
     }
 
-    /// The object of this name, or else the folder if anything is in it.
+    /// The status of this object, or else of the non-empty directory with this name.
     pub(crate) fn status(&self) -> Result<Status> {
         if self.is_root() {
             return Ok(Status::FOLDER);
@@ -164,13 +165,13 @@ impl Bucket {
         run(&self.uri(), async move { client.copy(&from, &to).await })
     }
 
-    /// Whether there is an object of this name.
+    /// Whether the object exists.
     pub(crate) fn exists(&self) -> Result<bool> {
         let (client, key) = self.open()?;
         run(&self.uri(), async move { is_object(&client, &key).await })
     }
 
-    /// Deletes the object; says whether there was one.
+    /// Deletes the object; returns whether it existed.
     pub(crate) fn delete(&self) -> Result<bool> {
         if !self.exists()? {
             return Ok(false);
@@ -180,7 +181,7 @@ impl Bucket {
         failed.map_or(Ok(true), |error| Err(super::failure::failed(&self.uri(), &error)))
     }
 
-    /// Deletes objects by their names below the folder. Gives those that may still be there, with the first reason.
+    /// Deletes objects by relative name. Returns those that may remain, with the first error.
     pub(crate) fn delete_all<'a>(&self, names: &[&'a str]) -> Option<(Vec<&'a str>, Error)> {
         let mut kept: Option<(Vec<&str>, Error)> = None;
         for names in names.chunks(DELETED_AT_ONCE) {
@@ -204,7 +205,7 @@ impl Bucket {
         Err((left.map(|(name, _)| *name).collect(), super::failure::failed(&self.uri(), &error)))
     }
 
-    /// Deletes all objects in the folder; says whether there was one.
+    /// Deletes all objects in the directory; returns whether there were any.
     pub(crate) fn delete_tree(&self) -> Result<bool> {
         let mut before = Vec::new();
         loop {
@@ -213,10 +214,11 @@ impl Bucket {
                 let some: Vec<ObjectMeta> =
                     client.list(Some(&key)).take(DELETED_AT_ONCE).try_collect().await?;
                 let found: Vec<Path> = some.iter().map(|one| one.location.clone()).collect();
-                // An empty object may be the marker of a folder, whose name is listed without the slash at its end.
+                // An empty object may be a directory marker, which is listed without its trailing slash.
                 let empty = some.into_iter().filter(|one| one.size == 0);
                 let markers = empty.map(|one| one.location.join(""));
-                // That of this folder is listed by a name that an object beside the folder may have, which is to stay.
+                // This directory's marker may be listed under the same name as a sibling object, which must
+                // stay.
                 let is_beside = found.contains(&key) && is_object(&client, &key).await?;
                 let named = found.iter().filter(|path| !is_beside || **path != key).cloned();
                 match delete(&client, named.chain(markers).collect()).await.failed {
@@ -250,19 +252,19 @@ async fn is_object(client: &AmazonS3, key: &Path) -> object_store::Result<bool> 
     }
 }
 
-/// What became of objects that were to be deleted.
+/// The result of a bulk delete.
 struct Deleted {
     gone: BTreeSet<String>,
     failed: Option<object_store::Error>,
 }
 
-/// Deletes objects, many with one request; those that are gone already count as deleted.
+/// Deletes objects in bulk; missing objects count as deleted.
 async fn delete(client: &AmazonS3, paths: Vec<Path>) -> Deleted {
     let first = delete_once(client, paths.clone()).await;
     if !first.failed.as_ref().is_some_and(is_unanswered) {
         return first;
     }
-    // The client does not send such a request again by itself, though it may be done twice.
+    // The client does not retry this request itself, although it is idempotent.
     let left = paths.into_iter().filter(|path| !first.gone.contains(path.as_ref())).collect();
     let mut second = delete_once(client, left).await;
     second.gone.extend(first.gone);

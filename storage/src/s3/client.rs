@@ -1,4 +1,4 @@
-//! The runtime that all requests run on, and the clients of buckets.
+//! The runtime for all requests, and the per-bucket clients.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -13,14 +13,14 @@ use tokio::runtime::{Builder, Handle};
 use super::failure::failed;
 use super::settings::{self, Settings};
 
-/// After so long an operation is given up, with all it tries again.
+/// Timeout for an operation, including retries.
 const DEADLINE: Duration = Duration::from_secs(120);
-/// How much longer its caller waits, in case the runtime's thread is held up.
+/// Extra time that the caller waits, in case the runtime thread is stalled.
 const GRACE: Duration = Duration::from_secs(10);
 
 type Clients = BTreeMap<String, (Settings, Arc<AmazonS3>)>;
 
-/// The client of a bucket, as the process is configured now. Clients keep their connections, so they are kept.
+/// The client for a bucket under the current settings. Clients are cached to reuse their connections.
 pub(super) fn client(bucket: &str) -> Result<Arc<AmazonS3>> {
     static CLIENTS: Mutex<Clients> = Mutex::new(BTreeMap::new());
     let settings = settings::current();
@@ -52,16 +52,16 @@ fn runtime() -> Result<&'static Handle> {
     started.as_ref().map_err(unable)
 }
 
-/// An operation under way.
+/// An operation in progress.
 pub(super) struct Answer<T>(Receiver<object_store::Result<T>>);
 
-/// Starts an operation. It goes on whether somebody waits for it or not.
+/// Starts an operation, which runs whether or not it is awaited.
 pub(super) fn start<T: Send + 'static>(
     operation: impl Future<Output = object_store::Result<T>> + Send + 'static,
 ) -> Result<Answer<T>> {
     let (answer, answered) = sync_channel(1);
     runtime()?.spawn(async move {
-        // Without an answer the channel closes, which says that it was late. Who asked may be gone.
+        // Closing the channel without a result signals a timeout. The receiver may be gone.
         if let Ok(result) = tokio::time::timeout(DEADLINE, operation).await {
             let _ = answer.send(result);
         }
@@ -70,7 +70,7 @@ pub(super) fn start<T: Send + 'static>(
 }
 
 impl<T> Answer<T> {
-    /// Waits for it. `place` is what an error names: `s3://bucket/key`.
+    /// Waits for the result. Errors name `place`: `s3://bucket/key`.
     pub(super) fn wait(self, place: &str) -> Result<T> {
         match self.0.recv_timeout(DEADLINE + GRACE) {
             Ok(result) => result.map_err(|error| failed(place, &error)),
@@ -82,7 +82,7 @@ impl<T> Answer<T> {
     }
 }
 
-/// Does an operation and waits for it.
+/// Runs an operation and waits for it.
 pub(super) fn run<T: Send + 'static>(
     place: &str,
     operation: impl Future<Output = object_store::Result<T>> + Send + 'static,

@@ -1,4 +1,4 @@
-//! What went wrong, in words that say where and what to do.
+//! S3 error messages, with location and advice.
 
 use std::io;
 
@@ -26,7 +26,7 @@ pub(super) fn failed(place: &str, cause: &Cause) -> Error {
             "{place}: access is denied ({reason}); look at s3.access-key and s3.secret-key, or the AWS_* variables where these \
              are not set, and at what the account may do"
         )),
-        // The object ends before what was asked for begins.
+        // The requested range starts past the end of the object.
         _ if reason.contains("InvalidRange") || reason.contains("416 ") => {
             Error::io(place, io::Error::new(io::ErrorKind::UnexpectedEof, "the object is cut short"))
         }
@@ -34,14 +34,14 @@ pub(super) fn failed(place: &str, cause: &Cause) -> Error {
     }
 }
 
-/// Whether the server knows nobody by these keys, or does not let them. Of some requests only its answer says so.
+/// Whether the credentials are unknown or unauthorised. For some requests, only the response text shows this.
 fn is_denied(cause: &Cause, reason: &str) -> bool {
     let codes = ["SignatureDoesNotMatch", "AccessDenied", "InvalidAccessKeyId"];
     matches!(cause, Cause::PermissionDenied { .. } | Cause::Unauthenticated { .. })
         || codes.iter().any(|code| reason.contains(code))
 }
 
-/// What the server says, if it says something; else the last cause, which is the plainest.
+/// The server's message if there is one; otherwise the root cause, which is the clearest.
 fn reason_of(cause: &Cause) -> String {
     let whole = cause.to_string();
     let between = |tag: &str| {
@@ -66,7 +66,7 @@ fn reason_of(cause: &Cause) -> String {
     }
 }
 
-/// Whether there is no answer, so that the server may have done what was asked or not: it did not come in time, or the connection broke.
+/// Whether the request timed out or its connection broke, so that it may or may not have taken effect.
 pub(super) fn is_unanswered(cause: &Cause) -> bool {
     let mut next: Option<&(dyn std::error::Error + 'static)> = Some(cause);
     while let Some(error) = next {

@@ -1,13 +1,16 @@
-//! Folders in S3 buckets, and in what speaks S3's protocol.
+//! Directories in S3 and S3-compatible stores.
 //!
-//! * [`Bucket`]: what can be done with objects: put, get, list, delete; [`settings`]: keys of Flink and the environment
-//! * inside: `client` is the one runtime and the clients of buckets, `transfer` moves large objects in parts, `failure` says what went wrong
+//! * [`Bucket`]: object operations (put, get, list, delete); [`settings`]: Flink's keys and environment
+//!   variables
+//! * internal: `client` has the shared runtime and per-bucket clients, `transfer` moves large objects in
+//!   parts, `failure` explains errors
 //!
-//! An object is there as a whole, or not at all: the server sees to that, also for one that is uploaded in parts. Its bytes are signed on their way,
-//! and checked against the manifest when they are read. Folders are no things here: one is there while something is in it.
+//! The server makes object writes atomic, including multipart uploads. Payloads are signed in transit, and
+//! verified against the manifest when read. Directories are implicit: they exist only while they have
+//! contents.
 //!
-//! Who may call it: `storage`. What must never happen here: a secret in a message; a request without a deadline; memory that grows with the size of
-//! an object; a wait for the runtime's thread by itself.
+//! Used by `storage`. Must never put a secret in a message, send a request without a timeout, use memory that
+//! grows with object size, or make the runtime thread wait for itself.
 
 mod bucket;
 mod client;

@@ -1,4 +1,4 @@
-//! How S3 is reached: Flink's keys, and where they are silent the environment's `AWS_*` variables.
+//! S3 access settings: Flink's keys, falling back to the `AWS_*` environment variables.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,10 +9,10 @@ use flott_schema::{Error, Result};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::{ClientConfigKey, ClientOptions, RetryConfig};
 
-/// Beginnings of the keys, the first that is set counts: Flink hands all of them to its file systems.
+/// Key prefixes in order of precedence; Flink passes all of them to its file systems.
 const PREFIXES: [&str; 4] = ["s3.", "s3a.", "s3p.", "fs.s3a."];
 
-/// What stands behind a prefix; `-` counts as `.`.
+/// Key suffixes; `-` is equivalent to `.`.
 const ACCESS_KEY: &str = "access.key";
 const SECRET_KEY: &str = "secret.key";
 const SESSION_TOKEN: &str = "session.token";
@@ -26,7 +26,7 @@ const NAMES: [&str; 7] =
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRIES_MAX: usize = 8;
 
-/// Variables of the environment that say who asks, and how to find that out.
+/// Environment settings that supply credentials or select their provider.
 const WHO_ASKS: [AmazonS3ConfigKey; 13] = [
     AmazonS3ConfigKey::AccessKeyId,
     AmazonS3ConfigKey::SecretAccessKey,
@@ -43,15 +43,15 @@ const WHO_ASKS: [AmazonS3ConfigKey; 13] = [
     AmazonS3ConfigKey::StsEndpoint,
 ];
 
-/// Variables of the environment that name the server, the first that is set counts, as in Amazon's own clients.
+/// Endpoint variables in order of precedence, as in Amazon's own clients.
 const ENDPOINT_VARIABLES: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
 
 /// How long requests may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Patience {
-    /// A request with its answer; parts are small enough for slow lines.
+    /// Timeout for a request and its response; parts are small enough for slow links.
     request: Duration,
-    /// One that failed is sent again within this time: longer than `request`, for one that hangs too.
+    /// Retry window. Longer than `request`, so that a hung request is retried too.
     retry: Duration,
 }
 
@@ -61,22 +61,22 @@ impl Default for Patience {
     }
 }
 
-/// The settings of this process. One for all buckets, as in Flink.
+/// The process-wide settings, shared by all buckets as in Flink.
 static SETTINGS: Mutex<Option<Settings>> = Mutex::new(None);
 
-/// How S3 is reached.
+/// S3 access settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settings {
     values: BTreeMap<&'static str, String>,
     patience: Patience,
 }
 
-/// Whether the key says how S3 is reached.
+/// Whether the key is an S3 setting.
 pub(crate) fn is_key(key: &str) -> bool {
     PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// Sets how this process reaches S3 from now on, unless there is no word of it.
+/// Replaces this process's S3 settings, unless `pairs` has none.
 pub(crate) fn configure(pairs: &[(String, String)]) -> Result<()> {
     let settings = Settings::of(pairs)?;
     if !settings.values.is_empty() {
@@ -85,7 +85,7 @@ pub(crate) fn configure(pairs: &[(String, String)]) -> Result<()> {
     Ok(())
 }
 
-/// The same for tests, which have `hurry` times less patience.
+/// Like `configure`, for tests: divides the timeouts by `hurry`.
 #[cfg(test)]
 pub(super) fn configure_for_tests(pairs: &[(&str, &str)], hurry: u32) {
     let pairs: Vec<_> = pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
@@ -100,12 +100,12 @@ pub(super) fn current() -> Settings {
 }
 
 fn lock() -> MutexGuard<'static, Option<Settings>> {
-    // Set as a whole: a holder of the lock that panicked has left it whole.
+    // The value is replaced as a whole, so poisoning is harmless.
     SETTINGS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Settings {
-    /// Reads and checks them. Keys that are Flink's and mean nothing here are left out with a warning.
+    /// Parses and validates the settings. Ignores unsupported Flink keys with a warning.
     fn of(pairs: &[(String, String)]) -> Result<Self> {
         let mut values = BTreeMap::new();
         for prefix in PREFIXES {
@@ -149,8 +149,8 @@ impl Settings {
         }
     }
 
-    /// The endpoint of a bucket, and whether the bucket is in its name. Servers other than Amazon's are asked by path, unless the
-    /// settings say otherwise: hardly any of them has a name for each bucket.
+    /// A bucket's endpoint, and whether it is virtual-hosted. Non-Amazon servers default to path-style
+    /// requests, since few have a host name per bucket.
     fn endpoint_of(&self, bucket: &str, endpoint: &str) -> Result<(String, bool)> {
         let (scheme, host) = endpoint.split_once("://").unwrap_or(("https", endpoint));
         let host = host.trim_end_matches('/');
@@ -168,7 +168,7 @@ impl Settings {
 
     /// A client of the bucket.
     pub(super) fn client(&self, bucket: &str) -> Result<AmazonS3> {
-        // Variables that are no text have nothing to say of S3.
+        // Non-UTF-8 variables are irrelevant to S3.
         let texts = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         self.builder(bucket, &texts.collect())?
@@ -176,8 +176,8 @@ impl Settings {
             .map_err(|error| Error::configuration(format!("bucket s3://{bucket} cannot be reached: {error}")))
     }
 
-    /// Whatever the environment says, the configuration's word counts more; of who asks, they do not speak half and half: a token
-    /// of the environment belongs to its keys.
+    /// The configuration overrides the environment. Credentials never mix the two: a session token from the
+    /// environment belongs to the environment's keys.
     fn builder(&self, bucket: &str, environment: &BTreeMap<String, String>) -> Result<AmazonS3Builder> {
         let keys = self.get(ACCESS_KEY).zip(self.get(SECRET_KEY));
         let mut builder = of_environment(environment, keys.is_none()).with_bucket_name(bucket);
@@ -200,7 +200,7 @@ impl Settings {
                 options = options.with_allow_http(endpoint.starts_with("http:"));
                 builder = builder.with_endpoint(endpoint).with_virtual_hosted_style_request(is_in_name);
             }
-            // Names with dots match no certificate.
+            // Bucket names with dots match no certificate.
             None => {
                 let is_in_name = !self.path_style()?.unwrap_or(bucket.contains('.'));
                 builder = builder.with_virtual_hosted_style_request(is_in_name);
@@ -224,15 +224,15 @@ impl Settings {
     }
 }
 
-/// What the variables `AWS_*` say of the store (region, encryption, who pays, checksums) but for the server's name; also who asks, if that
-/// is wanted.
+/// Applies the `AWS_*` store settings (region, encryption, requester pays, checksums) except the endpoint,
+/// and optionally the credentials.
 fn of_environment(environment: &BTreeMap<String, String>, with_keys: bool) -> AmazonS3Builder {
     let mut builder = AmazonS3Builder::new();
-    // An empty one counts as not set, as for Amazon's own clients.
+    // An empty variable counts as unset, as in Amazon's own clients.
     let is_set = |(name, value): &(&String, &String)| name.starts_with("AWS_") && !value.is_empty();
     for (name, value) in environment.iter().filter(is_set) {
         let Ok(key) = name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>() else { continue };
-        // The word of the protocol and of other clients.
+        // `requester` is the value that the protocol and other clients use.
         let is_requester = key == AmazonS3ConfigKey::RequestPayer && value.eq_ignore_ascii_case("requester");
         let value = if is_requester { "true" } else { value.as_str() };
         let is_server = matches!(key, AmazonS3ConfigKey::Endpoint | AmazonS3ConfigKey::S3Endpoint);
@@ -322,7 +322,7 @@ mod tests {
             assert_eq!(said(pairs, "proxy_url"), "http://127.0.0.1:3");
             assert_eq!(said(pairs, "endpoint"), "http://127.0.0.1:1");
         }
-        // The configuration's server is asked, whatever variable names another.
+        // The configured endpoint overrides all variables.
         let own = [("s3.endpoint", "http://127.0.0.1:4")];
         assert_eq!(
             (said(&own, "endpoint").as_str(), said(&own, "aws_endpoint_url_s3").as_str()),

@@ -1,4 +1,4 @@
-//! Objects in parts: a few on their way at a time, so that memory is bounded whatever their size.
+//! Multipart transfers. Only a few parts are in flight at once, so memory is bounded for any object size.
 
 use std::collections::VecDeque;
 use std::io::Read;
@@ -13,16 +13,17 @@ use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, Put
 use super::client::{Answer, run, start};
 use crate::sum::Sum;
 
-/// Bytes of a part, unless there would be too many.
+/// Part size, unless that would need too many parts.
 pub(super) const PART_BYTES: u64 = 8 << 20;
-/// S3 takes no more parts than 10,000.
+/// S3 allows at most 10,000 parts.
 const PARTS_MAX: u64 = 9_000;
-/// Parts of one object on their way.
+/// Maximum parts in flight per object.
 const UNDER_WAY_MAX: usize = 4;
-/// Parts on their way in the process, beyond the first of each object: many objects at a time take no more memory than this.
+/// Process-wide limit on in-flight parts beyond each object's first. Bounds the extra memory of concurrent
+/// transfers.
 const MORE_PARTS_MAX: usize = 4;
 
-/// The room of a part beyond the first of its object.
+/// A permit for an in-flight part beyond an object's first.
 struct MoreRoom;
 
 static MORE_PARTS: AtomicUsize = AtomicUsize::new(0);
@@ -40,7 +41,7 @@ impl Drop for MoreRoom {
     }
 }
 
-/// Parts of an object on their way, from old to young.
+/// An object's in-flight parts, oldest first.
 struct UnderWay<T>(VecDeque<(Answer<T>, Option<MoreRoom>)>);
 
 impl<T> UnderWay<T> {
@@ -48,7 +49,7 @@ impl<T> UnderWay<T> {
         UnderWay(VecDeque::new())
     }
 
-    /// Room for one more; none: the oldest is to be waited for first.
+    /// Reserves capacity for another part; `None` means wait for the oldest first.
     fn room(&self) -> Option<Option<MoreRoom>> {
         match self.0.len() {
             0 => Some(None),
@@ -61,13 +62,13 @@ impl<T> UnderWay<T> {
         self.0.push_back((answer, room));
     }
 
-    /// Waits for the oldest; none are left without an answer.
+    /// Waits for the oldest part; `None` if no part is in flight.
     fn wait(&mut self, place: &str) -> Option<Result<T>> {
         self.0.pop_front().map(|(answer, _)| answer.wait(place))
     }
 }
 
-/// Why an object could not be put.
+/// Why an upload failed.
 pub(super) enum PutError {
     /// Its content could not be read.
     Source(std::io::Error),
@@ -75,7 +76,7 @@ pub(super) enum PutError {
     Target(Error),
 }
 
-/// Puts what there is to read, about `size` bytes.
+/// Uploads everything from the reader, about `size` bytes.
 pub(super) fn put(
     client: &Arc<AmazonS3>,
     place: &str,
@@ -103,13 +104,13 @@ pub(super) fn put(
         abort(place, async move { upload.abort().await });
         return Err(error);
     }
-    // Its own as long as it is completed, whether somebody waits for that or not.
+    // The completion request holds the upload until it ends, even if the caller stops waiting.
     let upload = Arc::new(tokio::sync::Mutex::new(upload));
     let completing = upload.clone();
     let completed = run(place, async move { completing.lock().await.complete().await });
     match completed {
         Ok(_) => Ok(sum),
-        // Completed before, most likely, by a request whose answer was lost.
+        // Most likely already completed by a request whose response was lost.
         Err(error) if is_gone(&error) && is_there(client, place, key, sum) => Ok(sum),
         Err(error) => {
             abort(place, async move { upload.lock().await.abort().await });
@@ -118,13 +119,14 @@ pub(super) fn put(
     }
 }
 
-/// Whether the error says that what was to be changed is not there.
+/// Whether the error is "not found".
 fn is_gone(error: &Error) -> bool {
     let cause = error.source().and_then(|source| source.downcast_ref::<std::io::Error>());
     cause.is_some_and(|cause| cause.kind() == std::io::ErrorKind::NotFound)
 }
 
-/// Whether the object has the bytes that were sent. All are read: one of the same name and length may have been there before.
+/// Whether the object matches the uploaded bytes. Reads it all: an older object may have the same name and
+/// length.
 fn is_there(client: &Arc<AmazonS3>, place: &str, key: &Path, sent: Sum) -> bool {
     let mut found = Sum::default();
     let read = get(client, place, key, Some(sent.size), &mut |bytes| {
@@ -134,7 +136,7 @@ fn is_there(client: &Arc<AmazonS3>, place: &str, key: &Path, sent: Sum) -> bool 
     read.is_ok() && found == sent
 }
 
-/// Parts of what is never completed are of no use; where this fails too, rules of the bucket are to delete them.
+/// Aborts an upload to discard its parts. If that fails too, the bucket's lifecycle rules must delete them.
 fn abort(place: &str, aborted: impl Future<Output = object_store::Result<()>> + Send + 'static) {
     if let Err(left) = run(place, aborted)
         && !is_gone(&left)
@@ -143,7 +145,7 @@ fn abort(place: &str, aborted: impl Future<Output = object_store::Result<()>> + 
     }
 }
 
-/// Sends parts until `next` gives an empty one.
+/// Sends parts until `next` returns an empty one.
 fn send(
     upload: &mut Box<dyn MultipartUpload>,
     place: &str,
@@ -174,7 +176,8 @@ pub(super) fn put_bytes(client: &Arc<AmazonS3>, place: &str, key: &Path, bytes: 
     run(place, async move { store.put(&at, PutPayload::from(bytes)).await.map(drop) })
 }
 
-/// Gives the bytes of an object in order. `size` is what it should have, if that is known; what it has counts.
+/// Streams an object's bytes in order. `size` is the expected size, if known; the actual size takes
+/// precedence.
 pub(super) fn get(
     client: &Arc<AmazonS3>,
     place: &str,
@@ -184,7 +187,7 @@ pub(super) fn get(
 ) -> Result<()> {
     let size = match size {
         Some(size) if size > 0 => size,
-        // Of nothing no range can be asked for.
+        // Range requests fail on empty objects.
         _ => {
             let (store, at) = (client.clone(), key.clone());
             match run(place, async move { store.head(&at).await })?.size {
@@ -226,7 +229,7 @@ pub(super) fn get(
     }
 }
 
-/// A piece of an object.
+/// Reads a byte range of an object.
 pub(super) fn get_piece(
     client: &Arc<AmazonS3>,
     place: &str,

@@ -1,4 +1,4 @@
-//! Buckets of a server that does not always answer, and of one with objects that other programs have made.
+//! Tests with a server that drops responses, and with objects created by other programs.
 
 mod server;
 
@@ -8,14 +8,14 @@ use super::Bucket;
 use super::settings::configure_for_tests;
 use server::{Fault, Server};
 
-/// One test at a time: how S3 is reached is settled for the whole process.
+/// Serialises the tests: S3 settings are process-wide.
 static TURN: Mutex<()> = Mutex::new(());
 
 fn start() -> (Server, MutexGuard<'static, ()>) {
     let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     let server = Server::start();
     let keys = [("s3.endpoint", server.endpoint.as_str()), ("s3.access-key", "a"), ("s3.secret-key", "b")];
-    // Twentieths of what counts elsewhere.
+    // One twentieth of the normal timeouts.
     configure_for_tests(&keys, 20);
     (server, turn)
 }
@@ -59,7 +59,7 @@ fn an_upload_that_was_completed_without_an_answer_is_complete() {
     assert!(server.state.lock().unwrap().objects["large"] == bytes);
     assert_eq!(count(&server, "POST /bucket/large?uploadId"), 2);
 
-    // What is there is another object: the upload is gone, and it was not completed.
+    // The key holds a different object: the upload is gone, but did not complete.
     let other = vec![0; bytes.len()];
     {
         let mut state = server.state.lock().unwrap();
@@ -85,7 +85,7 @@ fn folders_with_markers_are_listed_and_deleted() {
     assert!(bucket("job").delete_tree().unwrap());
     assert!(!bucket("job").delete_tree().unwrap());
     assert_eq!(server.state.lock().unwrap().objects.keys().collect::<Vec<_>>(), ["other/"]);
-    // An object beside the folder, of the same name.
+    // A sibling object with the directory's name.
     server.state.lock().unwrap().objects.insert("other".into(), b"1".to_vec());
     assert!(bucket("other").delete_tree().unwrap());
     assert_eq!(server.state.lock().unwrap().objects.keys().collect::<Vec<_>>(), ["other"]);

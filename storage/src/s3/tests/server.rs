@@ -1,4 +1,4 @@
-//! A server of S3 for tests, in memory and on the loopback, that can leave requests without an answer. It looks at no signature.
+//! An in-memory S3 mock on loopback that can drop responses. It does not verify signatures.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
-/// What becomes of the next request whose first line contains a text.
+/// A fault for the next request whose first line contains the given text.
 pub(super) enum Fault {
-    /// Nothing is done, and nothing answered.
+    /// The request is neither executed nor answered.
     Hangs(&'static str),
-    /// What it asks for is done, and nothing answered.
+    /// The request is executed, but not answered.
     AnswerIsLost(&'static str),
 }
 
@@ -19,12 +19,12 @@ pub(super) enum Fault {
 pub(super) struct State {
     /// By key; folder markers end with a slash.
     pub(super) objects: BTreeMap<String, Vec<u8>>,
-    /// Parts of the uploads that are not completed.
+    /// Parts of incomplete uploads.
     uploads: BTreeMap<String, BTreeMap<u32, Vec<u8>>>,
     pub(super) faults: Vec<Fault>,
-    /// Somebody else's object, which takes the place of the next upload that is completed.
+    /// A foreign object that replaces the next completed upload.
     pub(super) overwritten_by: Option<Vec<u8>>,
-    /// It says that objects are deleted, and they stay.
+    /// Reports deletes as successful, but keeps the objects.
     pub(super) keeps_all: bool,
     /// The first line of each request, and its headers.
     pub(super) seen: Vec<(String, String)>,
@@ -59,7 +59,7 @@ impl Server {
     }
 }
 
-/// Answers one request after the other, until the client has enough.
+/// Serves requests until the client disconnects.
 fn serve(connection: TcpStream, state: &Mutex<State>) {
     let mut reader = BufReader::new(connection.try_clone().unwrap());
     while let Some((first, request)) = read(&mut reader, state) {
@@ -79,7 +79,7 @@ fn serve(connection: TcpStream, state: &Mutex<State>) {
         };
         drop(state);
         let Some((status, head, body)) = answer else {
-            // Longer than anybody waits here.
+            // Longer than any timeout in these tests.
             sleep(Duration::from_secs(60));
             return;
         };
