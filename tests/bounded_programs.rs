@@ -1,5 +1,5 @@
-//! Programs of the DataSet vocabulary on the embedded cluster: the same answer in streaming and in batch execution, at
-//! several parallelisms, with moved and with encoded batches, with room for their input in memory and without.
+//! DataSet-style programs on the embedded cluster. Results must match in streaming and batch execution, at
+//! several parallelisms, with moved and encoded batches, and whether or not the input fits in memory.
 
 mod support;
 
@@ -23,11 +23,11 @@ fn customers() -> Vec<Customer> {
     (20..60).map(|n| (format!("customer {n}"), format!("city {}", n % 7))).collect()
 }
 
-/// Bytes that an operator may keep in memory: everything, or next to nothing.
+/// Memory budgets of an operator: enough for everything, and almost nothing.
 const MEMORY_BYTES: [usize; 2] = [64 << 20, 2 << 10];
 
-/// Runs a program in every shape, with much and with little memory; gives the answer that all of them must give, in
-/// order.
+/// Runs a program in every shape with both memory budgets. Returns the sorted result, which must be the same
+/// in all runs.
 fn answer<T: Record + Debug + Ord>(
     program: impl Fn(DataStream<Purchase>, DataStream<Customer>) -> DataStream<T>,
 ) -> Vec<T> {
@@ -48,7 +48,7 @@ fn answer<T: Record + Debug + Ord>(
     first.expect("there is a shape")
 }
 
-/// In order, as answers are compared.
+/// Sorts records for comparison.
 fn sorted<T: Ord>(records: impl IntoIterator<Item = T>) -> Vec<T> {
     support::sorted(records.into_iter().collect())
 }
@@ -199,7 +199,7 @@ fn aggregates_are_final() {
 #[test]
 fn a_final_value_of_each_key_survives_a_rolling_reduce() {
     let sums = answer(|purchases, _| {
-        // Streaming execution emits every sum so far, batch execution the last ones.
+        // Streaming execution emits every running sum, batch execution only the final ones.
         let sums = purchases.key_by_ref(|p| &p.1).sum(|p| &mut p.2);
         sums.key_by_ref(|p| &p.1).max_by(|p| p.2).key_by_ref(|p| &p.1).reduce_group(|name, sums, out| {
             out.collect((name.clone(), sums.map(|p| p.2).max()));
@@ -296,7 +296,7 @@ fn streams_of_different_environments_are_refused() {
 
 #[test]
 fn long_emissions_come_to_an_end() {
-    // More than an operator handles before it lets others have the thread.
+    // More records than an operator processes before it yields the thread.
     let counted = answer_of_numbers(|numbers| {
         let pairs = numbers.cross(&numbers, |a, b| (a * 7 + b) % 3);
         let groups = pairs.key_by(|n| *n).reduce_group(|n, all, out| all.for_each(|_| out.collect(*n)));

@@ -1,8 +1,8 @@
-//! Exactly once, whatever is killed: a job runs while executors and workers are killed at random moments, executors and the coordinator
-//! at chosen steps of a checkpoint, while some writes of files fail, it is rescaled, and savepoints are taken; at the end every expected line
-//! is in the visible files once.
+//! Exactly-once under faults. While a job runs, executors and workers are killed at random times, executors
+//! and the coordinator are killed at chosen checkpoint steps, some file writes fail, the job is rescaled, and
+//! savepoints are taken. At the end the visible files contain every expected line once.
 //!
-//! `FLOTT_CHAOS="FAULTS SEED WORKERS"` makes it longer (`scripts/chaos.sh`).
+//! `FLOTT_CHAOS="FAULTS SEED WORKERS"` configures a longer run (`scripts/chaos.sh`).
 
 mod chaos_support;
 mod cluster_support;
@@ -16,7 +16,7 @@ use chaos_support::{finish, judge, submit, visible};
 use cluster_support::{Cluster, kill};
 use process::run;
 
-/// Some points are rarely passed: files that checkpoints shared are deleted now and then.
+/// Some fault points are rarely hit: shared checkpoint files are only deleted occasionally.
 const PASSAGE: Duration = Duration::from_secs(5);
 
 #[test]
@@ -24,7 +24,7 @@ fn every_record_counts_once_whatever_is_killed() {
     let plan = Plan::or("8 7 2");
     let mut random = Random(plan.seed);
     let faults = Faults::new();
-    // Some files of checkpoints cannot be stored, all the time.
+    // Some checkpoint uploads fail throughout the run.
     let environment = faults.environment_with(plan.seed, "executor/storage.link=eio:0.01");
     let cluster = Cluster::start_with(plan.workers as usize, environment);
     let folder = tempfile::tempdir().unwrap();

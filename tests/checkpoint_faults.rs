@@ -1,4 +1,5 @@
-//! A job whose processes are killed at each step of a checkpoint: at the end every expected line is in the visible files once.
+//! Kills a job's processes at each step of a checkpoint. At the end the visible files contain every expected
+//! line once.
 
 mod chaos_support;
 mod cluster_support;
@@ -10,10 +11,10 @@ use chaos_support::faults::{Faults, POINTS, role_and_point};
 use chaos_support::{finish, get, judge, submit};
 use cluster_support::Cluster;
 
-/// How long a checkpoint may take that follows a fault.
+/// Timeout for a checkpoint after a fault.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Those that differ where rows go to files of their own, and where records in flight are stored.
+/// Kill points that behave differently when rows go to separate files, and when in-flight records are stored.
 const WITH_HASHMAP: &[&str] = &[
     "executor/rows.write@2",
     "executor/rows.written@1",
@@ -32,7 +33,7 @@ fn completed(cluster: &Cluster, job: &str) -> Option<u64> {
     get(cluster, &format!("/jobs/{job}/checkpoints"))?["counts"]["completed"].as_u64()
 }
 
-/// Waits until so many checkpoints were completed; what the job says for whoever waits in vain.
+/// Waits until `wanted` checkpoints have completed. Reports the job's status on timeout.
 fn wait_for_checkpoints(cluster: &Cluster, job: &str, wanted: u64) {
     let began = Instant::now();
     while completed(cluster, job).is_none_or(|completed| completed < wanted) {
@@ -46,7 +47,7 @@ fn story(cluster: &Cluster, job: &str) -> String {
     format!("{}\n{}", read("/checkpoints"), read("/exceptions"))
 }
 
-/// Lets the job live through the faults.
+/// Runs the job through the faults.
 fn survives(points: &[&str], settings: &[&str]) {
     let faults = Faults::new();
     let cluster = Cluster::start_with(2, faults.environment(7));
@@ -70,7 +71,7 @@ fn survives(points: &[&str], settings: &[&str]) {
                 cluster.script("coordinator.sh", &["start"]).succeeded();
             }
         }
-        // One that was under way when the fault struck, and one behind it.
+        // The checkpoint in progress when the fault fired, and the next.
         wait_for_checkpoints(&cluster, &job, before + 2);
         assert_eq!(faults.struck(life).len(), line.split(' ').count(), "each strikes once");
         eprintln!("{:.1} s: killed at {line}", started.elapsed().as_secs_f64());

@@ -1,5 +1,5 @@
-//! Checkpoints whose storage fails: uploads that fail, a disk that is full, a folder that is gone, files that are damaged. The job fails or goes on as it
-//! is configured, no checkpoint is lost that was complete, and it is said what happened.
+//! Checkpoint storage failures: failed uploads, a full disk, a missing folder, corrupt files. The job fails
+//! or continues as configured, no completed checkpoint is lost, and the cause is reported.
 
 mod chaos_support;
 mod cluster_support;
@@ -15,7 +15,7 @@ use cluster_support::{Cluster, kill};
 use process::run;
 use serde_json::Value;
 
-/// How long something may take that checkpoints every 100 ms bring about.
+/// Timeout for conditions that depend on checkpoints, taken every 100 ms.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 const OFTEN: [&str; 2] =
@@ -30,13 +30,13 @@ fn counts(cluster: &Cluster, job: &str) -> (u64, u64) {
     (counts["completed"].as_u64().unwrap(), counts["failed"].as_u64().unwrap())
 }
 
-/// Waits until so many more were completed, and so many more failed.
+/// Waits for `more` additional (completed, failed) checkpoints.
 #[track_caller]
 fn wait_for_more(cluster: &Cluster, job: &str, more: (u64, u64)) {
     wait_behind(cluster, job, counts(cluster, job), more);
 }
 
-/// Waits until so many more were completed and failed than `before`.
+/// Waits until the (completed, failed) counts exceed `before` by `more`.
 #[track_caller]
 fn wait_behind(cluster: &Cluster, job: &str, before: (u64, u64), more: (u64, u64)) {
     let began = Instant::now();
@@ -51,7 +51,7 @@ fn wait_behind(cluster: &Cluster, job: &str, before: (u64, u64), more: (u64, u64
     }
 }
 
-/// Waits until a checkpoint has failed that says all of this.
+/// Waits until a checkpoint fails with a reason that contains all `words`.
 #[track_caller]
 fn wait_for_reason(cluster: &Cluster, job: &str, words: &[&str]) {
     let began = Instant::now();
@@ -71,7 +71,7 @@ fn restarts(cluster: &Cluster, job: &str) -> u64 {
     found[0]["value"].as_str().unwrap().parse().unwrap()
 }
 
-/// What the job failed with last.
+/// The job's latest failure.
 fn last_exception(cluster: &Cluster, job: &str) -> String {
     let found = get(cluster, &format!("/jobs/{job}/exceptions")).unwrap();
     found["exceptionHistory"]["entries"][0]["stacktrace"].as_str().unwrap().to_string()
@@ -93,7 +93,7 @@ fn uploads_that_fail_are_counted_and_tolerated_as_configured() {
     cluster.wait_for(&job, "RUNNING");
     wait_for_more(&cluster, &job, (2, 0));
 
-    // Some files of some checkpoints; then manifests, before and in the midst of them.
+    // Fail some files of some checkpoints; then manifests, before and during the write.
     faults.arm("executor/storage.link=enospc:0.1");
     wait_for_more(&cluster, &job, (2, 3));
     wait_for_reason(&cluster, &job, &["subtask", "No space left on device", "checkpoints"]);
@@ -104,7 +104,7 @@ fn uploads_that_fail_are_counted_and_tolerated_as_configured() {
     let end = finish(&cluster, &job, folder.path(), started);
     all_is_there_once(folder.path(), end);
 
-    // More in a row than are tolerated.
+    // More consecutive failures than are tolerated.
     faults.arm("");
     let other = tempfile::tempdir().unwrap();
     let strict = [
@@ -118,7 +118,7 @@ fn uploads_that_fail_are_counted_and_tolerated_as_configured() {
     let job = submit(&cluster, other.path(), &strict);
     cluster.wait_for(&job, "RUNNING");
     wait_for_more(&cluster, &job, (3, 0));
-    // The disk of working files.
+    // Fail the disk that holds the working files.
     let before = counts(&cluster, &job);
     faults.arm("executor/rows.write=enospc@1");
     wait_behind(&cluster, &job, before, (2, 1));
@@ -128,7 +128,7 @@ fn uploads_that_fail_are_counted_and_tolerated_as_configured() {
     let said = last_exception(&cluster, &job);
     assert!(said.contains("tolerable-failed-checkpoints allows, which is 2"), "{said}");
     assert!(said.contains("No space left on device"), "{said}");
-    // What was complete is still there, and whole.
+    // The last completed checkpoint is intact.
     let kept =
         checkpoints(&cluster, &job)["latest"]["completed"]["external_path"].as_str().unwrap().to_string();
     run(&mut cluster.flott(&["savepoint", "inspect", "--verify", &kept])).succeeded();
@@ -139,7 +139,7 @@ fn uploads_that_fail_are_counted_and_tolerated_as_configured() {
 struct Disk(PathBuf);
 
 impl Disk {
-    /// Nothing where this process may not mount one.
+    /// Returns `None` if this process is not allowed to mount.
     fn mount(at: &Path, size: &str) -> Option<Self> {
         std::fs::create_dir_all(at).unwrap();
         let mut command = Command::new("mount");
@@ -156,7 +156,7 @@ impl Drop for Disk {
     }
 }
 
-/// Lets the disk run full, and gives the file that fills it.
+/// Fills the disk and returns the filler file.
 fn fill(folder: &Path) -> PathBuf {
     use std::io::Write;
     let ballast = folder.join("ballast");
@@ -188,7 +188,7 @@ fn checkpoints_go_on_when_their_folder_has_room_again_is_writable_again_or_was_d
             wait_for_reason(&cluster, &job, &["No space left on device"]);
             std::fs::remove_file(ballast).unwrap();
             wait_for_more(&cluster, &job, (3, 0));
-            // Another disk under its files: all that was stored is gone.
+            // The path now leads to another disk: all stored files are gone.
             drop(disk);
         }
         None => {
@@ -198,7 +198,7 @@ fn checkpoints_go_on_when_their_folder_has_room_again_is_writable_again_or_was_d
     }
     wait_for_more(&cluster, &job, (2, 0));
 
-    // Something in its place that is no folder.
+    // Replace the folder with a regular file.
     std::fs::rename(&place, folder.path().join("aside")).unwrap();
     std::fs::write(&place, "").unwrap();
     wait_for_more(&cluster, &job, (0, 3));
@@ -207,7 +207,7 @@ fn checkpoints_go_on_when_their_folder_has_room_again_is_writable_again_or_was_d
     std::fs::rename(folder.path().join("aside"), &place).unwrap();
     wait_for_more(&cluster, &job, (2, 0));
 
-    // Deleted: what checkpoints share is stored anew, and they are good for a restart.
+    // Delete the folder: shared files are uploaded again, so new checkpoints are restorable.
     std::fs::rename(&place, folder.path().join("deleted")).unwrap();
     std::fs::remove_dir_all(folder.path().join("deleted")).unwrap();
     wait_for_more(&cluster, &job, (2, 0));
@@ -220,7 +220,7 @@ fn checkpoints_go_on_when_their_folder_has_room_again_is_writable_again_or_was_d
     cluster.stop();
 }
 
-/// Takes a checkpoint; gives its folder.
+/// Takes a checkpoint and returns its folder.
 fn take(cluster: &Cluster, job: &str) -> PathBuf {
     let stdout = run(&mut cluster.flott(&["checkpoint", "--json", job])).succeeded();
     let taken: Value = serde_json::from_str(&stdout).unwrap();
@@ -228,7 +228,7 @@ fn take(cluster: &Cluster, job: &str) -> PathBuf {
     path.strip_prefix("file://").unwrap_or(path).into()
 }
 
-/// A file of a checkpoint that the one before it does not have: its manifest, or the largest file of its state.
+/// A file that a checkpoint does not share with its predecessor: the manifest or the largest state file.
 fn file_of(checkpoint: &Path, which: Which) -> PathBuf {
     let id = checkpoint.file_name().unwrap().to_str().unwrap().strip_prefix("chk-").unwrap();
     let (folder, part) = match which {
@@ -244,9 +244,9 @@ fn file_of(checkpoint: &Path, which: Which) -> PathBuf {
 #[derive(Clone, Copy)]
 enum Which {
     Manifest,
-    /// In the folder of the checkpoint alone, with state in memory.
+    /// In the checkpoint's own folder, with state in memory.
     Own,
-    /// In the folder of all, with state in RocksDB.
+    /// In the shared folder, with state in RocksDB.
     Shared,
 }
 
@@ -267,7 +267,7 @@ fn a_damaged_checkpoint_fails_the_job_with_the_file_and_an_offer_of_the_one_befo
     let cluster = Cluster::start(1);
     let outer = tempfile::tempdir().unwrap();
     let mut from: Option<String> = None;
-    // The file that is damaged, how, and what is said of it.
+    // The file to corrupt, how, and the expected error.
     let damages: [(Which, fn(&Path), &str); 6] = [
         (Which::Own, cut, "bytes where"),
         (Which::Own, flip, "checksum"),
@@ -302,7 +302,7 @@ fn a_damaged_checkpoint_fails_the_job_with_the_file_and_an_offer_of_the_one_befo
         assert!(said.contains(file.to_str().unwrap()) && said.contains(says), "{}: {said}", file.display());
         assert!(said.contains(&format!("flott run -s {}", older.display())), "{said}");
         assert_eq!(restarts(&cluster, &job), 1, "the one after the kill: {said}");
-        // It is whole, and the next job goes on from it.
+        // The older checkpoint is intact, and the next job restores from it.
         let older = older.display().to_string();
         run(&mut cluster.flott(&["savepoint", "inspect", "--verify", &older])).succeeded();
         from = Some(older);

@@ -1,4 +1,5 @@
-//! A cluster of real processes, as a team uses it: started through the scripts, asked through the command line, and hurt.
+//! A cluster of real processes, as a team uses it: started by the scripts, driven from the command line, and
+//! subjected to failures.
 
 mod cluster_support;
 mod process;
@@ -18,7 +19,7 @@ const FAST_RESTART: &[&str] = &[
     "restart-strategy.fixed-delay.delay=100 ms",
 ];
 
-/// A job without end.
+/// An unbounded job.
 fn endless() -> [String; 2] {
     [example_text("test_job"), "endless".into()]
 }
@@ -30,7 +31,8 @@ fn submit_endless(cluster: &Cluster, flags: &[&str]) -> String {
     job
 }
 
-/// What a summary says of the records of each vertex. What the first one hands on depends on who read which file.
+/// The record counts of each vertex in a summary. The first vertex's output depends on which task read which
+/// file.
 fn records(summary: &Value) -> Vec<[Value; 4]> {
     let vertices = summary["vertices"].as_array().unwrap().iter().enumerate();
     let of_vertex = |(index, vertex): (usize, &Value)| {
@@ -59,7 +61,7 @@ fn words_counted_on_two_workers_are_those_of_the_embedded_cluster() {
     let (counted, cluster_summary, stderr) = count(&mut |arguments| cluster.flott(arguments), "cluster");
     assert!(embedded.lines().count() > 100, "{embedded}");
     assert_eq!(counted, embedded);
-    // The job may be over before anyone has asked how it does: its last numbers count.
+    // The job may finish before the first status poll, so its final metrics must be used.
     assert_eq!(records(&cluster_summary), records(&summary));
     assert!(summary["source_records"].as_u64() > Some(100), "{summary}");
     let [words, counts, _] = cluster_summary["vertices"].as_array().unwrap().as_slice() else {
@@ -185,7 +187,7 @@ fn the_executors_of_a_killed_worker_end_and_the_job_goes_on_elsewhere() {
     let cluster = Cluster::start(2);
     let job = submit_endless(&cluster, &[FAST_RESTART, &["-p", "2"]].concat());
     let before = cluster.executors();
-    // Whichever worker has tasks is hit; the other has slots enough for all.
+    // Kills whichever worker has tasks; the other has enough slots for all of them.
     for worker in ["worker-1", "worker-2"] {
         kill(cluster.process(worker));
         cluster.until("an executor outlives its worker", |cluster| {
@@ -243,7 +245,7 @@ fn a_start_that_fails_says_why_and_stops_what_it_has_started() {
     cluster.until("something is left", |cluster| cluster.processes().is_empty());
     assert!(!cluster.pid_file("worker-1").exists() && !cluster.pid_file("coordinator-1").exists());
 
-    // What ran before is left alone.
+    // Processes that were already running are left alone.
     cluster.script("coordinator.sh", &["start"]).succeeded();
     let coordinator = cluster.process("coordinator-1");
     let stderr = cluster.script("start-cluster.sh", &open).failed_with(1);
@@ -268,7 +270,7 @@ fn a_coordinator_that_does_not_start_is_named_with_its_reason() {
 fn a_process_that_got_the_number_of_an_ended_one_is_left_alone() {
     let cluster = Cluster::start(1);
     cluster.script("worker.sh", &["stop"]).succeeded();
-    // It waits for a line that never comes, and has our words in its command line.
+    // An unrelated process that blocks on stdin and has "flott worker" in its command line.
     let mut other = Command::new("bash")
         .args(["-c", "read -r _", "flott", "worker"])
         .stdin(Stdio::piped())

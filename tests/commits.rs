@@ -1,4 +1,4 @@
-//! Sinks that commit transactions on a server, in jobs on an embedded cluster: the server is slow, or away for a while.
+//! Transactional sinks on an embedded cluster, with a server that is slow or temporarily unavailable.
 
 mod log_support;
 
@@ -29,17 +29,17 @@ use log_support::until;
 use tokio::sync::Semaphore;
 
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Has a process configured so, and is not set otherwise.
+/// Configures commit retries for a child process; unset otherwise.
 const RETRIES: &str = "FLOTT_CONF_SINK_COMMITTER_RETRIES";
 
 /// A server with transactions.
 struct Server {
     committed: Mutex<BTreeMap<Vec<u64>, u32>>,
     away: AtomicBool,
-    /// How many commits it answers; more wait.
+    /// Permits for answering commits; further commits wait.
     answers: Semaphore,
     attempts: AtomicU32,
-    /// Batches that writers have got.
+    /// Batches received by writers.
     batches: AtomicU32,
 }
 
@@ -54,7 +54,7 @@ impl Server {
         })
     }
 
-    /// The records of all transactions, each of which was committed by one call alone.
+    /// The records of all transactions. Asserts that each was committed exactly once.
     fn records(&self) -> Vec<u64> {
         let committed = self.committed.lock().unwrap();
         assert!(committed.values().all(|times| *times == 1), "{committed:?}");
@@ -119,7 +119,7 @@ impl AsyncCommitter for Client {
     }
 }
 
-/// A job with checkpoints every 20 ms, of numbers that come at `rate`.
+/// A job that generates numbers at `rate` and checkpoints every 20 ms.
 fn numbers(count: u64, rate: f64, settings: &[(&str, &str)]) -> (StreamEnv, DataStream<u64>) {
     let env = StreamEnv::new();
     env.set_parallelism(1).disable_operator_chaining();
@@ -146,7 +146,7 @@ fn a_commit_that_waits_holds_up_neither_its_task_nor_the_others_of_its_slot() {
     numbers.map(|n| n).collect_into(&seen);
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            // It answers when all records have passed, whose sink is in the same slot.
+            // The server answers only after all records have reached a sink in the same slot.
             let all = seen.wait_for(600, Duration::from_secs(60));
             assert!(server.records().is_empty());
             server.answers.add_permits(Semaphore::MAX_PERMITS);
@@ -303,7 +303,7 @@ fn a_job_that_is_stopped_or_drained_ends_when_its_savepoint_is_committed() {
                 operation: OperationId(1),
             };
             cluster.handle.request_snapshot(job, request).await.unwrap();
-            // The savepoint is complete, and the server says nothing.
+            // The savepoint is complete, but the server does not respond.
             is_asked(&server.attempts).await;
             let end = tokio::time::timeout(Duration::from_millis(500), cluster.handle.wait(job)).await;
             assert!(end.is_err(), "{purpose:?}: {end:?}");

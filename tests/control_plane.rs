@@ -1,4 +1,4 @@
-//! The control connection of workers, with both of its real ends: the session of a worker and the control port of a coordinator.
+//! The control connection, between a real worker session and a real coordinator control port.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -149,7 +149,7 @@ async fn a_job_survives_a_control_port_that_goes_away_in_the_middle_of_its_repor
 
     let (first, rest) = attempts.split_at(TASKS as usize / 2);
     report_all(&session, job, first, TaskState::Finished).await;
-    // Some of these have arrived by now, and of some nobody knows.
+    // Some of these reports have arrived by now; the fate of the others is unknown.
     port.stop();
     soon("the end of the port", port.ended()).await;
     report_all(&session, job, rest, TaskState::Finished).await;
@@ -189,7 +189,7 @@ async fn a_worker_that_was_given_up_drops_its_jobs_and_comes_back_as_a_new_one()
     }
     assert_eq!(soon("an order", orders.recv()).await.unwrap().message, ToWorker::Release { job });
 
-    // Reports of what it had are of no interest any more, and do no harm.
+    // Reports about the worker's old attempts are stale and harmless.
     report_all(&session, job, &attempts, TaskState::Canceled).await;
     let next = JobId(2);
     submit(&handle, next).await;

@@ -1,4 +1,4 @@
-//! Coordinators come and go while a job runs and takes checkpoints, until none is left that has a disk.
+//! Coordinators join and leave while a job runs and takes checkpoints, until all their disks are lost.
 
 mod chaos_support;
 mod cluster_support;
@@ -52,7 +52,7 @@ fn a_group_of_one_grows_to_three_and_goes_back_to_another_one_under_a_running_jo
     assert_eq!((shown.matches("leader").count(), shown.matches("follower").count()), (1, 2), "{shown}");
     goes_on(&cluster, &job);
 
-    // One is lost with its disk, and another one takes its place.
+    // Lose one coordinator with its disk, and replace it.
     let lost = cluster.process("coordinator-3");
     kill(lost);
     cluster.until("a killed coordinator lives", |cluster| !cluster.lives(lost));
@@ -67,7 +67,7 @@ fn a_group_of_one_grows_to_three_and_goes_back_to_another_one_under_a_running_jo
     let (_, failed) = checkpoints(&cluster, &job);
     assert_eq!(failed, 0);
 
-    // Those that remain are none that the worker was configured with.
+    // None of the remaining coordinators is in the worker's configuration.
     remove(&cluster, &first);
     cluster.until("a removed coordinator lives", |cluster| !cluster.lives(cluster.process("coordinator-1")));
     let said = std::fs::read_to_string(cluster.output("coordinator-1")).unwrap();

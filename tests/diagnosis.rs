@@ -1,4 +1,5 @@
-//! What the REST API tells about a slow job on a real cluster: queues, stacks, threads, state sizes, and history across an election.
+//! REST API diagnostics for a slow job on a real cluster: queues, stacks, threads, state sizes, and history
+//! across an election.
 
 mod chaos_support;
 mod cluster_support;
@@ -11,7 +12,7 @@ use cluster_support::{Cluster, kill, try_http_get};
 use process::example_text;
 use serde_json::Value;
 
-/// Asks until the answer is as wanted.
+/// Polls until the response satisfies `is_so`.
 #[track_caller]
 fn until(cluster: &Cluster, path: &str, is_so: impl Fn(&Value) -> bool) -> Value {
     let begun = Instant::now();

@@ -1,4 +1,4 @@
-//! README and book say what is so: links lead somewhere, keys and commands exist.
+//! Checks the README and the book: links resolve, and keys and commands exist.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Every document for people, with its text.
+/// Every documentation file, with its text.
 fn documents() -> BTreeMap<PathBuf, String> {
     let mut documents = BTreeMap::new();
     let mut folders = vec![root().join("docs")];
@@ -79,7 +79,7 @@ fn the_keys_of_the_book_are_known_and_have_the_defaults_it_says() {
         let option = options::all().find(|option| option.key() == key);
         let option = option.unwrap_or_else(|| panic!("{key} is no option that Flott reads"));
         let declared = option.default_text();
-        // A sentence stands for a default that is worked out, by the embedded cluster or from other settings.
+        // Defaults that are computed, by the embedded cluster or from other settings, are described in words.
         let is_sentence = default.contains("the") || default.contains("number");
         assert!(
             is_sentence || declared == Some(default),

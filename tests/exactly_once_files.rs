@@ -1,4 +1,5 @@
-//! Jobs that fail and go on from a checkpoint: what stands in their files is what an undisturbed job writes, each result once.
+//! Jobs that fail and recover from a checkpoint write the same output as a failure-free run, each result
+//! once.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,8 +19,8 @@ const KEYS: u64 = 40;
 /// Where the job fails, once each.
 const FAILURES: [u64; 3] = [20_000, 35_000, 50_000];
 
-/// A job that takes checkpoints all the time and fails now and then. `build` gets numbers with themselves as timestamps, and the folder for
-/// its files.
+/// Runs a job with frequent checkpoints and occasional failures. `build` receives numbers that are their own
+/// timestamps, and the output folder.
 fn run(
     backend: &str,
     parallelism: u32,
@@ -28,7 +29,7 @@ fn run(
     lines(&run_with(backend, parallelism, &[], build).path().join("out"))
 }
 
-/// The same with further settings; gives the folder, in which the files are in `out`.
+/// Like `run`, with additional settings. Returns the folder that has the files in `out`.
 fn run_with(
     backend: &str,
     parallelism: u32,
@@ -70,7 +71,7 @@ fn run_with(
     folder
 }
 
-/// The lines of all files, with their number; no file may be hidden.
+/// The lines of all files, with their counts. No file may be hidden.
 fn lines(folder: &Path) -> BTreeMap<String, u32> {
     let mut lines = BTreeMap::new();
     for entry in fs::read_dir(folder).unwrap() {
@@ -166,7 +167,7 @@ fn records_and_joined_records_in_part_files() {
     expect(&found, &once((0..RECORDS).step_by(2).map(|n| format!("{n} {}", n + 1))));
 }
 
-/// The files that manifests list, each with the number of its lines; a file in two of them fails the test.
+/// The files that manifests list, with their line counts. A file in two manifests fails the test.
 fn listed(folder: &Path) -> BTreeMap<String, usize> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(folder.join(MANIFESTS)).unwrap() {

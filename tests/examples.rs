@@ -1,4 +1,4 @@
-//! The examples as a user runs them, against counts made another way.
+//! Runs the examples as a user would, and checks them against independent counts.
 
 mod process;
 
@@ -187,7 +187,7 @@ fn page_views_counts_every_view_once_but_the_one_that_is_too_late() {
         let lines = printed.lines().map(|line| line.split_once("> ").map_or(line, |(_, rest)| rest));
         let (late, counts): (Vec<&str>, Vec<&str>) = lines.partition(|line| line.starts_with("too late"));
         assert_eq!(late, ["too late: 1700000000000 user5 /pricing"], "parallelism {parallelism}");
-        // A minute that fires again prints its count again: the last one holds.
+        // A minute's window prints its count each time it fires: the last one wins.
         let counted: BTreeMap<String, usize> = counts
             .iter()
             .map(|line| line.rsplit_once(' ').unwrap())

@@ -1,4 +1,4 @@
-//! What goes wrong in a job: it fails with the place and the reason, ends, and leaves nothing running.
+//! A failing job reports the location and cause, terminates, and leaves nothing running.
 
 mod support;
 

@@ -1,5 +1,5 @@
-//! Jobs of which some tasks finish long before the others: checkpoints go on, and a start from one of them neither loses nor repeats
-//! anything.
+//! Jobs in which some tasks finish early: checkpoints continue, and a restore neither loses nor duplicates
+//! records.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,15 +20,15 @@ use flott::prelude::*;
 use flott::schema::job::JobSettings;
 use serde::{Deserialize, Serialize};
 
-/// Records of the source that goes on, each a millisecond of event time behind the one before.
+/// Records of the long source, one per millisecond of event time.
 const LONG: u64 = 40_000;
-/// Records of the source that ends at once; they are spread over the time of the other.
+/// Records of the source that ends immediately, spread over the long source's time range.
 const SHORT: u64 = 1_000;
 const STEP: u64 = LONG / SHORT;
 const KEYS: u64 = 20;
 const WINDOW: u64 = 1_000;
 
-/// What a run of the job is given.
+/// Parameters of one run.
 struct Run<'a> {
     folder: &'a Path,
     parallelism: u32,
@@ -93,7 +93,7 @@ fn run(run: Run<'_>) -> flott::Result<()> {
     env.execute_with("finished tasks", options).map(drop)
 }
 
-/// The lines of all files in a folder, with their number.
+/// The lines of all files in a folder, with their counts.
 fn lines(folder: &Path) -> BTreeMap<String, u32> {
     let mut lines = BTreeMap::new();
     for entry in fs::read_dir(folder).unwrap() {
@@ -170,7 +170,7 @@ struct Piece {
     end: u64,
 }
 
-/// A source that deals one piece to its first reader, and many, one after the other, to the second.
+/// A source that assigns one split to its first reader, and many in sequence to the second.
 #[derive(Clone)]
 struct Dealt;
 
@@ -196,7 +196,7 @@ impl Source for Dealt {
     }
 }
 
-/// By reader: its next piece.
+/// The next split of each reader.
 struct Dealer {
     dealt: Vec<u64>,
 }
@@ -263,7 +263,7 @@ impl SourceReader for PieceReader {
     }
 }
 
-/// The enumerator lives with the first task of its source, and goes on when that has read all it will ever get.
+/// The enumerator runs with the source's first task, and continues after that task has read all its splits.
 #[test]
 fn splits_that_are_dealt_behind_the_end_of_the_first_reader_are_read_once() {
     let folder = tempfile::tempdir().unwrap();

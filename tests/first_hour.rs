@@ -1,4 +1,4 @@
-//! What people meet in their first hour: paths from where they stand, output that they find, errors that lead on.
+//! A new user's first hour: relative paths, output that is easy to find, actionable errors.
 
 mod cluster_support;
 mod process;

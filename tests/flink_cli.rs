@@ -1,7 +1,7 @@
 //! Apache Flink's own command line against a cluster of real processes.
 //!
-//! The client is fetched once into the cache (`scripts/lib/flink-client.sh`). Where Java or the network is missing, the test says
-//! why it is left out.
+//! The client is downloaded once and cached (`scripts/lib/flink-client.sh`). Without Java or a network, the
+//! test is skipped and prints why.
 
 mod cluster_support;
 mod process;
@@ -12,7 +12,7 @@ use std::process::Command;
 use cluster_support::Cluster;
 use process::{Ended, example_text, run};
 
-/// Exit code of the script where the client cannot run on this machine.
+/// The script's exit code if the client cannot run on this machine.
 const LEFT_OUT: i32 = 77;
 
 fn flink(arguments: &[&str]) -> Ended {
@@ -90,7 +90,7 @@ fn flink_savepoint_flink_checkpoint_and_flink_stop_work() {
     assert!(path.starts_with(&format!("{savepoints}/savepoint-{}-", &job[..6])), "{path}");
     assert!(Path::new(&path).join("_metadata").exists());
 
-    // Where nothing can be written.
+    // An unwritable path.
     let (ok, text) = call("savepoint", &[&job, "/proc/nothing"]);
     assert!(!ok && text.contains("SnapshotFailed: its manifest: /proc/nothing"), "{text}");
 

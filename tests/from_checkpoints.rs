@@ -1,4 +1,5 @@
-//! Jobs that start from checkpoints of others: what would become of the states, and to whom the checkpoints belong afterwards.
+//! Restoring from another job's checkpoint: the restore plan for each state, and who owns the checkpoint
+//! afterwards.
 
 mod process;
 
@@ -10,7 +11,7 @@ use serde_json::Value;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// The newest checkpoint that is complete below a folder.
+/// The newest completed checkpoint under a folder.
 fn newest_checkpoint(folder: &Path) -> Option<PathBuf> {
     let jobs = std::fs::read_dir(folder).ok()?.flatten();
     let checkpoints = jobs.filter_map(|job| std::fs::read_dir(job.path()).ok()).flatten().flatten();
@@ -19,7 +20,7 @@ fn newest_checkpoint(folder: &Path) -> Option<PathBuf> {
     complete.max_by_key(number)
 }
 
-/// A job that counts, with a checkpoint every moment, which stay when it is cancelled.
+/// A counting job with frequent checkpoints that are retained on cancellation.
 struct Counting {
     checkpoints: PathBuf,
     output: PathBuf,
@@ -27,7 +28,7 @@ struct Counting {
 }
 
 impl Counting {
-    /// Starts it; its committed files go to the folder `name`.
+    /// Starts the job. Its committed files go to the folder `name`.
     fn start(folder: &Path, name: &str, flags: &[&str]) -> Self {
         let checkpoints = folder.join(format!("{name}-checkpoints"));
         let output = folder.join(name);
@@ -45,7 +46,7 @@ impl Counting {
         Counting { checkpoints, output, job: Started::new(&mut command) }
     }
 
-    /// Waits until it has committed something, and is so.
+    /// Waits until the job has committed output and `is_so` holds.
     fn until(&self, what: &str, is_so: impl Fn() -> bool) {
         let began = Instant::now();
         while committed(&self.output).is_empty() || !is_so() {
@@ -54,7 +55,7 @@ impl Counting {
         }
     }
 
-    /// Cancels it and gives its last checkpoint.
+    /// Cancels the job and returns its last checkpoint.
     fn cancel(self) -> PathBuf {
         self.job.signal(libc::SIGINT);
         self.job.wait();
@@ -121,7 +122,7 @@ fn a_plan_tells_the_fate_of_every_state_and_a_refused_change_is_refused_before_t
         refused.stdout.contains("the job would be refused") && refused.stdout.contains("'1' was u64"),
         "{refused:?}"
     );
-    // Nothing ran for any of these.
+    // None of these commands ran the job.
     assert!(!second.exists());
 
     let second = second.display().to_string();
@@ -130,7 +131,7 @@ fn a_plan_tells_the_fate_of_every_state_and_a_refused_change_is_refused_before_t
     assert!(refused.contains("state 'reduced' of operator") && refused.contains("'1' was u64"), "{refused}");
     assert!(!Path::new(&second).exists(), "it was refused before its tasks were opened");
 
-    // Without the operator the state is refused, or dropped as it is said.
+    // State without an operator is rejected, or dropped on request.
     let other = |flags: &[&str]| {
         let arguments = [&["run", "-s", &checkpoint, "--plan"], flags].concat();
         run(flott(&arguments).args([&program, "finish", "10"]))
@@ -139,7 +140,7 @@ fn a_plan_tells_the_fate_of_every_state_and_a_refused_change_is_refused_before_t
     assert!(unclaimed.code == Some(1) && unclaimed.stdout.contains("(uid counts)"), "{unclaimed:?}");
     assert!(other(&["--allow-non-restored-state"]).succeeded().contains("dropped"));
 
-    // A plan without a snapshot is no plan.
+    // `--plan` requires a snapshot.
     run(flott(&["run", "--plan"]).args([&program, "finish", "10"])).failed_with(2);
 }
 
@@ -153,7 +154,7 @@ fn a_snapshot_stays_with_its_owner_or_goes_when_it_was_claimed_and_nothing_is_lo
     let taken = first.cancel();
     let of_job = taken.parent().unwrap();
 
-    // Not claimed: after the first checkpoint of the next job nothing of it is needed.
+    // Not claimed: the checkpoint is no longer needed once the next job has taken its own.
     let second = Counting::start(place, "second", &["-s", &from(&taken)]);
     second.until("no checkpoint was taken", || newest_checkpoint(&second.checkpoints).is_some());
     assert!(taken.join("_metadata").exists());
@@ -162,7 +163,7 @@ fn a_snapshot_stays_with_its_owner_or_goes_when_it_was_claimed_and_nothing_is_lo
     second.until("no further checkpoint was taken", || newest_checkpoint(&second.checkpoints) != before);
     let taken = second.cancel();
 
-    // Claimed: it goes, and what it shared with no other, and its job's folder with the last of them.
+    // Claimed: the checkpoint and its unshared files are deleted, and the job's folder with the last of them.
     let third = Counting::start(place, "third", &["-s", &from(&taken), "--claim-mode", "claim"]);
     third.until("the claimed checkpoint stays", || !taken.parent().unwrap().exists());
     let taken = third.cancel();

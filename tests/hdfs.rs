@@ -1,4 +1,4 @@
-//! Jobs whose snapshots and output are in a real HDFS. Where it cannot be had, the tests say why they are left out.
+//! Jobs with snapshots and output in a real HDFS. If it is unavailable, the tests are skipped and print why.
 
 mod cluster_support;
 mod process;
@@ -14,7 +14,7 @@ use process::{example_text, run};
 use serde_json::Value;
 use server::{Server, hdfs};
 
-/// A folder, by the REST API of the NameNode: so this process needs no configuration.
+/// Opens a folder through the NameNode's REST API, so that this process needs no configuration.
 fn folder(server: &Server, path: &str) -> Storage {
     Storage::open(&format!("webhdfs://{}{path}", server.web)).unwrap()
 }
@@ -34,14 +34,14 @@ fn lines(folder: &Storage) -> Vec<String> {
     lines
 }
 
-/// How many files there are below a folder.
+/// Counts the files under a folder.
 fn files(folder: &Storage) -> usize {
     let entries = folder.list().unwrap_or_default().into_iter();
     let count = |entry: Entry| if entry.is_folder { files(&folder.folder(&entry.name).unwrap()) } else { 1 };
     entries.map(count).sum()
 }
 
-/// What a command prints as JSON.
+/// Runs a command and parses its JSON output.
 fn json(mut command: Command) -> Value {
     let stdout = run(&mut command).succeeded();
     serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}"))
@@ -79,7 +79,7 @@ fn a_job_survives_its_executor_with_its_checkpoints_and_output_in_hdfs() {
     let mut inspect = cluster.flott(&["savepoint", "inspect", "--json", "--verify", savepoint]);
     inspect.env("HADOOP_CONF_DIR", &conf);
     assert_eq!(json(inspect)["path"], savepoint);
-    // Checkpoints go with the job.
+    // Checkpoints are deleted when the job ends.
     cluster.until("checkpoints are left", |_| files(&folder(server, "/checkpoints")) == 0);
 
     let mut counts: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 const JOB: &str = "4f2c0a9d7b1e4c3f8a6d5e2b1c0f9e8d";
 
-/// An archive as Apache Flink writes it: the list of jobs stands anywhere in it.
+/// Writes an archive as Apache Flink does: the job list can be at any position.
 fn write_archive(folder: &Path) {
     let job = json!({ "jid": JOB, "name": "orders <b>", "state": "FINISHED", "start-time": 1, "end-time": 9, "duration": 8 });
     let overview = json!({ "jobs": [{

@@ -1,4 +1,4 @@
-//! HDFS and YARN with Kerberos and HTTPS, and a real KDC. Where they cannot be had, the tests are left out.
+//! HDFS and YARN with Kerberos, HTTPS and a real KDC. The tests are skipped if these are unavailable.
 
 mod process;
 #[path = "../hadoop/tests/server/mod.rs"]
@@ -93,7 +93,7 @@ fn with_a_keytab_a_session_outlives_its_tokens() {
     run(&mut ann.flott(&format!("stop -m {address} {job} --savepoint-path hdfs:///savepoints"))).succeeded();
     let top =
         run(&mut ann.flott("run KEYTAB word_count --mode batch --input hdfs:///counted --top 1")).succeeded();
-    // A small number is written once, and is once the count of each of ten keys.
+    // A small number occurs once as a record, and once as the count of each of ten keys.
     assert!(top.trim().ends_with("11"), "{top}");
     session.signal(libc::SIGINT);
     session.wait();

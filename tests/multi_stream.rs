@@ -7,7 +7,7 @@ use support::{shapes, sorted};
 
 type Row = (u64, u64);
 
-/// Every pair of records of a key, whatever comes first.
+/// Emits every pair of records of a key, regardless of arrival order.
 #[derive(Clone, Default)]
 struct Pairs {
     left: ListState<u64>,
@@ -74,7 +74,7 @@ fn connected_streams_are_mapped_by_their_own_functions() {
     }
 }
 
-/// Key and time, in order of time, from one task: so that nothing is late.
+/// Emits (key, time) in time order from one task, so that no record is late.
 fn timed(env: &StreamEnv, count: i64, step_ms: i64, keys: i64) -> DataStream<(i64, i64)> {
     let rows = (0..count).map(|n| ((n % keys, n * step_ms), n * step_ms)).collect();
     let strategy = WatermarkStrategy::monotonous().with_timestamp(|row: &(i64, i64)| row.1);
@@ -103,7 +103,7 @@ fn the_interval_join_finds_every_pair() {
     }
 }
 
-/// Multiplies numbers by a broadcast factor; numbers that come before it wait in the state of their key.
+/// Multiplies numbers by a broadcast factor. Numbers that arrive before it wait in keyed state.
 #[derive(Clone)]
 struct Multiply {
     factor: BroadcastState<u8, u64>,
@@ -151,7 +151,7 @@ fn broadcast_state_reaches_every_task_and_the_state_of_every_key() {
     }
 }
 
-/// Passes on the numbers that were broadcast before them.
+/// Forwards only numbers that have already been broadcast.
 #[derive(Clone)]
 struct Known(BroadcastState<u64, ()>);
 
@@ -196,7 +196,7 @@ fn every_asynchronous_call_is_answered() {
     let expected: Vec<u64> = (1..=2000).map(|n| n * n + 1).collect();
     for shape in shapes() {
         let build = |env: &StreamEnv| {
-            // Two in one chain, and one behind an exchange.
+            // Two async operators in one chain, and one after an exchange.
             env.sequence(1, 2000)
                 .async_map_unordered(MINUTE, 100, slow_square)
                 .async_map_ordered(MINUTE, 20, |n| async move { Ok(n + 1) })
@@ -219,7 +219,7 @@ fn ordered_calls_keep_the_order() {
     }
 }
 
-/// Watermarks pass through calls in flight, in the same task as what they are for.
+/// Watermarks pass through in-flight calls, in the same task as the operator that needs them.
 #[test]
 fn asynchronous_calls_in_front_of_an_interval_join() {
     let expected: Vec<i64> = (0..300).map(|n| n * 7).collect();

@@ -1,4 +1,4 @@
-//! Numbers as people mean them: a sum is right or the job fails, and the order of records decides nothing, in streaming and in
+//! Numeric aggregates: a sum is correct or the job fails, and record order does not matter, in streaming and
 //! batch execution, in windows and over a whole stream.
 
 mod support;
@@ -14,7 +14,7 @@ type Row<N> = (String, N);
 /// The ways to aggregate the records of a key.
 const WAYS: [&str; 3] = ["keyed", "windows", "sessions"];
 
-/// A file of values by name; what its records become.
+/// Reads a file of named values as a stream of records.
 fn read<N: Copy + Send + serde::Serialize + serde::de::DeserializeOwned + 'static>(
     env: &StreamEnv,
     case: &str,

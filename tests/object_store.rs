@@ -1,5 +1,5 @@
-//! Snapshots in a bucket of a real S3 server, of jobs in a cluster of real processes. Where the server cannot be had, the test says
-//! why it is left out.
+//! A cluster of real processes that stores snapshots on a real S3 server. If the server is unavailable, the
+//! test is skipped and prints why.
 
 mod cluster_support;
 mod process;
@@ -13,13 +13,13 @@ use process::{example_text, run};
 use s3_server::S3Server;
 use serde_json::Value;
 
-/// What a command prints as JSON.
+/// Runs a command and parses its JSON output.
 fn json(mut command: Command) -> Value {
     let stdout = run(&mut command).succeeded();
     serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}"))
 }
 
-/// The lines of all visible files below a folder: a number and how many of its last digit there were.
+/// The lines of all visible files under a folder: a number and the running count for its last digit.
 fn committed(folder: &Path) -> Vec<(u64, u64)> {
     let mut pairs = Vec::new();
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -38,7 +38,7 @@ fn committed(folder: &Path) -> Vec<(u64, u64)> {
     pairs
 }
 
-/// Objects whose keys begin with that of a folder.
+/// Counts the objects under a folder's key prefix.
 fn objects(folder: &Path) -> usize {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries.map(|entry| if entry.path().is_dir() { objects(&entry.path()) } else { 1 }).sum()
@@ -64,7 +64,7 @@ fn a_job_survives_its_executor_and_goes_on_from_its_savepoint_with_all_snapshots
     let every = ["-D", "execution.checkpointing.interval=300 ms"];
     let place = ["-D", "execution.checkpointing.dir=s3a://bucket/checkpoints"];
 
-    // The client has no keys: the cluster knows how its storage is reached.
+    // The client has no credentials: the cluster has the storage configuration.
     let flags = [&every[..], &place, &["-p", "2"]].concat();
     let job = cluster.submit(&flags, &[&program, "counted", &first]);
     cluster.wait_for(&job, "RUNNING");
@@ -98,7 +98,7 @@ fn a_job_survives_its_executor_and_goes_on_from_its_savepoint_with_all_snapshots
     let stopped = json(cluster.flott(&["stop", "--json", "-p", "s3://bucket/savepoints", &job]));
     assert_eq!(stopped["state"], "FINISHED", "{stopped}");
     let savepoint = stopped["savepoint"].as_str().unwrap();
-    // Checkpoints go with the job; savepoints stay.
+    // Checkpoints are deleted when the job ends; savepoints remain.
     let checkpoints = server.object("checkpoints");
     cluster.until("checkpoints are left", |_| objects(&checkpoints) == 0);
 
@@ -125,7 +125,7 @@ fn a_job_survives_its_executor_and_goes_on_from_its_savepoint_with_all_snapshots
     assert!(disposed["disposed"].is_string());
     assert_eq!(objects(&server.object(name)), 0);
 
-    // What cannot be reached is refused where it is submitted.
+    // Inaccessible storage is rejected at submission.
     for (key, place) in
         [("execution.checkpointing.dir", "abfs://host/a"), ("execution.checkpointing.dir", "gs://b/a")]
     {

@@ -241,7 +241,8 @@ fn keyed_state_and_event_time_timers() {
             .process(CountUntilQuiet::default())
     };
     let expected: Vec<(String, u64)> = (0..5).map(|user| (format!("user {user}"), 60)).collect();
-    // Several source tasks read the clicks in no common order: within a pause of 100 ms all must be seen, so one task.
+    // Use one task: parallel sources read clicks in no common order, and all must be seen within the 100 ms
+    // gap.
     for shape in shapes() {
         let shape = Shape { parallelism: 1, ..shape };
         assert_eq!(sorted(shape.run(&build).unwrap()), expected, "{shape:?}");

@@ -1,4 +1,4 @@
-//! What people see of failures and restarts, and how they go on after the end.
+//! How failures and restarts are shown to users, and how they resume a job that has ended.
 
 mod cluster_support;
 mod process;
@@ -49,7 +49,7 @@ fn who_waits_for_a_job_of_a_cluster_is_told_what_it_goes_on_from_and_info_lists_
     let info = run(&mut cluster.flott(&["info", &job])).succeeded();
     let listed = info.lines().filter(|line| line.contains(" checkpoint, ") && line.contains("/chk-"));
     let listed: Vec<&str> = listed.collect();
-    // The older one may go while it is looked at.
+    // The older checkpoint may be deleted during the listing.
     assert!(listed.len() == 2 && !listed[0].contains(", gone"), "{info}");
 
     run(&mut cluster.flott(&["cancel", &job])).succeeded();
@@ -60,7 +60,7 @@ fn who_waits_for_a_job_of_a_cluster_is_told_what_it_goes_on_from_and_info_lists_
     );
     assert_eq!(said.matches("the job goes on from snapshot ").count(), 1, "{said}");
 
-    // Of a job that has failed it is said how to go on, or that nothing is left.
+    // For a failed job, the output says how to resume, or that no snapshot remains.
     let failing = [example_text("test_job"), "panic".into()];
     let job = cluster.submit(&["-p", "1"], &failing.each_ref().map(String::as_str));
     cluster.wait_for(&job, "FAILED");

@@ -1,4 +1,4 @@
-//! The `flott` command and the end of jobs, as a user sees them.
+//! The `flott` command and job termination, as a user sees them.
 
 mod process;
 
@@ -159,7 +159,7 @@ fn ctrl_c_cancels_the_job_and_leaves_no_half_written_file() {
     let folder = tempfile::tempdir().unwrap();
     let job = Started::new(&mut run_job(&[], &["endless", folder.path().to_str().unwrap()]));
     job.next_line();
-    // A terminal interrupts the command and the program at once; that is one Ctrl-C.
+    // A terminal signals both the command and the program; that counts as one Ctrl-C.
     job.signal_group(libc::SIGINT);
     let stderr = job.wait().failed_with(1);
     assert!(stderr.contains("cancelling job 'test job'"), "{stderr}");
@@ -235,7 +235,7 @@ fn a_second_ctrl_c_ends_a_job_whose_code_never_returns() {
     let job = Started::new(&mut run_job(&["-p", "1"], &["stuck"]));
     assert_eq!(job.next_line(), "stuck");
     job.signal_group(libc::SIGINT);
-    // Far enough apart for two; the first alone would leave the job hanging.
+    // Far enough apart to count as two signals; the first alone would leave the job hanging.
     std::thread::sleep(Duration::from_secs(1));
     let pressed = Instant::now();
     job.signal_group(libc::SIGINT);

@@ -10,13 +10,13 @@ use cluster_support::Cluster;
 use process::{example_text, run};
 use serde_json::Value;
 
-/// What a command prints as JSON.
+/// Runs a command and parses its JSON output.
 fn json(mut command: Command) -> Value {
     let stdout = run(&mut command).succeeded();
     serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}"))
 }
 
-/// The lines of all files below a folder, as pairs of numbers: those that a reader of committed files sees.
+/// The lines of all committed files under a folder, as pairs of numbers.
 fn committed(folder: &Path) -> Vec<(u64, u64)> {
     let mut pairs = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -75,7 +75,7 @@ fn a_job_goes_on_from_its_savepoint_at_other_parallelisms_and_loses_or_repeats_n
     let flags = [&every[..], &["-p", "1", "-s", savepoint]].concat();
     let job = cluster.submit(&flags, &[&program, "counted", &second]);
     cluster.wait_for(&job, "RUNNING");
-    // More tasks than key groups; the job goes on as it was.
+    // More tasks than key groups; the job continues unchanged.
     let refused =
         run(&mut cluster.flott(&["rescale", "-p", "3", "--vertex", "counts=500", &job])).failed_with(1);
     assert!(refused.contains("500"), "{refused}");
@@ -99,12 +99,12 @@ fn a_job_goes_on_from_its_savepoint_at_other_parallelisms_and_loses_or_repeats_n
         assert!(of_digit.len() > 3, "{of_digit:?}");
     }
 
-    // A program that has no operator for the state is refused where it is submitted.
+    // A program without an operator for the state is rejected at submission.
     let other = ["run", "-d", "-s", savepoint, &program, "wide"];
     let refused = run(&mut cluster.flott(&other)).failed_with(1);
     assert!(refused.contains("(uid counts)") && refused.contains("--allow-non-restored-state"), "{refused}");
 
-    // So is one that starts from what is not there, also where nobody waits for its end.
+    // So is a restore from a missing savepoint, even in detached mode.
     let missing = path("no-savepoint");
     let refused = ["run", "-d", "-s", &missing, &program, "counted", &second];
     let refused = run(&mut cluster.flott(&refused)).failed_with(1);

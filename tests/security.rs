@@ -1,4 +1,4 @@
-//! A cluster of three coordinators and two workers in which every connection is encrypted, and people have roles.
+//! A cluster of three coordinators and two workers, with all connections encrypted and with user roles.
 
 mod chaos_support;
 mod cluster_support;
@@ -15,14 +15,14 @@ use flott::client::Client;
 use flott::schema::config::Configuration;
 use process::{Started, flott, run};
 
-/// What a port answers to somebody who does not speak TLS.
+/// A port's response to a client without TLS.
 fn plain(address: &str, words: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
     stream.write_all(words).unwrap();
     let _ = stream.shutdown(Shutdown::Write);
     let mut answer = Vec::new();
-    // It may be reset in the place of an answer.
+    // The server may reset the connection instead of responding.
     let _ = stream.read_to_end(&mut answer);
     String::from_utf8_lossy(&answer).into_owned()
 }
@@ -54,7 +54,7 @@ fn a_job_runs_where_every_connection_is_encrypted_and_strangers_get_nothing() {
     let said = cluster.script("start-cluster.sh", &[]).succeeded();
     assert!(said.contains("REST API at https://"), "{said}");
 
-    // Two of the three hand the request on to the third.
+    // Two of the three coordinators forward the request to the third.
     let addresses: Vec<&str> = cluster.address.split(',').collect();
     assert_eq!(addresses.len(), 3, "{}", cluster.address);
     let authority = format!("security.ssl.truststore={}", path("tls/authority.pem"));
@@ -97,7 +97,7 @@ fn a_job_runs_where_every_connection_is_encrypted_and_strangers_get_nothing() {
     cluster.stop();
 }
 
-/// Each with a word on what to do, where there is somebody to read it.
+/// Each rejection includes advice, if a person will read it.
 fn refuses_strangers(cluster: &Cluster, addresses: &[&str]) {
     let bare = addresses[0].trim_start_matches("https://");
     let refused = run(&mut flott(&["list", "-m", bare])).failed_with(1);
@@ -126,7 +126,7 @@ fn refuses_strangers(cluster: &Cluster, addresses: &[&str]) {
     assert!(answer.starts_with("HTTP/1.1 400 ") && !answer.contains("jid"), "{answer}");
 }
 
-/// Secrets are in no log, no answer and no list of processes.
+/// Secrets appear in no log, response or process list.
 fn nothing_is_told(cluster: &Cluster, secrets: &[&str]) {
     let mut told = Vec::new();
     files(&cluster.logs(), &mut told);
@@ -171,7 +171,7 @@ fn a_secret_among_the_arguments_of_a_process_is_not_shown() {
     let line = String::from_utf8(line).unwrap().replace('\0', " ");
     let hidden = "*".repeat("correct-horse-battery".len());
     assert!(line.contains(&format!("-D security.token={hidden} -D rest.bind-port=0")), "{line}");
-    // It knows the secret all the same.
+    // The coordinator still knows the secret.
     let address = std::fs::read_to_string(&address).unwrap();
     let ask = |more: &[&str]| run(&mut flott(&[&["list", "-m", address.trim()], more].concat()));
     ask(&["-D", secret]).succeeded();

@@ -1,5 +1,5 @@
-//! Snapshots of a job in a cluster of real processes, as its coordinator sees them: it takes checkpoints, is killed and goes on,
-//! rescales the job and stops it behind a savepoint.
+//! Snapshots in a cluster of real processes, from the coordinator's side: it takes checkpoints, is killed and
+//! recovers, rescales the job and stops it with a savepoint.
 
 mod cluster_support;
 mod process;
@@ -18,7 +18,7 @@ fn get(cluster: &Cluster, path: &str) -> Option<Value> {
     serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
 }
 
-/// Waits until the checkpoints of a job are as they should be.
+/// Waits until a job's checkpoints satisfy `is_so`.
 fn checkpoints(cluster: &Cluster, job: &str, is_so: impl Fn(&Value) -> bool) -> Value {
     let began = Instant::now();
     loop {
@@ -63,7 +63,7 @@ fn checkpoints_go_on_behind_a_killed_coordinator_and_the_job_is_rescaled_and_sto
     let metrics = get(&cluster, &format!("/jobs/{job}/metrics?get=numRestarts")).unwrap();
     assert_eq!(metrics[0]["value"], "0");
 
-    // More than there are slots: it stays as it is.
+    // Not enough slots: the job is unchanged.
     let refused = run(&mut cluster.flott(&["rescale", &job, "-p", "3"]));
     assert!(refused.code == Some(1) && refused.stderr.contains("it would need 3 slots"), "{refused:?}");
 

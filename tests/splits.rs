@@ -29,7 +29,7 @@ fn all_of(partitions: u64) -> Vec<u64> {
     (0..partitions * LENGTH).collect()
 }
 
-/// What a job with so many readers reads of the log.
+/// A job that reads the log into `read` with `parallelism` readers.
 fn reading(log: &Log, parallelism: u32, read: &Collected<u64>) -> Program {
     let env = StreamEnv::new();
     env.set_parallelism(parallelism).set_max_parallelism(12);
@@ -48,7 +48,7 @@ fn partitions_change_hands_when_there_are_more_readers_or_fewer_and_each_record_
         (0..4).for_each(|partition| append(&log, partition, 0, 1_000));
         cluster.submit(first, reading(&log, 2, &read), None).await;
         log.until_read(4_000, &[2, 2]).await;
-        // Two more partitions appear; the readers go on with the others.
+        // Two more partitions appear; the readers keep reading the others.
         (4..6).for_each(|partition| append(&log, partition, 0, 1_000));
         log.until_read(6_000, &[3, 3]).await;
         (0..6).for_each(|partition| append(&log, partition, 1_000, 1_500));
@@ -122,7 +122,7 @@ fn partitions_that_appear_between_failures_are_read_once_and_positions_are_told_
     assert_eq!(log.committed(), (0..5).map(|partition| (partition, LENGTH)).collect());
 }
 
-/// Sums of ones by partition in windows of a second.
+/// Counts records per partition in one-second windows.
 fn counting(log: &Log, strategy: WatermarkStrategy<u64>, sums: &Collected<(u64, u64)>) -> Program {
     counting_in(&StreamEnv::new(), log, strategy, sums)
 }

@@ -1,4 +1,4 @@
-//! The rules of the house that a compiler does not check. What each one is for: docs/ARCHITECTURE.md.
+//! Project rules that the compiler does not check. See docs/ARCHITECTURE.md for the reasons.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// The arrows between rooms: who may depend on whom, in tests too. A new room is entered here and in ARCHITECTURE.md.
+/// Allowed dependencies between crates, tests included. Add a new crate here and in ARCHITECTURE.md.
 const ARROWS: &[(&str, &[&str])] = &[
     ("flott-faults", &[]),
     ("flott-host", &[]),
@@ -88,13 +88,13 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("flott-benches", &["flott"]),
 ];
 
-/// The longest a file may be, without its tests.
+/// Maximum file length, excluding tests.
 const LINES_MAX: usize = 600;
 
 /// Files that may be longer, each with the reason.
 const LONGER: &[(&str, &str)] = &[];
 
-/// Parts of the worker that know actix; the rest could run on anything that polls futures.
+/// Parts of the worker that depend on actix; the rest could run on anything that polls futures.
 const KNOW_ACTIX: &[&str] = &["slot.rs", "subtask.rs", "enumerator.rs", "service.rs", "executor/run.rs"];
 
 fn root() -> &'static Path {
@@ -110,7 +110,7 @@ fn rust_files() -> BTreeMap<String, String> {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
             if path.is_dir() {
-                // What a compiler made is held by its own test.
+                // Generated code has its own test.
                 if !name.starts_with('.') && name != "target" && name != "generated" {
                     folders.push(path);
                 }
@@ -124,7 +124,7 @@ fn rust_files() -> BTreeMap<String, String> {
     files
 }
 
-/// The files that make up crates, without those that are tests through and through.
+/// The crates' source files, excluding test-only files.
 fn source_files() -> BTreeMap<String, String> {
     let is_test = |path: &str| {
         let path = Path::new(path);
@@ -136,7 +136,7 @@ fn source_files() -> BTreeMap<String, String> {
     files
 }
 
-/// The text in front of the tests at its end.
+/// A file's text without its trailing test module.
 fn without_tests(text: &str) -> &str {
     let is_inline = |at: &usize| {
         let mut lines = text[*at..].lines().skip(1).map(str::trim);
@@ -148,7 +148,7 @@ fn without_tests(text: &str) -> &str {
     starts.find(is_inline).map_or(text, |at| &text[..at])
 }
 
-/// The places where one of `words` stands in one of `files`.
+/// The locations of any of `words` in `files`.
 fn places(files: &BTreeMap<String, String>, words: &[&str]) -> Vec<String> {
     let mut found = Vec::new();
     for (path, text) in files {
@@ -228,7 +228,7 @@ fn nothing_is_left_unfinished() {
     refuse("leftovers", places(&rust_files(), &words));
 }
 
-/// A line that was broken inside a text, and joined again with its indentation.
+/// Detects a string literal that was wrapped and then rejoined with its indentation.
 #[test]
 fn no_text_has_a_gap() {
     let has_gap = |line: &str| {

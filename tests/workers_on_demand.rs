@@ -1,4 +1,4 @@
-//! A cluster without workers, as one host has it: jobs start them, lost ones are replaced, idle ones go.
+//! On-demand workers on a single host: jobs start them, lost ones are replaced, idle ones stop.
 
 mod cluster_support;
 mod process;
@@ -29,7 +29,7 @@ fn start(properties: &[&str]) -> Cluster {
     cluster
 }
 
-/// The workers that live, by name.
+/// The live workers, by name.
 fn workers(cluster: &Cluster) -> BTreeMap<String, i32> {
     let name = |line: &str| Some(line.split("worker.id=").nth(1)?.split(' ').next()?.to_string());
     cluster.processes().into_iter().filter_map(|(id, line)| Some((name(&line)?, id))).collect()
@@ -78,7 +78,7 @@ fn workers_outlive_a_killed_coordinator_and_the_next_one_knows_them() {
     cluster.until("idle workers stay", |cluster| workers(cluster).is_empty());
     let again = cluster.submit(&[], &[&example_text("test_job"), "endless"]);
     cluster.wait_for(&again, "RUNNING");
-    // With the cluster its workers end, whatever they run.
+    // Stopping the cluster stops its workers, even busy ones.
     cluster.stop();
 }
 
@@ -87,7 +87,7 @@ fn a_job_larger_than_the_cluster_may_be_is_refused_at_once() {
     let cluster = start(&["slotmanager.number-of-slots.max=3"]);
     let stderr =
         run(&mut cluster.flott(&["run", "-p", "4", &example_text("test_job"), "endless"])).failed_with(1);
-    // Of three slots a worker of two leaves one that cannot be had.
+    // With a limit of three slots and two per worker, the third slot is unusable.
     assert!(stderr.contains("needs 4 slots, and the cluster may have 2"), "{stderr}");
     assert!(stderr.contains("slotmanager.number-of-slots.max"), "{stderr}");
     assert!(cluster.jobs().is_empty() && workers(&cluster).is_empty());

@@ -1,4 +1,5 @@
-//! Clusters on a real YARN, which `scripts/lib/hadoop.sh` starts on the loopback. Where it cannot be had, these tests are left out.
+//! Clusters on a real YARN, which `scripts/lib/hadoop.sh` starts on loopback. The tests are skipped if it is
+//! unavailable.
 
 mod process;
 #[path = "../yarn/tests/hadoop/server.rs"]
@@ -15,13 +16,13 @@ use serde_json::Value;
 use server::{Hadoop, hadoop, script};
 use tempfile::TempDir;
 
-/// Nothing that a test waits for takes this long, even on a machine that does other work.
+/// Timeout for any wait, long enough for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(90);
 const SMALL: [&str; 6] = ["-s", "2", "-jm", "256", "-tm", "512m"];
 const RESTARTS: [&str; 4] =
     ["-D", "restart-strategy.type=fixed-delay", "-D", "restart-strategy.fixed-delay.delay=100 ms"];
 
-/// A user of the cluster, with a home of their own. One at a time: the cluster is small.
+/// A user with a separate home directory. One at a time: the cluster is small.
 struct User {
     hadoop: &'static Hadoop,
     home: TempDir,
@@ -56,7 +57,7 @@ impl User {
         self.with_home(flott(arguments))
     }
 
-    /// The processes of this command in containers, by number.
+    /// The pids of container processes with this role.
     fn processes(&self, role: &str) -> Vec<i32> {
         let root = self.hadoop.folder.parent().unwrap();
         let is_one = |id: &i32| {
@@ -99,7 +100,7 @@ fn kill(process: i32) {
     }
 }
 
-/// The id in what a session says.
+/// Extracts the application id from a session's output.
 fn application(said: &str) -> String {
     let word = said.split_whitespace().find(|word| word.starts_with("application_"));
     word.unwrap_or_else(|| panic!("no application: {said}")).to_string()
@@ -116,7 +117,7 @@ fn a_session_runs_jobs_replaces_what_is_lost_and_ends_when_it_is_killed() {
     run(&mut user.flott(&["run", "-m", &address, &job, "finish", "1000"])).succeeded();
     eprintln!("from nothing to the end of the first job: {:?}", begun.elapsed());
 
-    // It wants two workers, and there is one.
+    // The job needs two workers, and there is one.
     let endless =
         [&["run", "-d", "--json", "-m", &address, "-p", "4"], &RESTARTS[..], &[&job, "endless"]].concat();
     let submitted: Value =
@@ -225,7 +226,7 @@ fn what_cannot_run_is_named_at_once_and_leaves_nothing() {
 
     let nowhere = run(user.session(&["-d"]).env("HADOOP_CONF_DIR", user.home.path()));
     assert!(nowhere.stderr.contains("there is no yarn-site.xml"), "{}", nowhere.stderr);
-    // Somebody else's port: it hangs up.
+    // An unrelated service that closes every connection.
     let other = TcpListener::bind("127.0.0.1:0").unwrap();
     let property = format!("flink.yarn.resourcemanager.webapp.address={}", other.local_addr().unwrap());
     std::thread::spawn(move || other.incoming().for_each(drop));

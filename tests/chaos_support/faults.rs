@@ -5,36 +5,39 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-/// How long a fault may take to strike.
+/// How long to wait for a fault to fire.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Where a process is killed, one point after the other in the life of one job, and in brackets what that leaves behind: the points of
-/// a line strike one after the other, the second while what the first has struck is mended.
+/// Kill points, used in order during one job. Brackets describe the state that each kill leaves. The points
+/// of one line fire in sequence, the second during recovery from the first.
 pub const POINTS: &[&str] = &[
-    // The leader, as orders go out: [none has], [one of two workers has].
+    // The leader, while sending orders: [none sent], [sent to one of two workers].
     "coordinator/leader.order@1",
     "coordinator/leader.order@2",
-    // All parts handed in: [no manifest], [half of one, under another name], [all of one, under another name], [one that nobody is told of].
+    // All tasks acknowledged: [no manifest], [half a manifest, under a temporary name], [a whole one, under a
+    // temporary name], [an unannounced one].
     "coordinator/leader.manifest@1",
     "coordinator/storage.half@1",
     "coordinator/storage.rename@1",
     "coordinator/storage.renamed@1",
     "coordinator/leader.stored@1",
     "coordinator/leader.complete@1",
-    // In the log: [complete, and no task has heard], [those of one of two workers have].
+    // Committed to the log: [no task notified], [tasks on one of two workers notified].
     "coordinator/leader.committed@1",
     "coordinator/leader.ended@1",
     "coordinator/leader.ended@2",
-    // [A checkpoint that is complete, and older ones that should be gone.]
+    // [A completed checkpoint, and older ones not yet deleted.]
     "coordinator/leader.delete-folder@1",
     "coordinator/storage.delete@2",
-    // An executor, at the barrier: [not begun], [sinks flushed, nothing handed in], [handed in], [passed on], [part files on their way to the disk].
+    // An executor, at the barrier: [not started], [sinks flushed, nothing submitted], [submitted],
+    // [forwarded], [part files being synced to disk].
     "executor/task.barrier@2",
     "executor/sink.prepare@1",
     "executor/sink.prepared@1",
     "executor/task.passed@3",
     "executor/sink.sync@1",
-    // Behind it: [rows in memory], [in the database], [some files stored], [a file under another name], [a file that nobody names].
+    // After the barrier: [rows in memory], [in the database], [some files stored], [a file under a temporary
+    // name], [an unreferenced file].
     "executor/rows.write@1",
     "executor/rows.written@1",
     "executor/storage.link@2",
@@ -43,74 +46,76 @@ pub const POINTS: &[&str] = &[
     // [All files stored, nothing reported], [reported by some tasks].
     "executor/task.report@2",
     "executor/task.reported@1",
-    // Complete: [nothing committed], [some files visible], [all of a task, and it has not noted it].
+    // Checkpoint complete: [nothing committed], [some files visible], [all files of a task visible, but not
+    // recorded as such].
     "executor/task.ended@2",
     "executor/sink.commit@1",
     "executor/sink.rename@2",
     "executor/sink.renamed@1",
     "executor/sink.committed@1",
-    // A restart that is killed in its turn: [nothing fetched], [some files fetched], [all], [files of the last life not yet visible again].
+    // Killed again during the restart: [nothing fetched], [some files fetched], [all], [files of the previous
+    // attempt not yet recommitted].
     "executor/task.barrier@1 executor/task.restore@1",
     "executor/task.barrier@1 executor/restore.file@2",
     "executor/task.barrier@1 executor/task.restored@1",
     "executor/sink.commit@1 executor/sink.recommit@1",
 ];
 
-/// The plan of a cluster, which can be changed while it runs.
+/// A cluster's fault plan, which can be changed at run time.
 pub struct Faults {
     folder: TempDir,
     life: Cell<u64>,
 }
 
-/// Role and point of a word of [`POINTS`].
+/// Splits an entry of [`POINTS`] into role and point.
 pub fn role_and_point(word: &str) -> (&str, &str) {
     let (place, _) = word.split_once('@').expect("a passage");
     place.split_once('/').expect("a role")
 }
 
-/// A fault that has struck.
+/// A fault that has fired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Strike {
     pub role: String,
     pub process: i32,
     pub point: String,
-    /// Whether the process was killed, rather than a write that failed.
+    /// True for a killed process, false for a failed write.
     pub killed: bool,
 }
 
 impl Faults {
-    /// None yet.
+    /// Creates an empty plan.
     pub fn new() -> Self {
         Faults { folder: tempfile::tempdir().unwrap(), life: Cell::new(0) }
     }
 
-    /// What the processes are to be started with.
+    /// Environment variables for the cluster's processes.
     pub fn environment(&self, seed: u64) -> Vec<(&'static str, String)> {
         self.environment_with(seed, "")
     }
 
-    /// The same with faults that are always there.
+    /// Like `environment`, with permanent fault rules.
     pub fn environment_with(&self, seed: u64, rules: &str) -> Vec<(&'static str, String)> {
         vec![("FLOTT_FAULTS", format!("seed={seed},folder={},{rules}", self.folder.path().display()))]
     }
 
-    /// Has these faults injected from now on, in place of others; gives the number under which their marks are found.
+    /// Replaces the active fault rules. Returns the plan number under which fired faults are recorded.
     pub fn arm(&self, rules: &str) -> u64 {
         let life = self.life.get() + 1;
         self.life.set(life);
-        // At once: half of a plan would be another plan.
+        // Replace atomically: a partial plan would parse as a different one.
         let new = self.folder.path().join("plan.new");
         std::fs::write(&new, format!("life={life},{rules}")).unwrap();
         std::fs::rename(new, self.folder.path().join("plan")).unwrap();
         life
     }
 
-    /// Processes that were killed under this number.
+    /// Processes killed under this plan number.
     pub fn killed(&self, life: u64) -> Vec<Strike> {
         self.struck(life).into_iter().filter(|strike| strike.killed).collect()
     }
 
-    /// Faults that have struck under this number.
+    /// Faults fired under this plan number.
     pub fn struck(&self, life: u64) -> Vec<Strike> {
         let text = std::fs::read_to_string(self.folder.path().join("struck")).unwrap_or_default();
         let strikes = text.lines().map(|line| {
@@ -127,12 +132,12 @@ impl Faults {
         strikes.filter(|(of, _)| *of == life).map(|(_, strike)| strike).collect()
     }
 
-    /// Has the process killed at the points of a line of [`POINTS`].
+    /// Arms kills at the points of a line of [`POINTS`].
     pub fn arm_kills(&self, line: &str) -> u64 {
         self.arm(&line.replace('@', "=kill@"))
     }
 
-    /// Waits until a fault has struck at this point.
+    /// Waits until a fault has fired at this point.
     #[track_caller]
     pub fn wait_for(&self, life: u64, point: &str, what: impl Fn() -> String) -> Strike {
         let armed = Instant::now();

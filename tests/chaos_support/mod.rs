@@ -1,6 +1,6 @@
-//! The job of `tests/programs/checker.rs` in a cluster: how it is started and ended, what its output must be, and what it is.
+//! Starts and finishes the job of `tests/programs/checker.rs` on a cluster, and verifies its output.
 
-// Each test binary uses its share of these.
+// Each test binary uses only a subset.
 #![allow(dead_code)]
 
 pub mod faults;
@@ -15,20 +15,20 @@ use serde_json::Value;
 use crate::cluster_support::{Cluster, try_http_get};
 use crate::process::example_text;
 
-/// Numbers a second of a lane at most.
+/// Maximum numbers per second per lane.
 pub const RATE: u64 = 10 * 100;
 
 pub const LANES: u64 = 4;
-/// Of a lane.
+/// Keys per lane.
 pub const KEYS: u64 = 64;
 const WINDOW: u64 = 1000;
 
-/// Submits the job with these settings beside the usual ones; its files go below `folder`.
+/// Submits the job with additional settings. Its files go under `folder`.
 pub fn submit(cluster: &Cluster, folder: &Path, settings: &[&str]) -> String {
     submit_with(cluster, folder, settings, &[])
 }
 
-/// The same from a snapshot.
+/// Like `submit`, restoring from a snapshot.
 pub fn submit_from(cluster: &Cluster, folder: &Path, settings: &[&str], from: &str) -> String {
     submit_with(cluster, folder, settings, &["-s", from])
 }
@@ -38,7 +38,7 @@ fn submit_with(cluster: &Cluster, folder: &Path, settings: &[&str], more: &[&str
     submit_program(cluster, folder, settings, more, &program.map(String::as_str))
 }
 
-/// The same with another program and its arguments.
+/// Like `submit`, with another program and its arguments.
 pub fn submit_program(
     cluster: &Cluster,
     folder: &Path,
@@ -61,13 +61,13 @@ pub fn submit_program(
     cluster.submit(&flags, program)
 }
 
-/// Lets the job come to its end, and waits for it; gives the number at which its lanes end.
+/// Tells the job to finish and waits for it. Returns the number at which its lanes end.
 pub fn finish(cluster: &Cluster, job: &str, folder: &Path, started: Instant) -> u64 {
     let end = (started.elapsed().as_secs() + 2) * RATE;
-    // At once: half of a number would be another number.
+    // Write atomically: a partial number would parse as a different one.
     std::fs::write(folder.join("end.new"), format!("{end}\n")).unwrap();
     std::fs::rename(folder.join("end.new"), folder.join("end")).unwrap();
-    // What was lost to faults is read again, and the machine may do other work.
+    // Allow for replay after faults, and for a busy machine.
     let patience = started.elapsed() * 4 + Duration::from_secs(120);
     loop {
         let jobs = cluster.jobs();
@@ -81,26 +81,26 @@ pub fn finish(cluster: &Cluster, job: &str, folder: &Path, started: Instant) -> 
     end
 }
 
-/// What a coordinator answers; nothing while there is none.
+/// The coordinator's response, or `None` while no coordinator is available.
 pub fn get(cluster: &Cluster, path: &str) -> Option<Value> {
     let answer = try_http_get(&cluster.address, path).ok()?;
     serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
 }
 
-/// How far the output is from what it must be.
+/// Differences between actual and expected output.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
     pub expected: u64,
     pub missing: u64,
     pub duplicate: u64,
-    /// Some of the lines that are missing, or that no correct run writes.
+    /// A sample of the missing or wrong lines.
     pub examples: Vec<String>,
     /// Lines that no correct run writes.
     pub wrong: u64,
 }
 
 impl Verdict {
-    /// Takes in the lines that are there, each with how often, and those that should be.
+    /// Compares the lines found, and their counts, with the expected lines.
     pub fn check(&mut self, mut found: HashMap<String, u64>, wanted: impl Iterator<Item = String>) {
         for line in wanted {
             self.expected += 1;
@@ -118,7 +118,7 @@ impl Verdict {
         self.examples.extend(found.into_keys().take(5).map(|line| format!("wrong: {line}")));
     }
 
-    /// Prints the summary, and fails unless each line is there once.
+    /// Prints the summary, and fails unless each line occurs exactly once.
     #[track_caller]
     pub fn passes(&self, faults: u64) {
         let Verdict { expected, missing, duplicate, .. } = self;
@@ -127,7 +127,7 @@ impl Verdict {
     }
 }
 
-/// The lines in the visible files of a folder and how often each is there.
+/// Counts the occurrences of each line in a folder's visible files.
 fn lines(folder: &Path) -> HashMap<String, u64> {
     let mut found = HashMap::new();
     let Ok(entries) = std::fs::read_dir(folder) else { return found };
@@ -145,13 +145,13 @@ fn lines(folder: &Path) -> HashMap<String, u64> {
     found
 }
 
-/// Files that are visible now; for progress.
+/// The number of visible files, as a measure of progress.
 pub fn visible(folder: &Path) -> usize {
     let names = std::fs::read_dir(folder.join("records")).into_iter().flatten().flatten();
     names.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b".")).count()
 }
 
-/// The line of a number: how many numbers of its key came up to it, and their sum.
+/// The expected line for a number, with the running count and sum of its key.
 pub fn record(lane: u64, index: u64) -> String {
     let (count, key) = (index / KEYS + 1, index % KEYS);
     // key, key + KEYS, ..., index

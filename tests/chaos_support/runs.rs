@@ -1,4 +1,4 @@
-//! What runs of random faults have in common: how long they are, where chance comes from, and what is done to a cluster.
+//! Shared parts of random fault runs: run length, random numbers, and actions on a cluster.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use super::faults::Faults;
 use crate::cluster_support::{Cluster, kill};
 use crate::process::Ended;
 
-/// A small generator (Vigna: *SplitMix64*), so that a seed says what happens.
+/// A small generator (Vigna: *SplitMix64*), so that the seed determines the run.
 pub struct Random(pub u64);
 
 impl Random {
@@ -33,7 +33,7 @@ impl Random {
     }
 }
 
-/// How long a run is.
+/// The size of a run.
 #[derive(Debug)]
 pub struct Plan {
     pub faults: u64,
@@ -42,7 +42,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// What `FLOTT_CHAOS` says, or this: faults, seed and workers.
+    /// Parses faults, seed and workers from `FLOTT_CHAOS`, defaulting to `usual`.
     pub fn or(usual: &str) -> Self {
         let text = std::env::var("FLOTT_CHAOS").unwrap_or_else(|_| usual.into());
         let numbers: Vec<u64> =
@@ -54,14 +54,14 @@ impl Plan {
     }
 }
 
-/// What a command has said: a fault may have come in its way, so it may have failed. Whether it has not.
+/// Prints a command's last line and returns whether it succeeded. A fault may have made it fail.
 pub fn said(ended: &Ended) -> bool {
     assert!(ended.code == Some(0) || ended.code == Some(1), "{ended:?}");
     eprintln!("  {}", ended.stderr.lines().chain(ended.stdout.lines()).last().unwrap_or_default());
     ended.code == Some(0)
 }
 
-/// Has processes killed at the points of a line. False: nothing has passed the first of them in this time.
+/// Kills processes at the points of a line. Returns false if the first point was not hit within `patience`.
 pub fn kill_at(cluster: &Cluster, faults: &Faults, line: &str, patience: Duration) -> bool {
     let life = faults.arm_kills(line);
     let wanted = line.split(' ').count();
@@ -86,7 +86,7 @@ pub fn kill_worker(cluster: &Cluster, number: u64) {
     cluster.script("worker.sh", &["start", &number]).succeeded();
 }
 
-/// Starts it if it was killed: a fault may strike late.
+/// Restarts the coordinator if it was killed: a fault may fire late.
 pub fn restart_coordinator(cluster: &Cluster) {
     if !cluster.lives(cluster.process("coordinator-1")) {
         cluster.script("coordinator.sh", &["start"]).succeeded();

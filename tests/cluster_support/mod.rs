@@ -1,6 +1,6 @@
 //! A cluster of real processes, started and stopped through the scripts, in a temporary folder and on free ports.
 
-// Each test binary uses its share of these.
+// Each test binary uses only a subset.
 #![allow(dead_code)]
 
 use std::io::{Read, Write};
@@ -14,13 +14,13 @@ use tempfile::TempDir;
 
 use crate::process::{Ended, flott, flott_path, root, run};
 
-/// Nothing that a test waits for takes this long, even on a machine that does other work.
+/// Timeout for any wait, long enough for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 pub struct Cluster {
     folder: TempDir,
     properties: Vec<String>,
-    /// Of its processes.
+    /// Environment of the cluster's processes.
     environment: Vec<(&'static str, String)>,
     pub address: String,
 }
@@ -31,7 +31,7 @@ impl Cluster {
         Cluster::start_with(workers, Vec::new())
     }
 
-    /// The same with these variables in the environment of its processes.
+    /// Like `start`, with additional environment variables for the processes.
     pub fn start_with(workers: usize, environment: Vec<(&'static str, String)>) -> Self {
         let mut cluster = Cluster::prepare(workers);
         cluster.environment = environment;
@@ -40,7 +40,7 @@ impl Cluster {
         cluster
     }
 
-    /// The configuration of such a cluster, which is not started yet.
+    /// Configures such a cluster without starting it.
     pub fn prepare(workers: usize) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (control, rest) = (flott_ports::port(), flott_ports::port());
@@ -61,7 +61,7 @@ impl Cluster {
         Cluster { folder, properties: properties.to_vec(), environment: Vec::new(), address }
     }
 
-    /// The configuration of a group of coordinators, with workers of one slot, and `keys` in its file.
+    /// Configures a coordinator group and single-slot workers, with `keys` in the configuration file.
     pub fn prepare_group(coordinators: usize, workers: usize, keys: &str) -> Self {
         let mut cluster = Cluster::prepare(workers);
         let ports: Vec<u16> = (0..2 * coordinators).map(|_| flott_ports::port()).collect();
@@ -79,7 +79,7 @@ impl Cluster {
         cluster
     }
 
-    /// Sets more keys of one that is not started yet.
+    /// Adds properties to a cluster that has not started yet.
     pub fn with(mut self, properties: &[&str]) -> Self {
         self.properties.extend(properties.iter().map(|pair| pair.to_string()));
         self
@@ -90,7 +90,8 @@ impl Cluster {
         self.script_with(name, arguments, &[])
     }
 
-    /// Starts another coordinator, which waits to be added to the group; gives the addresses of its control port and its REST API.
+    /// Starts another coordinator, which waits to be added to the group. Returns its control and REST
+    /// addresses.
     pub fn start_coordinator(&self, instance: usize) -> (String, String) {
         let (control, rest) = (flott_ports::port(), flott_ports::port());
         let data = self.folder.path().join(format!("data-{instance}"));
@@ -104,7 +105,7 @@ impl Cluster {
         (format!("localhost:{control}"), format!("127.0.0.1:{rest}"))
     }
 
-    /// With these properties over the usual ones.
+    /// Runs a script with `properties` overriding the defaults.
     fn script_with(&self, name: &str, arguments: &[&str], properties: &[String]) -> Ended {
         let mut command = Command::new(root().join("scripts").join(name));
         command.args(arguments);
@@ -121,7 +122,7 @@ impl Cluster {
         run(&mut command)
     }
 
-    /// `flott ARGUMENTS`, asking this cluster.
+    /// `flott ARGUMENTS` against this cluster.
     pub fn flott(&self, arguments: &[&str]) -> Command {
         let mut command = flott(arguments);
         command.env("FLOTT_COORDINATOR", &self.address);
@@ -133,7 +134,7 @@ impl Cluster {
         command
     }
 
-    /// What the configuration file says of security, as `key=value`.
+    /// The security settings of the configuration file, as `key=value`.
     pub fn client_settings(&self) -> Vec<String> {
         let text = std::fs::read_to_string(self.folder.path().join("conf/flott.yaml")).unwrap_or_default();
         let lines = text.lines().filter(|line| line.starts_with("security."));
@@ -146,20 +147,20 @@ impl Cluster {
         settings.find(|pair| pair.starts_with("security.token-file=")).expect("it has a secret")
     }
 
-    /// Where the coordinators of a group are called by workers.
+    /// The coordinator addresses to which workers connect.
     pub fn control_ports(&self) -> Vec<String> {
         let text = std::fs::read_to_string(self.folder.path().join("conf/coordinators")).unwrap();
         text.lines().map(|line| format!("localhost:{}", line.rsplit(':').next().unwrap())).collect()
     }
 
-    /// The jobs, as `flott list -a --json` has them.
+    /// The jobs listed by `flott list -a --json`.
     pub fn jobs(&self) -> Vec<Value> {
         let stdout = run(&mut self.flott(&["list", "-a", "--json"])).succeeded();
         let mut overview: Value = serde_json::from_str(&stdout).unwrap();
         std::mem::take(overview["jobs"].as_array_mut().unwrap())
     }
 
-    /// Submits a job and gives its id.
+    /// Submits a job and returns its id.
     pub fn submit(&self, flags: &[&str], program: &[&str]) -> String {
         let stdout = run(&mut self.flott(&[&["run", "-d", "--json"], flags, program].concat())).succeeded();
         let summary: Value = serde_json::from_str(stdout.lines().next().unwrap()).unwrap();
@@ -167,7 +168,7 @@ impl Cluster {
         summary["job"].as_str().unwrap().to_string()
     }
 
-    /// Waits until a job is in a state in which all its tasks are, for `RUNNING`.
+    /// Waits until a job is in `state`. For `RUNNING`, all its tasks must be running too.
     pub fn wait_for(&self, job: &str, state: &str) {
         let started = Instant::now();
         loop {
@@ -182,12 +183,12 @@ impl Cluster {
         }
     }
 
-    /// The process in a pid file of the scripts.
+    /// Reads a process id from the scripts' pid file.
     pub fn process(&self, name: &str) -> i32 {
         std::fs::read_to_string(self.pid_file(name)).unwrap().trim().parse().unwrap()
     }
 
-    /// The file in which the scripts keep the number of a process.
+    /// The pid file that the scripts write for a process.
     pub fn pid_file(&self, name: &str) -> PathBuf {
         self.folder.path().join("log").join(format!("flott-{name}.pid"))
     }
@@ -198,7 +199,7 @@ impl Cluster {
         self.log_file(name, &format!("flott-{role}.log"))
     }
 
-    /// Another file in the folder of its logs.
+    /// Reads a file in a process's log folder.
     pub fn log_file(&self, name: &str, file: &str) -> String {
         std::fs::read_to_string(self.logs().join(name).join(file)).unwrap()
     }
@@ -208,13 +209,13 @@ impl Cluster {
         self.folder.path().join("log")
     }
 
-    /// The file with what a process has printed.
+    /// The file that captures a process's output.
     pub fn output(&self, name: &str) -> PathBuf {
         let role = name.split('-').next().unwrap();
         self.folder.path().join("log").join(name).join(format!("flott-{role}.out"))
     }
 
-    /// The executors of this cluster that live.
+    /// The live executors of this cluster.
     pub fn executors(&self) -> Vec<i32> {
         self.processes()
             .into_iter()
@@ -227,7 +228,7 @@ impl Cluster {
         self.folder.path().join("tmp").display().to_string()
     }
 
-    /// Whether a process lives; a zombie does not.
+    /// Whether a process is alive; zombies are not.
     pub fn lives(&self, process: i32) -> bool {
         self.processes().iter().any(|(id, _)| *id == process)
     }
@@ -238,7 +239,7 @@ impl Cluster {
         let mut found = Vec::new();
         for entry in std::fs::read_dir("/proc").unwrap().flatten() {
             let Ok(id) = entry.file_name().to_string_lossy().parse::<i32>() else { continue };
-            // A process may end while it is looked at; a zombie has no command line.
+            // A process may exit during the scan; a zombie has no command line.
             let line = std::fs::read(entry.path().join("cmdline")).unwrap_or_default();
             let line = String::from_utf8_lossy(&line).replace('\0', " ");
             if line.contains(&folder) {
@@ -248,7 +249,7 @@ impl Cluster {
         found
     }
 
-    /// Waits until something is so.
+    /// Waits until a condition holds.
     #[track_caller]
     pub fn until(&self, what: &str, is_so: impl Fn(&Self) -> bool) {
         let started = Instant::now();
@@ -258,7 +259,7 @@ impl Cluster {
         }
     }
 
-    /// Stops the cluster; nothing of it may be left.
+    /// Stops the cluster and checks that no process remains.
     pub fn stop(self) {
         self.script("stop-cluster.sh", &[]).succeeded();
         self.until("something is left", |cluster| cluster.processes().is_empty());
@@ -274,12 +275,12 @@ impl Drop for Cluster {
     }
 }
 
-/// What an HTTP server answers, head and body.
+/// Returns the HTTP response, headers and body.
 pub fn http_get(address: &str, path: &str) -> String {
     try_http_get(address, path).unwrap()
 }
 
-/// The same from one that may be gone.
+/// Like `http_get`, for a server that may be down.
 pub fn try_http_get(address: &str, path: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(DEADLINE))?;
@@ -289,9 +290,9 @@ pub fn try_http_get(address: &str, path: &str) -> std::io::Result<String> {
     Ok(answer)
 }
 
-/// Ends a process at once.
+/// Sends SIGKILL to a process.
 pub fn kill(process: i32) {
-    // SAFETY: touches no memory. The number is that of a process of this test's own cluster.
+    // SAFETY: touches no memory. The pid belongs to this test's own cluster.
     unsafe {
         libc::kill(process, libc::SIGKILL);
     }

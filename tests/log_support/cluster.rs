@@ -1,4 +1,4 @@
-//! An embedded cluster whose jobs can be given orders while they run.
+//! An embedded cluster whose jobs can be controlled while they run.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -49,7 +49,7 @@ impl Cluster {
         Cluster { handle, worker, operations: 0 }
     }
 
-    /// Starts a program, from a snapshot if one is named.
+    /// Starts a program, optionally from a snapshot.
     pub async fn submit(&self, job: JobId, program: Program, restore: Option<RestoreFrom>) {
         let program = Arc::new(program);
         self.worker.add_program(job, program.clone());
@@ -75,7 +75,7 @@ impl Cluster {
         tokio::time::timeout(DEADLINE, wait).await.expect("in time");
     }
 
-    /// Ends a job with a savepoint, and gives how to start from it.
+    /// Stops a job with a savepoint, and returns the settings to restore from it.
     pub async fn stop(&mut self, job: JobId, folder: &Path) -> RestoreFrom {
         let request = SnapshotRequest {
             kind: SnapshotKind::Savepoint(SavepointFormat::Canonical),
@@ -91,7 +91,7 @@ impl Cluster {
         RestoreFrom { folder, checkpoint, ignore_unclaimed: false, own: false }
     }
 
-    /// Gives all vertices of a running job another parallelism.
+    /// Changes the parallelism of all vertices of a running job.
     pub async fn rescale(&mut self, job: JobId, parallelism: u32) {
         let record = self.handle.status(job).await.unwrap();
         let vertices = record.graph().vertices.iter().map(|vertex| (vertex.id, parallelism)).collect();

@@ -1,6 +1,6 @@
-//! A log with partitions in memory, as a server would keep it, and a source that reads it with several partitions a reader.
+//! An in-memory mock of a partitioned log server, and a source that reads several partitions per reader.
 
-// Each test binary uses its share of these.
+// Each test binary uses only a subset.
 #![allow(dead_code)]
 
 pub mod cluster;
@@ -19,7 +19,7 @@ use flott::dataflow::source::{
 use flott::prelude::*;
 use serde::{Deserialize, Serialize};
 
-/// The log; clones are the same one.
+/// A shared handle to the log.
 #[derive(Clone, Default)]
 pub struct Log(Arc<Mutex<Server>>);
 
@@ -27,13 +27,13 @@ pub struct Log(Arc<Mutex<Server>>);
 struct Server {
     /// Records with their timestamps.
     partitions: Vec<Vec<(u64, i64)>>,
-    /// Nothing will be added any more.
+    /// No more records will be appended.
     is_closed: bool,
     committed: BTreeMap<u32, u64>,
-    /// How far each partition was read.
+    /// The read position of each partition.
     read: BTreeMap<u32, u64>,
     paused: BTreeSet<u32>,
-    /// By reader, and what each had at once.
+    /// The most partitions that each reader has held at once.
     largest_share: BTreeMap<u32, usize>,
     waiting: Vec<Waker>,
 }
@@ -43,7 +43,7 @@ impl Log {
         self.0.lock().unwrap()
     }
 
-    /// Adds records to a partition, which is made if it is not there.
+    /// Appends records to a partition, creating it if needed.
     pub fn append(&self, partition: usize, records: impl IntoIterator<Item = (u64, i64)>) {
         let mut server = self.lock();
         let count = server.partitions.len().max(partition + 1);
@@ -52,14 +52,14 @@ impl Log {
         server.waiting.drain(..).for_each(Waker::wake);
     }
 
-    /// Readers end when they have read all there is.
+    /// Closes the log: readers finish when they reach its end.
     pub fn close(&self) {
         let mut server = self.lock();
         server.is_closed = true;
         server.waiting.drain(..).for_each(Waker::wake);
     }
 
-    /// The position that was committed last, by partition.
+    /// The last committed position of each partition.
     pub fn committed(&self) -> BTreeMap<u32, u64> {
         self.lock().committed.clone()
     }
@@ -72,7 +72,7 @@ impl Log {
         self.lock().paused.contains(&partition)
     }
 
-    /// Waits until so many records were read, and the readers have had so many partitions at once.
+    /// Waits until `count` records were read and the readers' peak partition counts match `shares`.
     pub async fn until_read(&self, count: u64, shares: &[usize]) {
         let is_so = || {
             let server = self.lock();
@@ -92,7 +92,7 @@ impl Log {
         }
     }
 
-    /// Other readers come.
+    /// Resets the peak partition counts for a new set of readers.
     pub fn forget_shares(&self) {
         self.lock().largest_share.clear();
     }
@@ -100,7 +100,7 @@ impl Log {
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Waits until something is so.
+/// Waits until a condition holds.
 #[track_caller]
 pub fn until(what: &str, is_so: impl Fn() -> bool) {
     let began = std::time::Instant::now();
@@ -110,7 +110,7 @@ pub fn until(what: &str, is_so: impl Fn() -> bool) {
     }
 }
 
-/// A partition, and where to read on.
+/// A partition and its read position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partition {
     number: u32,
@@ -194,7 +194,7 @@ pub struct LogReader {
     turn: usize,
 }
 
-/// The largest batch, so that there are many.
+/// Maximum batch size, small enough to produce many batches.
 const BATCH: u64 = 50;
 
 fn id(number: u32) -> SplitId {

@@ -1,6 +1,6 @@
-//! Runs the project's programs as processes, never longer than a deadline.
+//! Runs the project's programs as processes, with a deadline.
 
-// Each test binary uses its share of these.
+// Each test binary uses only a subset.
 #![allow(dead_code)]
 
 use std::ffi::OsString;
@@ -11,10 +11,10 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{OnceLock, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
-/// No program of a test takes this long, even on a machine that does other work.
+/// Timeout for any program, long enough for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// Where the `flott` command is. Cargo tells the tests of its own package alone.
+/// The path of `flott`. Cargo provides it only to tests of the same package.
 pub fn flott_path() -> PathBuf {
     option_env!("CARGO_BIN_EXE_flott").map_or_else(|| example("../flott"), PathBuf::from)
 }
@@ -22,19 +22,19 @@ pub fn flott_path() -> PathBuf {
 /// The `flott` command.
 pub fn flott(arguments: &[&str]) -> Command {
     let mut command = Command::new(flott_path());
-    // Whoever runs the tests may have a cluster of their own.
+    // The developer may have a cluster of their own configured.
     command.args(arguments).env_remove("FLOTT_COORDINATOR");
     command
 }
 
-/// The path of an example. Cargo builds the examples beside the tests, but not if it is asked for one test alone.
+/// The path of an example. Cargo builds the examples with the tests, unless a single test is selected.
 pub fn example(name: &str) -> PathBuf {
     static EXAMPLES: OnceLock<PathBuf> = OnceLock::new();
     let folder = EXAMPLES.get_or_init(|| {
         let test = std::env::current_exe().expect("the test knows where it is");
         let profile = test.parent().and_then(Path::parent).expect("tests are in target/PROFILE/deps");
         let examples = profile.join("examples");
-        // The least of all: `None`, if one is missing.
+        // The oldest build time, or `None` if an example is missing.
         let built = example_names().map(|name| modified(&examples.join(name))).min().flatten();
         if built.is_none() || newest_source(root()) > built {
             build_examples(profile);
@@ -44,7 +44,7 @@ pub fn example(name: &str) -> PathBuf {
     folder.join(name)
 }
 
-/// The project's folder, also for tests of packages within.
+/// The workspace root, also for tests of member packages.
 pub fn root() -> &'static Path {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     package.ancestors().find(|folder| folder.join("Cargo.lock").exists()).unwrap_or(package)
@@ -63,7 +63,7 @@ fn modified(path: &Path) -> Option<SystemTime> {
     std::fs::metadata(path).and_then(|metadata| metadata.modified()).ok()
 }
 
-/// When a file that examples are made of was changed last.
+/// The latest modification time among the examples' sources.
 fn newest_source(folder: &Path) -> Option<SystemTime> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let times = entries.filter_map(|entry| {
@@ -96,7 +96,7 @@ fn build_examples(profile: &Path) {
     if profile.ends_with("release") {
         cargo.arg("--release");
     }
-    // What cargo tells the test of its package would have libraries compiled anew that look at it.
+    // Inherited package variables would trigger a rebuild of the libraries that read them.
     for (name, _) in
         std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"CARGO_PKG_"))
     {
@@ -112,12 +112,12 @@ pub fn example_text(name: &str) -> String {
     example(name).to_str().expect("the target folder is UTF-8").to_string()
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 pub fn run(command: &mut Command) -> Ended {
     Started::new(command).wait()
 }
 
-/// What a program has left behind.
+/// A program's exit code and output.
 #[derive(Debug)]
 pub struct Ended {
     pub code: Option<i32>,
@@ -126,14 +126,14 @@ pub struct Ended {
 }
 
 impl Ended {
-    /// The standard output of a program that was to succeed.
+    /// Asserts success and returns stdout.
     #[track_caller]
     pub fn succeeded(self) -> String {
         assert_eq!(self.code, Some(0), "{}", self.stderr);
         self.stdout
     }
 
-    /// The standard error of a program that was to end with `code`.
+    /// Asserts the exit `code` and returns stderr.
     #[track_caller]
     pub fn failed_with(self, code: i32) -> String {
         assert_eq!(self.code, Some(code), "{}{}", self.stdout, self.stderr);
@@ -161,7 +161,7 @@ impl Started {
         let (sender, lines) = mpsc::sync_channel(1 << 20);
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                // Nobody listens any more: go on reading, so that the program can go on writing.
+                // Keep reading even without a receiver, so that the program can keep writing.
                 let _ = sender.try_send(line);
             }
         });
@@ -184,18 +184,18 @@ impl Started {
         self.kill(-self.id(), signal);
     }
 
-    /// The number of the process.
+    /// The process id.
     pub fn id(&self) -> i32 {
         self.child.as_ref().expect("it was not waited for").id() as i32
     }
 
     fn kill(&self, target: i32, signal: i32) {
-        // SAFETY: touches no memory; the child has not been waited for, so its number is its own.
+        // SAFETY: touches no memory; the child has not been reaped, so its pid was not reused.
         let result = unsafe { libc::kill(target, signal) };
         assert_eq!(result, 0, "{}", std::io::Error::last_os_error());
     }
 
-    /// Waits for the end.
+    /// Waits for the program to exit.
     pub fn wait(mut self) -> Ended {
         let mut child = self.child.take().expect("it is waited for once");
         let mut stderr = child.stderr.take().expect("it is piped");
@@ -231,7 +231,7 @@ impl Drop for Started {
 }
 
 fn kill_group(child: &mut Child) {
-    // SAFETY: touches no memory; the child has not been waited for, so its number is its own.
+    // SAFETY: touches no memory; the child has not been reaped, so its pid was not reused.
     unsafe {
         libc::kill(-(child.id() as i32), libc::SIGKILL);
     }

@@ -1,10 +1,11 @@
-//! A job whose output can be checked to the last record, for the tests that kill what runs it.
+//! A job whose output can be verified record by record, for tests that kill its processes.
 //!
 //! usage: checker_job FOLDER
 //!
-//! Four lanes count from 0, each at up to a thousand numbers a second, until the file `FOLDER/end` names the number at which they end.
-//! Every number becomes a line `lane number count sum` in `FOLDER/records`: how many numbers of its key came up to it, and their sum. Each second
-//! of event time becomes a line `lane start count sum` in `FOLDER/windows`. Both are functions of lane and number alone.
+//! Four lanes count from 0, each at up to a thousand numbers per second, until they reach the number in the
+//! file `FOLDER/end`. Every number produces a line `lane number count sum` in `FOLDER/records`, with the
+//! running count and sum of its key. Each second of event time produces a line `lane start count sum` in
+//! `FOLDER/windows`. Both depend only on lane and number.
 
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -19,10 +20,10 @@ use flott::prelude::*;
 use serde::{Deserialize, Serialize};
 
 const LANES: u32 = 4;
-/// Numbers of a lane in a row, and the pause behind them.
+/// Numbers that a lane emits in one burst, and the pause after it.
 const STEP: u64 = 10;
 const PAUSE: Duration = Duration::from_millis(10);
-/// Keys of a lane.
+/// Keys per lane.
 const KEYS: u64 = 64;
 
 fn main() -> flott::Result<()> {
@@ -70,7 +71,7 @@ struct Sum {
     sum: u64,
 }
 
-/// Counts and sums up the numbers of a key; forgets nothing.
+/// Keeps a running count and sum per key, and never clears them.
 #[derive(Clone, Default)]
 struct Count {
     total: ValueState<(u64, u64)>,
@@ -149,7 +150,7 @@ impl Source for Lanes {
     }
 }
 
-/// Lanes that no reader has, in the shares of readers.
+/// Unassigned lanes, grouped into one share per reader.
 struct Free {
     shares: Vec<Vec<u32>>,
 }
@@ -174,7 +175,7 @@ impl SplitEnumerator for Free {
     }
 }
 
-/// Reads its lanes in turn.
+/// Reads its lanes round-robin.
 struct LaneReader {
     end: PathBuf,
     lanes: Vec<Lane>,
@@ -211,7 +212,7 @@ impl SourceReader for LaneReader {
             return Ok(Poll::Ready(None));
         }
         self.turn = (self.turn + 1) % self.lanes.len();
-        // Once the end is known, the rest is read as fast as it goes.
+        // Once the end is known, read the rest at full speed.
         let step = if end == u64::MAX { STEP } else { 20 * STEP };
         if self.turn == 0 && end == u64::MAX {
             self.pause = Some(Box::pin(tokio::time::sleep(PAUSE)));
@@ -226,7 +227,7 @@ impl SourceReader for LaneReader {
         Ok(Poll::Ready(Some(batch)))
     }
 
-    /// One by one, so that another number of readers can share them.
+    /// One split per lane, so that lanes can be redistributed on rescale.
     fn snapshot(&self) -> Vec<Vec<Lane>> {
         self.lanes.iter().map(|lane| vec![lane.clone()]).collect()
     }

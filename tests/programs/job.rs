@@ -1,4 +1,4 @@
-//! A job that ends in the way its argument says, for the tests of `flott run` and of failures.
+//! A job whose argument selects how it ends, for the tests of `flott run` and of failures.
 
 use std::fmt::Display;
 use std::ops::Add;
@@ -18,8 +18,8 @@ fn main() -> flott::Result<()> {
         ["panic"] => env.sequence(1, 1000).map(rule).name("Rules").discard(),
         ["error"] => env.sequence(1, 1000).try_map(try_rule).name("Rules").discard(),
         ["stuck"] => {
-            // Libraries have their end waited for, too.
-            // SAFETY: the function takes nothing, and unwinds nowhere.
+            // Libraries can block in exit handlers, too. SAFETY: the function takes no arguments and does not
+            // unwind.
             assert_eq!(unsafe { libc::atexit(wait_long) }, 0);
             env.sequence(1, 2).map(stuck).print()
         }
@@ -28,12 +28,13 @@ fn main() -> flott::Result<()> {
             numbers(&env).print();
             numbers(&env).uid("more-numbers").write_text(*folder)
         }
-        // Each number with how many of its last digit have come: whoever loses or repeats one, or its state, is found out.
+        // Each number with the running count for its last digit, which exposes lost or duplicated records and
+        // state.
         ["counted", folder] => counted::<u64>(&env, folder),
         // The same with a count of another type.
         ["counted-by-u8", folder] => counted::<u8>(&env, folder),
         ["counted-by-u128", folder] => counted::<u128>(&env, folder),
-        // Five vertices, each task of which sends to one of the next.
+        // Five vertices; each task sends to one task of the next vertex.
         ["wide"] => {
             let step = |n: u64| n + 1;
             let chains = numbers(&env).map(step).disable_chaining().map(step).disable_chaining();
@@ -63,7 +64,7 @@ where
         .write_text(folder)
 }
 
-/// Numbers by the clock, without end.
+/// An unbounded, rate-limited stream of numbers.
 fn numbers(env: &StreamEnv) -> DataStream<u64> {
     env.add_source(Generator::new(|n| n).rate_per_second(1000.0), "Numbers").uid("numbers")
 }

@@ -1,6 +1,6 @@
 //! A real S3 server over a temporary folder, on a free port. `scripts/lib/s3-server.sh` builds it once.
 
-// Each test binary uses its share of these.
+// Each test binary uses only a subset.
 #![allow(dead_code)]
 
 use std::net::TcpStream;
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-/// Exit code of the script where the server cannot be built on this machine.
+/// The script's exit code if the server cannot be built on this machine.
 const LEFT_OUT: i32 = 77;
 
-/// It is up long before, even on a machine that does other work.
+/// Startup timeout, long enough for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 pub const ACCESS_KEY: &str = "flott";
@@ -26,7 +26,7 @@ pub struct S3Server {
 }
 
 impl S3Server {
-    /// Starts it, with a bucket named `bucket`. Nothing where it cannot be had; the reason is printed.
+    /// Starts the server with a bucket named `bucket`. If it is unavailable, prints why and returns `None`.
     pub fn start(root: &Path) -> Option<Self> {
         let script = root.join("scripts/lib/s3-server.sh");
         let fetched = Command::new(&script).arg("fetch").output().expect("the script runs");
@@ -59,7 +59,7 @@ impl S3Server {
         Some(S3Server { process, folder, endpoint: format!("http://{address}") })
     }
 
-    /// The configuration of who may use it.
+    /// The client settings for this server.
     pub fn keys(&self) -> [(&'static str, String); 3] {
         [
             ("s3.endpoint", self.endpoint.clone()),
@@ -68,13 +68,13 @@ impl S3Server {
         ]
     }
 
-    /// The same as `-D` flags.
+    /// The client settings as `-D` flags.
     pub fn flags(&self) -> Vec<String> {
         let pairs = self.keys().into_iter().map(|(key, value)| format!("{key}={value}"));
         pairs.flat_map(|pair| ["-D".to_string(), pair]).collect()
     }
 
-    /// Where an object of the bucket lies.
+    /// The local path of an object in the bucket.
     pub fn object(&self, key: &str) -> PathBuf {
         self.folder.path().join("bucket").join(key)
     }
@@ -82,7 +82,7 @@ impl S3Server {
 
 impl Drop for S3Server {
     fn drop(&mut self) {
-        // It may have ended by itself; then there is nothing to end.
+        // The server may already have exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

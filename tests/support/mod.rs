@@ -1,6 +1,6 @@
-//! What the system tests share: programs run on embedded clusters of many shapes.
+//! Shared helpers of the system tests: they run programs on embedded clusters of many shapes.
 
-// Each test binary uses its share of these.
+// Each test binary uses only a subset.
 #![allow(dead_code)]
 
 use flott::EmbeddedOptions;
@@ -14,7 +14,7 @@ pub struct Shape {
     pub parallelism: u32,
     /// Every batch between tasks is encoded and decoded, as between processes.
     pub encoded: bool,
-    /// Records a full batch holds: small ones make many batches of little data.
+    /// Records per full batch. A small size produces many batches from little data.
     pub batch_size: usize,
 }
 
@@ -43,7 +43,7 @@ impl Shape {
         EmbeddedOptions { encode_local: self.encoded, ..EmbeddedOptions::default() }
     }
 
-    /// Runs a program that `build` names, and gives what it collected.
+    /// Runs the program that `build` defines, and returns the collected records.
     pub fn run<T: flott::dataflow::batch::Record>(
         self,
         build: impl FnOnce(&StreamEnv) -> DataStream<T>,
@@ -61,7 +61,7 @@ pub fn last_by_key<K: Ord + Clone, V: Clone>(records: Vec<(K, V)>) -> Vec<(K, V)
     records.into_iter().collect::<std::collections::BTreeMap<_, _>>().into_iter().collect()
 }
 
-/// The records in order.
+/// Sorts the records.
 pub fn sorted<T: Ord>(mut records: Vec<T>) -> Vec<T> {
     records.sort();
     records
