@@ -1,12 +1,12 @@
-//! A keyed sum in one executor, and the same over two that exchange their records over TCP: events per CPU-second of each.
+//! Measures events per CPU-second of a keyed sum, in one executor and in two that exchange records over TCP.
 //!
-//! `nice -n -10 cargo run --release -p flott-runtime --example exchange_rate [EVENTS [local|split|split tls|split lz4|split zstd|mixed]]`,
-//! on a machine that has nothing else to do. Both executors are in this process, so its CPU time is that of both, with all
-//! that the kernel does for the connection. *split*: the sources in one executor, the sums in the other, so that every record
-//! crosses; *split tls*: the same over encrypted connections, with what that costs beside *split*; *mixed*: both in both, so that
-//! half of them do.
+//! Run `nice -n -10 cargo run --release -p flott-runtime --example exchange_rate [EVENTS [local|split|split
+//! tls|split lz4|split zstd|mixed]]` on an idle machine. Both executors are in this process, so its CPU time
+//! covers both, including the kernel's work for the connection. *split*: sources in one executor and sums in
+//! the other, so every record is sent; *split tls*: the same over encrypted connections, with the overhead
+//! relative to *split*; *mixed*: sources and sums in both, so half the records are sent.
 //!
-//! It stands here and not in `benches/`, which builds the whole of Flott with RocksDB: this builds the worker alone.
+//! Not in `benches/`, which builds all of Flott with RocksDB: this builds only the worker.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -28,7 +28,7 @@ use flott_security::issue::Authority;
 use flott_security::{Files, Tls};
 use tokio::sync::mpsc;
 
-/// What the programs of users run with.
+/// The allocator of user programs.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -112,7 +112,7 @@ impl SourceReader for Generator {
     }
 }
 
-/// A sink of nothing.
+/// A sink that discards its input.
 #[derive(Clone)]
 struct Nowhere;
 
@@ -151,21 +151,21 @@ fn program(events: u64) -> Result<Program> {
     env.compile("keyed sum")
 }
 
-/// An executor: its task runtime, and the port at which others reach it.
+/// An executor: its task runtime and its data port.
 struct Executor {
     orders: mpsc::Sender<ToWorker>,
     handle: WorkerHandle,
     host: WorkerHost,
 }
 
-/// How records cross.
+/// Transport settings.
 #[derive(Clone)]
 struct Way {
     compression: Compression,
     tls: Option<Tls>,
 }
 
-/// What both executors show each other.
+/// The TLS credentials of both executors.
 fn tls() -> Result<Tls> {
     let folder = tempfile::tempdir()?;
     let (authority, kept) = Authority::new()?;
@@ -225,8 +225,8 @@ fn cpu_time() -> Result<Duration> {
     Ok(time(usage.ru_utime) + time(usage.ru_stime))
 }
 
-/// Runs the job with the tasks where `place` says: number of the vertex and of the subtask to the worker. Gives events per
-/// CPU-second, and the bytes that crossed for each event.
+/// Runs the job; `place` maps vertex and subtask index to a worker. Returns events per CPU-second and bytes
+/// sent per event.
 async fn run(
     events: u64,
     workers: u64,
@@ -315,7 +315,7 @@ fn main() -> Result<()> {
         if wanted("split tls") {
             let ways = [plain(Compression::None), Way { compression: Compression::None, tls: Some(tls()?) }];
             let mut best = [0.0, 0.0];
-            // By turns, so that both have the machine in the same state.
+            // Alternate, so that both variants run under the same machine conditions.
             for round in 0..2 * ROUNDS as usize {
                 let ran = split(&ways[round % 2]).await?;
                 best[round % 2] = f64::max(best[round % 2], ran.0);

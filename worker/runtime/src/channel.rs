@@ -1,8 +1,8 @@
-//! Channels inside a process: bounded by credit, moved by ownership.
+//! In-process channels: bounded by credit, with batches passed by move.
 //!
-//! All channels into a task end in one queue, so that its gate waits in one place. A channel has credit for a number of
-//! batches; signals need none. Beyond its credit it blocks the sending task's
-//! [`Congestion`], and unblocks it when half of the credit is back.
+//! All channels into a task share one queue, so that its gate waits in one place. A channel has credit for a
+//! number of batches; signals need none. When out of credit, it blocks the sending task's [`Congestion`]
+//! until half of the credit is returned.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -21,19 +21,19 @@ use crate::frame;
 use crate::metrics::{Traffic, add};
 use crate::queue_meter::QueueMeter;
 
-/// What a channel carries.
+/// An element of a channel.
 pub enum Item {
     /// A batch, moved.
     Batch(Box<dyn ErasedBatch>),
-    /// What is left of a batch whose first records the task has taken, and with them returned its credit.
+    /// The remainder of a partly consumed batch, whose credit was already returned.
     Rest(Box<dyn ErasedBatch>),
     /// A batch in wire form.
     Frame(Vec<u8>),
-    /// A batch as it came from another executor.
+    /// A batch as received from another executor.
     Remote(RemoteFrame),
     /// A signal.
     Signal(Signal),
-    /// The sender cannot go on.
+    /// The sender has failed.
     Failed(Error),
 }
 
@@ -48,7 +48,7 @@ pub struct GateQueue {
 struct Inner {
     items: VecDeque<(u32, Item)>,
     waker: Option<Waker>,
-    /// The receiver is gone: what is sent is dropped.
+    /// The receiver is gone: further items are dropped.
     closed: bool,
 }
 
@@ -58,7 +58,7 @@ impl GateQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // The queue is whole at every moment, also where a holder of the lock panicked.
+        // The queue is always consistent, even if a lock holder panicked.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -67,7 +67,8 @@ impl GateQueue {
         if inner.closed {
             return;
         }
-        // Watermarks in a row are at most one a channel, so signals cannot pile up in front of a task that stands still.
+        // Coalesce consecutive watermarks to one per channel, so that signals cannot pile up before a stalled
+        // task.
         if let Item::Signal(Signal::Watermark(new)) = item {
             for (other, item) in inner.items.iter_mut().rev() {
                 let Item::Signal(Signal::Watermark(old)) = item else { break };
@@ -89,7 +90,7 @@ impl GateQueue {
         }
     }
 
-    /// Takes everything there is into `items` (which must be empty), or has the task woken when something comes.
+    /// Moves all queued items into `items` (which must be empty), or registers the waker if there are none.
     pub fn take(&self, items: &mut VecDeque<(u32, Item)>, cx: &mut Context<'_>) -> bool {
         let mut inner = self.lock();
         if inner.items.is_empty() {
@@ -100,14 +101,14 @@ impl GateQueue {
         true
     }
 
-    /// Appends everything there is to `items`, and has the task woken when more comes.
+    /// Appends all queued items to `items` and registers the waker.
     pub fn append_to(&self, items: &mut VecDeque<(u32, Item)>, cx: &mut Context<'_>) {
         let mut inner = self.lock();
         inner.waker = Some(cx.waker().clone());
         items.append(&mut inner.items);
     }
 
-    /// The receiver is gone.
+    /// Marks the receiver as gone.
     pub fn close(&self) {
         let mut inner = self.lock();
         inner.closed = true;
@@ -116,13 +117,13 @@ impl GateQueue {
     }
 }
 
-/// What both ends of a channel share: counted in batches within a process, in bytes between executors.
+/// Credit shared by both ends of a channel: in batches within a process, in bytes between executors.
 pub struct Credit {
     in_flight: AtomicUsize,
     capacity: usize,
     blocked: AtomicBool,
     abandoned: AtomicBool,
-    /// The sender waits for the receiver to have its last element.
+    /// The sender is waiting for its last element to reach the receiver.
     held: AtomicBool,
     congestion: Mutex<Option<Arc<Congestion>>>,
 }
@@ -144,15 +145,16 @@ impl Credit {
         self.congestion.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Names the sending task.
+    /// Attaches the sending task.
     pub fn connect(&self, congestion: Arc<Congestion>) {
         *self.congestion.lock().unwrap_or_else(PoisonError::into_inner) = Some(congestion);
     }
 
-    /// Spends credit; the last to be sent may go over it.
+    /// Spends credit; the last send may overdraw it.
     pub(crate) fn spend(&self, amount: usize) {
         let before = self.in_flight.fetch_add(amount, Ordering::AcqRel);
-        // Only the sender sets the flag, and only once the task counts as blocked: the receiver that clears it unblocks.
+        // Only the sender sets the flag, and only after blocking the task: the receiver that clears it
+        // unblocks.
         if before + amount >= self.capacity && !self.blocked.load(Ordering::Acquire) {
             if let Some(congestion) = self.congestion() {
                 congestion.block();
@@ -163,7 +165,7 @@ impl Credit {
         }
     }
 
-    /// Returns credit. More than was spent, as only a broken peer would, counts as all of it.
+    /// Returns credit, capped at the amount spent. Only a broken peer returns more.
     pub fn give_back(&self, amount: usize) {
         let less = |spent: usize| Some(spent.saturating_sub(amount));
         let _ = self.in_flight.fetch_update(Ordering::AcqRel, Ordering::Acquire, less);
@@ -175,7 +177,7 @@ impl Credit {
         self.abandoned.load(Ordering::Acquire)
     }
 
-    /// The receiver is gone: the channel takes everything and drops it.
+    /// Marks the receiver as gone: the channel accepts and drops everything.
     pub fn abandon(&self) {
         self.abandoned.store(true, Ordering::Release);
         if self.blocked.swap(false, Ordering::AcqRel)
@@ -186,7 +188,7 @@ impl Credit {
         self.let_go();
     }
 
-    /// Blocks the sender until [`Credit::let_go`], whatever credit there is.
+    /// Blocks the sender until [`Credit::let_go`], regardless of credit.
     pub(crate) fn hold(&self) {
         let Some(congestion) = self.congestion() else { return };
         congestion.block();
@@ -197,7 +199,7 @@ impl Credit {
         }
     }
 
-    /// The receiver has the last element.
+    /// Releases the sender once the receiver has the last element.
     pub(crate) fn let_go(&self) {
         if self.held.swap(false, Ordering::AcqRel)
             && let Some(congestion) = self.congestion()

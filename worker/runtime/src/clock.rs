@@ -1,20 +1,21 @@
-//! Processing time for tasks: the wall clock, which is followed forward and never back.
+//! Processing time for tasks: follows the wall clock forward, never backward.
 //!
-//! In between it is the monotonic clock that counts. That one stands still while the machine sleeps and knows nothing of a clock that is set, so the
-//! wall clock is looked at again and again. Where that was set back, time goes on from where it was, at half its speed until the wall clock is there.
+//! Between readings of the wall clock, the monotonic clock advances time. It stops during suspend and ignores
+//! clock adjustments, so the wall clock is polled regularly. If the wall clock was set back, time continues
+//! at half speed until the wall clock catches up.
 
 use std::sync::LazyLock;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::time::{Duration, Instant, SystemTime};
 
-/// Time between two looks at the wall clock.
+/// Interval between polls of the wall clock.
 const LOOK_NS: i64 = 100_000_000;
 
-/// Time that is less ahead of the wall clock than this stays so.
+/// A smaller lead over the wall clock is not corrected.
 const AHEAD_NS: i64 = 1_000_000_000;
 
-/// A task that waits for a time of day sleeps no longer than this at once: the clock may go ahead meanwhile.
+/// The longest single sleep of a task that waits for a wall-clock time: the clock may jump forward.
 pub const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// A clock that all tasks of a process share.
@@ -24,11 +25,11 @@ pub struct Clock(&'static Shared);
 #[derive(Debug)]
 struct Shared {
     began: Instant,
-    /// What the time was at `began`, nanoseconds since 1970.
+    /// The time at `began`, in nanoseconds since 1970.
     began_ns: AtomicI64,
-    /// When the wall clock was looked at last, nanoseconds since `began`.
+    /// The last poll of the wall clock, in nanoseconds since `began`.
     looked_ns: AtomicI64,
-    /// Whether the wall clock was set back. Then each time that is told is noted, so that none before it follows.
+    /// Whether the wall clock was set back. If so, each returned time is recorded to keep time monotonic.
     is_ahead: AtomicBool,
     told_ns: AtomicI64,
     /// The wall clock, nanoseconds since 1970.
@@ -46,7 +47,7 @@ fn nanos(duration: Duration) -> i64 {
 
 impl Shared {
     fn new(wall_ns: fn() -> i64) -> Self {
-        // In this order, as in `look`: a pause in between makes the time no later than it is.
+        // Same order as in `look`: a pause between the two reads cannot put the clock ahead.
         let began_ns = AtomicI64::new(wall_ns());
         Shared {
             began: Instant::now(),
@@ -58,7 +59,7 @@ impl Shared {
         }
     }
 
-    /// The time at so many nanoseconds after `began`.
+    /// The time `since_ns` after `began`.
     fn at_ns(&self, since_ns: i64) -> i64 {
         let looked_ns = self.looked_ns.load(Relaxed);
         if since_ns.saturating_sub(looked_ns) >= LOOK_NS
@@ -74,23 +75,23 @@ impl Shared {
         }
     }
 
-    /// Compares with the wall clock, `since_ns` after `began` and `passed_ns` after that was done before.
+    /// Polls the wall clock, `since_ns` after `began` and `passed_ns` after the previous poll.
     fn look(&self, since_ns: i64, passed_ns: i64) {
         let wall_ns = (self.wall_ns)();
         let began_ns = wall_ns.saturating_sub(nanos(self.began.elapsed()));
         let ahead_ns = self.began_ns.load(Relaxed).saturating_sub(began_ns);
         if ahead_ns <= 0 {
-            // Somebody else may have looked later, and be here already.
+            // Another thread may already have stored a later reading.
             self.began_ns.fetch_max(began_ns, Relaxed);
-            // Who asked while time was put back was told a later one, which has to be over first.
+            // Callers got later times while the clock was being set back; those must pass first.
             if began_ns.saturating_add(since_ns) >= self.told_ns.load(Relaxed) {
                 self.is_ahead.store(false, Release);
             }
         } else if self.is_ahead.load(Relaxed) {
-            // So time goes at half its speed at least.
+            // Time still advances at half speed or more.
             self.began_ns.fetch_sub(ahead_ns.min(passed_ns / 2), Relaxed);
         } else if ahead_ns >= AHEAD_NS {
-            // From the next look on, when nobody is about to tell a time that is not noted.
+            // Correct from the next poll on, when no thread is about to return an unrecorded time.
             self.is_ahead.store(true, Release);
         }
     }
@@ -129,14 +130,14 @@ mod tests {
         let later = || std::thread::sleep(Duration::from_nanos(LOOK_NS as u64));
         let began_ms = clock.now_ms();
         assert!((began_ms - wall_ns() / 1_000_000).abs() < 10_000);
-        // As after the machine has slept.
+        // As after a suspend.
         set(2);
         later();
         let ahead_ms = clock.now_ms();
         assert!((2 * HOUR_MS..2 * HOUR_MS + 60_000).contains(&(ahead_ms - began_ms)), "{ahead_ms}");
         set(0);
         later();
-        // At half the speed, and never back.
+        // Half speed, and never backward.
         let (since, mut times) = (Instant::now(), vec![clock.now_ms()]);
         while since.elapsed() < Duration::from_secs(2) {
             std::thread::sleep(Duration::from_millis(7));
@@ -145,7 +146,7 @@ mod tests {
         let (passed_ms, went_on_ms) = (since.elapsed().as_millis() as i64, times[times.len() - 1] - times[0]);
         assert!(times.is_sorted() && times[0] >= ahead_ms);
         assert!((passed_ms / 3..passed_ms * 3 / 4).contains(&went_on_ms), "{went_on_ms} of {passed_ms}");
-        // Until it is there.
+        // The wall clock catches up.
         set(2);
         later();
         assert!((clock.now_ms() - began_ms - 2 * HOUR_MS - 2_000).abs() < 60_000);
@@ -153,7 +154,7 @@ mod tests {
 
     #[test]
     fn no_time_follows_a_later_one_that_was_told_while_the_clock_was_put_back() {
-        // Ahead of what the clock began with, so that it has caught up.
+        // Put the wall clock ahead of the initial time, so that it has caught up.
         let shared = Shared::new(wall_ns);
         shared.began_ns.fetch_sub(1_000_000, Relaxed);
         shared.is_ahead.store(true, Relaxed);

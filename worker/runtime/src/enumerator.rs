@@ -1,6 +1,6 @@
-//! The split enumerator of a source: one actor a job and source, on a thread apart from the slots, so that it may list
-//! folders and ask servers without holding up records. What it decides is in [`ledger`], and the reader's side in [`reader`]; where it
-//! looks for splits, in [`discovery`].
+//! The split enumerator of a source: one actor per job and source. It runs outside the slot threads, so it
+//! can list folders and call servers without delaying records. Assignment is in [`ledger`], the reader's side
+//! in [`reader`], and split discovery in [`discovery`].
 
 mod discovery;
 mod ledger;
@@ -20,57 +20,57 @@ use self::discovery::Looking;
 use self::ledger::{Ledger, Stored, state_in};
 pub use self::reader::Splits;
 
-/// Takes the answer to one request, on any thread.
+/// Callback for the response to one request; may run on any thread.
 pub type Reply = Box<dyn FnOnce(Result<Assignment<Vec<u8>>>) + Send>;
 
-/// A reader's question for splits.
+/// A reader's request for splits.
 #[derive(Clone, Debug, Default)]
 pub struct Question {
-    /// The last barrier that the reader has sent, or [`LAST_SNAPSHOT`](flott_schema::control::LAST_SNAPSHOT) from one that had finished before the
-    /// snapshot that the job starts from, and reads nothing.
+    /// The last barrier that the reader emitted, or [`LAST_SNAPSHOT`](flott_schema::control::LAST_SNAPSHOT)
+    /// if it had finished before the restored snapshot and reads nothing.
     pub epoch: u64,
-    /// What the enumerator is told.
+    /// The payload for the enumerator.
     pub told: SplitQuestion,
 }
 
-/// Asks the enumerator of a source, here or in another executor, for the reader with this parallel index.
+/// Sends a request to a source's local or remote enumerator, for the reader with this subtask index.
 pub type AskSplit = Box<dyn Fn(u32, Question, Reply) + Send>;
 
-/// Takes the state of an enumerator, on any thread.
+/// Callback for an enumerator's state; may run on any thread.
 pub type StateReply = Box<dyn FnOnce(Result<Vec<u8>>) + Send>;
 
-/// Takes the last states of an enumerator, on any thread.
+/// Callback for an enumerator's final states; may run on any thread.
 pub type LastReply = Box<dyn FnOnce(LastStates) + Send>;
 
 /// Asks an enumerator in this executor for state.
 pub type AskState = Box<dyn Fn(WantedState) + Send>;
 
-/// Which state of an enumerator is wanted, and where it goes.
+/// The enumerator state requested, and its callback.
 pub enum WantedState {
-    /// That in a snapshot.
+    /// The state in a snapshot.
     In(u64, StateReply),
-    /// The last, which are there when all readers know that there are no more splits for them.
+    /// The final states, available once all readers know that they get no more splits.
     Last(LastReply),
 }
 
-/// What an enumerator leaves when no reader can get a split any more.
+/// An enumerator's final states, once no reader can receive another split.
 pub struct LastStates {
-    /// The newest barrier that it knows a reader has sent, or was to send.
+    /// The newest barrier known to be emitted by, or ordered for, a reader.
     pub epoch: u64,
-    /// Its state behind that: that in all later snapshots.
+    /// The state after that barrier, valid for all later snapshots.
     pub state: Result<Vec<u8>>,
-    /// The states in snapshots up to it: readers may have got splits behind their barriers, while the task with which the enumerator lives
-    /// has yet to hear of them.
+    /// The states in snapshots up to `epoch`. Readers may have received splits after those barriers, before
+    /// the enumerator's host task learns of the snapshots.
     before: BTreeMap<u64, Stored>,
 }
 
 impl LastStates {
-    /// With nothing before it.
+    /// A final state without earlier snapshots.
     pub(crate) fn of(state: Result<Vec<u8>>) -> Self {
         LastStates { epoch: 0, state, before: BTreeMap::new() }
     }
 
-    /// Behind snapshots with these states.
+    /// A final state preceded by snapshots with these states.
     #[cfg(test)]
     pub(crate) fn behind<const N: usize>(state: Result<Vec<u8>>, before: [(u64, Vec<u8>); N]) -> Self {
         let before: BTreeMap<u64, Stored> = before.map(|(checkpoint, state)| (checkpoint, Ok(state))).into();
@@ -83,19 +83,19 @@ impl LastStates {
     }
 }
 
-/// How long what was discovered waits for room in the actor's mailbox.
+/// Retry delay for a discovery result when the actor's mailbox is full.
 const FULL: Duration = Duration::from_millis(5);
 
-/// The actor.
+/// The enumerator actor.
 pub struct Enumerator {
     ledger: Ledger,
-    /// Who waits for the last states.
+    /// The pending request for the final states.
     last: Option<LastReply>,
     looking: Option<Looking>,
 }
 
 impl Enumerator {
-    /// An actor around an enumerator for so many readers, that `make` makes on the actor's thread.
+    /// Creates an actor for `readers` readers. `make` builds the enumerator on the actor's thread.
     pub fn new(readers: u32, make: impl FnOnce() -> Result<Box<dyn ErasedEnumerator>>) -> Self {
         Enumerator { ledger: Ledger::new(readers, make), last: None, looking: None }
     }
@@ -115,7 +115,7 @@ impl Actor for Enumerator {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         let Some(discovery) = self.ledger.discovery() else { return };
-        // The actor ends when no reader and no job knows it any more.
+        // The actor stops once no reader or job holds its address.
         let address = ctx.address().downgrade();
         let tell = move |found| {
             let mut message = Discovered(found);
@@ -135,13 +135,13 @@ impl Actor for Enumerator {
     }
 }
 
-/// A reader asks for work.
+/// A reader's request for splits.
 pub struct SplitRequest {
-    /// The reader's parallel index.
+    /// The reader's subtask index.
     pub subtask: u32,
-    /// What it asks.
+    /// The request.
     pub question: Question,
-    /// Where the answer goes.
+    /// Receives the response.
     pub reply: Reply,
 }
 
@@ -153,7 +153,7 @@ impl Handler<SplitRequest> for Enumerator {
     type Result = ();
 
     fn handle(&mut self, request: SplitRequest, _ctx: &mut Self::Context) {
-        // Readers ask until they have splits. A timer would keep the actor from its end.
+        // Readers poll until they have splits, so check here. A timer would keep the actor alive.
         if let Some(looking) = &self.looking {
             self.ledger.looked_for(looking.since.elapsed());
         }
@@ -162,7 +162,7 @@ impl Handler<SplitRequest> for Enumerator {
     }
 }
 
-/// What was found where splits are looked for.
+/// The result of a discovery poll.
 struct Discovered(Result<Found>);
 
 impl Message for Discovered {

@@ -13,7 +13,7 @@ use flott_schema::{Error, Result};
 
 const MAGIC: &[u8; 4] = b"FLTB";
 const VERSION: u8 = 1;
-/// Length of the header, bytes.
+/// Header length in bytes.
 pub const HEADER_BYTES: usize = 16;
 
 /// Encodes a batch.
@@ -31,7 +31,7 @@ pub fn encode(batch: &dyn ErasedBatch) -> Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// The length of the body behind a header.
+/// Reads the body length from a header.
 pub fn body_length(header: &[u8; HEADER_BYTES]) -> Result<usize> {
     if &header[..4] != MAGIC {
         return Err(corrupt("it does not begin with FLTB"));

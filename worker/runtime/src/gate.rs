@@ -1,7 +1,7 @@
 //! The input gate of a task: merges its channels into one ordered input.
 //!
-//! Combines watermarks (minimum over the channels that are neither idle nor ended), aligns barriers (a channel whose
-//! barrier has come waits until all have), and notes the end of inputs.
+//! Combines watermarks (the minimum over channels that are neither idle nor ended), aligns barriers (a
+//! channel is blocked after its barrier until all have arrived), and tracks the end of inputs.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,12 +22,12 @@ use crate::metrics::{Traffic, add};
 use crate::overtaking::{Announced, Recording, frames};
 use crate::spool::SpoolReader;
 
-/// Ids of snapshots that were given up which are remembered: of each a barrier may still be on its way.
+/// How many aborted snapshot ids are remembered: their barriers may still be in flight.
 const GIVEN_UP_KEPT: usize = 64;
-/// Barriers that nothing waits for, of which some are missing, that are remembered.
+/// How many incomplete, non-blocking barriers are tracked.
 const TRACKED_KEPT: usize = 64;
 
-/// What a gate gives the task.
+/// An element that the gate delivers to the task.
 pub enum Input {
     /// A batch of a logical input.
     Batch(u16, Box<dyn ErasedBatch>),
@@ -39,7 +39,7 @@ pub enum Input {
 
 /// Where a channel comes from.
 pub enum Origin {
-    /// A task in this process; batches give this credit back.
+    /// A task in this process; consuming a batch returns this credit.
     Local(Arc<Credit>),
     /// A task in another executor.
     Remote(RemoteInput),
@@ -49,14 +49,14 @@ pub enum Origin {
     RemoteSpool(RemoteInput, RemoteSpool),
 }
 
-/// How a channel gives back what was taken from it.
+/// How a channel returns credit.
 enum Returns {
     Local(Arc<Credit>),
     Remote(RemoteInput),
     Nothing,
 }
 
-/// A result that is read when its turn has come.
+/// A spooled result, read in sequence with the others.
 enum Spooled {
     Here(SpoolReader),
     There(RemoteSpool),
@@ -70,18 +70,18 @@ struct Channel {
     watermark: i64,
     idle: bool,
     ended: bool,
-    /// Its barrier has come; what follows waits here, its credit unreturned.
+    /// The channel's barrier has arrived; later items are parked without returning credit.
     aligned: bool,
-    /// The last barrier that has come.
+    /// The last barrier received.
     barrier: u64,
     parked: VecDeque<Item>,
 }
 
-/// A barrier that has come on some of the channels.
+/// A barrier that has arrived on some of the channels.
 struct Aligning {
     barrier: Barrier,
     since: Instant,
-    /// Bytes that were processed meanwhile.
+    /// Bytes processed during alignment.
     processed_bytes: u64,
 }
 
@@ -91,28 +91,28 @@ pub struct InputGate {
     ready: VecDeque<(u32, Item)>,
     channels: Vec<Channel>,
     spools: VecDeque<(u32, Spooled)>,
-    /// What came out of one item beyond the first: an input's end, then the combined end.
+    /// Pending output, as one item can produce several: an input's end, then the combined end.
     out: VecDeque<Input>,
     watermark: i64,
     idle: bool,
     aligning: Option<Aligning>,
-    /// Barriers that have come on some of the channels, and hold back nothing.
+    /// Non-blocking barriers that have arrived on some of the channels.
     tracked: BTreeMap<u64, Aligning>,
-    /// The last barrier that was put out or given up.
+    /// The last barrier emitted or aborted.
     last_barrier: u64,
-    /// Snapshots that were given up lately.
+    /// Recently aborted snapshots.
     given_up: BTreeSet<u64>,
-    /// How the last alignment went.
+    /// Statistics of the last alignment.
     alignment: SnapshotTimes,
-    /// Every barrier is aligned, whatever it says.
+    /// Align every barrier, regardless of its alignment mode.
     strict: bool,
-    /// Barriers may overtake: what comes is looked at before it is taken.
+    /// Barriers may overtake, so items are inspected before they are consumed.
     overtaking: bool,
-    /// A barrier further back in `ready` that may overtake what is in front of it.
+    /// A barrier queued in `ready` that may overtake the items before it.
     announced: Option<Announced>,
     /// Records that the last barrier has overtaken.
     recording: Option<Recording>,
-    /// Records that the task takes at once; larger batches are taken piece by piece.
+    /// Maximum records delivered at once; larger batches are split.
     piece: usize,
     inputs: u16,
     traffic: Arc<Traffic>,
@@ -120,7 +120,7 @@ pub struct InputGate {
 }
 
 impl InputGate {
-    /// A gate over `queue` without channels, which counts what comes in.
+    /// Creates a gate over `queue` with no channels. Input is counted in `traffic`.
     pub fn new(queue: Arc<GateQueue>, traffic: Arc<Traffic>) -> Self {
         traffic.queues.get_or_init(|| queue.meter.clone());
         InputGate {
@@ -147,7 +147,7 @@ impl InputGate {
         }
     }
 
-    /// The time of day is that of this clock.
+    /// Sets the source of wall-clock time.
     pub fn set_clock(&mut self, clock: Clock) {
         self.clock = clock;
     }
@@ -157,7 +157,7 @@ impl InputGate {
         self.strict = true;
     }
 
-    /// Whether that is so.
+    /// Whether barriers are aligned strictly.
     pub fn is_strict(&self) -> bool {
         self.strict
     }
@@ -209,7 +209,8 @@ impl InputGate {
         }
     }
 
-    /// Takes what has come; `false` if that is nothing. Where barriers may overtake, nothing may be taken without a look at it.
+    /// Takes newly arrived items; `false` if there are none. If barriers may overtake, every item must be
+    /// inspected first.
     fn take(&mut self, cx: &mut Context<'_>) -> Result<bool> {
         if !self.overtaking {
             return Ok(self.queue.take(&mut self.ready, cx));
@@ -230,7 +231,7 @@ impl InputGate {
                 },
                 Spooled::There(spool) => {
                     if !self.channels[*channel as usize].ended {
-                        // What it answers comes through the queue, which wakes the task.
+                        // The response arrives through the queue, which wakes the task.
                         spool.request_once()?;
                         return Poll::Pending;
                     }
@@ -241,7 +242,7 @@ impl InputGate {
         Poll::Pending
     }
 
-    /// Takes an item in: gives its batch, or puts what follows from a signal into `out`.
+    /// Processes an item: returns its batch, or pushes a signal's effects to `out`.
     fn accept(&mut self, number: u32, item: Item) -> Result<Option<Input>> {
         let channel = &mut self.channels[number as usize];
         if channel.aligned {
@@ -284,8 +285,8 @@ impl InputGate {
         Ok(Some(Input::Batch(input, batch)))
     }
 
-    /// The task is so slow that it takes no more than these records at once, at least one. What is left of a batch is in front of a barrier
-    /// behind it, like any other record in flight.
+    /// Limits a slow task to `records` at a time, at least one. The rest of a batch precedes later barriers,
+    /// like any other in-flight record.
     pub fn take_at_once(&mut self, records: usize) {
         self.piece = records.max(1);
     }
@@ -309,7 +310,7 @@ impl InputGate {
                 if self.inputs > 1 && of_input.all(|channel| channel.ended) {
                     self.out.push_back(Input::InputEnded(input));
                 }
-                // An ended channel holds nothing back any more.
+                // An ended channel no longer holds back watermarks or barriers.
                 self.combine_time();
                 self.align();
                 if self.channels.iter().all(|channel| channel.ended) {
@@ -319,7 +320,7 @@ impl InputGate {
         }
     }
 
-    /// Puts out the combined status or watermark, where it has changed.
+    /// Emits the combined status or watermark if it has changed.
     fn combine_time(&mut self) {
         let live = self.channels.iter().filter(|channel| !channel.ended);
         let active = live.clone().filter(|channel| !channel.idle).map(|channel| channel.watermark).min();
@@ -332,7 +333,7 @@ impl InputGate {
         if active.is_some() && std::mem::take(&mut self.idle) {
             self.out.push_back(Input::Signal(Signal::Idle(false)));
         }
-        // When all have ended, the last watermark they sent stands; sources end with the final one.
+        // Once all channels have ended, their last watermarks apply; sources end with the final one.
         let combined = active.or_else(|| self.channels.iter().map(|channel| channel.watermark).min());
         if let Some(watermark) = combined.filter(|watermark| *watermark > self.watermark) {
             self.watermark = watermark;
@@ -345,7 +346,7 @@ impl InputGate {
             return;
         }
         self.announce(barrier, Instant::now());
-        // One that comes while an older one is still missing elsewhere: that snapshot was given up.
+        // A newer barrier during alignment means that the older snapshot was aborted.
         if self.aligning.as_ref().is_some_and(|aligning| aligning.barrier.checkpoint < barrier.checkpoint) {
             self.last_barrier = barrier.checkpoint - 1;
             self.aligning = None;
@@ -371,7 +372,7 @@ impl InputGate {
         self.align();
     }
 
-    /// Notes a barrier that may overtake what is in front of it.
+    /// Records a barrier that may overtake the items before it.
     fn announce(&mut self, barrier: Barrier, now: Instant) {
         if let Some(announced) = Announced::of(barrier, now, self.clock.at_ms(now))
             && self.announced.is_none_or(|known| known.barrier.checkpoint < barrier.checkpoint)
@@ -380,12 +381,12 @@ impl InputGate {
         }
     }
 
-    /// Whether a barrier is of a snapshot that nothing is to be done for any more.
+    /// Whether a barrier is obsolete: its snapshot has passed or was aborted.
     fn is_over(&self, barrier: &Barrier) -> bool {
         barrier.checkpoint <= self.last_barrier || self.given_up.contains(&barrier.checkpoint)
     }
 
-    /// What waited behind barriers goes first, each channel in its order.
+    /// Unblocks the channels. Parked items go first, in order per channel.
     fn go_on(&mut self) {
         for (number, channel) in self.channels.iter_mut().enumerate().rev() {
             channel.aligned = false;
@@ -395,11 +396,11 @@ impl InputGate {
         }
     }
 
-    /// Puts out barriers that all live channels have sent.
+    /// Emits barriers that all live channels have sent.
     fn align(&mut self) {
         while let Some(first) = self.tracked.first_entry() {
             let checkpoint = *first.key();
-            // One that has sent a later barrier will not send this one any more.
+            // A channel that has sent a later barrier will never send this one.
             if self.channels.iter().any(|channel| channel.barrier < checkpoint && !channel.ended) {
                 break;
             }
@@ -423,7 +424,7 @@ impl InputGate {
         self.out.push_back(Input::Signal(Signal::Barrier(barrier)));
     }
 
-    /// Whether a savepoint in front of this barrier, which nothing may overtake, is yet to pass.
+    /// Whether an earlier savepoint barrier, which must not be overtaken, is still pending.
     fn is_behind_savepoint(&self, checkpoint: u64) -> bool {
         let holds = |barrier: &Barrier| {
             barrier.kind.is_savepoint() && barrier.checkpoint < checkpoint && !self.is_over(barrier)
@@ -434,8 +435,8 @@ impl InputGate {
             || self.channels.iter().any(|channel| channel.parked.iter().any(is_it))
     }
 
-    /// Looks at what has come, whether or not the task takes any of it: a barrier that may overtake does so when its time has come. Gives when
-    /// that is; something further that comes wakes the task.
+    /// Inspects new items even if the task takes no input, and lets a barrier overtake once its deadline
+    /// passes. Returns that deadline; further items wake the task.
     pub fn look_ahead(&mut self, cx: &mut Context<'_>) -> Result<Option<Instant>> {
         self.overtaking = true;
         let seen = self.ready.len();
@@ -470,7 +471,7 @@ impl InputGate {
         Ok(self.announced.map(|announced| announced.due))
     }
 
-    /// Puts the barrier out now; what was sent in front of it on any channel is recorded.
+    /// Emits the barrier now, and records the data sent before it on any channel.
     fn overtake(&mut self, barrier: Barrier) -> Result<()> {
         let checkpoint = barrier.checkpoint;
         self.announced = None;
@@ -479,7 +480,7 @@ impl InputGate {
             Some(aligning) if aligning.barrier.checkpoint == checkpoint => {
                 (since, processed_bytes) = (Some(aligning.since), aligning.processed_bytes);
             }
-            // A snapshot that was given up: its channels go on.
+            // An aborted snapshot: unblock its channels.
             Some(_) => self.go_on(),
             None => {}
         }
@@ -495,7 +496,7 @@ impl InputGate {
         }
         self.last_barrier = checkpoint;
         self.recording = Some(recording);
-        // What waited behind the barrier goes first, which does not matter: it is of other channels.
+        // Items parked after the barrier go first, which is harmless: they belong to other channels.
         self.go_on();
         self.alignment = SnapshotTimes {
             alignment_ms: since.map_or(0, |since| since.elapsed().as_millis() as u64),
@@ -507,7 +508,7 @@ impl InputGate {
         Ok(())
     }
 
-    /// Whether a barrier is next, which may pass while the task takes no records.
+    /// Takes the next input if it is a barrier that may pass while the task takes no records.
     pub fn next_overtaking(&mut self) -> Option<Barrier> {
         match self.out.front() {
             Some(Input::Signal(Signal::Barrier(barrier))) if self.alignment.unaligned => {
@@ -519,7 +520,7 @@ impl InputGate {
         }
     }
 
-    /// The records that a barrier has overtaken, once all of them have come.
+    /// The records that a barrier has overtaken, once all have arrived.
     pub fn take_recording(&mut self) -> Option<Recording> {
         if self.recording.take_if(|recording| recording.is_broken()).is_some() {
             return None;
@@ -527,7 +528,7 @@ impl InputGate {
         self.recording.take_if(|recording| recording.is_complete())
     }
 
-    /// A snapshot was given up: nothing is recorded for it any more, no channel waits for its barrier, and what comes late of it is nothing.
+    /// Aborts a snapshot: stops recording for it, unblocks its channels, and ignores its late barriers.
     pub fn give_up(&mut self, checkpoint: u64) {
         self.recording.take_if(|recording| recording.checkpoint == checkpoint);
         self.announced.take_if(|announced| announced.barrier.checkpoint == checkpoint);
@@ -541,7 +542,7 @@ impl InputGate {
         }
     }
 
-    /// Puts recorded frames of a channel in front of what will come on it.
+    /// Queues a channel's recorded frames ahead of new input.
     pub fn restore(&mut self, number: u32, recorded: &[u8]) -> Result<()> {
         let frames = frames(recorded)?;
         frames.iter().for_each(|_| self.queue.meter.arrived(number, Some(0.0), Instant::now()));
@@ -549,7 +550,7 @@ impl InputGate {
         Ok(())
     }
 
-    /// How the alignment of the last barrier went.
+    /// Takes the alignment statistics of the last barrier.
     pub fn take_alignment(&mut self) -> SnapshotTimes {
         std::mem::take(&mut self.alignment)
     }
@@ -558,7 +559,8 @@ impl InputGate {
 impl Drop for InputGate {
     fn drop(&mut self) {
         self.queue.close();
-        // Senders that wait for credit must not wait for a task that is gone; a remote input tells them when it is dropped.
+        // Release senders that wait for credit from this task; a remote input notifies its sender when
+        // dropped.
         for channel in &self.channels {
             if let Returns::Local(credit) = &channel.returns {
                 credit.abandon();

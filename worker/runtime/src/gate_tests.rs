@@ -33,7 +33,7 @@ fn barrier(checkpoint: u64) -> Signal {
     Signal::Barrier(Barrier::of_checkpoint(checkpoint))
 }
 
-/// Everything there is, in words.
+/// Drains the gate and formats each input as text.
 fn drain(gate: &mut InputGate) -> Vec<String> {
     let mut seen = Vec::new();
     let mut cx = Context::from_waker(Waker::noop());
@@ -130,7 +130,7 @@ fn the_end_of_each_input_is_told_to_tasks_with_several() {
     assert_eq!(drain(&mut gate), ["end of 0", "end"]);
 }
 
-/// One that is triggered now.
+/// A barrier triggered now.
 fn barrier_with(checkpoint: u64, alignment: Alignment) -> Signal {
     let timestamp_ms = Clock::default().now_ms();
     Signal::Barrier(Barrier { timestamp_ms, alignment, ..Barrier::of_checkpoint(checkpoint) })
@@ -143,11 +143,11 @@ fn a_newer_barrier_ends_the_wait_for_one_that_was_given_up() {
     data(&mut writers[0], 1);
     signal(&mut writers[1], barrier(2));
     data(&mut writers[1], 2);
-    // The first channel goes on; the second waits for the first one's barrier 2.
+    // The first channel resumes; the second waits for the first one's barrier 2.
     assert_eq!(drain(&mut gate), ["0:[1]"]);
     signal(&mut writers[0], barrier(2));
     assert_eq!(drain(&mut gate), ["barrier 2", "0:[2]"]);
-    // What is late is nothing any more.
+    // A late barrier is ignored.
     signal(&mut writers[1], barrier(1));
     assert!(drain(&mut gate).is_empty());
 }
@@ -198,7 +198,7 @@ fn a_barrier_overtakes_what_is_recorded_and_still_processed() {
     assert_eq!(recorded(&recording), [(0, vec![10]), (1, vec![20, 21])]);
     assert_eq!(drain(&mut gate), ["0:[10]", "0:[11]", "0:[20]", "0:[21]", "0:[22]"]);
 
-    // Where it is put back, it comes first.
+    // Restored records come first.
     let (mut again, mut writers) = self::gate(&[0, 0, 0]);
     recording.channels.iter().for_each(|(number, bytes)| again.restore(*number, bytes).unwrap());
     data(&mut writers[0], 11);
@@ -309,7 +309,7 @@ fn a_recording_ends_with_a_newer_barrier_in_the_place_of_its_own() {
     assert!(gate.take_recording().is_none());
     signal(&mut writers[0], barrier(2));
     assert_eq!(drain(&mut gate), ["barrier 2", "0:[1]"]);
-    // Nor is anything recorded for one that was given up before its barriers came.
+    // Nor is anything recorded for a snapshot aborted before its barriers arrived.
     gate.give_up(3);
     signal(&mut writers[0], barrier_with(3, Alignment::UnalignedAfter(0)));
     gate.look_ahead(&mut cx).unwrap();
@@ -334,7 +334,7 @@ fn without_alignment_each_of_several_barriers_passes_when_all_channels_have_sent
     signal(&mut writers[1], free(1));
     data(&mut writers[1], 2);
     assert_eq!(drain(&mut gate), ["barrier 1", "0:[2]"]);
-    // A savepoint is aligned even so, and a checkpoint in front of it is not lost.
+    // A savepoint is still aligned, and an earlier checkpoint is not lost.
     signal(&mut writers[0], savepoint(3));
     data(&mut writers[0], 3);
     assert!(drain(&mut gate).is_empty());
@@ -342,7 +342,7 @@ fn without_alignment_each_of_several_barriers_passes_when_all_channels_have_sent
     data(&mut writers[1], 4);
     signal(&mut writers[1], savepoint(3));
     assert_eq!(drain(&mut gate), ["barrier 2", "0:[4]", "barrier 3", "0:[3]"]);
-    // One that was given up by a sender, and one by the leader.
+    // One snapshot aborted by a sender, and one by the leader.
     signal(&mut writers[0], free(4));
     signal(&mut writers[0], free(5));
     signal(&mut writers[1], free(5));
@@ -360,7 +360,7 @@ fn without_alignment_each_of_several_barriers_passes_when_all_channels_have_sent
 fn a_savepoint_is_not_overtaken_and_stands_in_the_way_of_no_barrier_in_front_of_it() {
     let overtaking = |checkpoint| barrier_with(checkpoint, Alignment::UnalignedAfter(0));
     let mut cx = Context::from_waker(Waker::noop());
-    // Behind it.
+    // The savepoint follows the overtaking barrier.
     let (mut gate, mut writers) = self::gate(&[0, 0]);
     signal(&mut writers[0], overtaking(1));
     signal(&mut writers[0], savepoint(2));
@@ -372,7 +372,7 @@ fn a_savepoint_is_not_overtaken_and_stands_in_the_way_of_no_barrier_in_front_of_
     gate.look_ahead(&mut cx).unwrap();
     assert_eq!(recorded(&gate.take_recording().unwrap()), [(1, vec![1])]);
     assert_eq!(drain(&mut gate), ["barrier 2"]);
-    // In front of it: first in the queue, then while it is aligned.
+    // The savepoint precedes it: first in the queue, then during alignment.
     signal(&mut writers[0], savepoint(3));
     signal(&mut writers[0], overtaking(4));
     gate.look_ahead(&mut cx).unwrap();
@@ -381,7 +381,7 @@ fn a_savepoint_is_not_overtaken_and_stands_in_the_way_of_no_barrier_in_front_of_
     data(&mut writers[1], 2);
     signal(&mut writers[1], savepoint(3));
     data(&mut writers[1], 3);
-    // Now it does.
+    // Now the barrier overtakes.
     assert_eq!(drain(&mut gate), ["0:[2]", "barrier 3", "0:[3]", "barrier 4"]);
     data(&mut writers[1], 4);
     signal(&mut writers[1], overtaking(4));

@@ -1,11 +1,11 @@
-//! Folders of processes that were killed and could not tidy up.
+//! Cleans up the folders of killed processes.
 //!
-//! What lives here: locks by which a folder is known to be used, and the deletion of folders whose lock nobody holds. Who may call it: a worker, and the
-//! state of a job, when they begin. What must never happen here: the deletion of a folder that a process uses, on whatever host, or of one that is not
-//! marked as ours.
+//! Locks mark folders as in use, and a sweep deletes the unlocked ones. Called when a worker or a job's state
+//! starts. Must never delete a folder that a process on any host uses, or one not marked as ours.
 //!
-//! A process locks the file `lock` in its folder for as long as it lives; the kernel unlocks it when the process is gone, however. A folder that outlives
-//! the process which made it, because its worker starts another one to go on with it, names the worker's lock in a file `owner` instead.
+//! A process holds a lock on the file `lock` in its folder; the kernel releases it however the process ends.
+//! A folder that outlives its process, because the worker starts a successor that reuses it, instead names
+//! the worker's lock in a file `owner`.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -15,7 +15,8 @@ use flott_schema::{Error, Result};
 
 /// Locked by the process that uses the folder.
 const LOCK: &str = "lock";
-/// Names the lock of another folder: who can tell by that path (see [`place`]), and the path on the next line.
+/// Names another folder's lock: the scope in which the path is valid (see [`place`]), then the path on the
+/// next line.
 const OWNER: &str = "owner";
 
 /// Holds a folder for this process.
@@ -25,7 +26,7 @@ pub struct FolderLock(#[allow(dead_code, reason = "it is locked as long as it is
 /// Marks a folder as used by this process.
 pub fn hold(folder: &Path) -> Result<FolderLock> {
     let lock = folder.join(LOCK);
-    // Locked before it has its name, so that nobody finds it unlocked meanwhile.
+    // Lock the file before it gets its final name, so that it is never seen unlocked.
     let unnamed = folder.join(format!("{LOCK}-{}", std::process::id()));
     let held = || {
         let file = File::create(&unnamed)?;
@@ -36,7 +37,7 @@ pub fn hold(folder: &Path) -> Result<FolderLock> {
     held().map(FolderLock).map_err(|error: io::Error| Error::io(lock.display(), error))
 }
 
-/// Marks a folder as used for as long as the process lives that holds `by`; nothing if nobody holds that.
+/// Marks a folder as in use while the process that holds `by` lives. Does nothing if `by` has no lock file.
 pub fn mark(folder: &Path, by: &Path) -> Result<()> {
     let lock = by.join(LOCK);
     if !lock.exists() {
@@ -47,14 +48,14 @@ pub fn mark(folder: &Path, by: &Path) -> Result<()> {
     fs::write(&owner, text).map_err(|error| Error::io(owner.display(), error))
 }
 
-/// The folder is about to be deleted by its owner, where nothing is left in it.
+/// Removes the mark, so that the owner can delete the folder once it is empty.
 pub fn unmark(folder: &Path) {
-    // What is not there was not marked.
+    // The folder may not have been marked.
     let _ = fs::remove_file(folder.join(OWNER));
 }
 
-/// Deletes the folders in `parent` whose names begin with `prefix`, and whose process is gone. Gives how many. What cannot be looked at or deleted stays:
-/// it may be another user's.
+/// Deletes the folders in `parent` that start with `prefix` and whose process is gone, and returns their
+/// number. Skips any that cannot be inspected or deleted: they may be another user's.
 pub fn sweep(parent: &Path, prefix: &str) -> usize {
     let folders = fs::read_dir(parent).into_iter().flatten().flatten();
     let named = folders.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
@@ -66,7 +67,7 @@ pub fn sweep(parent: &Path, prefix: &str) -> usize {
                 tracing::info!("{}: left behind by a process that is gone; deleted", folder.display());
                 swept += 1;
             }
-            // Somebody else may sweep at the same time.
+            // Another process may be sweeping concurrently.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
                 tracing::warn!(
@@ -82,20 +83,20 @@ pub fn sweep(parent: &Path, prefix: &str) -> usize {
 fn is_abandoned(folder: &Path) -> bool {
     match is_locked(&folder.join(LOCK)) {
         Some(locked) => !locked,
-        // A lock that is gone was the worker's whose folder has been deleted. One that cannot be looked at may be held.
+        // A missing lock means that the worker's folder was deleted. An inaccessible lock may still be held.
         None => owner_of(folder).is_some_and(|lock| {
             is_locked(&lock) == Some(false) || lock.try_exists().is_ok_and(|there| !there)
         }),
     }
 }
 
-/// Opens a file to lock it for itself, or to see whether it is locked. To read and to write: NFS locks no file for itself that cannot be written to,
-/// and none for several that cannot be read.
+/// Opens a file to lock it exclusively or to test its lock. Read-write, because NFS requires write access for
+/// exclusive locks and read access for shared ones.
 pub fn open_to_lock(path: &Path) -> io::Result<File> {
     File::options().read(true).write(true).open(path)
 }
 
-/// Whether a process holds the lock; nothing if there is none, or it cannot be told.
+/// Whether a process holds the lock; `None` if the file is missing or the state is unknown.
 fn is_locked(lock: &Path) -> Option<bool> {
     match open_to_lock(lock).ok()?.try_lock() {
         Ok(()) => Some(false),
@@ -104,15 +105,15 @@ fn is_locked(lock: &Path) -> Option<bool> {
     }
 }
 
-/// The lock that a folder names, where its path means here what it meant there.
+/// The lock that a folder names, if its path is valid in this process.
 fn owner_of(folder: &Path) -> Option<PathBuf> {
     let text = fs::read_to_string(folder.join(OWNER)).ok()?;
     let (of, lock) = text.split_once('\n')?;
     (of == place().ok()?).then(|| PathBuf::from(lock))
 }
 
-/// Where a path means the same file, and a lock is seen by all: this run of this machine, and the mounts that the process sees. Containers may share a
-/// host's name and a folder, and nothing else.
+/// The scope in which paths and locks are shared: this boot of this machine, and the process's mount
+/// namespace. Containers may share a host name and a folder, and nothing else.
 fn place() -> Result<String> {
     let of = |path: &str, read: fn(&str) -> io::Result<String>| {
         read(path).map(|text| text.trim().to_owned()).map_err(|error| Error::io(path, error))
@@ -152,7 +153,7 @@ mod tests {
     #[test]
     fn locks_are_such_that_nfs_has_them_too() {
         use std::os::fd::AsRawFd;
-        // Locks of ranges, to which NFS turns those of files, need the right to read or to write on every file system.
+        // NFS turns file locks into range locks, which need read or write access on every file system.
         let can_lock = |file: &File, kind: i32| {
             // SAFETY: an all-zero `flock` is a valid one.
             let mut range: libc::flock = unsafe { std::mem::zeroed() };
@@ -181,13 +182,13 @@ mod tests {
         assert_eq!(sweep(parent.path(), "flott-state-"), 1);
         assert!(!state.exists() && of_nobody.exists());
 
-        // The worker's folder has been swept before: then there is no lock any more.
+        // If the worker's folder was swept first, its lock is gone.
         let state = folder(parent.path(), "flott-state-3");
         let _held = hold(&worker).unwrap();
         mark(&state, &worker).unwrap();
         fs::remove_dir_all(&worker).unwrap();
         assert_eq!(sweep(parent.path(), "flott-state-"), 1);
-        // What another machine or container has written is not judged here, nor is a lock that cannot be looked at.
+        // Folders of another machine or container are kept, as are those with an inaccessible lock.
         let elsewhere = folder(parent.path(), "flott-state-4");
         fs::write(elsewhere.join(OWNER), "another boot mnt:[1]\n/nowhere/lock").unwrap();
         let unseen = folder(parent.path(), "flott-state-5");

@@ -1,8 +1,9 @@
 //! The task runtime, which executors and the embedded cluster share.
 //!
-//! What lives here: slots (threads), subtask actors, the pump that drives a task, input gates and channels, spooled results, split enumerators,
-//! snapshots, the exchange with other executors, and the service that deploys and cancels tasks on the coordinator's orders. Who may call it: an executor
-//! and the embedded cluster. What must never happen here: a decision about a job, knowledge of particular operators, a child process, RPC.
+//! Contains slots (threads), subtask actors, the pump that drives a task, input gates and channels, spooled
+//! results, split enumerators, snapshots, the exchange with other executors, and the service that deploys and
+//! cancels tasks on the coordinator's orders. Called by executors and the embedded cluster. Must never make
+//! decisions about a job, depend on particular operators, spawn processes or use RPC.
 
 pub mod channel;
 pub mod clock;

@@ -1,9 +1,9 @@
-//! The ends of a job's channels in this process: which are local and which lead to other executors, by where the tasks at
-//! the other end run.
+//! A job's channel ends in this process. Each is local or remote, depending on where the task at the other
+//! end runs.
 //!
-//! Both ends of a pipelined channel belong to one region, which is deployed in one job epoch; the epoch is part of the name
-//! of a channel, so that nothing of an older deployment can reach a newer one. Spooled results outlive the epoch they were
-//! written in: their readers may be deployed again.
+//! Both ends of a pipelined channel belong to one region, which is deployed in one job epoch. The epoch is
+//! part of the channel's identity, so that data of an older deployment cannot reach a newer one. Spooled
+//! results outlive their epoch: their readers may be redeployed.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use crate::wiring::{channel_number, channels_into, targets};
 /// Writers by edge.
 pub(crate) type Outputs = HashMap<usize, Vec<Box<dyn ChannelWriter>>>;
 
-/// What the ends of channels are made with.
+/// Settings for creating channel ends.
 pub(crate) struct LinkOptions {
     /// This worker.
     pub worker: WorkerId,
@@ -40,12 +40,12 @@ pub(crate) struct LinkOptions {
     pub encode: bool,
 }
 
-/// The ends of all channels of a job in this process; made when the first of both ends is deployed.
+/// All channel ends of a job in this process. A channel is created when its first end is deployed.
 pub(crate) struct Links {
     graph: Arc<JobGraph>,
     options: LinkOptions,
     exchange: Option<exchange::Handle>,
-    /// The newest placement known of each task.
+    /// The latest known placement of each task.
     placements: HashMap<TaskId, Placement>,
     queues: HashMap<(u32, TaskId), Arc<GateQueue>>,
     credits: HashMap<(u32, TaskId, u32), Arc<Credit>>,
@@ -71,12 +71,12 @@ impl Links {
         }
     }
 
-    /// The job goes on with another parallelism: channels of older epochs are not needed any more.
+    /// Switches to a rescaled graph; channels of older epochs are no longer needed.
     pub fn rewire(&mut self, graph: Arc<JobGraph>) {
         self.graph = graph;
     }
 
-    /// Learns where tasks run, and drops what belongs to older deployments of them.
+    /// Records task placements, and drops the resources of older attempts.
     pub fn learn(&mut self, peers: &[Placement], hosts: &[WorkerHost]) {
         for peer in peers {
             let known = self.placements.entry(peer.attempt.task).or_insert(*peer);
@@ -103,14 +103,14 @@ impl Links {
         }
     }
 
-    /// The way to other executors.
+    /// The exchange with other executors.
     pub fn exchange(&self) -> Option<&exchange::Handle> {
         self.exchange.as_ref()
     }
 
-    /// The worker of a task in another executor, and how to get there; nothing for one in this process.
+    /// The worker of a remote task and the exchange that reaches it; `None` for a local task.
     fn remote(&self, task: TaskId) -> Result<Option<(WorkerId, exchange::Handle)>> {
-        // A task that is not named runs where everything runs: in an embedded cluster.
+        // A task without a placement is local: this is an embedded cluster.
         let Some(placement) = self.placements.get(&task) else { return Ok(None) };
         let worker = placement.slot.worker;
         if worker == self.options.worker {
@@ -125,7 +125,7 @@ impl Links {
         }
     }
 
-    /// The worker that holds subtask 0 of a source, where its split enumerator lives; nothing if it is this one.
+    /// The worker that runs a source's subtask 0 and its split enumerator; `None` if local.
     pub fn enumerator_host(&self, vertex: VertexId) -> Result<Option<(WorkerId, exchange::Handle)>> {
         self.remote(TaskId { vertex, subtask: 0 })
     }
@@ -250,7 +250,7 @@ pub(crate) struct Inputs {
 }
 
 impl Inputs {
-    /// The gate over them.
+    /// Builds the gate over these channels.
     pub fn gate(self, program: &Program, vertex: VertexId) -> Result<InputGate> {
         let mut gate = InputGate::new(self.queue, self.traffic);
         for (input, end) in self.channels {

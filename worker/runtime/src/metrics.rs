@@ -1,4 +1,4 @@
-//! Counters of tasks, and their sums for people.
+//! Task counters, and their summaries for display.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -18,7 +18,7 @@ pub(crate) fn add(counter: &AtomicU64, amount: usize) {
     counter.fetch_add(amount as u64, Ordering::Relaxed);
 }
 
-/// What passed through the channels of one task; counted once a batch.
+/// Traffic on the channels of one task; updated once per batch.
 #[derive(Debug, Default)]
 pub struct Traffic {
     /// Bytes read from other executors.
@@ -29,7 +29,7 @@ pub struct Traffic {
     pub batches_in: AtomicU64,
     /// Batches sent.
     pub batches_out: AtomicU64,
-    /// Of its input gate; a source has none.
+    /// The input gate's meter; a source has none.
     pub(crate) queues: OnceLock<Arc<QueueMeter>>,
 }
 
@@ -38,13 +38,13 @@ pub struct Traffic {
 pub(crate) enum Wait {
     /// Input.
     Idle,
-    /// Room in its outputs.
+    /// Output capacity.
     Backpressured,
 }
 
 /// Counters of one task.
 pub struct TaskMetrics {
-    /// The deployment.
+    /// The task attempt.
     pub attempt: AttemptId,
     /// Its operators, upstream first.
     pub operators: Vec<(OperatorSpec, Arc<OperatorMetrics>)>,
@@ -56,12 +56,12 @@ pub struct TaskMetrics {
     pub input_watermark_ms: AtomicI64Min,
     /// Time spent working, nanoseconds.
     pub busy_ns: AtomicU64,
-    /// Time spent waiting for input, nanoseconds; without the wait in course.
+    /// Nanoseconds spent waiting for input, excluding the current wait.
     pub idle_ns: AtomicU64,
-    /// Time spent waiting for room in the outputs, nanoseconds; without the wait in course.
+    /// Nanoseconds spent backpressured, excluding the current wait.
     pub backpressured_ns: AtomicU64,
-    /// The wait in course: when it began, in nanoseconds since `born`, doubled, and 1 more if it is for room in the outputs;
-    /// 0: there is none.
+    /// The start of the current wait in nanoseconds since `born`, shifted left by one, with the low bit set
+    /// for backpressure. 0 if not waiting.
     waiting: AtomicU64,
     born: Instant,
     pub(crate) running: Running,
@@ -94,7 +94,7 @@ impl TaskMetrics {
         now.saturating_duration_since(self.born).as_nanos() as u64
     }
 
-    /// The task begins to wait.
+    /// Records the start of a wait.
     pub(crate) fn wait(&self, wait: Wait, now: Instant) {
         let since = self.age_ns(now).max(1) << 1;
         self.waiting.store(since | u64::from(wait == Wait::Backpressured), Ordering::Relaxed);
@@ -107,19 +107,19 @@ impl TaskMetrics {
         (waiting != 0).then_some(if waiting & 1 == 0 { Wait::Idle } else { Wait::Backpressured })
     }
 
-    /// The wait is over, if there was one.
+    /// Ends the current wait, if any.
     pub(crate) fn waited(&self, now: Instant) {
         let waiting = self.waiting.load(Ordering::Relaxed);
         if waiting != 0 {
-            // Before it is added: who reads in between counts it once or not yet, and never twice.
+            // Clear before adding, so that a concurrent reader counts the wait at most once.
             self.waiting.store(0, Ordering::Relaxed);
             let counter = if waiting & 1 == 0 { &self.idle_ns } else { &self.backpressured_ns };
             counter.fetch_add(self.age_ns(now).saturating_sub(waiting >> 1), Ordering::Release);
         }
     }
 
-    /// Time spent waiting for input and for room in the outputs, nanoseconds. A wait counts while it lasts: a task that is held up for
-    /// minutes is held up all the time, and not at the end.
+    /// Idle and backpressured time in nanoseconds. Includes the current wait, so that a long stall shows
+    /// while it lasts and not only when it ends.
     fn waits_ns(&self, now: Instant) -> [u64; 2] {
         let mut waits =
             [&self.idle_ns, &self.backpressured_ns].map(|counter| counter.load(Ordering::Acquire));
@@ -135,12 +135,12 @@ impl TaskMetrics {
         self.operators.first().map_or(0, |(_, metrics)| metrics.records_in.load(Ordering::Relaxed))
     }
 
-    /// Records the task has sent to other tasks; what its sinks wrote does not count.
+    /// Records sent to other tasks, excluding sink output.
     pub fn records_out(&self) -> u64 {
         self.records_sent.load(Ordering::Relaxed)
     }
 
-    /// The counters as they are now, in the form that crosses processes.
+    /// The current counters, in the form sent between processes.
     pub fn stats(&self, job: JobId) -> TaskStats {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let [idle_ns, backpressured_ns] = self.waits_ns(Instant::now());
@@ -151,7 +151,7 @@ impl TaskMetrics {
             late_records_dropped: get(&metrics.late_records_dropped),
             undecodable_records: get(&metrics.undecodable_records),
             commits: (get(&metrics.commits.total) > 0).then(|| commits(&metrics.commits)),
-            // Negative: not known.
+            // Negative means unknown.
             pending_records: u64::try_from(metrics.pending_records.0.load(Ordering::Relaxed)).ok(),
         });
         let watermark_ms = self.input_watermark_ms.0.load(Ordering::Relaxed);
@@ -197,7 +197,7 @@ pub struct VertexSummary {
     pub records_in: u64,
     /// Records emitted.
     pub records_out: u64,
-    /// Records read from outside, for sources.
+    /// Records that a source read from external systems.
     pub source_records: u64,
     /// Records dropped as too late.
     pub late_records_dropped: u64,
@@ -214,7 +214,7 @@ pub struct JobMetrics {
 }
 
 impl JobMetrics {
-    /// Adds a task, in the place of an earlier deployment of it.
+    /// Adds a task, replacing any earlier attempt.
     pub fn add(&self, task: Arc<TaskMetrics>) {
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         match tasks.iter_mut().find(|other| other.attempt.task == task.attempt.task) {
@@ -228,7 +228,7 @@ impl JobMetrics {
         self.tasks().iter().map(|task| task.stats(job)).collect()
     }
 
-    /// The counters of some of them.
+    /// The counters of the given attempts.
     pub fn stats_of(&self, job: JobId, attempts: &[AttemptId]) -> Vec<TaskStats> {
         let tasks = self.tasks();
         tasks.iter().filter(|task| attempts.contains(&task.attempt)).map(|task| task.stats(job)).collect()
@@ -239,7 +239,7 @@ impl JobMetrics {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Sums a vertex, in the order of the graph.
+    /// Totals per vertex, in graph order.
     pub fn summary(&self, graph: &JobGraph) -> Vec<VertexSummary> {
         let tasks = self.tasks();
         graph.vertices.iter().map(|vertex| self.summarise(&tasks, vertex)).collect()

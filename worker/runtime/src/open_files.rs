@@ -1,19 +1,20 @@
-//! How many files and connections a process may have open.
+//! The process's limit on open files and connections.
 //!
-//! A state backend keeps a file open for each part of its state, and every connection is one too: the 1,024 that a shell starts a process with are soon
-//! used up. They are that few for programs that wait with `select`, which this one does not.
+//! A state backend keeps a file open for each part of its state, and every connection counts too, so a
+//! shell's default of 1,024 is soon exhausted. That default exists for programs that use `select`, which this
+//! one does not.
 
 use std::io::Result;
 
-/// Below this there is something to warn of.
+/// A lower limit causes a warning.
 pub const ENOUGH: u64 = 4096;
 
-/// Raises the limit of this process, and of those that it starts from now on, as far as it may. Gives the limit.
+/// Raises the limit as far as allowed, for this process and its future children. Returns the new limit.
 pub fn raise_limit() -> Result<u64> {
     flott_host::raise_open_files()
 }
 
-/// What to warn of, after a try to raise the limit.
+/// The warning, if any, after an attempt to raise the limit.
 pub fn complaint(raised: &Result<u64>) -> Option<String> {
     match raised {
         Ok(limit) if *limit >= ENOUGH => None,
@@ -31,7 +32,7 @@ mod tests {
 
     fn limit() -> Result<libc::rlimit> {
         let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-        // SAFETY: the limit is written, and nothing else.
+        // SAFETY: writes only to `limit`.
         checked(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) })?;
         Ok(limit)
     }
@@ -43,9 +44,9 @@ mod tests {
     #[test]
     fn the_limit_is_raised_as_far_as_it_may_be() {
         let libc::rlimit { rlim_max, .. } = limit().unwrap();
-        // By one, which no other test minds.
+        // Lower it by one, which affects no other test.
         let lowered = libc::rlimit { rlim_cur: rlim_max - 1, rlim_max };
-        // SAFETY: the limit is read, and nothing else.
+        // SAFETY: only reads `lowered`.
         checked(unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &lowered) }).unwrap();
         assert_eq!(limit().unwrap().rlim_cur, rlim_max - 1);
         assert_eq!(raise_limit().unwrap(), rlim_max);

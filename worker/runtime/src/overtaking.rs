@@ -1,7 +1,7 @@
-//! Records that a barrier has overtaken: those in front of it in the channels of one task, which become part of the snapshot.
+//! In-flight records that a barrier overtakes in a task's input channels. They become part of the snapshot.
 //!
-//! As in Chandy and Lamport's snapshots: the task takes its own when the first barrier is there, and records on every other channel what comes
-//! until the barrier is there too. What was recorded is processed as well.
+//! As in Chandy-Lamport snapshots, the task takes its snapshot at the first barrier, and records every other
+//! channel until its barrier arrives. Recorded data is still processed.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,14 +19,14 @@ use crate::frame;
 pub struct Announced {
     /// The barrier.
     pub barrier: Barrier,
-    /// When it overtakes.
+    /// When the barrier overtakes.
     pub due: Instant,
 }
 
 impl Announced {
-    /// If the barrier may overtake. `now_ms` is the time of day, in epoch milliseconds: what the barrier has waited counts from when the snapshot
-    /// was triggered, so that it does not wait anew at each task on its way (as in Flink). Where clocks of hosts differ, it waits no
-    /// longer than it would without their help.
+    /// Returns `None` unless the barrier may overtake. `now_ms` is the wall clock in epoch milliseconds. As
+    /// in Flink, the timeout counts from the snapshot's trigger, so that it does not restart at each task.
+    /// Clock skew between hosts never extends the wait beyond the timeout.
     pub fn of(barrier: Barrier, now: Instant, now_ms: i64) -> Option<Self> {
         let Alignment::UnalignedAfter(timeout_ms) = barrier.alignment else { return None };
         let timeout_ms = i64::from(timeout_ms);
@@ -35,36 +35,36 @@ impl Announced {
     }
 }
 
-/// What is recorded for one snapshot.
+/// The in-flight records of one snapshot.
 #[derive(Debug, Default)]
 pub struct Recording {
     /// The snapshot.
     pub checkpoint: u64,
-    /// Frames one behind the other, by number of the channel; channels on which nothing was in flight are not there.
+    /// Concatenated frames by channel index; channels with nothing in flight are omitted.
     pub channels: BTreeMap<u32, Vec<u8>>,
-    /// Channels whose barrier has yet to come.
+    /// Channels whose barrier has not arrived.
     open: Vec<u32>,
-    /// A barrier has not come on some channel and will not any more.
+    /// The barrier will never arrive on some channel.
     broken: bool,
 }
 
 impl Recording {
-    /// Of these channels.
+    /// Starts recording the `open` channels.
     pub fn new(checkpoint: u64, open: Vec<u32>) -> Self {
         Recording { checkpoint, channels: BTreeMap::new(), open, broken: false }
     }
 
-    /// Whether all barriers have come.
+    /// Whether all barriers have arrived.
     pub fn is_complete(&self) -> bool {
         self.open.is_empty()
     }
 
-    /// Whether it can never be complete: its snapshot was given up elsewhere.
+    /// Whether the recording can never complete, because its snapshot was aborted elsewhere.
     pub fn is_broken(&self) -> bool {
         self.broken
     }
 
-    /// Looks at an item of a channel; `false` if it is the barrier itself, which has done its work.
+    /// Inspects an item of a channel. Returns `false` for the barrier itself, which is no longer needed.
     pub fn look_at(&mut self, channel: u32, item: &mut Item, decoder: BatchDecoder) -> Result<bool> {
         let Some(position) = self.open.iter().position(|open| *open == channel) else { return Ok(true) };
         match item {
@@ -90,7 +90,7 @@ impl Recording {
     }
 }
 
-/// The frames in the bytes of a recorded channel.
+/// Splits a recorded channel's bytes into frames.
 pub fn frames(mut bytes: &[u8]) -> Result<Vec<Vec<u8>>> {
     let mut frames = Vec::new();
     while !bytes.is_empty() {
@@ -108,7 +108,7 @@ pub fn frames(mut bytes: &[u8]) -> Result<Vec<Vec<u8>>> {
 mod tests {
     use super::*;
 
-    /// How long a barrier that was triggered at 10 s waits for others that come late, where it arrives at this time.
+    /// The alignment wait of a barrier that was triggered at 10 s and arrives at `now_ms`.
     fn wait_ms(timeout_ms: u32, now_ms: i64) -> i64 {
         let alignment = Alignment::UnalignedAfter(timeout_ms);
         let barrier = Barrier { timestamp_ms: 10_000, alignment, ..Barrier::of_checkpoint(1) };
@@ -122,7 +122,7 @@ mod tests {
         let mut now_ms = 10_000;
         for _task in 0..5 {
             now_ms += wait_ms(1_000, now_ms);
-            // On its way to the next.
+            // Transit to the next task.
             now_ms += 20;
         }
         assert_eq!(now_ms, 10_000 + 1_000 + 5 * 20);

@@ -1,24 +1,24 @@
-//! How many records a slow task takes at once.
+//! Limits how many records a slow task takes at once.
 //!
-//! A task cannot be spoken to while its operators work on a batch: it is not cancelled, and no barrier passes it. Where they take long over each record, a
-//! sink say that waits for a server, batches are taken in pieces.
+//! While its operators process a batch, a task cannot be cancelled and no barrier passes. If each record is
+//! slow, as in a sink that waits for a server, batches are split into pieces.
 
 use std::time::Duration;
 
 /// How long the operators of a task may work on one piece.
 const PIECE: Duration = Duration::from_millis(20);
-/// So many times as fast must a piece be before larger ones are tried.
+/// A piece must be this many times faster than its budget before larger ones are tried.
 const MARGIN: u32 = 4;
 
 /// The pace of a task.
 #[derive(Debug, Default)]
 pub struct Pace {
-    /// Records that it takes at once; all if it is fast enough.
+    /// Records per piece; `None` if the task is fast enough for whole batches.
     records: Option<usize>,
 }
 
 impl Pace {
-    /// The operators took so long over so many records. Gives how many they are to take from now on, if that is another number.
+    /// Takes the processing time of `records` records. Returns the new piece size, if it changed.
     pub fn after(&mut self, records: usize, took: Duration) -> Option<usize> {
         if took > PIECE {
             let fit = records as u128 * PIECE.as_nanos() / took.as_nanos().max(1);
@@ -29,7 +29,7 @@ impl Pace {
         if records < limit || took * MARGIN > PIECE {
             return None;
         }
-        // As soon as there is no end of it, all.
+        // On overflow, remove the limit.
         self.records = limit.checked_mul(2);
         Some(self.records.unwrap_or(usize::MAX))
     }

@@ -1,4 +1,4 @@
-//! Panics in tasks: caught, with their place and backtrace, and kept off the standard error.
+//! Catches task panics with their location and backtrace, and keeps them off stderr.
 
 use std::any::Any;
 use std::backtrace::Backtrace;
@@ -15,8 +15,8 @@ thread_local! {
 
 static HOOK: Once = Once::new();
 
-/// Installs, once in the process, a panic hook that notes the panics of tasks and leaves all others to the hook that was
-/// there before.
+/// Installs, once per process, a panic hook that records task panics and passes all others to the previous
+/// hook.
 pub fn install_hook() {
     HOOK.call_once(|| {
         let before = std::panic::take_hook();
@@ -32,12 +32,12 @@ pub fn install_hook() {
     });
 }
 
-/// Runs `f`; a panic becomes an error with message, place and backtrace.
+/// Runs `f`; a panic becomes an error with message, location and backtrace.
 pub fn guard<R>(f: impl FnOnce() -> Result<R>) -> Result<R> {
     let nested = CATCHING.replace(true);
     let result = catch_unwind(AssertUnwindSafe(f));
     CATCHING.set(nested);
-    // A function that has no way to answer with an error may unwind with one.
+    // A function that cannot return an error may unwind with one.
     result.unwrap_or_else(|payload| {
         Err(payload.downcast().map_or_else(|payload| panic_error(&*payload), |error| *error))
     })
@@ -48,7 +48,7 @@ fn panic_error(payload: &(dyn Any + Send)) -> Error {
     match LAST.take() {
         Some((place, backtrace)) => {
             let reason = format!("panicked{place}: {message}");
-            // Once more at the end, where a terminal shows it.
+            // Repeat the reason at the end, where it stays visible in a terminal.
             let backtrace = format!("{}\n{reason}", own_frames(&backtrace).join("\n"));
             Error::user(reason).with_backtrace(backtrace.trim_start_matches('\n'))
         }
@@ -56,11 +56,11 @@ fn panic_error(payload: &(dyn Any + Send)) -> Error {
     }
 }
 
-/// The longest name of a function, in characters; types in it can take several lines.
+/// Maximum length of a function name in characters; its types can span several lines.
 const NAME_MAX: usize = 120;
 
-/// A frame of a backtrace: the function, and the line with its place, which may be missing. Where a function was inlined its name is without the
-/// crate.
+/// A backtrace frame: the function and its location, which may be missing. Names of inlined functions lack
+/// the crate.
 #[derive(Clone, Copy)]
 struct Frame<'a> {
     name: &'a str,
@@ -68,18 +68,18 @@ struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    /// Whether it belongs to the standard library, or to nothing that is known.
+    /// Whether the frame is unknown or belongs to the standard library.
     fn is_foreign(&self) -> bool {
         self.is_of(&["core::", "std::", "alloc::", "__rust", "<unknown>"])
             || ["core", "std", "alloc"].iter().any(|one| self.place.contains(&format!("/library/{one}/src/")))
     }
 
-    /// Whether it belongs to Flott.
+    /// Whether the frame belongs to Flott.
     fn is_flott(&self) -> bool {
         self.is_of(&["flott_"]) || self.place.contains("/dataflow/src/")
     }
 
-    /// Whether the task begins here, whose frames are the same for all jobs.
+    /// Whether the task runtime's frames, the same for all jobs, start here.
     fn is_task(&self) -> bool {
         self.name.contains("flott_runtime::pump::") || self.place.contains("/worker/runtime/src/pump.rs")
     }
@@ -91,8 +91,8 @@ impl Frame<'_> {
     }
 }
 
-/// The lines of the frames that help the job's author: from the one that panicked down to the operator that called the job's code, without those
-/// of the standard library. Where Flott itself panicked, those down to the task.
+/// The backtrace lines useful to the job's author: from the panic to the operator that called user code,
+/// without the standard library. If Flott itself panicked, they extend to the task.
 fn own_frames(backtrace: &str) -> Vec<String> {
     let mut frames = frames(backtrace);
     let has_panicked = |frame: &Frame<'_>| {

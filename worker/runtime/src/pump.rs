@@ -1,8 +1,8 @@
 //! Drives one task: control first, then input, never longer than a quantum at a time.
 //!
-//! The pump knows neither actors nor threads. [`Pump::poll`] works until its quantum is over, its input is empty or its
-//! outputs are congested; what has to happen next wakes it. Before it waits for input it flushes, so that nothing is held
-//! back in a task that is idle.
+//! The pump is independent of actors and threads. [`Pump::poll`] runs until its quantum ends, its input is
+//! empty or its outputs are congested; the event that it waits for wakes it. It flushes before waiting for
+//! input, so that an idle task buffers no output.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -29,23 +29,24 @@ use crate::metrics::{TaskMetrics, Wait};
 use crate::pace::Pace;
 use crate::snapshots::{Ending, TaskSnapshots};
 
-/// How long a task works before it lets others of its slot work.
+/// How long a task runs before it yields to others in its slot.
 const QUANTUM: Duration = Duration::from_millis(1);
-/// Behind a quantum that took so long, what has come from other threads goes first. Elsewhere the runtime looks for it once in some thirty quanta.
+/// After a quantum this long, work from other threads goes first. Otherwise the runtime polls for it about
+/// once in thirty quanta.
 const LONG: Duration = Duration::from_millis(5);
 
 /// Where the records of a task come from.
 pub enum Origin {
     /// Channels.
     Gate(Box<InputGate>),
-    /// Outside.
+    /// An external system.
     Source(Splits),
 }
 
-/// What the pump wants from outside.
+/// What the pump needs from its caller.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// Waiting; it has been seen to that something wakes the task.
+    /// Waiting, with a wake-up arranged.
     Waiting,
     /// Needs a split; ask the enumerator, then call [`Pump::give_split`].
     NeedsSplit,
@@ -53,36 +54,36 @@ pub enum Progress {
     Finished,
 }
 
-/// A task and what it works on.
+/// A task and its input.
 pub struct Pump {
     task: Box<dyn Task>,
     origin: Origin,
     ctx: Rc<TaskContext>,
     clock: Clock,
     metrics: Arc<TaskMetrics>,
-    /// Signals that the task has not finished with: one from the gate, or what a source sends in a row.
+    /// Signals not yet fully processed: one from the gate, or a sequence from a source.
     pending: VecDeque<Signal>,
     /// The end of input has passed through the task.
     ended: bool,
-    /// The task's poll has answered `Again`.
+    /// The task's poll returned `Again`.
     poll_again: bool,
-    /// The task's part in snapshots; none if the job takes none.
+    /// The task's snapshot state; `None` if the job takes no snapshots.
     snapshots: Option<TaskSnapshots>,
-    /// The barrier with which the job stops has passed the task; it ends when that snapshot is complete.
+    /// The stop barrier that has passed. The task ends when that snapshot completes.
     stops_with: Option<u64>,
-    /// The task has ended with a snapshot.
+    /// The task has stopped with a snapshot.
     stopped: bool,
-    /// When a barrier overtakes.
+    /// When the pending barrier overtakes.
     overtakes: Option<Instant>,
-    /// An `Again` without congestion was repeated in this call of `poll`.
+    /// An `Again` without congestion was already retried in this call of `poll`.
     asked_twice: bool,
     sleep: Option<(i64, Pin<Box<Sleep>>)>,
-    /// Records of the batch that was pushed last, and when, until it is known how long the operators take over it.
+    /// Record count and push time of the last batch, kept until its processing time is known.
     pushed: Option<(usize, Instant)>,
     pace: Pace,
 }
 
-/// What one step of the loop came to.
+/// The outcome of one loop step.
 enum Step {
     Worked,
     Wait(Wait),
@@ -125,13 +126,14 @@ impl Pump {
         }
     }
 
-    /// Has the task take part in snapshots.
+    /// Makes the task take part in snapshots.
     pub fn with_snapshots(mut self, snapshots: Option<TaskSnapshots>) -> Self {
         self.snapshots = snapshots;
         self
     }
 
-    /// The order to take a snapshot: a source sends the barrier. Gives whether the state of the split enumerator is wanted.
+    /// Handles a snapshot order: a source emits the barrier. Returns whether the split enumerator's state is
+    /// needed.
     pub fn order(&mut self, order: Arc<CheckpointOrder>) -> bool {
         let Some(snapshots) = &mut self.snapshots else { return false };
         let barrier = order.barrier;
@@ -143,20 +145,20 @@ impl Pump {
                 splits.order(barrier, &mut self.pending);
                 snapshots.has_enumerator()
             }
-            // The end of the input is under way: what is left to do comes at the end.
+            // The source is already ending; the rest is handled when the task finishes.
             Origin::Source(_) => snapshots.has_enumerator(),
             Origin::Gate(_) => false,
         }
     }
 
-    /// The state of the split enumerator for a snapshot.
+    /// Supplies the split enumerator's state for a snapshot.
     pub fn enumerator_state(&mut self, checkpoint: u64, state: Result<Vec<u8>>) {
         if let Some(snapshots) = &mut self.snapshots {
             snapshots.enumerator_state(checkpoint, state);
         }
     }
 
-    /// A snapshot is complete, and sinks commit; or it was given up.
+    /// Handles a snapshot's completion, on which sinks commit, or its abort.
     pub fn checkpoint_ended(&mut self, checkpoint: u64, completed: bool) -> Result<()> {
         let Some(snapshots) = &mut self.snapshots else { return Ok(()) };
         snapshots.ended(checkpoint, completed);
@@ -164,7 +166,7 @@ impl Pump {
             gate.give_up(checkpoint);
         }
         if let (Origin::Source(splits), false) = (&mut self.origin, completed) {
-            // Splits are asked for again by whoever has waited for this one.
+            // Lets a reader that waited for this barrier request splits again.
             splits.epoch = splits.epoch.max(checkpoint);
             if splits.stopped == Some(checkpoint) {
                 splits.stopped = None;
@@ -180,7 +182,7 @@ impl Pump {
         Ok(())
     }
 
-    /// The question for a split that is going out.
+    /// Builds a split request and marks it as in flight.
     pub fn ask_split(&mut self) -> Question {
         let told = self.task.question();
         let epoch = match &mut self.origin {
@@ -193,7 +195,7 @@ impl Pump {
         Question { epoch, told }
     }
 
-    /// The enumerator had nothing yet, and may have something now.
+    /// Allows another request after the enumerator had no split yet.
     pub fn ask_again(&mut self) {
         if let Origin::Source(splits) = &mut self.origin {
             splits.requested = false;
@@ -201,14 +203,14 @@ impl Pump {
         }
     }
 
-    /// Its answer is here.
+    /// Marks the split request as answered.
     pub fn split_answered(&mut self) {
         if let Origin::Source(splits) = &mut self.origin {
             splits.answered(&mut self.pending);
         }
     }
 
-    /// Whether the last states of the split enumerator are wanted before the task can end.
+    /// Whether the task needs the split enumerator's final states before it can end.
     pub fn wants_last_enumerator_states(&self) -> bool {
         let wants = |snapshots: &TaskSnapshots| {
             snapshots.wants_last_enumerator_states() && snapshots.ending != Ending::Reported
@@ -216,19 +218,19 @@ impl Pump {
         self.snapshots.as_ref().is_some_and(wants) && !self.stopped
     }
 
-    /// They were asked for: the task goes on until they are here.
+    /// Marks the final states as requested; the task runs until they arrive.
     pub fn last_enumerator_states_asked(&mut self) {
         self.snapshots.iter_mut().for_each(TaskSnapshots::last_enumerator_states_asked);
     }
 
-    /// They are here.
+    /// Supplies the enumerator's final states.
     pub fn last_enumerator_states(&mut self, last: LastStates) {
         if let Some(snapshots) = &mut self.snapshots {
             snapshots.last_enumerator_states(last);
         }
     }
 
-    /// The task ends: its part of all snapshots to come.
+    /// Reports the finished task's part of all future snapshots.
     pub fn report_last(&mut self) {
         if let (Some(snapshots), false) = (&mut self.snapshots, self.stopped) {
             snapshots.report_last();
@@ -249,13 +251,13 @@ impl Pump {
         closed
     }
 
-    /// How long a cancelled task goes on with commits that are due; none if there are none.
+    /// How long a cancelled task may spend on pending commits; `None` if there are none.
     pub fn last_commits(&self) -> Option<Duration> {
         let wait = Duration::from_millis(self.ctx.commits.cancel_timeout_ms.max(0) as u64);
         (!wait.is_zero() && self.ctx.snapshots.is_committing()).then_some(wait)
     }
 
-    /// Goes on with commits and nothing else; `true` when none is due any more.
+    /// Drives only the commits; returns `true` when none is pending.
     pub fn poll_last_commits(&mut self, cx: &mut Context<'_>) -> Result<bool> {
         loop {
             self.ctx.set_now_ms(self.clock.now_ms());
@@ -269,7 +271,7 @@ impl Pump {
         }
     }
 
-    /// The enumerator's answer: a split, or none any more.
+    /// Delivers the enumerator's response: a split, or `None` if there are no more.
     pub fn give_split(&mut self, split: Option<&[u8]>) -> Result<()> {
         if let Origin::Source(splits) = &mut self.origin {
             splits.requested = false;
@@ -277,7 +279,7 @@ impl Pump {
         self.task.add_split(split)
     }
 
-    /// Works for up to a quantum. After `Pending` the task's waker will be woken.
+    /// Runs for up to a quantum. After `Waiting` the task's waker will be woken.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Result<Progress> {
         self.run_quantum(cx)
     }
@@ -326,7 +328,8 @@ impl Pump {
         Ok(progress)
     }
 
-    /// Barriers that may overtake do so whatever the task is at; it goes on with them as soon as it has done with the signal at hand.
+    /// Lets barriers overtake whatever the task is doing. The task handles them once it finishes its current
+    /// signal.
     fn look_ahead(&mut self, cx: &mut Context<'_>) -> Result<()> {
         let (Origin::Gate(gate), Some(snapshots)) = (&mut self.origin, &mut self.snapshots) else {
             return Ok(());
@@ -349,7 +352,7 @@ impl Pump {
     fn step(&mut self, woken: bool, cx: &mut Context<'_>) -> Result<Step> {
         let now_ms = self.ctx.now_ms();
         if woken {
-            // Whatever the task is at: commits wait for no records, and records for no commits.
+            // In any task state: commits and records never wait for each other.
             self.ctx.snapshots.poll_commits(now_ms, cx)?;
         }
         if self.stopped {
@@ -390,10 +393,10 @@ impl Pump {
         }
         if self.ctx.congestion.register(cx.waker()) {
             if self.ctx.congestion.is_congested() {
-                // Others are slow: nobody waits for these operators.
+                // Downstream is slow: do not attribute the wait to these operators.
                 self.pushed = None;
             } else {
-                // An operator that takes no more may wait long: what it has given so far must not wait with it.
+                // A blocked operator may wait a long time; its output so far must not wait with it.
                 self.task.flush()?;
             }
             return Ok(Step::Wait(Wait::Backpressured));
@@ -404,9 +407,9 @@ impl Pump {
         }
     }
 
-    /// Everything is sent: the task has finished once it can no longer be lost on the way to another executor, because
-    /// until then somebody must be there to fail.
-    /// What its sinks have to commit waits for a snapshot, and so does a split enumerator that has splits for others.
+    /// Runs after all output is sent. The task finishes only once that output can no longer be lost in
+    /// transit to another executor, because a loss must be able to fail the task. Sinks with committables
+    /// wait for a snapshot, as does a split enumerator with splits left for other readers.
     fn finish(&mut self, cx: &mut Context<'_>) -> Result<Step> {
         self.ctx.congestion.watch(cx.waker());
         if self.ctx.congestion.is_congested() {
@@ -414,7 +417,7 @@ impl Pump {
         }
         if let Some(snapshots) = &mut self.snapshots {
             let waits = self.ctx.snapshots.has_uncommitted() || snapshots.awaits_last_enumerator_states();
-            // What the enumerator leaves does not stand for a snapshot that was ordered before it came.
+            // The enumerator's final state does not cover snapshots ordered before it arrived.
             if (waits || snapshots.has_enumerator())
                 && let Some(checkpoint) = snapshots.take_part_at_the_end(&self.ctx)?
             {
@@ -433,10 +436,10 @@ impl Pump {
         Ok(Step::Finished)
     }
 
-    /// What has to be repeated goes on when the outputs have room, or when an operator wakes the task.
+    /// Defers a retry until the outputs have credit or an operator wakes the task.
     fn wait_for_outputs(&mut self, cx: &mut Context<'_>) -> Result<Step> {
-        // From here on every return of credit wakes the task. Credit that came back before this, but after the task had
-        // asked for it, woke nobody: so where there is credit now, the task is asked once more.
+        // From here on, returned credit wakes the task. Credit returned between the task's check and this
+        // point caused no wake-up, so retry once if there is credit now.
         self.ctx.congestion.watch(cx.waker());
         if self.ctx.congestion.is_congested() {
             return Ok(Step::Wait(Wait::Backpressured));
@@ -460,14 +463,14 @@ impl Pump {
                 if self.ctx.snapshots.had_finished() && !splits.ended =>
             {
                 self.end_source();
-                // The enumerator is told that nobody reads here.
+                // Notify the enumerator that this reader is finished.
                 cx.waker().wake_by_ref();
                 Ok(Step::NeedsSplit)
             }
             Poll::Ready(Read::NeedsSplit) if !splits.requested => {
                 splits.requested = true;
                 self.go_idle()?;
-                // The next call waits for what is due; this one only asks.
+                // This call only sends the request; the next one sets up the wait.
                 cx.waker().wake_by_ref();
                 Ok(Step::NeedsSplit)
             }
@@ -515,7 +518,7 @@ impl Pump {
         }
     }
 
-    /// Nothing to read: sends on what is held back, and does what that makes due.
+    /// With no input, flushes buffered output and handles any work that becomes due.
     fn go_idle(&mut self) -> Result<Step> {
         self.task.flush()?;
         Ok(if self.task.next_deadline_ms() <= self.ctx.now_ms() {
@@ -525,7 +528,7 @@ impl Pump {
         })
     }
 
-    /// Has the task woken at its next deadline; `true` if that is now.
+    /// Schedules a wake-up at the task's next deadline; returns `true` if it is already due.
     fn sleep_until_deadline(&mut self, cx: &mut Context<'_>) -> bool {
         let overtakes_ms = self.overtakes.map_or(i64::MAX, |at| {
             let left = at.saturating_duration_since(Instant::now()).as_millis() as i64;

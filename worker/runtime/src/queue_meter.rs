@@ -1,7 +1,7 @@
-//! How long batches wait in front of a task, and how full its channels are, by edge.
+//! Measures queueing time and channel fill level at a task's input, per edge.
 //!
-//! A connection's reader never blocks, so under back-pressure all batches wait in the receiver's queue. Timing them there needs no markers in the
-//! stream, and no common clock of two hosts.
+//! A connection's reader never blocks, so under backpressure all batches wait in the receiver's queue. Timing
+//! them there needs neither markers in the stream nor synchronized clocks.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -21,14 +21,14 @@ pub(crate) struct QueueMeter {
 #[derive(Debug, Default)]
 struct Channel {
     edge: u32,
-    /// Arrival and share of the credit of each queued batch; the credit bounds it.
+    /// Arrival time and credit share of each queued batch; bounded by credit.
     queued: VecDeque<(Instant, f32)>,
-    /// Since the last report.
+    /// Total wait since the last report.
     waited: Duration,
     taken: u32,
 }
 
-/// Over the channels of an edge.
+/// Totals over the channels of an edge.
 #[derive(Default)]
 struct Sum {
     waited: Duration,
@@ -38,7 +38,7 @@ struct Sum {
 }
 
 impl QueueMeter {
-    /// `edges`: that of each channel, if it is pipelined.
+    /// `edges` holds the edge of each channel, if it is pipelined.
     pub fn new(edges: impl Iterator<Item = Option<u32>>, capacity: usize) -> Self {
         let channel = |edge| Mutex::new(Channel { edge, ..Channel::default() });
         QueueMeter { channels: edges.map(|edge| edge.map(channel)).collect(), capacity }
@@ -48,14 +48,14 @@ impl QueueMeter {
         Some(self.channels.get(number as usize)?.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// A batch is queued. `share`: of the credit, if that is counted in bytes.
+    /// Records a queued batch. `share` is its fraction of the credit, if credit is counted in bytes.
     pub fn arrived(&self, channel: u32, share: Option<f32>, now: Instant) {
         if let Some(mut channel) = self.channel(channel) {
             channel.queued.push_back((now, share.unwrap_or(1.0 / self.capacity as f32)));
         }
     }
 
-    /// The task takes the oldest batch of a channel.
+    /// Records that the task took a channel's oldest batch.
     pub fn taken(&self, channel: u32, now: Instant) {
         if let Some(mut channel) = self.channel(channel)
             && let Some((arrived, _)) = channel.queued.pop_front()

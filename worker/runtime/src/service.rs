@@ -38,24 +38,24 @@ use crate::state::{FetchedState, JobState, TaskState as StateOfTask};
 use crate::subtask::{Build, Cancel, Fail, Report, SnapshotEnded, Subtask, SubtaskPlan, TakeSnapshot};
 use crate::wiring::{ChannelSpec, channel_number, channels_into};
 
-/// How often, and after which time each, the end of a process looks whether its working files are gone.
+/// Count and interval of the polls at shutdown for the working files to be deleted.
 const TIDY_UP_STEPS: u32 = 2_000;
 const TIDY_UP_STEP: Duration = Duration::from_millis(5);
 
-/// What a worker is started with.
+/// Settings of a worker.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Its id.
+    /// The worker's id.
     pub worker: WorkerId,
     /// Number of slots, one thread each.
     pub slots: u32,
     /// Batches a channel takes before it blocks its sender.
     pub channel_capacity: usize,
-    /// Bytes of spooled results kept in memory, a job.
+    /// Bytes of spooled results kept in memory, per job.
     pub spool_memory_bytes: usize,
-    /// Where spooled results overflow to.
+    /// The folder to which spooled results spill.
     pub scratch: PathBuf,
-    /// Where working files of state go, unless the job says; `scratch` without.
+    /// The folder for state working files, unless the job sets one; defaults to `scratch`.
     pub state_folder: Option<PathBuf>,
     /// Encodes and decodes every batch between tasks, as between processes: for tests of the codecs.
     pub encode_local: bool,
@@ -76,7 +76,7 @@ impl Options {
     }
 }
 
-/// Talks to a worker in the same process: hands it programs, reads its metrics.
+/// A handle to a worker in the same process, for adding programs and reading metrics.
 #[derive(Clone, Default)]
 pub struct WorkerHandle {
     jobs: Arc<Mutex<HashMap<JobId, (Arc<Program>, Arc<JobMetrics>)>>>,
@@ -113,23 +113,23 @@ pub struct Worker {
     enumerators: Slot,
     jobs: HashMap<JobId, Job>,
     coordinator: mpsc::Sender<ToCoordinator>,
-    /// Folders of working files of jobs that are over.
+    /// Working folders of jobs that have ended.
     leftovers: Vec<PathBuf>,
-    /// The way to other executors of the job; an embedded cluster has none.
+    /// The exchange with the job's other executors; an embedded cluster has none.
     exchange: Option<Exchange>,
 }
 
-/// What is kept for a job.
+/// The worker's data for one job.
 struct Job {
     program: Arc<Program>,
     graph: Arc<JobGraph>,
     metrics: Arc<JobMetrics>,
     alignment: Arc<AlignmentRegistry>,
     links: Links,
-    /// With the job epoch each was made for: one that has handed out splits is of no use to readers deployed again.
+    /// Each enumerator with its job epoch: one that has assigned splits cannot serve redeployed readers.
     enumerators: HashMap<VertexId, (u32, Addr<Enumerator>)>,
     subtasks: HashMap<AttemptId, Addr<Subtask>>,
-    /// What keeps the state of its tasks; none in batch execution.
+    /// State management for the job's tasks; `None` in batch execution.
     state: Option<JobState>,
 }
 
@@ -152,18 +152,18 @@ impl Worker {
         (worker, handle)
     }
 
-    /// Connects the tasks with those of other executors: of the one job that `exchange` was started for.
+    /// Connects the tasks to other executors, for the one job that `exchange` was started for.
     pub fn with_exchange(mut self, exchange: Exchange) -> Self {
         self.exchange = Some(exchange);
         self
     }
 
-    /// Registers, then obeys until `orders` ends; then stops everything.
+    /// Registers, executes orders until `orders` closes, then stops everything.
     pub async fn run(self, orders: mpsc::Receiver<ToWorker>) {
         self.run_until(orders, None).await;
     }
 
-    /// Like [`Self::run`], and also ends when `job` is released: the life of an executor.
+    /// Like [`Self::run`], but also ends when `job` is released. Used by executors.
     pub async fn run_job(self, orders: mpsc::Receiver<ToWorker>, job: JobId) {
         self.run_until(orders, Some(job)).await;
     }
@@ -230,7 +230,7 @@ impl Worker {
             job.rewire(spec.effective_graph());
             job.learn(peers, hosts, &tasks, self.exchange.as_ref().map(Exchange::handle));
         }
-        // All tasks are planned before the first one starts, so that a mistake starts none.
+        // Plan all tasks first, so that none starts if planning fails.
         let plans: Result<Vec<_>> = tasks
             .iter()
             .map(|placement| Ok((placement.slot.index, self.plan(job, placement.attempt, restore.as_ref())?)))
@@ -241,7 +241,7 @@ impl Worker {
         }
     }
 
-    /// Makes ready for tasks that may be deployed here. What cannot be done now is done, or refused, when they are.
+    /// Prepares for tasks that may be deployed here. Failed steps are retried, or reported, at deployment.
     fn prepare(&mut self, order: &PrepareOrder) {
         if let Err(error) = self.prepare_job(order.job, &order.spec) {
             return tracing::debug!(%error, "not made ready");
@@ -252,7 +252,7 @@ impl Worker {
         }
     }
 
-    /// A connection is lost: the tasks that used it end.
+    /// Fails the tasks that used a lost connection.
     fn fail(&mut self, event: &exchange::Event) {
         for attempt in &event.attempts {
             if let Some(subtask) = self.jobs.values().find_map(|job| job.subtasks.get(attempt)) {
@@ -342,7 +342,7 @@ impl Worker {
         let (name, parallelism, max) = (vertex.name.clone(), vertex.parallelism, vertex.max_parallelism);
         let build = move |state: Option<FetchedState>| {
             let settings = Settings { scratch, ..program.settings.clone() };
-            // Of one task that is all of its vertex, those of the state it starts from.
+            // The only task of a vertex adopts the key group count of its restored state.
             let max = state.as_ref().map_or(max, FetchedState::max_parallelism);
             let mut ctx = TaskContext::new(
                 program.graph.name.as_str(),
@@ -417,7 +417,7 @@ impl Worker {
     fn checkpoint(&self, order: CheckpointOrder) {
         let Some(job) = self.jobs.get(&order.job) else { return };
         let order = Arc::new(order);
-        // A task that has ended has said what belongs into all snapshots.
+        // A task that has ended has already reported its part of all snapshots.
         let subtasks = order.attempts.iter().filter_map(|attempt| job.subtasks.get(attempt));
         subtasks.for_each(|subtask| subtask.do_send(TakeSnapshot(order.clone())));
     }
@@ -444,7 +444,7 @@ impl Worker {
     }
 
     async fn report(&self, job: JobId, attempt: AttemptId, state: TaskState, failure: Option<TaskFailure>) {
-        // A coordinator that is gone needs no report; the orders end as well then.
+        // If the coordinator is gone, it needs no report, and the orders end too.
         let _ = self
             .coordinator
             .send(ToCoordinator::TaskState(TaskReport { job, attempt, state, failure }))
@@ -471,7 +471,7 @@ impl Worker {
 }
 
 impl Job {
-    /// Takes in the parallelism that the job has now.
+    /// Applies the job's current parallelism.
     fn rewire(&mut self, graph: Arc<JobGraph>) {
         if self.graph != graph {
             self.links.rewire(graph.clone());
@@ -479,7 +479,7 @@ impl Job {
         }
     }
 
-    /// Takes in where tasks run, and forgets deployments that newer ones have replaced.
+    /// Records task placements, and drops superseded attempts.
     fn learn(
         &mut self,
         peers: &[Placement],
@@ -499,7 +499,7 @@ impl Job {
         }
     }
 
-    /// How a source task asks for splits: of the enumerator, which lives where subtask 0 of the source runs.
+    /// Returns a source task's client for the enumerator, which runs with the source's subtask 0.
     fn splits(
         &mut self,
         vertex: &Vertex,
@@ -525,7 +525,7 @@ impl Job {
         Ok(ask(enumerator))
     }
 
-    /// How the subtask with which the enumerator lives asks for its state.
+    /// Returns the function with which the enumerator's host subtask requests its state.
     fn enumerator_state(&self, vertex: &Vertex, attempt: AttemptId) -> Option<AskState> {
         if !vertex.is_source || attempt.task.subtask != 0 || self.state.is_none() {
             return None;
@@ -565,8 +565,8 @@ impl Job {
     }
 }
 
-/// Waits until the folder of a job that is over is gone: its tasks let go of it on their own threads, which takes a moment. A process that ended
-/// meanwhile would pull RocksDB away from under them.
+/// Waits until an ended job's folder is deleted; its tasks release it on their own threads. Exiting earlier
+/// would tear down RocksDB while they use it.
 async fn tidy_up(folder: &Path) {
     for _ in 0..TIDY_UP_STEPS {
         if !folder.exists() {
@@ -585,7 +585,8 @@ fn reporter(coordinator: mpsc::Sender<ToCoordinator>, job: JobId) -> Box<dyn FnO
         Box::new(move |attempt, state, failure| {
             let message = ToCoordinator::TaskState(TaskReport { job, attempt, state, failure });
             if let Err(mpsc::error::TrySendError::Full(message)) = coordinator.try_send(message) {
-                // It waits aside. Should a later report overtake it, the coordinator ignores the stale one.
+                // Send in the background. If a later report overtakes this one, the coordinator ignores the
+                // stale one.
                 let coordinator = coordinator.clone();
                 actix::spawn(async move {
                     let _ = coordinator.send(message).await;

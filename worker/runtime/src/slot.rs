@@ -13,7 +13,7 @@ impl Slot {
         Slot { arbiter: Arbiter::new() }
     }
 
-    /// Starts an actor on the slot's thread; it is made there.
+    /// Constructs and starts an actor on the slot's thread.
     pub fn start_actor<A: Actor<Context = Context<A>>>(
         &self,
         make: impl FnOnce() -> A + Send + 'static,

@@ -1,7 +1,7 @@
-//! The part of one task in snapshots: what it was asked for, what it has begun and what it waits for.
+//! Tracks one task's snapshots: those ordered, those started, and what each still needs.
 //!
-//! A snapshot of a task begins when the barrier reaches its first operator and is handed over when the barrier has left its last; files are
-//! written behind that.
+//! A task's snapshot begins when the barrier reaches its first operator, and is handed over when the barrier
+//! leaves the last. Files are written afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,9 +20,9 @@ use tokio::sync::mpsc;
 use crate::enumerator::LastStates;
 use crate::overtaking::Recording;
 
-/// What is kept of snapshots that are not complete: the rest comes soon or not at all.
+/// How many incomplete snapshots are tracked: their missing pieces arrive soon or never.
 const KEPT: usize = 16;
-/// Ids of snapshots that are remembered: of each something may still be on its way.
+/// How many snapshot ids are remembered: messages for them may still be in flight.
 const IDS_KEPT: usize = 64;
 
 fn remember(ids: &mut BTreeSet<u64>, id: u64) {
@@ -32,44 +32,46 @@ fn remember(ids: &mut BTreeSet<u64>, id: u64) {
     }
 }
 
-/// Takes what became of a task's part, on any thread.
+/// Callback for the result of a task's snapshot; may run on any thread.
 pub type Taken = Box<dyn FnOnce(Result<TaskSnapshot>) + Send>;
 
-/// What belongs to a task's part of a snapshot beside the state of its operators.
+/// The contents of a task's snapshot other than operator state.
 #[derive(Debug, Default)]
 pub struct Extras {
     /// Whether the task has ended.
     pub finished: bool,
     /// State of the split enumerator of a source.
     pub enumerator: Option<(OperatorId, Vec<u8>)>,
-    /// Records in flight, in frames one behind the other, by number of the channel into the task.
+    /// In-flight records as concatenated frames, by input channel index.
     pub channels: BTreeMap<u32, Vec<u8>>,
-    /// How it went so far.
+    /// Timings so far.
     pub times: SnapshotTimes,
 }
 
-/// Keeps the state of one task; calls come from the task's thread.
+/// Manages the state of one task; called on the task's thread.
 pub trait StateKeeper {
-    /// All operators have opened: what they have not claimed of the snapshot they start from is an error, unless it may be dropped.
+    /// Called once all operators have opened. Unclaimed restored state is an error, unless it may be dropped.
     fn opened(&self) -> Result<()>;
-    /// Operators hand in their state from now on.
+    /// Starts a snapshot: operators submit their state from now on.
     fn begin(&self, barrier: &Barrier) -> Result<()>;
-    /// They all have: the barrier has left the last one, or the task had ended before.
+    /// All operators have submitted their state: the barrier has left the last one, or the task had already
+    /// ended.
     fn passed(&self, checkpoint: u64, finished: bool);
-    /// Says where what they have handed in goes; the rest happens on other threads. May come long after `passed`, and not in order.
+    /// Sets the destination of the submitted state; other threads do the rest. May be called long after
+    /// `passed`, and out of order.
     fn end(&self, order: &CheckpointOrder, extras: Extras, taken: Taken);
-    /// The snapshot is complete, or was given up.
+    /// The snapshot completed or was aborted.
     fn ended(&self, checkpoint: u64, completed: bool);
 }
 
-/// Who is told of parts of snapshots.
+/// Reports a task's snapshot parts to the coordinator.
 #[derive(Clone)]
 pub struct Reporter {
     /// The job.
     pub job: JobId,
-    /// The deployment.
+    /// The task attempt.
     pub attempt: AttemptId,
-    /// To the coordinator.
+    /// The channel to the coordinator.
     pub sender: mpsc::Sender<ToCoordinator>,
 }
 
@@ -79,7 +81,7 @@ impl Reporter {
         self.send_report(checkpoint, 0, result);
     }
 
-    /// Reports the part of all snapshots behind `handed_in`.
+    /// Reports the task's part of all snapshots after `handed_in`.
     pub fn report_last(&self, handed_in: u64, result: Result<TaskSnapshot>) {
         self.send_report(LAST_SNAPSHOT, handed_in, result);
     }
@@ -98,7 +100,8 @@ impl Reporter {
     }
 
     fn send(&self, message: ToCoordinator) {
-        // A queue that is full for long means a coordinator that is gone; the checkpoint will be given up, and the next one asks again.
+        // If the queue stays full, the coordinator is gone; the checkpoint will be aborted, and the next one
+        // asks again.
         if let Err(mpsc::error::TrySendError::Full(message)) = self.sender.try_send(message) {
             let sender = self.sender.clone();
             match tokio::runtime::Handle::try_current() {
@@ -115,7 +118,7 @@ impl Reporter {
 pub struct TaskSnapshots {
     keeper: Box<dyn StateKeeper>,
     reporter: Reporter,
-    /// The operator whose split enumerator lives with this task.
+    /// The operator whose split enumerator this task hosts.
     enumerator: Option<OperatorId>,
     /// Whether barriers may overtake records.
     overtaking: bool,
@@ -127,10 +130,10 @@ pub struct TaskSnapshots {
     enumerator_states: BTreeMap<u64, Result<Vec<u8>>>,
     /// Records that the last barrier has overtaken.
     recording: Option<Recording>,
-    /// Snapshots that were given up lately.
+    /// Recently aborted snapshots.
     given_up: BTreeSet<u64>,
-    /// Savepoints beside which the job goes on, lately. Sinks do not commit with them, as in Flink (FLIP-203): they are the user's, and may be gone
-    /// when the job has to go back to a checkpoint before them.
+    /// Recent savepoints that do not stop the job. As in Flink (FLIP-203), sinks do not commit on them: the
+    /// user owns them, and they may be gone when the job recovers from an earlier checkpoint.
     beside: BTreeSet<u64>,
     /// Parts that are being written.
     writing: Arc<Writing>,
@@ -144,7 +147,7 @@ pub struct TaskSnapshots {
     last_enumerator: LastState,
 }
 
-/// Parts that are being written, and who waits for them.
+/// The number of parts being written, and the waiting task's waker.
 #[derive(Default)]
 struct Writing {
     parts: AtomicUsize,
@@ -161,7 +164,7 @@ impl Writing {
         self.waker.wake();
     }
 
-    /// Whether any is left; then `waker` is woken when one ends.
+    /// Whether any write is pending; if so, `waker` is woken when one ends.
     fn is_left(&self, waker: &Waker) -> bool {
         self.waker.register(waker);
         self.parts.load(Ordering::Acquire) > 0
@@ -172,31 +175,31 @@ impl Writing {
 struct Passed {
     barrier: Barrier,
     times: SnapshotTimes,
-    /// The task had ended before.
+    /// The task had already ended.
     finished: bool,
 }
 
-/// How far a task that has ended is.
+/// A task's progress after its end of input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// It has not ended.
+    /// The task has not ended.
     Not,
     /// Its sinks wait for a snapshot to commit.
     Waits,
-    /// Its last report is on its way.
+    /// Its final report was sent.
     Reported,
 }
 
-/// How a task that has ended stands with the last states of its split enumerator.
+/// Status of a finished task's request for its enumerator's final states.
 enum LastState {
     Unasked,
-    /// They come when no reader can get a split any more.
+    /// The states arrive once no reader can receive another split.
     Asked,
     Here(LastStates),
 }
 
 impl TaskSnapshots {
-    /// For the task of `reporter`, whose state is in the hands of `keeper`.
+    /// Tracks snapshots for `reporter`'s task, whose state `keeper` manages.
     pub fn new(
         keeper: Box<dyn StateKeeper>,
         reporter: Reporter,
@@ -228,7 +231,7 @@ impl TaskSnapshots {
         self.overtaking
     }
 
-    /// Whether a split enumerator lives with this task.
+    /// Whether this task hosts a split enumerator.
     pub fn has_enumerator(&self) -> bool {
         self.enumerator.is_some()
     }
@@ -268,7 +271,7 @@ impl TaskSnapshots {
             remember(&mut self.beside, checkpoint);
         }
         if self.given_up.contains(&checkpoint) {
-            // The barrier came late: nobody will ask for it.
+            // A late barrier: its snapshot will never be requested.
             return self.keeper.ended(checkpoint, false);
         }
         self.passed.insert(checkpoint, passed);
@@ -278,11 +281,11 @@ impl TaskSnapshots {
         self.hand_over(checkpoint);
     }
 
-    /// The order for a snapshot. `true` if it is the first of its number.
+    /// Records a snapshot order. Returns `true` unless it is a duplicate.
     pub fn order(&mut self, order: Arc<CheckpointOrder>) -> bool {
         let checkpoint = order.barrier.checkpoint;
         self.ordered = self.ordered.max(checkpoint);
-        // Orders come in order: one that is still missing was never given.
+        // Orders arrive in sequence, so a missing earlier one was never issued.
         self.passed.retain(|other, _| *other >= checkpoint || self.orders.contains_key(other));
         let is_new = self.orders.insert(checkpoint, order).is_none();
         while self.orders.len() > KEPT {
@@ -292,7 +295,7 @@ impl TaskSnapshots {
         is_new
     }
 
-    /// The state of the split enumerator for a snapshot.
+    /// Supplies the split enumerator's state for a snapshot.
     pub fn enumerator_state(&mut self, checkpoint: u64, state: Result<Vec<u8>>) {
         self.enumerator_states.insert(checkpoint, state);
         while self.enumerator_states.len() > KEPT {
@@ -301,15 +304,15 @@ impl TaskSnapshots {
         self.hand_over(checkpoint);
     }
 
-    /// The records that a barrier has overtaken.
+    /// Supplies the records that a barrier has overtaken.
     pub fn recorded(&mut self, recording: Recording) {
         let checkpoint = recording.checkpoint;
         self.recording = Some(recording);
         self.hand_over(checkpoint);
     }
 
-    /// Hands the state over, once everything is there: the barrier has passed, the order says where files go, the enumerator has given its state, and
-    /// what was overtaken has come.
+    /// Hands the state over once the barrier has passed and all inputs have arrived: the order with the file
+    /// destination, the enumerator's state, and the overtaken records.
     fn hand_over(&mut self, checkpoint: u64) {
         let Some(passed) = self.passed.get(&checkpoint) else { return };
         let has_recording =
@@ -342,7 +345,7 @@ impl TaskSnapshots {
         self.keeper.end(&order, extras, Box::new(taken));
     }
 
-    /// A snapshot is complete, or was given up.
+    /// Handles a snapshot's completion or abort.
     pub fn ended(&mut self, checkpoint: u64, completed: bool) {
         self.orders.remove(&checkpoint);
         self.passed.remove(&checkpoint);
@@ -360,9 +363,9 @@ impl TaskSnapshots {
         !self.beside.contains(&checkpoint)
     }
 
-    /// The task has ended, and what its sinks have to commit waits for a snapshot: takes part in all that it is asked for. In the newest alone would
-    /// not do: it may be a savepoint, with which sinks do not commit.
-    /// Gives the one with which the job stops, if that is among them.
+    /// Takes every ordered snapshot for a finished task whose sinks wait to commit. The newest alone is not
+    /// enough: it may be a savepoint, on which sinks do not commit. Returns the snapshot that stops the job,
+    /// if any.
     pub fn take_part_at_the_end(&mut self, ctx: &TaskContext) -> Result<Option<u64>> {
         if self.ending == Ending::Not && ctx.snapshots.awaits_snapshot() {
             self.ending = Ending::Waits;
@@ -382,37 +385,39 @@ impl TaskSnapshots {
         Ok(stops_with)
     }
 
-    /// Whether the last states of the split enumerator are to be asked for before the task can end.
+    /// Whether the task must request the split enumerator's final states before it can end.
     pub fn wants_last_enumerator_states(&self) -> bool {
         self.has_enumerator() && matches!(self.last_enumerator, LastState::Unasked)
     }
 
-    /// They were asked for.
+    /// Marks the final states as requested.
     pub fn last_enumerator_states_asked(&mut self) {
         self.last_enumerator = LastState::Asked;
     }
 
-    /// Whether they were, and are yet to come: until then the task takes part in snapshots, for the enumerator.
+    /// Whether that request is pending. Meanwhile the task takes part in snapshots on the enumerator's
+    /// behalf.
     pub fn awaits_last_enumerator_states(&self) -> bool {
         matches!(self.last_enumerator, LastState::Asked)
     }
 
-    /// They are here.
+    /// Supplies the enumerator's final states.
     pub fn last_enumerator_states(&mut self, last: LastStates) {
         self.last_enumerator = LastState::Here(last);
     }
 
-    /// Whether the task has to live on: its part in a snapshot is not written. A part that comes behind the one that is meant for all snapshots
-    /// to come would come too late.
+    /// Whether the task must stay alive until its part of a snapshot is written. That part must be reported
+    /// before the final one, which covers all future snapshots.
     pub fn is_taking_part(&self, waker: &Waker) -> bool {
         self.writing.is_left(waker) || !self.passed.is_empty()
     }
 
-    /// The task has ended and has nothing to commit: its part of all snapshots to come.
-    /// An error, of an enumerator that cannot give its state, is for those to come as well.
+    /// Reports the part of all future snapshots for a finished task with nothing to commit. An error from
+    /// snapshotting the enumerator also applies to all of them.
     ///
-    /// Readers elsewhere may be in front: they may have sent a barrier and got splits behind it whose order is still on its way to this task.
-    /// Of such a snapshot the task reports a part of its own, with the state that the enumerator had then.
+    /// Other readers may be ahead, and have received splits after a barrier whose order has not reached this
+    /// task. For each such snapshot the task reports a separate part, with the enumerator's state at that
+    /// time.
     pub fn report_last(&mut self) {
         if self.ending == Ending::Reported {
             return;
@@ -433,7 +438,7 @@ impl TaskSnapshots {
         Ok(self.finished_with(Some(state)))
     }
 
-    /// The part of the task when it has ended.
+    /// The snapshot part of a finished task.
     fn finished_with(&self, enumerator: Option<Vec<u8>>) -> TaskSnapshot {
         let of_enumerator = self.enumerator.zip(enumerator).map(|(operator, state)| OperatorSnapshot {
             operator: Some(operator),

@@ -8,7 +8,7 @@ use flott_schema::snapshot::{AfterBarrier, SavepointFormat, SnapshotKind};
 
 use super::*;
 
-/// Takes everything at once, and notes it.
+/// A keeper that completes immediately and records its calls.
 #[derive(Clone, Default)]
 struct Noting(Rc<RefCell<Vec<String>>>);
 
@@ -100,7 +100,7 @@ fn order(barrier: Barrier) -> Arc<CheckpointOrder> {
     Arc::new(CheckpointOrder { job: JobId(7), barrier, folder, shared_folder, attempts })
 }
 
-/// What the last reports say is handed in.
+/// The `handed_in` values of the final reports.
 fn handed_in(reports: &mut mpsc::Receiver<ToCoordinator>) -> Vec<u64> {
     let last = |message| match message {
         ToCoordinator::Snapshot(report) if report.is_last() => Some(report.handed_in),
@@ -109,7 +109,7 @@ fn handed_in(reports: &mut mpsc::Receiver<ToCoordinator>) -> Vec<u64> {
     std::iter::from_fn(|| reports.try_recv().ok()).filter_map(last).collect()
 }
 
-/// What was reported: the snapshot, whether the task had finished, and the state of the enumerator.
+/// The reports so far: snapshot, whether the task had finished, and enumerator state.
 fn reported(reports: &mut mpsc::Receiver<ToCoordinator>) -> Vec<(u64, bool, Option<Vec<u8>>)> {
     let mut seen = Vec::new();
     while let Ok(message) = reports.try_recv() {
@@ -128,7 +128,7 @@ fn a_task_that_waits_to_commit_takes_part_in_all_it_is_asked_for() {
     let (mut snapshots, mut reports) = snapshots(&notes, None);
     let ctx = context();
     ctx.snapshots.listen(Rc::new(RefCell::new(Uncommitted(notes.clone()))));
-    // Both come before the task has looked. With the savepoint its sinks do not commit.
+    // Both orders arrive before the task is polled. Sinks do not commit on the savepoint.
     let kind = SnapshotKind::Savepoint(SavepointFormat::Canonical);
     assert!(snapshots.order(order(Barrier::of_checkpoint(5))));
     assert!(snapshots.order(order(Barrier { kind, ..Barrier::of_checkpoint(6) })));
@@ -150,7 +150,7 @@ fn a_task_that_waits_to_commit_takes_part_in_all_it_is_asked_for() {
     assert_eq!(*notes.0.borrow(), [steps(5), steps(6), steps(7)].concat());
 }
 
-/// Splits that other readers are yet to get are in the state of the enumerator, which goes with the parts of this task.
+/// Unassigned splits are in the enumerator's state, which is stored with this task's snapshot parts.
 #[test]
 fn a_source_that_has_ended_takes_part_until_its_enumerator_has_nothing_left() {
     let notes = Noting::default();
@@ -171,7 +171,8 @@ fn a_source_that_has_ended_takes_part_until_its_enumerator_has_nothing_left() {
     assert_eq!(reported(&mut reports), [(LAST_SNAPSHOT, true, Some(vec![]))]);
 }
 
-/// A reader elsewhere may have sent a barrier and got a split behind it before the order for it is here: then that split is in no reader's part.
+/// Another reader may get a split after a barrier whose order has not arrived here; that split is in no
+/// reader's part.
 #[test]
 fn what_an_enumerator_leaves_does_not_stand_for_snapshots_that_others_have_heard_of_before() {
     let notes = Noting::default();

@@ -1,8 +1,9 @@
-//! Spooled results: what a blocking edge's sender writes and its receiver reads once it is complete.
+//! Spooled results: the output of a blocking edge, which the receiver reads once it is complete.
 //!
-//! A spool keeps batches in memory within the budget of its job, then frames in the job's one temporary file, of which it
-//! remembers its blocks. It is read in the order it was written. In a job that is never restarted it is read once, and
-//! reading frees the memory; else a reader that is started again reads it from the beginning, so it is kept, encoded.
+//! A spool keeps batches in memory within the job's budget, then spills frames to the job's single temporary
+//! file and tracks their blocks. It is read in write order. If the job never restarts, the spool is read once
+//! and reading frees its memory. Otherwise it is kept, encoded, because a restarted reader reads it from the
+//! beginning.
 
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;
@@ -21,7 +22,7 @@ use crate::exchange::header::ChannelId;
 use crate::frame;
 use crate::metrics::{Traffic, add};
 
-/// Memory that all spools of a job share, and the file they overflow into.
+/// The memory budget and spill file that all spools of a job share.
 pub struct SpoolBudget {
     used_bytes: AtomicUsize,
     limit_bytes: usize,
@@ -30,7 +31,7 @@ pub struct SpoolBudget {
 }
 
 impl SpoolBudget {
-    /// A budget of `limit_bytes`; the file is made in `folder` when it is first needed.
+    /// A budget of `limit_bytes`; the file is created in `folder` on first use.
     pub fn new(limit_bytes: usize, folder: PathBuf) -> Self {
         SpoolBudget { used_bytes: AtomicUsize::new(0), limit_bytes, folder, file: Mutex::new(None) }
     }
@@ -60,14 +61,14 @@ impl SpoolBudget {
     }
 }
 
-/// Frames of all spools of a job, in a temporary file that is deleted with the value.
+/// Frames of all spools of a job, in a temporary file that is deleted on drop.
 struct SpoolFile {
     file: File,
     path: tempfile::TempPath,
     end: AtomicU64,
 }
 
-/// Where a frame lies in the file.
+/// A frame's location in the file.
 #[derive(Clone, Copy)]
 struct Block {
     offset: u64,
@@ -92,7 +93,7 @@ impl SpoolFile {
     }
 }
 
-/// The spooled results of a job in this process, by channel and the job epoch of the task that writes.
+/// A job's spooled results in this process, by channel and the writer's job epoch.
 pub struct SpoolStore {
     budget: Arc<SpoolBudget>,
     keep: bool,
@@ -100,7 +101,7 @@ pub struct SpoolStore {
 }
 
 impl SpoolStore {
-    /// An empty store; `keep`: results may be read again.
+    /// An empty store. With `keep`, results can be read again.
     pub fn new(budget: SpoolBudget, keep: bool) -> Self {
         SpoolStore { budget: Arc::new(budget), keep, spools: Mutex::default() }
     }
@@ -109,14 +110,14 @@ impl SpoolStore {
         self.spools.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The result of a channel, for its writer, which makes it.
+    /// Returns a channel's result for writing, creating it if needed.
     pub fn to_write(&self, channel: ChannelId, writer_epoch: u32) -> Arc<Spool> {
         let make = || Spool::new(self.budget.clone(), self.keep);
         self.lock().entry((channel, writer_epoch)).or_insert_with(make).clone()
     }
 
-    /// The result of a channel, for its readers, which are deployed once it is complete. Fails if no task has written it in
-    /// this process: nobody would ever complete it.
+    /// Returns a channel's result for its readers, which are deployed once it is complete. Fails if no task
+    /// in this process has written it, as it would never complete.
     pub fn to_read(&self, channel: ChannelId, writer_epoch: u32) -> Result<Arc<Spool>> {
         self.lock().get(&(channel, writer_epoch)).cloned().ok_or_else(|| {
             let text = format!(
@@ -128,7 +129,7 @@ impl SpoolStore {
         })
     }
 
-    /// Drops the results that `stands` does not hold to.
+    /// Keeps only the results for which `stands` returns true.
     pub fn retain(&self, stands: impl Fn(ChannelId, u32) -> bool) {
         self.lock().retain(|(channel, epoch), _| stands(*channel, *epoch));
     }
@@ -150,7 +151,7 @@ enum SpooledBatch {
 
 #[derive(Default)]
 struct State {
-    /// With the bytes each batch takes of the budget.
+    /// Each batch with the bytes that it uses of the budget.
     memory: Vec<(SpooledBatch, usize)>,
     file: Option<Arc<SpoolFile>>,
     blocks: Vec<Block>,
@@ -159,7 +160,7 @@ struct State {
 }
 
 impl Spool {
-    /// An empty spool; `keep`: it may be read more than once.
+    /// An empty spool. With `keep`, it can be read more than once.
     pub fn new(budget: Arc<SpoolBudget>, keep: bool) -> Arc<Self> {
         Arc::new(Spool { state: Mutex::default(), budget, keep })
     }
@@ -172,7 +173,7 @@ impl Spool {
         let frame = if self.keep { Some(frame::encode(&*batch)?) } else { None };
         let bytes = frame.as_ref().map_or_else(|| batch.weight_bytes(), Vec::len);
         let mut state = self.lock();
-        // Once some are in the file, all that follow go there: order is kept.
+        // After the first spill, all batches go to the file, to preserve order.
         if state.file.is_none() && self.budget.try_take(bytes) {
             state.memory.push((frame.map_or(SpooledBatch::Batch(batch), SpooledBatch::Frame), bytes));
             return Ok(());
@@ -228,7 +229,7 @@ impl ChannelWriter for SpoolWriter {
                 self.spool.complete();
                 Ok(())
             }
-            // A complete result has no time but its end.
+            // A complete result needs no time signals except its end.
             Element::Signal(_) => Ok(()),
         }
     }
@@ -237,7 +238,7 @@ impl ChannelWriter for SpoolWriter {
 /// The receiving end of a spooled channel.
 pub struct SpoolReader {
     spool: Arc<Spool>,
-    /// Number of the next batch, those in memory first.
+    /// Index of the next batch, counting those in memory first.
     next: usize,
     /// Signals that end the channel.
     tail: VecDeque<Signal>,
@@ -262,12 +263,12 @@ impl SpoolReader {
         Poll::Pending
     }
 
-    /// The next item, once the spool is complete; `None` behind the last.
+    /// The next item, once the spool is complete; `None` at the end.
     pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Item>>> {
         self.poll_complete(cx).map(|()| self.next_item())
     }
 
-    /// The next item of a complete spool; `None` behind the last. May read from disk.
+    /// The next item of a complete spool; `None` at the end. May read from disk.
     pub fn next_item(&mut self) -> Result<Option<Item>> {
         let mut state = self.spool.lock();
         let number = self.next;

@@ -1,4 +1,4 @@
-//! What keeps the state of a job's tasks: `flott-state`, in the terms of this room.
+//! Adapts `flott-state`, which manages the state of a job's tasks, to this crate.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -21,25 +21,26 @@ use crate::leftovers;
 use crate::snapshots::{Extras, StateKeeper, Taken};
 use crate::wiring::channels_into;
 
-/// How names of folders with working files of jobs begin.
+/// Name prefix of the jobs' working folders.
 const FOLDER_PREFIX: &str = "flott-state-";
 
 /// State of the tasks of one job in this process.
 #[derive(Clone)]
 pub struct JobState {
     service: Arc<StateService>,
-    /// Its working files.
+    /// The folder of working files.
     directory: PathBuf,
-    /// For the tasks in a slot.
+    /// Memory budget shared by the tasks in a slot.
     memory_bytes: usize,
     /// Whether barriers may overtake records.
     overtaking: bool,
-    /// No checkpoints are taken but those that somebody asks for.
+    /// Checkpoints are taken only on request.
     on_demand: bool,
 }
 
 impl JobState {
-    /// For a job in streaming execution; batch execution takes no snapshots. `operators`: those of the program, in its order.
+    /// Starts state for a streaming job; batch execution takes no snapshots. `operators` are in program
+    /// order.
     pub fn start(
         job: JobId,
         spec: &JobSpec,
@@ -56,12 +57,12 @@ impl JobState {
         let directory = folder.join(format!("{FOLDER_PREFIX}{job}-{}", worker.0));
         let mut options = StateOptions::of_job(&spec.settings, &directory);
         if !checkpoints.are_taken() {
-            // To know what changes is of no use where nothing asks for it regularly.
+            // Change tracking is useless without periodic checkpoints.
             options.backend = Backend::HashMap;
         }
         let service = StateService::start_for(options, operators.to_vec())?;
         if folder != scratch {
-            // Executors come and go, and go on with what those before them have left: the worker is who must live.
+            // Executors reuse their predecessors' files, so tie the folder to the worker's lifetime.
             leftovers::mark(&directory, scratch)?;
         }
         Ok(Some(JobState {
@@ -73,8 +74,8 @@ impl JobState {
         }))
     }
 
-    /// Refuses a snapshot with state that no operator of the job claims, unless it may be dropped. Each task looks itself, for the manifest may be
-    /// slow to come, and orders must not wait for it.
+    /// Rejects a snapshot with state that no operator claims, unless it may be dropped. Each task checks
+    /// separately, because the manifest may be slow to load and must not delay orders.
     fn check(&self, from: &RestoreFrom, graph: &JobGraph) -> Result<()> {
         let manifest = self.service.manifest(from).map_err(of_snapshot)?;
         let operators = graph.vertices.iter().flat_map(|vertex| &vertex.operators);
@@ -112,7 +113,8 @@ impl JobState {
         TaskState { job: self.clone(), graph: graph.clone(), identity, restore }
     }
 
-    /// The job is over: nothing of its state is needed here. Gives the folder of its working files, which go when the last task has let go of them.
+    /// Releases the local state of an ended job. Returns its working folder, which is deleted when the last
+    /// task releases it.
     pub fn release(&self, job: JobId) -> PathBuf {
         leftovers::unmark(&self.directory);
         if let Err(error) = self.service.release(job) {
@@ -122,7 +124,7 @@ impl JobState {
     }
 }
 
-/// An error of reading a snapshot. One that is missing, damaged, or not one that this Flott reads does not get better by trying again.
+/// Classifies a snapshot read error. Retrying cannot fix a missing, corrupt or unsupported snapshot.
 fn of_snapshot(error: Error) -> Error {
     match error.kind() {
         ErrorKind::BadInput => error.with_kind(ErrorKind::Snapshot),
@@ -143,11 +145,11 @@ pub struct TaskState {
     restore: Option<Arc<RestoreFrom>>,
 }
 
-/// State of a task.
+/// A task's opened state.
 pub struct Opened {
-    /// What its operators see of it.
+    /// The operators' view of the state.
     pub snapshots: Snapshots,
-    /// What keeps it.
+    /// Manages the state.
     pub keeper: Box<dyn StateKeeper>,
     /// Records that were in flight, in frames, by edge and sending subtask.
     pub channels: Vec<(u32, u32, Vec<u8>)>,
@@ -156,12 +158,12 @@ pub struct Opened {
 }
 
 impl TaskState {
-    /// To be set when the task is gone.
+    /// The flag to set when the task is gone.
     pub fn cancelled(&self) -> Arc<AtomicBool> {
         self.identity.cancelled.clone()
     }
 
-    /// Fetches what it starts from: on a thread that may wait for files.
+    /// Fetches the state to restore. Call on a thread that may block on I/O.
     pub fn fetch(self) -> Result<FetchedState> {
         let TaskState { job, graph, identity, restore } = self;
         let task = identity.attempt.task;
@@ -177,7 +179,7 @@ impl TaskState {
     }
 }
 
-/// State of a task with what it starts from.
+/// A task's state after fetching.
 pub struct FetchedState {
     job: JobState,
     graph: Arc<JobGraph>,
@@ -191,7 +193,7 @@ impl FetchedState {
         self.fetched.max_parallelism()
     }
 
-    /// Opens it, on the task's thread.
+    /// Opens the state, on the task's thread.
     pub fn open(self) -> Opened {
         let FetchedState { job, graph, task, fetched } = self;
         let backend = fetched.open();
@@ -207,7 +209,7 @@ impl FetchedState {
     }
 }
 
-/// Keeps the state of one task.
+/// Manages the state of one task.
 struct Keeper {
     backend: Rc<TaskBackend>,
     graph: Arc<JobGraph>,

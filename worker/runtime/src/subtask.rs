@@ -1,5 +1,5 @@
-//! The subtask actor: one task on one slot. Its mailbox carries control only; records flow through the pump, which is
-//! one future in the actor's context. The mailbox is looked at before each quantum.
+//! The subtask actor: one task on one slot. Its mailbox carries only control messages, and is polled before
+//! each quantum. Records flow through the pump, a future in the actor's context.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -19,50 +19,50 @@ use crate::enumerator::{AskSplit, AskState, LastStates, WantedState};
 use crate::panics;
 use crate::pump::{Progress, Pump};
 
-/// Orders for snapshots that a task keeps until what it starts from is there.
+/// Maximum snapshot orders buffered while a task fetches its state.
 const EARLY_MAX: usize = 16;
 
-/// Who hears of a task's states. Called on the slot's thread; must not block.
+/// Receives a task's state changes. Called on the slot's thread; must not block.
 pub type Report = Box<dyn FnMut(AttemptId, TaskState, Option<TaskFailure>)>;
 
 /// Builds a task on the slot's thread.
 pub type Build = Box<dyn FnOnce() -> Result<Pump> + Send>;
-/// Fetches what a task starts from; what is given back goes on with it.
+/// Fetches a task's initial state, and returns the function that builds the task from it.
 pub type Fetch = Box<dyn FnOnce() -> Result<Build> + Send>;
 
-/// What a subtask is started with; sent to the slot's thread, where the task is built.
+/// The parameters of a subtask; sent to the slot's thread, where the task is built.
 pub struct SubtaskPlan {
-    /// The deployment.
+    /// The task attempt.
     pub attempt: AttemptId,
-    /// Vertex name, for failures.
+    /// Vertex name, for failure reports.
     pub vertex_name: String,
-    /// Number of tasks of the vertex, for failures.
+    /// The vertex's parallelism, for failure reports.
     pub parallelism: u32,
-    /// Fetches what the task starts from, on a thread that may wait for files.
+    /// Fetches the task's initial state, on a thread that may block on I/O.
     pub fetch: Fetch,
-    /// Set when the task has ended, and seen by `fetch`, which ends early then.
+    /// Set when the task has ended, so that `fetch` stops early.
     pub cancelled: Arc<AtomicBool>,
-    /// For a source.
+    /// Set for sources.
     pub ask_split: Option<AskSplit>,
-    /// For the subtask of a source with which the split enumerator lives.
+    /// Set for the source subtask that hosts the split enumerator.
     pub ask_state: Option<AskState>,
-    /// Makes the report on the slot's thread.
+    /// Creates the report callback on the slot's thread.
     pub report: Box<dyn FnOnce() -> Report + Send>,
 }
 
-/// The actor.
+/// The subtask actor.
 pub struct Subtask {
     attempt: AttemptId,
     vertex_name: String,
     parallelism: u32,
     fetch: Option<Fetch>,
     cancelled: Arc<AtomicBool>,
-    /// It has not ended, though it has no pump yet.
+    /// The task is alive but has no pump yet.
     is_starting: bool,
-    /// Orders that came meanwhile.
+    /// Orders received during startup.
     early: VecDeque<Arc<CheckpointOrder>>,
     pump: Option<Pump>,
-    /// It was cancelled or has failed, and goes on with commits alone.
+    /// The task was cancelled or has failed, and is only finishing its commits.
     is_ending: bool,
     ask_split: Option<AskSplit>,
     ask_state: Option<AskState>,
@@ -94,7 +94,7 @@ impl Subtask {
         panics::guard(|| pump.open())
     }
 
-    /// What the task starts from is here, or cannot be had.
+    /// Handles the result of fetching the initial state.
     fn start(&mut self, fetched: Result<Build>, ctx: &mut Context<Self>) {
         if !self.is_starting {
             // Cancelled meanwhile.
@@ -125,7 +125,7 @@ impl Subtask {
         }
     }
 
-    /// Ends a task that was cancelled or has failed, once commits that are due are made or have had their time. What ends it first counts.
+    /// Ends a cancelled or failed task once pending commits finish or time out. The first cause wins.
     fn stop(&mut self, result: Result<TaskState>, ctx: &mut Context<Self>) {
         match self.pump.as_ref().and_then(Pump::last_commits) {
             _ if self.is_ending => {}
@@ -145,7 +145,7 @@ impl Subtask {
             None => return ctx.stop(),
         };
         self.is_starting = false;
-        // The next attempt must not fetch beside it.
+        // Cancel the fetch, so that it does not overlap with the next attempt's.
         self.cancelled.store(true, Ordering::Release);
         let result = match (result, closed) {
             (Ok(TaskState::Finished), Err(error)) => Err(error.at("close")),
@@ -188,7 +188,7 @@ impl Subtask {
         }
     }
 
-    /// What stands for all snapshots to come; asked for by the task with which the enumerator lives.
+    /// Requests the enumerator's state for all future snapshots, if this task hosts it.
     fn request_last_states(&mut self, ctx: &mut Context<Self>) {
         let address = ctx.address();
         let reply = Box::new(move |last| address.do_send(LastEnumeratorStates(last)));
@@ -198,7 +198,7 @@ impl Subtask {
         }
     }
 
-    /// All is done; what is left is the task's part of snapshots to come.
+    /// Finishes the task, reporting its part of all future snapshots.
     fn finish(&mut self, ctx: &mut Context<Self>) {
         if let Some(pump) = &mut self.pump {
             pump.report_last();
@@ -217,7 +217,7 @@ impl Actor for Subtask {
     fn started(&mut self, ctx: &mut Self::Context) {
         (self.report)(self.attempt, TaskState::Initializing, None);
         let Some(fetch) = self.fetch.take() else { return };
-        // The other tasks of the slot go on meanwhile, and this one can be cancelled.
+        // Meanwhile the slot's other tasks keep running, and this one can be cancelled.
         let fetched = tokio::task::spawn_blocking(move || panics::guard(fetch)).into_actor(self);
         ctx.spawn(fetched.map(|fetched, subtask, ctx| {
             let lost = |_| Err(Error::internal("the thread that fetched a task's state has gone"));
@@ -226,7 +226,7 @@ impl Actor for Subtask {
     }
 }
 
-/// The data loop: one future a subtask, polled after the mailbox.
+/// The data loop: one future per subtask, polled after the mailbox.
 struct DataLoop;
 
 impl ActorFuture<Subtask> for DataLoop {
@@ -279,11 +279,12 @@ impl Handler<Cancel> for Subtask {
     }
 }
 
-/// The commits of a task that was cancelled or has failed: their checkpoint is complete, and may be deleted with the job.
+/// Finishes the commits of a cancelled or failed task: their checkpoint is complete, and may be deleted with
+/// the job.
 struct LastCommits {
-    /// How long they have.
+    /// The timeout for the commits.
     wait: Pin<Box<tokio::time::Sleep>>,
-    /// What the task ends with.
+    /// The task's final result.
     result: Option<Result<TaskState>>,
 }
 
@@ -300,7 +301,7 @@ impl ActorFuture<Subtask> for LastCommits {
         let name = &subtask.vertex_name;
         let is_done = panics::guard(|| pump.poll_last_commits(cx)).unwrap_or_else(|error| {
             tracing::warn!(task = %name, %error, "a task that ends could not commit");
-            // Other sinks of the task go on.
+            // The task's other sinks continue.
             cx.waker().wake_by_ref();
             false
         });
@@ -317,7 +318,7 @@ impl ActorFuture<Subtask> for LastCommits {
     }
 }
 
-/// Ends the task with an error that came from outside of it.
+/// Fails the task with an external error.
 pub struct Fail(pub Error);
 
 impl Message for Fail {
@@ -332,7 +333,7 @@ impl Handler<Fail> for Subtask {
     }
 }
 
-/// The enumerator's answer.
+/// The enumerator's response.
 pub struct SplitAnswer(pub Result<Assignment<Vec<u8>>>);
 
 impl Message for SplitAnswer {
@@ -349,9 +350,9 @@ impl Handler<SplitAnswer> for Subtask {
             Ok(Assignment::Split(split)) => panics::guard(|| pump.give_split(Some(&split))),
             Ok(Assignment::NoMore) => panics::guard(|| pump.give_split(None)),
             Ok(Assignment::Later(wait_ms)) => {
-                // It asks again in its turn: not in front of a barrier that it has yet to pass.
+                // Retry through the data loop, so that the request does not precede a pending barrier.
                 ctx.run_later(Duration::from_millis(wait_ms.max(1)), |_subtask, ctx| {
-                    // A message, so that the data loop is polled behind it.
+                    // Use a message, so that the data loop is polled afterwards.
                     ctx.address().do_send(AskAgain);
                 });
                 Ok(())
@@ -361,7 +362,7 @@ impl Handler<SplitAnswer> for Subtask {
         if let Err(error) = given {
             self.stop(Err(error), ctx);
         }
-        // The data loop is polled behind the mailbox, in this same wake-up.
+        // The data loop is polled after the mailbox, in the same wake-up.
     }
 }
 
@@ -408,14 +409,14 @@ impl Handler<EnumeratorState> for Subtask {
     type Result = ();
 
     fn handle(&mut self, EnumeratorState(checkpoint, state): EnumeratorState, _ctx: &mut Self::Context) {
-        // The data loop is polled behind the mailbox.
+        // The data loop is polled after the mailbox.
         if let Some(pump) = &mut self.pump {
             pump.enumerator_state(checkpoint, state);
         }
     }
 }
 
-/// What the split enumerator leaves.
+/// The split enumerator's final states.
 struct LastEnumeratorStates(LastStates);
 
 impl Message for LastEnumeratorStates {
@@ -433,7 +434,7 @@ impl Handler<LastEnumeratorStates> for Subtask {
     }
 }
 
-/// A snapshot is complete, or was given up.
+/// A snapshot completed or was aborted.
 pub struct SnapshotEnded {
     /// The snapshot.
     pub checkpoint: u64,

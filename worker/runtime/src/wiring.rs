@@ -1,4 +1,4 @@
-//! Which channels lead into a task, and which number a channel has there. Both ends compute it from the graph.
+//! A task's input channels and their indices. Both ends compute them from the graph.
 
 use flott_schema::graph::{Edge, JobGraph};
 use flott_schema::ids::{TaskId, VertexId};
@@ -21,7 +21,7 @@ pub fn targets(graph: &JobGraph, edge: &Edge, source: u32) -> std::ops::Range<u3
     edge.partitioning.targets(source, parallelism(graph, edge.source), parallelism(graph, edge.target))
 }
 
-/// The channels into `task`, in the order of their numbers.
+/// The channels into `task`, in index order.
 pub fn channels_into(graph: &JobGraph, task: TaskId) -> Vec<ChannelSpec> {
     let mut channels = Vec::new();
     for (index, edge) in graph.inputs(task.vertex) {
@@ -34,7 +34,7 @@ pub fn channels_into(graph: &JobGraph, task: TaskId) -> Vec<ChannelSpec> {
     channels
 }
 
-/// The number, among the channels into `task`, of the one from subtask `source` over edge `edge`.
+/// The index, among `task`'s inputs, of the channel from subtask `source` on `edge`.
 pub fn channel_number(graph: &JobGraph, task: TaskId, edge: usize, source: u32) -> u32 {
     let count = |index: usize, edge: &Edge, below: u32| -> u32 {
         debug_assert_eq!(graph.edges[index].target, task.vertex);

@@ -1,4 +1,4 @@
-//! The thread on which a source looks for splits.
+//! The thread on which a source discovers splits.
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
@@ -10,22 +10,24 @@ use tracing::warn;
 
 use crate::panics;
 
-/// Pauses behind looks that failed.
+/// Backoff after failed polls.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// How long looks may fail, one after the other.
+/// How long polls may fail consecutively.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// How long readers wait for the first look that succeeds. Where looks fail, the last failure is told before.
+/// How long readers wait for the first successful poll. If polls keep failing, the last error is reported
+/// before this expires.
 pub const FIRST_LOOK_MAX: Duration = PATIENCE.saturating_add(PAUSE_MAX).saturating_add(PAUSE_MAX);
 
-/// Ends the thread when it is dropped; a look that is under way comes to its end first.
+/// Stops the thread when dropped; a poll in progress finishes first.
 pub struct Looking {
     _alive: SyncSender<()>,
-    /// When it began.
+    /// When discovery started.
     pub since: Instant,
 }
 
-/// Looks for splits, and tells what was found, until there is nothing more to look for. `tell` gives whether anybody listens.
+/// Polls for splits and passes each result to `tell`, until discovery is complete. `tell` returns whether the
+/// receiver still exists.
 pub fn start(
     discovery: ErasedDiscovery,
     tell: impl Fn(Result<Found>) -> bool + Send + 'static,
@@ -71,30 +73,30 @@ pub fn start(
     Ok(Looking { _alive: alive, since: Instant::now() })
 }
 
-/// What follows a look that has failed.
+/// The action after a failed poll.
 #[derive(Debug, PartialEq, Eq)]
 enum Next {
-    /// Another, after this pause.
+    /// Retry after this delay.
     Again(Duration),
-    /// The same, and people are told.
+    /// Retry, and report this message to the user.
     Told(Duration, String),
-    /// None: the source fails.
+    /// Fail the source.
     Never,
 }
 
-/// Looks that have failed, one after the other.
+/// Tracks consecutive failed polls.
 #[derive(Default)]
 struct Patience {
-    /// When the first of them began.
+    /// When the first failed poll started.
     since: Option<Instant>,
-    /// The last pause.
+    /// The last backoff delay.
     pause: Duration,
-    /// The error of which people were told.
+    /// The last error reported to the user.
     told: String,
 }
 
 impl Patience {
-    /// A look that began then has failed now.
+    /// Records the failure at `now` of a poll that started at `began`.
     fn failed(&mut self, error: &Error, began: Instant, now: Instant) -> Next {
         let left = PATIENCE.saturating_sub(now.duration_since(*self.since.get_or_insert(began)));
         if !may_pass(error) || left.is_zero() {
@@ -113,14 +115,15 @@ impl Patience {
         Next::Told(self.pause, sentence)
     }
 
-    /// A look has succeeded: what people are to be told.
+    /// Records a successful poll. Returns a message for the user, if any.
     fn succeeded(&mut self) -> Option<String> {
         let Patience { told, .. } = std::mem::take(self);
         (!told.is_empty()).then(|| format!("a source has found what there is to read, after: {told}"))
     }
 }
 
-/// What is outside may come back. Errors of clients are of no known kind, and have a cause: themselves.
+/// Whether an error may be transient: external systems can recover. Client errors have no known kind, and
+/// carry the original error as their source.
 fn may_pass(error: &Error) -> bool {
     let is_of_client = error.kind() == ErrorKind::UserCode && error.source().is_some();
     error.kind() == ErrorKind::Io || is_of_client
@@ -158,7 +161,7 @@ mod tests {
         let found: Vec<u32> = (0..3).map(|_| told.recv_timeout(DEADLINE).unwrap().unwrap()).collect();
         assert_eq!(found, [1, 3, 4]);
         drop(looking);
-        // At most one that was under way, and one in the queue.
+        // At most one poll in progress, and one result in the queue.
         assert!(told.iter().count() <= 2);
     }
 
@@ -190,7 +193,7 @@ mod tests {
         assert_eq!(patience.failed(&away("in"), after(299), after(300)), Next::Never);
         assert!(patience.succeeded().is_some_and(|sentence| sentence.contains("'out'")));
         assert_eq!(patience.succeeded(), None);
-        // The time counts from the first look that failed, however long ago the last one succeeded.
+        // The timeout counts from the first failed poll, not from the last success.
         assert!(matches!(patience.failed(&away("in"), after(900), after(901)), Next::Told(..)));
     }
 }

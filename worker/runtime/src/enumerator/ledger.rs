@@ -1,4 +1,5 @@
-//! Which splits are whose, in each snapshot. Pure: questions, orders and what was discovered come in, answers go out.
+//! Tracks split ownership in each snapshot. Pure: turns requests, orders and discovery results into
+//! responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,41 +13,42 @@ use super::discovery::FIRST_LOOK_MAX;
 use super::{LastStates, Question};
 use crate::panics;
 
-/// How long a reader waits whose barrier is on its way.
+/// Retry delay for a reader that has yet to emit its barrier.
 const BEHIND_MS: u64 = 1;
-/// States kept until they are asked for.
+/// Maximum number of states kept for later requests.
 const STATES_KEPT: usize = 16;
 
-/// A state, or why there is none.
+/// A state, or the error from snapshotting it.
 pub(super) type Stored = std::result::Result<Vec<u8>, (ErrorKind, String)>;
 
-/// Hands out the splits of one source.
+/// Assigns the splits of one source.
 ///
-/// Its state in snapshot n is that of the moment before the first split went to or came from a reader behind barrier n. So each split is in the
-/// state of the enumerator or in that of a reader: a reader in front of a barrier that the enumerator is behind has to wait for its barrier first.
+/// Its state in snapshot n is taken before any split moves to or from a reader that has passed barrier n.
+/// Once the enumerator has passed a barrier, readers that have not must wait for it. So each split is in the
+/// state of either the enumerator or one reader.
 pub struct Ledger {
     enumerator: Result<Box<dyn ErasedEnumerator>>,
-    /// The last snapshot it has taken part in.
+    /// The last snapshot that the enumerator took part in.
     epoch: u64,
     states: BTreeMap<u64, Stored>,
     /// Readers that can get splits, ascending.
     readers: Vec<u32>,
-    /// Where splits are assigned: readers that have not handed back what they had.
+    /// For assigning enumerators: readers that have not yet returned their previous splits.
     awaited: BTreeSet<u32>,
     discovery: Looks,
 }
 
-/// How it stands with the first look of a discovery.
+/// Status of the first discovery poll.
 enum Looks {
-    /// There is none to wait for.
+    /// No poll to wait for.
     Done,
     UnderWay,
-    /// This was found, and waits until all readers have handed back their splits.
+    /// A result held until all readers have returned their splits.
     Found(Found),
 }
 
 impl Ledger {
-    /// For so many readers, with the enumerator that `make` makes.
+    /// Creates a ledger for `readers` readers; `make` builds the enumerator.
     pub fn new(readers: u32, make: impl FnOnce() -> Result<Box<dyn ErasedEnumerator>>) -> Self {
         let enumerator = panics::guard(make);
         let assigns = enumerator.as_ref().is_ok_and(|enumerator| enumerator.assigns());
@@ -60,7 +62,7 @@ impl Ledger {
         }
     }
 
-    /// How to look for splits. To be called once, before anything else.
+    /// Returns the split discovery, if any. Call once, before anything else.
     pub fn discovery(&mut self) -> Option<ErasedDiscovery> {
         let discovery = self.call(|enumerator| Ok(enumerator.discovery())).ok()?;
         if discovery.is_some() {
@@ -76,7 +78,7 @@ impl Ledger {
         }
     }
 
-    /// The answer to a reader.
+    /// Answers a reader's request.
     pub fn answer(&mut self, subtask: u32, question: &Question) -> Result<Assignment<Vec<u8>>> {
         if question.epoch == LAST_SNAPSHOT {
             self.no_more(subtask);
@@ -128,7 +130,7 @@ impl Ledger {
         self.awaited.remove(&subtask);
     }
 
-    /// The discovery has gone on for so long. A first look that hangs must not keep readers waiting for ever.
+    /// Reports how long discovery has run. A hung first poll must not block readers forever.
     pub fn looked_for(&mut self, time: Duration) {
         if time >= FIRST_LOOK_MAX && matches!(self.discovery, Looks::UnderWay) {
             let minutes = FIRST_LOOK_MAX.as_secs() / 60;
@@ -142,9 +144,9 @@ impl Ledger {
         }
     }
 
-    /// What a look found, or why there will be no other.
+    /// Handles a poll's result, or the error that ended discovery.
     pub fn discovered(&mut self, found: Result<Found>) {
-        // Nobody can get a split any more: the state stays what it is, in all snapshots to come.
+        // No reader can receive another split: the state is final for all later snapshots.
         if self.readers.is_empty() {
             return;
         }
@@ -172,13 +174,14 @@ impl Ledger {
         }
     }
 
-    /// Its state in a snapshot.
+    /// The enumerator's state in a snapshot.
     pub fn state_in(&mut self, checkpoint: u64) -> Result<Vec<u8>> {
         self.advance(checkpoint);
         state_in(&self.states, checkpoint)
     }
 
-    /// The last states, once no reader can get a split any more: one that was given behind them would be in them and with the reader.
+    /// The final states, once no reader can receive another split. A split assigned later would be in both
+    /// these states and the reader's.
     pub fn last_states(&self) -> Option<LastStates> {
         let is_over = self.enumerator.is_err() || self.readers.is_empty();
         is_over.then(|| LastStates { epoch: self.epoch, state: self.state(), before: self.states.clone() })
@@ -202,7 +205,7 @@ impl Ledger {
     }
 }
 
-/// Of a snapshot that was passed over, the state is that in the next: no split was given between them.
+/// A skipped snapshot has the state of the next one: no split was assigned in between.
 pub(super) fn state_in(states: &BTreeMap<u64, Stored>, checkpoint: u64) -> Result<Vec<u8>> {
     match states.range(checkpoint..).next() {
         Some((_, Ok(state))) => Ok(state.clone()),

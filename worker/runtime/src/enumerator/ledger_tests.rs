@@ -1,11 +1,11 @@
-//! Splits over snapshots, one question at a time.
+//! Split assignment across snapshots, one request at a time.
 
 use flott_dataflow::codec::decode_value;
 use flott_dataflow::source::Assigned;
 
 use super::*;
 
-/// Deals out one byte after the other; its state is the next one.
+/// Assigns consecutive bytes; its state is the next byte.
 struct Bytes(u8);
 
 impl ErasedEnumerator for Bytes {
@@ -40,11 +40,12 @@ fn split(byte: u8) -> Assignment<Vec<u8>> {
 fn a_split_is_in_the_state_of_the_enumerator_or_in_that_of_a_reader() {
     let mut bytes = bytes();
     assert_eq!(ask(&mut bytes, 0, 0), split(0));
-    // The order for snapshot 1 comes here first: a reader whose barrier is on its way has to send it first.
+    // The enumerator gets the order for snapshot 1 first: a reader must emit its barrier before it gets a
+    // split.
     assert_eq!(bytes.state_in(1).unwrap(), [1]);
     assert_eq!(ask(&mut bytes, 1, 0), Assignment::Later(BEHIND_MS));
     assert_eq!(ask(&mut bytes, 1, 1), split(1));
-    // A reader behind barrier 2 asks first: the state is that before its split.
+    // A reader past barrier 2 asks first: the state is taken before its split is assigned.
     assert_eq!(ask(&mut bytes, 0, 2), split(2));
     assert_eq!(ask(&mut bytes, 1, 1), Assignment::Later(BEHIND_MS));
     assert_eq!(bytes.state_in(2).unwrap(), [2]);
@@ -74,7 +75,7 @@ fn the_last_state_waits_until_no_reader_can_get_a_split_any_more() {
     let mut each = Ledger::new(3, || Ok(Box::new(OneEach(vec![0, 1])) as Box<dyn ErasedEnumerator>));
     assert_eq!(ask(&mut each, 0, 0), split(0));
     assert_eq!(ask(&mut each, 0, 0), Assignment::NoMore);
-    // The reader with which the enumerator lives has ended; another one is yet to get its split.
+    // The reader that hosts the enumerator has finished; another has yet to get its split.
     assert!(each.last_states().is_none());
     assert_eq!(ask(&mut each, 2, LAST_SNAPSHOT), Assignment::NoMore, "it had finished long ago");
     assert_eq!(ask(&mut each, 1, 0), split(1));
@@ -89,7 +90,8 @@ fn the_last_states_tell_those_in_snapshots_that_the_task_of_the_enumerator_has_n
     let mut each = Ledger::new(2, || Ok(Box::new(OneEach(vec![0, 1, 1])) as Box<dyn ErasedEnumerator>));
     assert_eq!(ask(&mut each, 0, 6), split(0));
     assert_eq!(ask(&mut each, 0, 6), Assignment::NoMore);
-    // The other reader is quicker than the order to the task of the enumerator: it gets splits behind barriers 7 and 9, and is done.
+    // Before the order reaches the enumerator's task, the other reader gets splits after barriers 7 and 9,
+    // and finishes.
     assert_eq!(ask(&mut each, 1, 7), split(1));
     assert_eq!(ask(&mut each, 1, 9), split(1));
     assert_eq!(ask(&mut each, 1, 9), Assignment::NoMore);
@@ -106,16 +108,16 @@ fn the_state_of_a_snapshot_that_was_passed_over_is_that_of_the_next() {
     assert_eq!(ask(&mut bytes, 0, 5), split(1));
     assert_eq!(bytes.state_in(4).unwrap(), [1]);
     assert_eq!(bytes.state_in(5).unwrap(), [1]);
-    // Nobody asks for these; they do not pile up.
+    // Unrequested states do not accumulate.
     (6..100).for_each(|epoch| drop(ask(&mut bytes, 0, epoch)));
     assert!(bytes.states.len() <= STATES_KEPT);
 }
 
-/// Gives whoever asks first all that was discovered.
+/// Assigns all discovered splits to the first reader that asks.
 #[derive(Default)]
 struct Discovering {
     found: Vec<u8>,
-    /// There will be no more.
+    /// Discovery is complete.
     is_over: bool,
 }
 
@@ -152,7 +154,7 @@ impl ErasedEnumerator for Discovering {
     }
 }
 
-/// With two readers, which have handed back what they had; the first look is under way.
+/// A ledger whose two readers have returned their splits, with the first poll in progress.
 fn discovering(is_over: bool) -> Ledger {
     let enumerator = Discovering { is_over, ..Discovering::default() };
     let mut ledger = Ledger::new(2, || Ok(Box::new(enumerator) as Box<dyn ErasedEnumerator>));

@@ -1,40 +1,40 @@
-//! The reader's side: which barriers wait for an answer of the split enumerator. Pure.
+//! The reader's side: holds barriers while a request to the split enumerator is pending. Pure.
 
 use std::collections::VecDeque;
 
 use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_schema::snapshot::AfterBarrier;
 
-/// How a source task stands with its split enumerator.
+/// The state of a source task's split requests.
 #[derive(Default)]
 pub struct Splits {
-    /// A split is wanted; it is asked for once.
+    /// A split is needed; it is requested only once.
     pub(crate) requested: bool,
-    /// The question is under way. Until the answer is here no barrier goes out: a split that was given in front of a barrier must be in
-    /// the reader's part of the snapshot.
+    /// A request is in flight. Barriers are held until the response: a split assigned before a barrier must
+    /// be in the reader's part of the snapshot.
     asked: bool,
     held: Vec<Signal>,
     pub(crate) ended: bool,
-    /// Behind a barrier with which the job stops: its checkpoint.
+    /// The checkpoint of the barrier that stops the job, once ordered.
     pub(crate) stopped: Option<u64>,
     /// The last barrier that was sent.
     pub(crate) epoch: u64,
 }
 
 impl Splits {
-    /// The question is going out. Gives the last barrier in front of it.
+    /// Marks a request as in flight. Returns the last barrier before it.
     pub fn ask(&mut self) -> u64 {
         self.asked = true;
         self.epoch
     }
 
-    /// Its answer is here.
+    /// Marks the request as answered and releases held barriers.
     pub fn answered(&mut self, pending: &mut VecDeque<Signal>) {
         self.asked = false;
         self.release(pending);
     }
 
-    /// The source is to send a barrier.
+    /// Orders the source to emit a barrier.
     pub fn order(&mut self, barrier: Barrier, pending: &mut VecDeque<Signal>) {
         let drain = (barrier.after == AfterBarrier::Drain).then_some(Signal::Watermark(MAX_WATERMARK));
         self.held.extend(drain.into_iter().chain([Signal::Barrier(barrier)]));
@@ -44,7 +44,7 @@ impl Splits {
         }
     }
 
-    /// Sends held barriers, unless an answer is under way.
+    /// Emits held barriers, unless a request is in flight.
     fn release(&mut self, pending: &mut VecDeque<Signal>) {
         if self.asked || self.ended {
             return;

@@ -1,7 +1,8 @@
-//! Jobs from a seed: readers, their enumerator and snapshots in any order. What decides is the product's; messages, time and chance are the test's.
+//! Seeded simulation that interleaves readers, their enumerator and snapshots. The logic is production code;
+//! the test controls messages, time and randomness.
 //!
-//! Each split must be in one place of every snapshot, at the position behind what was read in front of the barrier; and over all restarts, with
-//! more readers or fewer, each record must be read once.
+//! Every snapshot must contain each split once, positioned after the records read before the barrier. Across
+//! all restarts and rescales, each record must be read once.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -32,7 +33,7 @@ const SEEDS: u64 = 300;
 /// Splits, and records in each.
 const SPLITS: u32 = 12;
 const RECORDS: u32 = 9;
-/// Steps of a run until chance no longer breaks in, and until it must have ended.
+/// Steps until random disruptions stop, and until the run must have finished.
 const STEPS: usize = 1_500;
 const STEPS_MAX: usize = 100_000;
 
@@ -53,7 +54,7 @@ impl Random {
 /// A split: its number, and the next record.
 type Part = (u32, u32);
 
-/// Gives whoever asks some of what there is.
+/// Assigns some of the available splits to any reader that asks.
 struct Parts {
     random: Random,
     seen: BTreeSet<u32>,
@@ -93,7 +94,7 @@ impl SplitEnumerator for Parts {
     }
 }
 
-/// Reads one batch of any of its splits, then nothing until it is asked again.
+/// Reads one batch from any of its splits, then nothing until it is polled again.
 struct PartReader {
     random: Random,
     parts: Vec<Part>,
@@ -140,7 +141,7 @@ impl SourceReader for PartReader {
     }
 }
 
-/// Keeps records.
+/// Collects records.
 struct Keep(Rc<RefCell<Vec<Part>>>);
 
 impl Stage<Batch<Part>> for Keep {
@@ -168,14 +169,14 @@ impl Stage<Batch<Part>> for Keep {
     }
 }
 
-/// What is on its way to a reader, in this order.
+/// Messages in flight to a reader, delivered in order.
 enum ToReader {
     Order(u64),
     GivenUp(u64),
     Answer(Assignment<Vec<u8>>),
 }
 
-/// A source task, and the pump's part for it.
+/// A source task and its pump state.
 struct Reader {
     task: SourceTask<PartReader>,
     ctx: Rc<TaskContext>,
@@ -188,10 +189,10 @@ struct Reader {
     had_finished: bool,
 }
 
-/// What a reader hands in, what it had read until then, and whether it had finished.
+/// A reader's snapshot, the records it had read by then, and whether it had finished.
 type ReaderPart = (MemorySnapshot, Vec<Part>, bool);
 
-/// A snapshot that is complete, with all records in front of it.
+/// A completed snapshot, with all records before it.
 #[derive(Clone, Default)]
 struct Complete {
     parts: Vec<MemorySnapshot>,
@@ -224,7 +225,7 @@ impl Job {
             enumerator.0.restore(state).unwrap();
         }
         let readers = (0..parallelism).map(|subtask| {
-            // As long as nobody comes or goes, everybody keeps what is his.
+            // If the parallelism is unchanged, each reader keeps its own splits.
             let (parts, place) = match same {
                 true => (&from.parts[subtask as usize..][..1], (0, 1)),
                 false => (&from.parts[..], (subtask, parallelism)),
@@ -295,7 +296,7 @@ impl Job {
         }
     }
 
-    /// A reader gets the next of what is on its way to it.
+    /// Delivers a reader's next message.
     fn deliver(&mut self, number: usize) {
         let reader = &mut self.readers[number];
         match reader.inbox.pop_front() {
@@ -322,7 +323,7 @@ impl Job {
         }
     }
 
-    /// The enumerator gets the next question of a reader, or the next order.
+    /// Delivers a reader's next request, or the next order, to the enumerator.
     fn ask(&mut self, number: usize) {
         let Some(reader) = self.readers.get_mut(number) else {
             if let Some(checkpoint) = self.orders.pop_front() {
@@ -390,7 +391,7 @@ impl Job {
 }
 
 impl Complete {
-    /// Each split is in one place, at the position behind what was read of it.
+    /// Checks that each split occurs once, positioned after its last record read.
     fn check(&self) {
         let state = self.enumerator.as_ref().unwrap();
         let (seen, waiting): (BTreeSet<u32>, Vec<Part>) = decode_value(state).unwrap();
@@ -413,7 +414,7 @@ impl Complete {
     }
 }
 
-/// Gives how many snapshots were complete, and how often the job started anew.
+/// Returns the numbers of completed snapshots and of restarts.
 fn run(seed: u64) -> (usize, usize) {
     let random = Random(Arc::new(AtomicU64::new(seed)));
     let mut job = Job::start(&random, Complete::default(), 1 + random.below(4) as u32);

@@ -1,5 +1,5 @@
-//! What stands behind the headers: batches, plain or compressed, signals, answers with splits, failures, alignment reports.
-//! All but batches are in postcard's format.
+//! Frame bodies: plain or compressed batches, signals, split responses, failures, alignment reports. All but
+//! batches are encoded with postcard.
 
 use std::borrow::Cow;
 
@@ -14,10 +14,10 @@ use super::header::{
     BODY_BYTES_MAX, ChannelId, Compression, FrameHeader, HEADER_BYTES, Kind, corrupt, frame_of,
 };
 
-/// Bodies below this are not worth compressing, bytes.
+/// The smallest body worth compressing, in bytes.
 const COMPRESS_BYTES_MIN: usize = 256;
 
-/// A batch as a frame. `expected_bytes` spares growing: the length of the frame before it, say.
+/// Encodes a batch as a frame. `expected_bytes` is a capacity hint, such as the previous frame's length.
 pub(super) fn batch_frame(
     batch: &dyn ErasedBatch,
     channel: ChannelId,
@@ -31,7 +31,7 @@ pub(super) fn batch_frame(
     seal_batch(frame, channel, job_epoch, compression)
 }
 
-/// Makes a frame of a batch in wire form that stands behind room for the header.
+/// Completes a frame that holds an encoded batch after space for the header.
 pub(super) fn seal_batch(
     mut frame: Vec<u8>,
     channel: ChannelId,
@@ -39,7 +39,7 @@ pub(super) fn seal_batch(
     compression: Compression,
 ) -> Result<Vec<u8>> {
     let plain_bytes = frame.len().saturating_sub(HEADER_BYTES);
-    // A longer one is refused where the header is written.
+    // Longer bodies are rejected when the header is written.
     let detail = u32::try_from(plain_bytes).unwrap_or(u32::MAX);
     let mut header = FrameHeader::new(Kind::Batch, channel, job_epoch, detail);
     if compression != Compression::None && (COMPRESS_BYTES_MIN..=BODY_BYTES_MAX).contains(&plain_bytes) {
@@ -53,7 +53,7 @@ pub(super) fn seal_batch(
     Ok(frame)
 }
 
-/// The compressed form of `plain`, behind room for a header.
+/// Compresses `plain`, leaving space for a header.
 fn compress(plain: &[u8], compression: Compression) -> Result<Vec<u8>> {
     let mut frame = vec![0; HEADER_BYTES];
     match compression {
@@ -72,7 +72,7 @@ fn compress(plain: &[u8], compression: Compression) -> Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// The plain form of a body of `plain_bytes`.
+/// Decompresses a body whose uncompressed length is `plain_bytes`.
 pub(super) fn decompress(body: &[u8], compression: Compression, plain_bytes: u32) -> Result<Cow<'_, [u8]>> {
     let length = plain_bytes as usize;
     if compression != Compression::None && length > BODY_BYTES_MAX {
@@ -89,24 +89,24 @@ pub(super) fn decompress(body: &[u8], compression: Compression, plain_bytes: u32
     }
 }
 
-/// A value in postcard's format as a frame.
+/// Encodes a value as a frame, with postcard.
 pub(super) fn value_frame(header: FrameHeader, value: &impl Serialize) -> Result<Vec<u8>> {
     let mut body = Vec::new();
     encode_value(value, &mut body)?;
     frame_of(header, &body)
 }
 
-/// A signal as a frame.
+/// Encodes a signal as a frame.
 pub(super) fn signal_frame(signal: Signal, channel: ChannelId, job_epoch: u32) -> Result<Vec<u8>> {
     value_frame(FrameHeader::new(Kind::Signal, channel, job_epoch, 0), &signal)
 }
 
-/// A signal from its body.
+/// Decodes a signal from a frame body.
 pub(super) fn read_signal(body: &[u8]) -> Result<Signal> {
     decode_value(body).map_err(|error| corrupt(&error.to_string()))
 }
 
-/// An error on its way to another executor.
+/// The wire form of an error.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Failure {
     kind: ErrorKind,
@@ -125,7 +125,7 @@ impl From<Failure> for Error {
     }
 }
 
-/// An enumerator's answer on its way.
+/// The wire form of an enumerator's response.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Answer {
     Split(Vec<u8>),
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn a_batch_survives_each_compression_and_is_compressed_only_if_it_shrinks() {
         let even = Batch::of((0..1000u64).map(|n| n % 10).collect());
-        // Nothing repeats in these, so nothing can be saved.
+        // Incompressible data.
         let mixed = Batch::of((0..1000u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 1).collect());
         for compression in [Compression::None, Compression::Lz4, Compression::Zstd] {
             for (batch, shrinks) in [(&even, true), (&mixed, false)] {
@@ -230,7 +230,7 @@ mod tests {
         let hex: Vec<String> =
             lines.iter().map(|line| line.iter().map(|byte| format!("{byte:02x}")).collect()).collect();
         assert_eq!(hex.join("\n"), include_str!("../../samples/exchange_values_v2.hex").trim());
-        // Version 1 had a shorter barrier, which nothing sent.
+        // Version 1 had a shorter barrier, which was never sent.
         let first = include_str!("../../samples/exchange_values_v1.hex").trim().lines();
         let differing = first.zip(&hex).filter(|(old, new)| old != new).count();
         assert_eq!(differing, 1);

@@ -1,4 +1,4 @@
-//! One connection: frames out of its outbox into the socket, frames out of the socket to whom they are for.
+//! One connection: writes frames from its outbox to the socket, and dispatches the frames that it reads.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,25 +12,25 @@ use super::line::{Input, Line, Output};
 use super::peer::Peer;
 use super::route::Router;
 
-/// Room for what is read at once.
+/// Size of the read buffer.
 const READ_BYTES: usize = 256 << 10;
-/// Reads in a row before others of the thread have their turn.
+/// Consecutive reads before yielding the thread.
 const READS_IN_A_ROW: usize = 8;
-/// How much room a long body is given before its bytes have come.
+/// How much is allocated for a long body ahead of the bytes received.
 const BODY_ROOM_BYTES: usize = 4 << 20;
-/// Silence of the other machine, where it should answer, after which a connection counts as lost.
+/// A connection is lost if the remote host is unresponsive for this long.
 const SILENCE: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// Frames leave at once, and a machine that is gone is noticed. The sizes of the buffers are left to the kernel, which grows
-/// them with the connection's need beyond what may be asked for here.
+/// Disables send delays and enables dead-host detection. Buffer sizes are left to the kernel, which
+/// auto-tunes them beyond the limit that can be requested here.
 pub(super) fn prepare(stream: &TcpStream) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     flott_host::limit_silence(stream, SILENCE)?;
     flott_host::keep_alive(stream, SILENCE)
 }
 
-/// Moves frames both ways until the connection ends; gives the reason. An outbox that was closed from elsewhere ends it
-/// too: then the reason is known there.
+/// Moves frames both ways until the connection ends, and returns the reason. Closing the outbox also ends it;
+/// the closer then knows the reason.
 pub(super) async fn run(stream: Stream, peer: Arc<Peer>, router: Arc<Router>) -> Error {
     let mut line = Line::new(stream);
     let (input, output) = line.halves();
@@ -49,7 +49,7 @@ pub(super) async fn run(stream: Stream, peer: Arc<Peer>, router: Arc<Router>) ->
 async fn write(mut output: Output<'_>, peer: &Peer) -> Result<()> {
     let failed = |error| Error::io("write", error);
     let mut frames: VecDeque<Vec<u8>> = VecDeque::new();
-    // Bytes of the first frame that are written.
+    // Bytes of the first frame already written.
     let mut written = 0;
     while peer.outbox.take(&mut frames).await {
         while !frames.is_empty() {
@@ -57,7 +57,7 @@ async fn write(mut output: Output<'_>, peer: &Peer) -> Result<()> {
                 0 => return Ok(()),
                 bytes => written = drop_written(&mut frames, written + bytes),
             }
-            // A socket that always has room must not keep the reading side waiting.
+            // An always-writable socket must not starve the reading side.
             tokio::task::consume_budget().await;
         }
         output.flush().await.map_err(failed)?;
@@ -65,7 +65,7 @@ async fn write(mut output: Output<'_>, peer: &Peer) -> Result<()> {
     Ok(())
 }
 
-/// Drops the frames that are written; gives how many bytes of the first one left are.
+/// Drops fully written frames. Returns how many bytes of the next frame are written.
 fn drop_written(frames: &mut VecDeque<Vec<u8>>, mut written: usize) -> usize {
     while let Some(first) = frames.front()
         && written >= first.len()
@@ -120,8 +120,8 @@ async fn read(mut input: Input<'_>, peer: &Arc<Peer>, router: &Router) -> Result
     }
 }
 
-/// Reads the rest of a body straight to where it will stay; nothing if the connection ends before. Room is taken as the
-/// bytes come, so that a length alone takes no memory.
+/// Reads the rest of a body directly into its final buffer; `None` if the connection ends first. The buffer
+/// grows as bytes arrive, so that a declared length alone takes no memory.
 async fn read_long(input: &mut Input<'_>, mut body: Vec<u8>, length: usize) -> Result<Option<Vec<u8>>> {
     let mut have = body.len();
     while have < length {

@@ -1,7 +1,7 @@
-//! How a connection between executors begins: who connects, to whom, for which job; and the answer.
+//! The handshake between executors, which names the initiator, the target and the job, and its reply.
 //!
-//! On the wire: the length as 4 bytes, little endian, then the Cap'n Proto message. Reading takes these bytes and none that
-//! follow, so that the connection can be handed over to another process behind it.
+//! Wire format: a 4-byte little-endian length, then the Cap'n Proto message. Reads never go past the message,
+//! so that the connection can then be passed to another process.
 
 use std::time::Duration;
 
@@ -12,17 +12,17 @@ use flott_schema::{Error, ErrorKind, Result};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// The protocol spoken; another is refused with the reason.
+/// The protocol version; others are rejected with a reason.
 pub const PROTOCOL: u32 = 1;
 /// Longest message: tokens and reasons are short.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
-/// The name that a connection calls in TLS: its handshake cannot be read before the executor has the connection.
+/// The TLS server name of a connection. Its handshake cannot be read until the executor has the connection.
 pub fn called_name(job: JobId, to: WorkerId) -> String {
     format!("job-{job}.worker-{}.flott", to.0)
 }
 
-/// What such a name means.
+/// Parses such a name into job and worker.
 pub fn read_called_name(name: &str) -> Option<(JobId, WorkerId)> {
     let (job, worker) = name.strip_prefix("job-")?.strip_suffix(".flott")?.split_once(".worker-")?;
     Some((job.parse().ok()?, WorkerId(worker.parse().ok()?)))
@@ -35,24 +35,24 @@ pub struct Handshake {
     pub protocol: u32,
     /// The shared secret; empty where none is configured.
     pub token: String,
-    /// The job whose executors these are.
+    /// The job of both executors.
     pub job: JobId,
     /// Worker of the executor that connects.
     pub from: WorkerId,
-    /// Worker of the executor that is meant.
+    /// Worker of the target executor.
     pub to: WorkerId,
-    /// Credit with which each channel begins, bytes.
+    /// Initial credit of each channel, in bytes.
     pub window_bytes: u32,
 }
 
 impl Handshake {
-    /// Refuses another protocol, and another token than `token`.
+    /// Rejects a different protocol version or token.
     pub fn check(&self, token: &str) -> Result<()> {
         let refuse = |what: String| Err(Error::new(ErrorKind::Io, what));
         if self.protocol != PROTOCOL {
             return refuse(format!("data protocol {} is not spoken here, but {PROTOCOL}", self.protocol));
         }
-        // Every byte is looked at, so that the time taken tells nothing of the token.
+        // Compare every byte, so that timing reveals nothing about the token.
         let (mine, theirs) = (token.as_bytes(), self.token.as_bytes());
         let differ =
             mine.iter().zip(theirs).fold(mine.len() ^ theirs.len(), |all, (a, b)| all | usize::from(a ^ b));
@@ -91,14 +91,14 @@ impl Wire for Handshake {
     }
 }
 
-/// The answer; behind `Accepted` frames may follow.
+/// The reply to a handshake. Frames may follow `Accepted`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HandshakeReply {
     /// Frames may follow.
     Accepted,
-    /// The reason why not; the connection is closed.
+    /// Rejected for this reason; the connection is closed.
     Refused(String),
-    /// The executor that is meant is not there, for this reason; the connection is closed, and may be tried again.
+    /// The target executor is absent for this reason; the connection is closed and may be retried.
     NotYet(String),
 }
 

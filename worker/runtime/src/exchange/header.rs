@@ -1,24 +1,24 @@
-//! The header of a frame between executors: 32 bytes, the data section of `FrameHeader` in `exchange.capnp`, written and
-//! read here byte by byte because it is made for every batch.
+//! The header of a frame between executors: the 32-byte data section of `FrameHeader` in `exchange.capnp`. It
+//! is encoded and decoded by hand because every batch needs one.
 //!
-//! Two checks: one of the header alone, so that a broken length is noticed before anybody waits for so many bytes; one of
-//! header and body together.
+//! One checksum covers the header, to detect a corrupt length before waiting for that many bytes. Another
+//! covers header and body.
 
 use flott_schema::{Error, ErrorKind, Result};
 
-/// Length of a header, bytes.
+/// Header length in bytes.
 pub const HEADER_BYTES: usize = 32;
 /// The version written, and the only one read.
 pub const VERSION: u8 = 1;
 /// Longest body that is sent or read.
 pub const BODY_BYTES_MAX: usize = 1 << 30;
-/// `detail` of a credit frame that gives up the channel.
+/// `detail` of a credit frame that abandons the channel.
 pub const ABANDONED: u32 = u32::MAX;
 
-/// `detail` of a credit frame that says that the end of input has come.
+/// `detail` of a credit frame that acknowledges the end of input.
 pub const RECEIVED: u32 = u32::MAX - 1;
 
-/// What a frame is.
+/// The frame type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u16)]
 pub enum Kind {
@@ -26,11 +26,11 @@ pub enum Kind {
     Batch = 1,
     /// Watermark, idleness, barrier or end of input.
     Signal = 2,
-    /// Credit given back to the sender of a channel.
+    /// Credit returned to the sender of a channel.
     Credit = 3,
     /// A source asks for a split.
     SplitRequest = 4,
-    /// What its enumerator answers.
+    /// The enumerator's response.
     SplitAnswer = 5,
     /// A task asks for a spooled result.
     SpoolRequest = 6,
@@ -62,7 +62,7 @@ impl Kind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Compression {
-    /// Not at all.
+    /// Uncompressed.
     #[default]
     None = 0,
     /// LZ4, one block.
@@ -90,18 +90,18 @@ pub struct ChannelId {
     pub target: u32,
 }
 
-/// What stands in front of each body.
+/// The header before each frame body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHeader {
-    /// What the frame is.
+    /// The frame type.
     pub kind: Kind,
     /// How the body is compressed.
     pub compression: Compression,
-    /// Length of the body as it is sent, bytes.
+    /// Body length on the wire, in bytes.
     pub body_bytes: u32,
     /// The channel.
     pub channel: ChannelId,
-    /// Job epoch of the tasks at its ends.
+    /// Job epoch of the sending and receiving tasks.
     pub job_epoch: u32,
     /// Depends on the kind, see `exchange.capnp`.
     pub detail: u32,
@@ -161,7 +161,7 @@ impl FrameHeader {
         if crc32c::crc32c(&plain) as u16 != u16_at(bytes, 10) {
             return Err(corrupt("its header does not have the checksum it names"));
         }
-        // Behind the check: a header of another version is whole, and says so.
+        // After the checksum, so that only an intact header is reported as another version.
         if bytes[2] != VERSION {
             return Err(corrupt(&format!("version {}, this Flott reads {VERSION}", bytes[2])));
         }
@@ -186,7 +186,7 @@ impl FrameHeader {
         Ok(header)
     }
 
-    /// Checks the body behind the header in `bytes`, which [`FrameHeader::read`] has read.
+    /// Verifies the body against the header in `bytes`, as parsed by [`FrameHeader::read`].
     pub fn check_body(&self, bytes: &[u8; HEADER_BYTES], body: &[u8]) -> Result<()> {
         let mut plain = *bytes;
         plain[28..32].fill(0);
@@ -200,7 +200,7 @@ impl FrameHeader {
     }
 }
 
-/// A whole frame without room to grow: header and body.
+/// Builds a frame from header and body, without spare capacity.
 pub fn frame_of(header: FrameHeader, body: &[u8]) -> Result<Vec<u8>> {
     let mut frame = Vec::with_capacity(HEADER_BYTES + body.len());
     frame.resize(HEADER_BYTES, 0);
@@ -270,7 +270,7 @@ mod tests {
         form.set_detail(1234);
         form.set_checksum(u32_at(head, 28));
         let bytes = capnp::serialize::write_message_to_words(&message);
-        // In front: the segment table and the pointer to the struct, 8 bytes each.
+        // Skip the segment table and the struct pointer, 8 bytes each.
         assert_eq!(&bytes[16..], head);
         for kind in Kind::ALL {
             assert!(FrameKind::try_from(kind as u16).is_ok());

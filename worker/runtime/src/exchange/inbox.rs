@@ -1,7 +1,7 @@
-//! The receiving ends of channels from other executors, and the frames that come before them.
+//! The receiving ends of remote channels, and frames that arrive before those are open.
 //!
-//! Every channel knows the job epoch of its task. Frames of an older one are dropped and counted; frames of a newer one wait
-//! until its task is deployed, within the credit of their senders.
+//! Every channel knows its task's job epoch. Frames of an older epoch are dropped and counted. Frames of a
+//! newer one are buffered, within their sender's credit, until the task is deployed.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,7 +18,7 @@ use super::header::{ABANDONED, ChannelId, Compression, FrameHeader, HEADER_BYTES
 use super::peer::Peer;
 use crate::channel::{GateQueue, Item};
 
-/// A batch as it came from another executor, its checksum checked.
+/// A batch as received from another executor, with its checksum verified.
 pub struct RemoteFrame {
     body: Vec<u8>,
     compression: Compression,
@@ -27,7 +27,7 @@ pub struct RemoteFrame {
 }
 
 impl RemoteFrame {
-    /// How much of its channel's credit it takes.
+    /// The fraction of the channel's credit that the frame uses.
     pub(crate) fn credit_share(&self) -> f32 {
         self.wire_bytes() as f32 / self.peer.window_bytes as f32
     }
@@ -36,26 +36,26 @@ impl RemoteFrame {
         RemoteFrame { body, compression: header.compression, plain_bytes: header.detail, peer }
     }
 
-    /// What it took of the channel's credit.
+    /// The credit that the frame uses, in bytes.
     pub(crate) fn wire_bytes(&self) -> u32 {
         (self.body.len() + HEADER_BYTES) as u32
     }
 
-    /// The batch.
+    /// Decodes the batch.
     pub(crate) fn decode(&self, decoder: BatchDecoder) -> Result<Box<dyn ErasedBatch>> {
         decoder(&decompress(&self.body, self.compression, self.plain_bytes)?)
     }
 }
 
-/// A receiving end that is to be opened.
+/// Describes a receiving end to open.
 pub struct InputPlan {
     /// The channel.
     pub channel: ChannelId,
     /// The receiving task.
     pub attempt: AttemptId,
-    /// Where its sender runs.
+    /// The sender's worker.
     pub from: WorkerId,
-    /// Its number in the gate.
+    /// The channel's index in the gate.
     pub number: u32,
     /// The queue of the gate.
     pub queue: Arc<GateQueue>,
@@ -72,7 +72,7 @@ pub(super) struct Inbox {
 #[derive(Default)]
 struct Entry {
     current: Option<Current>,
-    /// What came for a deployment that has not come itself.
+    /// Items that arrived before their deployment.
     early: Option<(u32, VecDeque<Item>)>,
 }
 
@@ -80,9 +80,9 @@ struct Current {
     attempt: AttemptId,
     from: WorkerId,
     number: u32,
-    /// Nothing once the receiver is gone.
+    /// `None` once the receiver is gone.
     queue: Option<Arc<GateQueue>>,
-    /// Who sends, once a frame has come.
+    /// The sender, known after the first frame.
     peer: Option<Arc<Peer>>,
     ended: bool,
 }
@@ -109,7 +109,7 @@ impl Current {
 
 impl Inbox {
     fn lock(&self) -> MutexGuard<'_, HashMap<ChannelId, Entry>> {
-        // The map is whole at every moment, also where a holder of the lock panicked.
+        // The map is always consistent, even if a lock holder panicked.
         self.channels.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -128,7 +128,7 @@ impl Inbox {
         }
     }
 
-    /// Brings an item to its task, or keeps it until there is one. Never waits.
+    /// Delivers an item to its task, or buffers it until the task exists. Never waits.
     pub fn deliver(&self, channel: ChannelId, epoch: u32, item: Item) {
         let mut channels = self.lock();
         let entry = channels.entry(channel).or_default();
@@ -152,7 +152,7 @@ impl Inbox {
         early.1.push_back(item);
     }
 
-    /// Opens a receiving end; what came early comes first.
+    /// Opens a receiving end and delivers buffered items first.
     pub fn open(self: &Arc<Self>, plan: InputPlan) -> RemoteInput {
         let epoch = plan.attempt.job_epoch;
         let mut current = Current {
@@ -177,8 +177,8 @@ impl Inbox {
         RemoteInput { inbox: self.clone(), channel: plan.channel, epoch, pending_bytes: 0 }
     }
 
-    /// The receiver is gone: its sender is told, unless the channel has ended. Where no frame has come yet, the first one that
-    /// comes is answered so.
+    /// Notifies the sender that the receiver is gone, unless the channel has ended. If no frame has arrived
+    /// yet, the first one triggers the notification.
     fn close(&self, channel: ChannelId, epoch: u32) {
         let mut channels = self.lock();
         let current = channels.get_mut(&channel).and_then(|entry| entry.current.as_mut());
@@ -203,7 +203,7 @@ impl Inbox {
     }
 }
 
-/// The receiving end of one channel, held by its gate: gives credit back, and closes the channel when it is dropped.
+/// The receiving end of one channel, owned by its gate. Returns credit, and closes the channel when dropped.
 pub struct RemoteInput {
     inbox: Arc<Inbox>,
     channel: ChannelId,
@@ -212,8 +212,8 @@ pub struct RemoteInput {
 }
 
 impl RemoteInput {
-    /// A frame has been taken out of the queue. Credit goes back in quarters of the window: the sender waits for half of it,
-    /// so what is held back here never makes it wait.
+    /// Returns the credit of a dequeued frame, batched into quarters of the window. The sender waits for only
+    /// half the window, so the batching never stalls it.
     pub(crate) fn give_back(&mut self, frame: &RemoteFrame) {
         self.pending_bytes = self.pending_bytes.saturating_add(frame.wire_bytes());
         if self.pending_bytes >= frame.peer.window_bytes / 4 {

@@ -1,5 +1,5 @@
-//! The two halves of a connection, as frames go through them: plain ones straight between the socket and the buffers, others
-//! through TLS.
+//! The read and write halves of a connection. Frames move directly between socket and buffers, or through
+//! TLS.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -11,12 +11,12 @@ use flott_security::{Encrypted, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 
-/// Frames written at once.
+/// Maximum frames per write.
 const FRAMES_AT_ONCE: usize = 64;
-/// Bytes that TLS keeps on their way to the socket.
+/// Size of the TLS send buffer.
 const ENCRYPTED_BYTES: usize = 256 << 10;
 
-/// A connection whose halves are used beside each other.
+/// A connection whose halves are used concurrently.
 pub(super) enum Line {
     Plain(TcpStream),
     Encrypted { reader: ReadHalf<Encrypted>, writer: WriteHalf<Encrypted> },
@@ -51,14 +51,14 @@ impl Line {
     }
 }
 
-/// The half that is read.
+/// The read half.
 pub(super) enum Input<'a> {
     Plain(&'a TcpStream),
     Encrypted(&'a mut ReadHalf<Encrypted>),
 }
 
 impl Input<'_> {
-    /// Reads what has come, and waits for something if nothing has: then `waited` is set. 0 bytes: the end.
+    /// Reads the available bytes. If there are none, waits and sets `waited`. Returns 0 at end of stream.
     pub async fn read(&mut self, buffer: &mut [u8], waited: &mut bool) -> Result<usize> {
         match self {
             Input::Plain(stream) => loop {
@@ -78,7 +78,8 @@ impl Input<'_> {
     }
 }
 
-/// Reads all that has come: TLS gives a record of 16 KiB at a time, and what is left of a frame is moved between two reads.
+/// Reads all available bytes: TLS returns one 16 KiB record at a time, and a partial frame is moved between
+/// reads.
 fn read_all(
     reader: &mut ReadHalf<Encrypted>,
     context: &mut Context<'_>,
@@ -91,20 +92,20 @@ fn read_all(
             Poll::Ready(Ok(())) => return Poll::Ready(Ok(room.filled().len())),
             Poll::Ready(Err(error)) if before == 0 => return Poll::Ready(Err(error)),
             Poll::Pending if before == 0 => return Poll::Pending,
-            // An error is told again by the next read.
+            // The next read reports the error again.
             Poll::Ready(Err(_)) | Poll::Pending => return Poll::Ready(Ok(before)),
         }
     }
 }
 
-/// The half that is written.
+/// The write half.
 pub(super) enum Output<'a> {
     Plain(&'a TcpStream),
     Encrypted(&'a mut WriteHalf<Encrypted>),
 }
 
 impl Output<'_> {
-    /// Writes some of `frames`, of whose first one `written` bytes are gone already; gives how many more are.
+    /// Writes part of `frames`, skipping `written` bytes of the first. Returns the number of bytes written.
     pub async fn write(&mut self, frames: &VecDeque<Vec<u8>>, written: usize) -> Result<usize> {
         match self {
             Output::Plain(stream) => loop {
@@ -124,7 +125,7 @@ impl Output<'_> {
         }
     }
 
-    /// Sends on what was written: TLS may hold some of it back.
+    /// Flushes any data that TLS has buffered.
     pub async fn flush(&mut self) -> Result<()> {
         match self {
             Output::Plain(_) => Ok(()),

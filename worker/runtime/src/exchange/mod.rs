@@ -1,19 +1,21 @@
-//! Records between executors, over TCP.
+//! Record exchange between executors, over TCP.
 //!
-//! What lives here:
-//! * [`handshake`]: how a connection begins; [`header`]: the header of every frame; `body`: signals, answers, compression
-//! * [`service`]: the exchange of one executor: its thread, its connections, their beginning and end
-//! * `connection`: reads and writes the frames of one connection, `line` its bytes; `outbox`: what waits to be written
+//! Modules:
+//! * [`handshake`]: connection setup; [`header`]: the frame header; `body`: signals, responses, compression
+//! * [`service`]: the exchange of one executor: its thread and the lifecycle of its connections
+//! * `connection`: reads and writes the frames of one connection, `line` its bytes; `outbox`: the send queue
 //! * `peer`: the executor at the other end, and the credit of the channels to it
-//! * [`writer`]: the sending end of a channel; [`inbox`]: the receiving ends, and frames that come before them
-//! * [`spooled`]: results of blocking edges, asked for and served; `splits`: the same for splits; `route`: who gets a frame
+//! * [`writer`]: the sending end of a channel; [`inbox`]: the receiving ends, and frames that arrive early
+//! * [`spooled`]: requests and serves results of blocking edges; `splits`: the same for splits; `route`:
+//!   frame dispatch
 //!
-//! Who may call it: the task runtime and the executor; the supervisor reads handshakes. What must never happen here: a reader
-//! that waits for a full channel, so that one slow task would hold up others; a decision about a job; knowledge of actors.
+//! Callers are the task runtime and the executor; the supervisor reads handshakes. This module must never
+//! make decisions about a job, depend on actors, or block a reader on a full channel, which would let one
+//! slow task stall others.
 //!
-//! Frames are encoded in the thread of the sending task and decoded in that of the receiving one; the exchange's own thread
-//! moves bytes, checks checksums and never looks into records. Credit bounds what is under way on a channel; where a frame
-//! overtakes the deployment of its task, it waits here within that credit.
+//! Frames are encoded on the sending task's thread and decoded on the receiving task's. The exchange thread
+//! moves bytes and verifies checksums, and never inspects records. Credit bounds the data in flight on a
+//! channel; frames that arrive before their task is deployed are buffered within that credit.
 
 mod body;
 mod connection;

@@ -1,7 +1,7 @@
-//! Frames that wait to be written to a connection.
+//! The send queue of a connection.
 //!
-//! Their number is bounded by what puts them in: records by the credit of their channels, requests and answers by the tasks
-//! that wait for them, watermarks because a newer one takes the place of an older one of its channel.
+//! The producers bound its length: records by channel credit, requests and responses by the tasks that wait
+//! for them, and watermarks because a newer one replaces an older one of its channel.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,16 +20,16 @@ pub(super) struct Outbox {
 #[derive(Default)]
 struct Inner {
     frames: VecDeque<Vec<u8>>,
-    /// Where in `frames` the last frame of a channel is a watermark.
+    /// The index in `frames` of each channel's last frame, if that is a watermark.
     watermarks: HashMap<(u32, ChannelId), usize>,
     closed: bool,
-    /// The writer waits, and nobody has woken it yet.
+    /// The writer is waiting and has not been woken yet.
     waiting: bool,
 }
 
 impl Outbox {
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // The queue is whole at every moment, also where a holder of the lock panicked.
+        // The queue is always consistent, even if a lock holder panicked.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -42,7 +42,7 @@ impl Outbox {
         self.append(inner, frame);
     }
 
-    /// Appends a watermark, in the place of one of the same channel that nothing of the channel has followed.
+    /// Appends a watermark, or replaces the channel's last queued frame if that is a watermark.
     pub fn push_watermark(&self, job_epoch: u32, channel: ChannelId, frame: Vec<u8>) {
         let mut guard = self.lock();
         let inner = &mut *guard;
@@ -85,7 +85,7 @@ impl Outbox {
         }
     }
 
-    /// Drops what waits and all that follows.
+    /// Drops all queued and future frames.
     pub fn close(&self) {
         let mut inner = self.lock();
         inner.closed = true;
@@ -95,7 +95,6 @@ impl Outbox {
         self.ready.notify_one();
     }
 
-    /// Whether it was closed.
     pub fn is_closed(&self) -> bool {
         self.lock().closed
     }

@@ -1,5 +1,5 @@
-//! The executor at the other end of a connection, as seen from this one: what waits to be sent to it, the credit of the
-//! channels to it, and the answers that are waited for.
+//! Local state for the executor at the other end of a connection: the send queue, channel credit and pending
+//! requests.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,15 +13,15 @@ use super::outbox::Outbox;
 use crate::channel::Credit;
 use crate::enumerator::Reply;
 
-/// One connection, from its first use on; it may not stand yet.
+/// One connection, created on first use; it may not be established yet.
 pub(super) struct Peer {
     /// The worker of the executor.
     pub worker: WorkerId,
-    /// Where it is, for people.
+    /// The peer's address, for messages.
     pub address: String,
-    /// What waits to be sent.
+    /// The send queue.
     pub outbox: Outbox,
-    /// Credit with which each channel on the connection begins, bytes.
+    /// Initial credit of each channel on the connection, in bytes.
     pub window_bytes: u32,
     senders: Mutex<HashMap<(u32, ChannelId), Sender>>,
     /// By job epoch, vertex and reader.
@@ -32,12 +32,12 @@ pub(super) struct Peer {
 /// The sending end of a channel, or of a spooled result.
 struct Sender {
     credit: Arc<Credit>,
-    /// The task that sends; a spooled result is sent by none.
+    /// The sending task; `None` for a spooled result.
     attempt: Option<AttemptId>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The maps are whole at every moment, also where a holder of the lock panicked.
+    // The maps are always consistent, even if a lock holder panicked.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -54,7 +54,7 @@ impl Peer {
         })
     }
 
-    /// For messages: who it is, and where.
+    /// The peer's identity and address, for messages.
     pub fn place(&self) -> String {
         format!("the executor of worker {} at {}", self.worker.0, self.address)
     }
@@ -72,7 +72,7 @@ impl Peer {
         lock(&self.senders).insert((epoch, channel), Sender { credit, attempt });
     }
 
-    /// Forgets the sending end of a channel.
+    /// Removes the sending end of a channel.
     pub fn close(&self, epoch: u32, channel: ChannelId) {
         lock(&self.senders).remove(&(epoch, channel));
     }
@@ -82,7 +82,8 @@ impl Peer {
         lock(&self.senders).contains_key(&(epoch, channel))
     }
 
-    /// The peer gives credit back, has the end of input, or gives the channel up. A channel that has ended here needs none.
+    /// Handles a credit frame: the peer returns credit, acknowledges the end of input, or abandons the
+    /// channel. Ignored if the channel is closed locally.
     pub fn credit(&self, epoch: u32, channel: ChannelId, detail: u32) {
         if let Some(sender) = lock(&self.senders).get(&(epoch, channel)) {
             match detail {
@@ -93,14 +94,14 @@ impl Peer {
         }
     }
 
-    /// Gives credit back to the peer.
+    /// Returns credit to the peer.
     pub fn give_back(&self, epoch: u32, channel: ChannelId, detail: u32) -> Result<()> {
         let frame = frame_of(FrameHeader::new(Kind::Credit, channel, epoch, detail), &[])?;
         self.outbox.push(epoch, channel, frame);
         Ok(())
     }
 
-    /// Keeps the answer of a question until it comes: one a source and reader.
+    /// Registers the callback for a request's response: one per source and reader.
     pub fn ask(&self, epoch: u32, vertex: u16, subtask: u32, reply: Reply) {
         lock(&self.questions).insert((epoch, vertex, subtask), reply);
         if let Err(error) = self.check()
@@ -110,13 +111,13 @@ impl Peer {
         }
     }
 
-    /// Who waits for an answer that has come.
+    /// Takes the callback for a response that has arrived.
     pub fn answered(&self, epoch: u32, vertex: u16, subtask: u32) -> Option<Reply> {
         lock(&self.questions).remove(&(epoch, vertex, subtask))
     }
 
-    /// The connection is lost. Gives the tasks that sent over it: they stay blocked until they are told, for one that was
-    /// let go could finish.
+    /// Marks the connection as lost and returns its sending tasks. They stay blocked until notified, because
+    /// an unblocked task could finish.
     pub fn break_off(&self, reason: &str) -> Vec<AttemptId> {
         self.broken.store(true, Ordering::Release);
         self.outbox.close();

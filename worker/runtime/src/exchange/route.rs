@@ -1,4 +1,4 @@
-//! Who gets a frame that has come.
+//! Dispatches incoming frames.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,7 +15,7 @@ use super::splits::Splits;
 use super::spooled::Spooled;
 use crate::channel::Item;
 
-/// The parts of an executor that frames are for.
+/// The parts of an executor that receive frames.
 pub(super) struct Router {
     pub inbox: Arc<Inbox>,
     pub splits: Splits,
@@ -33,7 +33,7 @@ impl Router {
         }
     }
 
-    /// Hands over a frame whose checksum is right. Never waits. An error breaks the connection.
+    /// Dispatches a frame with a verified checksum. Never waits. An error breaks the connection.
     pub fn dispatch(&self, header: &FrameHeader, body: Vec<u8>, peer: &Arc<Peer>) -> Result<()> {
         let (channel, epoch) = (header.channel, header.job_epoch);
         match header.kind {

@@ -1,9 +1,8 @@
-//! The exchange of one executor: its thread, its connections, their beginning and end.
+//! The exchange of one executor: its thread and the lifecycle of its connections.
 //!
-//! One connection carries all that one executor sends to another: records of all channels in this direction, and its
-//! questions; credit and answers come back on it. It is opened when the first channel is, and tried again within a deadline.
-//! A connection that is lost is never mended: what was under way is gone, so the tasks that used it end, and those deployed
-//! in their place open a new one.
+//! One connection carries all records and requests from one executor to another; credit and responses return
+//! on it. It is opened with the first channel, with retries up to a deadline. A lost connection is never
+//! resumed: its in-flight data is gone, so the tasks that used it end, and their replacements open a new one.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -35,17 +34,17 @@ use crate::enumerator::AskSplit;
 use crate::metrics::Traffic;
 use crate::spool::SpoolStore;
 
-/// Losses of connections that may wait to be told.
+/// Capacity of the queue of connection-loss events.
 const EVENTS_CAPACITY: usize = 64;
-/// First pause between two attempts to connect; doubled up to the longest.
+/// Initial delay between connection attempts; doubles up to the maximum.
 const RETRY: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-/// Connections that may be in the middle of TLS's handshake: who is behind them is not known yet.
+/// Maximum concurrent TLS handshakes, whose peers are not yet authenticated.
 const STRANGERS_MAX: usize = 256;
-/// How long an accepted connection may take to be answered.
+/// Timeout for replying to an accepted connection.
 const REPLY_DEADLINE: Duration = Duration::from_secs(10);
 
-/// What an exchange is started with.
+/// Settings of an exchange.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The job.
@@ -54,18 +53,18 @@ pub struct Options {
     pub worker: WorkerId,
     /// The shared secret; empty where none is configured.
     pub token: String,
-    /// What connections are encrypted with.
+    /// TLS configuration for connections.
     pub tls: Option<Tls>,
-    /// Credit with which each channel that this executor opens begins, bytes.
+    /// Initial credit of each channel that this executor opens, in bytes.
     pub window_bytes: u32,
     /// How batches are compressed; those that do not shrink are sent as they are.
     pub compression: Compression,
-    /// How long it may take until a connection stands, with the start of the executor at its other end.
+    /// Timeout for establishing a connection, including the remote executor's startup.
     pub connect_deadline: Duration,
 }
 
 impl Options {
-    /// Options for a job on a worker, otherwise default ones.
+    /// Default options for a job on a worker.
     pub fn new(job: JobId, worker: WorkerId) -> Self {
         Options {
             job,
@@ -79,8 +78,8 @@ impl Options {
     }
 }
 
-/// A connection that another executor has opened: accepted, its handshake read and its token checked, not yet answered. Without a
-/// handshake: it begins with TLS, of which nothing has been read.
+/// An accepted connection from another executor: handshake read and token checked, but not yet answered. A
+/// TLS connection has no handshake, and is still unread.
 pub type Incoming = (Option<Handshake>, std::net::TcpStream);
 
 /// A connection is lost.
@@ -88,7 +87,7 @@ pub type Incoming = (Option<Handshake>, std::net::TcpStream);
 pub struct Event {
     /// The tasks that used it.
     pub attempts: Vec<AttemptId>,
-    /// Why, with the host at its other end.
+    /// The reason, naming the remote host.
     pub reason: String,
 }
 
@@ -101,7 +100,7 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// Starts the thread. `incoming` gives the connections that other executors open.
+    /// Starts the thread. `incoming` yields the connections that other executors open.
     pub fn start(options: Options, incoming: mpsc::Receiver<Incoming>) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -121,14 +120,14 @@ impl Exchange {
         let service = shared.clone();
         let thread = std::thread::Builder::new().name("flott-exchange".into()).spawn(move || {
             runtime.block_on(service.run(incoming, stopped));
-            // Reads from disk that go on need not be waited for.
+            // No need to wait for disk reads in progress.
             runtime.shutdown_background();
         });
         let thread = Some(thread.map_err(|error| Error::io("exchange thread", error))?);
         Ok(Exchange { handle: Handle { shared }, events, stop, thread })
     }
 
-    /// A handle to it.
+    /// Returns a handle to the exchange.
     pub fn handle(&self) -> Handle {
         self.handle.clone()
     }
@@ -162,7 +161,7 @@ struct Shared {
     options: Options,
     router: Arc<Router>,
     state: Mutex<State>,
-    /// A connection is to be opened.
+    /// Signals that a connection needs opening.
     wanted: Notify,
     events: mpsc::Sender<Event>,
     strangers: Arc<Semaphore>,
@@ -173,16 +172,16 @@ struct State {
     hosts: HashMap<WorkerId, String>,
     /// Connections opened from here.
     outgoing: HashMap<WorkerId, Arc<Peer>>,
-    /// Of these, the ones that the service has not begun to open.
+    /// Outgoing connections that the service has not started to open.
     unopened: Vec<Arc<Peer>>,
-    /// Connections opened from elsewhere.
+    /// Connections opened by peers.
     incoming: HashMap<WorkerId, Arc<Peer>>,
-    /// Who is told of alignment groups, and in which job epoch.
+    /// The job epoch and the recipients of alignment reports.
     aligned: (u32, BTreeSet<WorkerId>),
 }
 
 impl Handle {
-    /// Learns where executors of other workers are reached.
+    /// Records the addresses of executors on other workers.
     pub fn learn_hosts(&self, hosts: &[WorkerHost]) {
         let mut state = self.shared.lock();
         for host in hosts.iter().filter(|host| host.worker != self.shared.options.worker) {
@@ -190,8 +189,8 @@ impl Handle {
         }
     }
 
-    /// Opens the connections to the executors on these workers that do not stand yet, for what will be sent. One that cannot be opened is
-    /// tried again with the first channel that needs it.
+    /// Opens missing connections to the executors on these workers ahead of use. A failed one is retried by
+    /// the first channel that needs it.
     pub fn connect(&self, workers: impl IntoIterator<Item = WorkerId>) {
         for worker in workers.into_iter().filter(|worker| *worker != self.shared.options.worker) {
             if let Err(error) = self.shared.peer(worker) {
@@ -200,7 +199,7 @@ impl Handle {
         }
     }
 
-    /// Names the spooled results of this executor, and its alignment groups.
+    /// Attaches this executor's spooled results and alignment groups.
     pub fn attach(&self, spools: Arc<SpoolStore>, alignment: Arc<AlignmentRegistry>) {
         self.shared.router.spooled.attach(spools);
         let shared: Weak<Shared> = Arc::downgrade(&self.shared);
@@ -212,7 +211,7 @@ impl Handle {
         let _ = self.shared.router.alignment.set(alignment);
     }
 
-    /// From here on, `workers` are told of the alignment groups here; what was told in older job epochs is forgotten.
+    /// Sends alignment reports to `workers` from now on, and discards reports of older job epochs.
     pub fn align(&self, epoch: u32, workers: BTreeSet<WorkerId>) {
         if let Some(alignment) = self.shared.router.alignment.get() {
             alignment.forget_before(epoch);
@@ -249,12 +248,13 @@ impl Handle {
         Ok(RemoteSpool { peer: self.shared.peer(worker)?, channel, epoch, wrote, requested: false })
     }
 
-    /// How a reader here asks the enumerator on `worker`; `vertex` is the position of the source in the graph.
+    /// Returns a local reader's client for the enumerator on `worker`; `vertex` is the source's position in
+    /// the graph.
     pub fn remote_splits(&self, worker: WorkerId, vertex: u16, attempt: AttemptId) -> Result<AskSplit> {
         Ok(ask_remote(self.shared.peer(worker)?, vertex, attempt.job_epoch))
     }
 
-    /// An enumerator lives here from now on.
+    /// Registers a local enumerator.
     pub fn serve_splits(&self, vertex: u16, epoch: u32, ask: AskSplit) {
         self.shared.router.splits.serve(vertex, epoch, ask);
     }
@@ -267,7 +267,7 @@ impl Handle {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        // The state is whole at every moment, also where a holder of the lock panicked.
+        // The state is always consistent, even if a lock holder panicked.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -389,7 +389,7 @@ impl Shared {
         };
         let before = self.lock().incoming.insert(peer.worker, peer.clone());
         if let Some(before) = before {
-            // Its executor has been started again, and the end of the first one has not been noticed yet.
+            // The peer executor restarted before the loss of its old connection was detected.
             before.outbox.close();
         }
         let reason = connection::run(stream, peer.clone(), self.router.clone()).await;
@@ -437,7 +437,7 @@ impl Shared {
         checked.map(|()| (stream, Peer::new(handshake.from, address, handshake.window_bytes)))
     }
 
-    /// Lets in who has a certificate of the cluster, and reads the handshake.
+    /// Accepts a peer that has a cluster certificate, and reads the handshake.
     async fn decrypt(&self, stream: TcpStream, tls: &Tls) -> Result<(Handshake, Stream)> {
         let Ok(_place) = self.strangers.try_acquire() else {
             return Err(Error::new(
@@ -452,7 +452,7 @@ impl Shared {
         Ok((handshake, stream))
     }
 
-    /// A connection has ended: nobody sends into it any more, and the tasks that used it are told.
+    /// Handles a lost connection: stops further sends and notifies the tasks that used it.
     async fn lost(&self, peer: &Arc<Peer>, reason: &Error) {
         let current = {
             let mut guard = self.lock();
@@ -468,7 +468,7 @@ impl Shared {
         };
         let reason = reason.to_string();
         let mut attempts = peer.break_off(&reason);
-        // One that a newer connection has replaced says nothing of those who read from the newer one.
+        // Losing a replaced connection does not affect the readers of its replacement.
         if current {
             attempts.extend(self.router.inbox.readers_from(peer.worker));
         }
@@ -478,7 +478,7 @@ impl Shared {
             return debug!(reason, "a connection has ended");
         }
         warn!(reason, tasks = attempts.len(), "a connection is lost");
-        // Nobody is told where the runtime of the tasks is gone.
+        // The task runtime may already be gone.
         let _ = self.events.send(Event { attempts, reason }).await;
     }
 }

@@ -1,5 +1,5 @@
-//! Splits between executors: the enumerator of a source lives where its subtask 0 runs; readers elsewhere ask for splits over
-//! the exchange.
+//! Split requests between executors. A source's enumerator runs with its subtask 0; remote readers request
+//! splits over the exchange.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,9 +23,10 @@ pub(super) struct Splits {
 
 #[derive(Default)]
 struct Source {
-    /// With the job epoch it was made for.
+    /// The enumerator and its job epoch.
     enumerator: Option<(u32, AskSplit)>,
-    /// Questions that came before it: job epoch, reader, what it asks, and over which connection. One a reader at most.
+    /// Requests that arrived before the enumerator: job epoch, reader, request, connection. At most one per
+    /// reader.
     waiting: Vec<(u32, u32, Question, Arc<Peer>)>,
 }
 
@@ -33,7 +34,7 @@ fn channel(vertex: u16, subtask: u32) -> ChannelId {
     ChannelId { edge: vertex, source: subtask, target: 0 }
 }
 
-/// How a reader asks the enumerator in another executor.
+/// Returns a reader's client for an enumerator in another executor.
 pub(super) fn ask_remote(peer: Arc<Peer>, vertex: u16, epoch: u32) -> AskSplit {
     Box::new(move |subtask, question, reply| {
         let channel = channel(vertex, subtask);
@@ -48,7 +49,8 @@ pub(super) fn ask_remote(peer: Arc<Peer>, vertex: u16, epoch: u32) -> AskSplit {
     })
 }
 
-/// The last barrier of a reader in the header of its question. A job would take a checkpoint each second for 136 years to need more bits.
+/// Encodes a reader's last barrier for the request header. 32 bits last 136 years at one checkpoint per
+/// second.
 fn detail_of(barrier: u64) -> u32 {
     if barrier == LAST_SNAPSHOT { u32::MAX } else { barrier.min(u64::from(u32::MAX - 1)) as u32 }
 }
@@ -58,7 +60,7 @@ fn barrier_of(detail: u32) -> u64 {
 }
 
 impl Splits {
-    /// An enumerator has been made here: it answers from now on, and first what was asked before.
+    /// Registers a local enumerator, which first answers any buffered requests.
     pub fn serve(&self, vertex: u16, epoch: u32, ask: AskSplit) {
         let mut sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
         let source = sources.entry(vertex).or_default();
@@ -71,7 +73,7 @@ impl Splits {
         source.enumerator = Some((epoch, ask));
     }
 
-    /// A reader of another executor asks.
+    /// Handles a request from a remote reader.
     pub fn request(&self, header: &FrameHeader, body: &[u8], peer: &Arc<Peer>) -> Result<()> {
         let (vertex, subtask, epoch) = (header.channel.edge, header.channel.source, header.job_epoch);
         let told: SplitQuestion = decode_value(body).map_err(|error| corrupt(&error.to_string()))?;
@@ -90,7 +92,7 @@ impl Splits {
         Ok(())
     }
 
-    /// The answer has come to a reader here.
+    /// Delivers a response to a local reader.
     pub fn answer(&self, header: &FrameHeader, answer: Answer, peer: &Peer) {
         if let Some(reply) = peer.answered(header.job_epoch, header.channel.edge, header.channel.source) {
             reply(answer.into());
@@ -110,7 +112,8 @@ fn put(ask: &AskSplit, vertex: u16, epoch: u32, subtask: u32, question: Question
     ask(subtask, question, Box::new(reply));
 }
 
-/// An answer as a frame. One that is too large for that is an error, which the reader has to hear of: it waits, and its barriers with it.
+/// Encodes a response as a frame. An oversized response is replaced by an error, because the reader and its
+/// barriers are waiting for it.
 fn frame_or_why_not(answer: Answer, frame: impl Fn(&Answer) -> Result<Vec<u8>>) -> Result<Vec<u8>> {
     frame(&answer).or_else(|error| {
         let why =

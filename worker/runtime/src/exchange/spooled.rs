@@ -1,5 +1,5 @@
-//! Spooled results of blocking edges, read by tasks of other executors: asked for when their turn has come, sent within credit
-//! once they are complete.
+//! Remote reads of the spooled results of blocking edges. A result is requested when it is next to be read,
+//! and sent within credit once complete.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub struct RemoteSpool {
 }
 
 impl RemoteSpool {
-    /// Asks for the result, the first time; it comes through the queue of the gate.
+    /// Requests the result on the first call; it arrives through the gate's queue.
     pub(crate) fn request_once(&mut self) -> Result<()> {
         self.peer.check()?;
         if !std::mem::replace(&mut self.requested, true) {
@@ -41,7 +41,7 @@ impl RemoteSpool {
     }
 }
 
-/// The results of this executor, as others read them.
+/// Serves this executor's results to other executors.
 pub(super) struct Spooled {
     store: watch::Sender<Option<Arc<SpoolStore>>>,
     compression: Compression,
@@ -52,7 +52,7 @@ impl Spooled {
         Spooled { store: watch::Sender::new(None), compression }
     }
 
-    /// Names the results; requests that come before wait for it.
+    /// Attaches the result store; earlier requests wait for it.
     pub fn attach(&self, store: Arc<SpoolStore>) {
         self.store.send_replace(Some(store));
     }
@@ -89,7 +89,7 @@ async fn send(
     credit.connect(congestion.clone());
     peer.open(epoch, channel, credit.clone(), None);
     let gone = || credit.is_abandoned() || peer.outbox.is_closed();
-    // The exchange that holds the other end ends with this task's runtime.
+    // The exchange owns the sender, and ends together with this task's runtime.
     let Ok(store) = store.wait_for(Option::is_some).await.map(|store| store.clone()) else { return Ok(()) };
     let Some(store) = store else { return Ok(()) };
     let mut reader = SpoolReader::new(store.to_read(channel, header.detail)?);
@@ -104,7 +104,7 @@ async fn send(
         if gone() {
             return Ok(());
         }
-        // Aside: it reads from disk, and encodes what was kept as it was.
+        // On a blocking thread: this reads from disk and encodes batches that were stored unencoded.
         let read = tokio::task::spawn_blocking(move || read_chunk(reader, channel, epoch, compression));
         let read = read.await.map_err(|_| Error::internal("reading a spooled result panicked"))??;
         let (frames, ended);

@@ -14,8 +14,8 @@ use super::peer::Peer;
 use crate::channel::Credit;
 use crate::metrics::{Traffic, add};
 
-/// Encodes in the sending task's thread and hands the frame to the connection. Never waits: a window that is spent blocks
-/// the task's congestion until half of it is back.
+/// Encodes on the sending task's thread and queues the frame on the connection. Never waits: an exhausted
+/// window backpressures the task until half of it is returned.
 pub struct RemoteWriter {
     peer: Arc<Peer>,
     channel: ChannelId,
@@ -23,7 +23,7 @@ pub struct RemoteWriter {
     credit: Arc<Credit>,
     traffic: Arc<Traffic>,
     compression: Compression,
-    /// Length of the last frame, so that the next one need not grow.
+    /// Length of the last frame, used to preallocate the next.
     last_bytes: usize,
 }
 
@@ -62,7 +62,8 @@ impl ChannelWriter for RemoteWriter {
             Element::Signal(signal) => {
                 let frame = signal_frame(signal, self.channel, self.epoch)?;
                 if signal == Signal::EndOfInput {
-                    // Until the peer has it all, a lost connection must find the task.
+                    // Keep the task alive until the peer has everything, so that a lost connection still
+                    // fails it.
                     self.credit.hold();
                 }
                 match signal {

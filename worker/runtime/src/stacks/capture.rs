@@ -10,7 +10,7 @@ use super::{CURRENT, Running};
 
 /// The innermost frames are kept.
 const FRAMES_MAX: usize = 128;
-/// A thread in an uninterruptible system call takes no signal.
+/// Capture timeout: a thread in an uninterruptible system call handles no signal.
 const PATIENCE: Duration = Duration::from_millis(50);
 
 /// One of the values below, or the address of the `Running` whose stack is wanted.
@@ -21,11 +21,11 @@ const WRITING: usize = 2;
 static FRAMES: [AtomicUsize; FRAMES_MAX] = [const { AtomicUsize::new(0) }; FRAMES_MAX];
 static DEPTH: AtomicUsize = AtomicUsize::new(0);
 
-/// The function behind which, after the kernel's trampoline, the interrupted code begins.
+/// The handler's frame. The kernel's trampoline and then the interrupted code follow it.
 pub const HANDLER: &str = "capture::on_signal";
 
 extern "C" fn on_signal(_: libc::c_int) {
-    // A panic is in the unwinder already.
+    // A panicking thread is already in the unwinder.
     if std::thread::panicking() || !advance(CURRENT.get(), WRITING) {
         return;
     }
@@ -52,7 +52,7 @@ fn advance(from: usize, to: usize) -> bool {
 pub struct Capture(());
 
 impl Capture {
-    /// The handler stays for good, since a late signal would end the process.
+    /// Installs the handler permanently, since a late signal would otherwise kill the process.
     pub fn install() -> Result<Self> {
         // SAFETY: looks up a name, and calls nothing.
         if unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"_dl_find_object".as_ptr()) }.is_null() {
@@ -87,7 +87,7 @@ impl Capture {
         }
         let stat = std::fs::read_to_string(format!("/proc/self/task/{thread}/stat")).unwrap_or_default();
         let on_cpu = stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('R'));
-        // SAFETY: takes numbers only, and reaches no thread of another process.
+        // SAFETY: passes only integers, and cannot signal another process.
         unsafe { libc::syscall(libc::SYS_tgkill, libc::getpid(), thread, libc::SIGPROF) };
         let sent = Instant::now();
         while REQUEST.load(Ordering::Acquire) != FREE {

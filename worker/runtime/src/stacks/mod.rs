@@ -1,6 +1,6 @@
-//! Which thread runs a task at this moment, and that thread's call stack, for flame graphs.
+//! Tracks which thread is running a task, and captures its call stack for flame graphs.
 //!
-//! Who may call it: the pump, and the executor. What must never happen here: an allocation or a lock in a signal handler.
+//! Called by the pump and the executor. Must never allocate or lock in a signal handler.
 
 #[cfg(target_os = "linux")]
 mod capture;

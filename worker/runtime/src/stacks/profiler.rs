@@ -11,13 +11,13 @@ use crate::metrics::{TaskMetrics, Wait};
 use crate::stacks::capture::{Capture, HANDLER};
 
 const SAMPLING: Duration = Duration::from_secs(2);
-/// No multiple of the pump's quantum, so that samples do not fall in step with it.
+/// Not a multiple of the pump's quantum, to avoid sampling in lockstep with it.
 const PAUSE: Duration = Duration::from_micros(7_300);
 /// Frames from here outwards are the same for all tasks.
 const ROOT: &str = "run_quantum";
 const NAME_BYTES_MAX: usize = 256;
 
-/// Blocks for two seconds, and for as long as reading the program's symbols takes.
+/// Blocks for two seconds, plus the time to read the program's symbols.
 pub fn sample(tasks: &[Arc<TaskMetrics>]) -> Result<Vec<SampledStack>> {
     let capture = Capture::install()?;
     let mut captured = Vec::new();
@@ -49,12 +49,12 @@ pub fn sample(tasks: &[Arc<TaskMetrics>]) -> Result<Vec<SampledStack>> {
     Ok(counts.into_iter().map(|((frames, on_cpu), count)| SampledStack { frames, on_cpu, count }).collect())
 }
 
-/// Several where calls were inlined, the innermost first.
+/// The functions at an address: several if calls were inlined, innermost first.
 fn functions_at(address: usize) -> Vec<String> {
     let mut names = Vec::new();
     backtrace::resolve(std::ptr::without_provenance_mut(address), |symbol| {
         let Some(name) = symbol.name().map(|name| format!("{name:#}")) else { return };
-        // Line tables give an inlined function no path; its file stands in for the module.
+        // Line tables have no path for an inlined function; use its file name as the module.
         let is_bare = name.split('<').next().is_some_and(|front| !front.is_empty() && !front.contains("::"));
         names.push(match symbol.filename().and_then(|file| file.file_stem()).filter(|_| is_bare) {
             Some(module) => format!("{}::{name}", module.display()),

@@ -24,7 +24,7 @@ const GROUP: &str = "group";
 const DRIFT_MS: u64 = 5_000;
 const STEP_MS: u64 = 1_000;
 
-/// One record, a timestamp, at a time, each after a pause; the first of the follower only once the other executor has
+/// Emits one timestamp at a time, each after a pause. The follower starts only once the other executor has
 /// reported its watermark.
 #[derive(Clone)]
 struct Paced {
@@ -67,7 +67,7 @@ struct Reader {
     source: Paced,
     next: usize,
     pause: Option<Pin<Box<Sleep>>>,
-    /// Until the other executor is heard of.
+    /// Set until the other executor has reported.
     alignment: Option<Arc<AlignmentRegistry>>,
 }
 
@@ -86,7 +86,7 @@ impl SourceReader for Reader {
                 return Ok(Poll::Pending);
             }
             self.pause = None;
-            // Reports of nobody, to see what the group knows.
+            // A dummy report, to query the group's watermark.
             if self.alignment.as_ref().is_none_or(|group| group.report(GROUP, u64::MAX, None).is_some()) {
                 break;
             }

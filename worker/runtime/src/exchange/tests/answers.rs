@@ -1,4 +1,4 @@
-//! Jobs give the same answers over two executors as in one.
+//! Jobs produce the same results on two executors as on one.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::super::Compression;
 use super::harness::Cluster;
 use super::programs::{Sunk, program};
 
-/// Runs a program in one executor and over two; both give these records, in whatever order.
+/// Runs a program on one executor and on two; both must produce these records, in any order.
 fn check<T: Record + Ord + std::fmt::Debug>(
     mode: RuntimeMode,
     build: impl Fn(DataStream<u64>) -> DataStream<T>,
@@ -125,7 +125,7 @@ fn a_reader_that_is_deployed_again_reads_a_result_from_the_beginning() {
     cluster.run(0);
     let once = sunk.sorted();
     assert_eq!(once, (0..20_000).collect::<Vec<u64>>());
-    // The source stays finished; what reads it goes again, in a newer epoch.
+    // The source stays finished; its consumers run again in a newer epoch.
     let readers: Vec<_> = cluster.program.graph.vertices.iter().filter(|vertex| !vertex.is_source).collect();
     let readers: Vec<_> = readers.iter().map(|vertex| vertex.id).collect();
     let tasks = cluster.place(&readers, 1, |_| None);

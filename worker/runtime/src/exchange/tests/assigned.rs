@@ -1,4 +1,4 @@
-//! Splits that are assigned by an enumerator in another executor, and handed back to it.
+//! Splits assigned by, and returned to, an enumerator in another executor.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

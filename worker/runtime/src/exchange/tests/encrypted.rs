@@ -1,4 +1,4 @@
-//! The same over connections that are encrypted.
+//! The exchange over encrypted connections.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -42,7 +42,7 @@ fn small_and_large_records_cross_and_who_is_not_encrypted_gets_nothing() {
     assert_eq!(lengths.iter().filter(|length| **length == 300_000).count(), 40);
     let mut answer = Vec::new();
     stranger.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
-    // It may be reset, or left waiting, in the place of an end.
+    // The connection may be reset or left open instead of closed.
     let _ = stranger.read_to_end(&mut answer);
     assert!(answer.is_empty(), "{answer:?}");
 }

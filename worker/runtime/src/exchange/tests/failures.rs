@@ -1,4 +1,4 @@
-//! Connections that are lost, executors that are not reached, and what is deployed in the place of what failed.
+//! Lost connections, unreachable executors, and redeployment after a failure.
 
 use std::io::{Read, Write};
 use std::time::Duration;
@@ -63,7 +63,7 @@ fn an_executor_that_is_not_reached_fails_the_tasks_that_send_to_it_within_the_de
     let built = program(RuntimeMode::Streaming, &sunk, |numbers| numbers);
     let mut cluster =
         Cluster::start(1, built, |options| options.connect_deadline = Duration::from_millis(300));
-    // A port on which nobody listens any more.
+    // A port without a listener.
     let closed = flott_ports::address().to_string();
     cluster.others =
         vec![flott_schema::control::WorkerHost { worker: WorkerId(2), data_address: closed.clone() }];

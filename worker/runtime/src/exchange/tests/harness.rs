@@ -1,4 +1,4 @@
-//! Executors with a task runtime each, deployed to by hand in the coordinator's stead.
+//! Executors with one task runtime each. Tests deploy to them directly, without a coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpStream};
@@ -26,7 +26,7 @@ use crate::metrics::JobMetrics;
 use crate::service::{Options as WorkerOptions, Worker, WorkerHandle};
 
 pub const JOB: JobId = JobId(7);
-/// Nothing in these tests takes as long.
+/// Timeout for any wait in these tests.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// One executor: its data port, its exchange, its task runtime.
@@ -41,7 +41,7 @@ pub struct Executor {
 }
 
 impl Executor {
-    /// Ends all connections that others have opened to it, once records have come: before, it would be tried again.
+    /// Cuts all incoming connections once records have arrived; an earlier cut would be retried.
     pub fn cut_incoming(&self) {
         let started = Instant::now();
         while self.metrics.stats(JOB).iter().all(|task| task.bytes_in == 0) {
@@ -116,13 +116,13 @@ pub struct Cluster {
     pub program: Arc<Program>,
     pub restart: RestartStrategy,
     pub checkpoints: CheckpointSettings,
-    /// What tasks are deployed to start from.
+    /// The snapshot that deployed tasks restore from.
     pub restore: Option<Arc<RestoreFrom>>,
     /// Parts of snapshots.
     pub parts: BTreeMap<(u64, TaskId), Result<TaskSnapshot, String>>,
     /// Tasks that wait for a snapshot.
     pub waiting: BTreeSet<AttemptId>,
-    /// Hosts beside the executors, which a test plays.
+    /// Additional hosts that the test simulates.
     pub others: Vec<WorkerHost>,
     reports: mpsc::Receiver<ToCoordinator>,
     runtime: tokio::runtime::Runtime,
@@ -131,7 +131,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// `count` executors, on the workers 1 and so on; `change` changes the options of each exchange.
+    /// Starts `count` executors on workers numbered from 1; `change` adjusts each exchange's options.
     pub fn start(count: u64, program: Program, change: impl Fn(&mut Options)) -> Self {
         let program = Arc::new(program);
         let (sender, reports) = mpsc::channel(4096);
@@ -157,13 +157,14 @@ impl Cluster {
         }
     }
 
-    /// All tasks of a vertex, by name.
+    /// Looks up a vertex by name.
     pub fn vertex(&self, name: &str) -> VertexId {
         let vertices = &self.program.graph.vertices;
         vertices.iter().find(|vertex| vertex.name.contains(name)).unwrap().id
     }
 
-    /// Says where the tasks of `vertices` run in this epoch: subtask i on executor i modulo their number, or as `place` says.
+    /// Places the tasks of `vertices` for this epoch: subtask i on executor i modulo the executor count,
+    /// unless `place` overrides it.
     pub fn place(
         &mut self,
         vertices: &[VertexId],
@@ -185,7 +186,7 @@ impl Cluster {
         tasks
     }
 
-    /// Deploys what is placed on one executor.
+    /// Deploys the tasks placed on one executor.
     pub fn deploy_to(&self, number: usize, tasks: &[Placement]) {
         let executor = &self.executors[number];
         let mine: Vec<Placement> =
@@ -267,7 +268,7 @@ impl Cluster {
         });
     }
 
-    /// Waits for all parts of a snapshot and writes its manifest; gives how to start from it.
+    /// Waits for all parts of a snapshot and writes its manifest. Returns the settings to restore from it.
     pub fn complete_snapshot(&mut self, tasks: &[Placement], barrier: Barrier, folder: &Path) -> RestoreFrom {
         let checkpoint = barrier.checkpoint;
         let part = |cluster: &Self, task: TaskId| {
@@ -310,7 +311,7 @@ impl Cluster {
         RestoreFrom { folder, checkpoint, ignore_unclaimed: false, own: true }
     }
 
-    /// Tells that a snapshot has ended.
+    /// Notifies the tasks that a snapshot has ended.
     pub fn end_snapshot(&self, tasks: &[Placement], checkpoint: u64, completed: bool) {
         self.tell_all(tasks, |attempts| ToWorker::CheckpointEnded {
             job: JOB,
@@ -324,7 +325,7 @@ impl Cluster {
         self.states.get(&attempt).map(|(state, _)| *state)
     }
 
-    /// Waits until all of these have ended, however.
+    /// Waits until all `tasks` are in a terminal state.
     pub fn wait_for_end(&mut self, tasks: &[Placement]) {
         self.wait("all to end", |cluster| {
             tasks.iter().all(|placement| cluster.state(placement.attempt).is_some_and(TaskState::is_terminal))
@@ -339,13 +340,13 @@ impl Cluster {
         });
     }
 
-    /// The messages of the failures among these.
+    /// The failure messages of `tasks`.
     pub fn failures(&self, tasks: &[Placement]) -> Vec<String> {
         let failures = tasks.iter().filter_map(|placement| self.states.get(&placement.attempt)?.1.as_ref());
         failures.map(|failure| failure.message.clone()).collect()
     }
 
-    /// The vertices in the order in which they can be placed: at once, or stage by stage behind blocking edges.
+    /// Groups the vertices into deployment stages, separated by blocking edges.
     fn stages(&self) -> Vec<Vec<VertexId>> {
         let graph = &self.program.graph;
         let mut stage: BTreeMap<VertexId, usize> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Jobs over two executors in this process, joined by real connections; and executors joined to a peer that a test plays.
+//! Jobs on two in-process executors with real connections, and executors connected to a mock peer.
 
 mod alignment;
 mod answers;

@@ -1,4 +1,4 @@
-//! An executor whose peer is played by the test, frame by frame.
+//! An executor whose peer the test simulates frame by frame.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -16,7 +16,7 @@ use super::super::header::{ABANDONED, ChannelId, Compression, FrameHeader, HEADE
 use super::harness::{Cluster, DEADLINE, JOB};
 use super::programs::{Sunk, program};
 
-/// The worker that a test plays.
+/// The simulated worker.
 const PLAYED: WorkerId = WorkerId(9);
 const WINDOW_BYTES: u32 = 64 << 10;
 
@@ -54,14 +54,14 @@ fn read_frame(stream: &mut TcpStream) -> FrameHeader {
     header
 }
 
-/// One executor with the sinks of a job; the sources run where the test is.
+/// One executor with a job's sinks; the test acts as the sources.
 struct Stage {
     cluster: Cluster,
     sunk: Sunk<u64>,
     sinks: Vec<Placement>,
 }
 
-/// Channel of source subtask 0 to sink subtask 0, the only ones there are.
+/// The only channel: source subtask 0 to sink subtask 0.
 const CHANNEL: ChannelId = ChannelId { edge: 0, source: 0, target: 0 };
 
 fn stage() -> Stage {
@@ -96,7 +96,7 @@ impl Stage {
         stream
     }
 
-    /// The state in which the sink has ended, and why.
+    /// The sink's terminal state and failure messages.
     fn end(&mut self) -> (TaskState, Vec<String>) {
         let sinks = self.sinks.clone();
         self.cluster.wait_for_end(&sinks);
@@ -137,7 +137,8 @@ fn frames_of_an_older_epoch_are_dropped_and_counted() {
     let mut stage = stage();
     stage.place(2);
     let mut stream = stage.connect();
-    // One comes before the deployment and two behind it; of the newest, some come early and some late.
+    // One stale frame arrives before the deployment and two after; current frames arrive both before and
+    // after.
     stream.write_all(&batch(100..110, 1)).unwrap();
     stream.write_all(&batch(0..10, 2)).unwrap();
     stage.deploy();
@@ -168,7 +169,7 @@ fn a_corrupt_frame_is_named_and_ends_the_connection_and_the_tasks_that_read_from
         assert!(failures[0].contains("corrupt frame") && failures[0].contains(named), "{failures:?}");
         assert!(failures[0].contains(&place), "{failures:?}");
         let mut rest = Vec::new();
-        // Closed, or reset because of what was not read any more.
+        // Closed, or reset because of unread data.
         let _ = stream.read_to_end(&mut rest);
     }
 }

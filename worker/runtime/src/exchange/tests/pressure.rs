@@ -1,4 +1,4 @@
-//! Slow sinks: memory stays flat, backpressure ends at the source, and other channels go on.
+//! Slow sinks: memory stays flat, backpressure reaches the source, and other channels keep flowing.
 
 use flott_dataflow::program::RuntimeMode;
 use flott_schema::ids::WorkerId;
@@ -18,14 +18,14 @@ fn a_stalled_sink_holds_back_its_own_source_only() {
     let sinks = cluster.place(&[sink], 0, |_| Some(WorkerId(2)));
     tasks.extend(&sinks);
     cluster.deploy(&tasks);
-    // Splits go to whoever asks: the other three read all but what the held back one has taken.
+    // Splits are assigned on request: the other three readers take all that the stalled one has not.
     cluster.wait_for_end(&sinks[1..]);
     let held_back =
         cluster.placed.values().find(|p| p.attempt.task.vertex == map && p.attempt.task.subtask == 0);
     let attempt = held_back.unwrap().attempt;
     let stats = cluster.executors[0].metrics.stats(super::harness::JOB);
     let stalled = stats.iter().find(|task| task.attempt == attempt).unwrap();
-    // The batch that the sink has taken, the window, and the one frame that may go over it; a batch of 64 is 7 kB.
+    // The batch that the sink took, the window, and one frame of overdraft; a batch of 64 is 7 kB.
     assert!(stalled.bytes_out <= 7_000 + (8 << 10) + 7_000, "{} bytes were sent", stalled.bytes_out);
     assert!(sunk.of(0).len() <= 64, "a sink takes one batch before it says that it is not ready");
     let others: usize = (1..4).map(|subtask| sunk.of(subtask).len()).sum();

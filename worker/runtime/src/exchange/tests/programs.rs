@@ -16,7 +16,7 @@ use flott_schema::Result;
 pub struct Numbers {
     pub splits: u64,
     pub per_split: u64,
-    /// How many splits are given; for others readers wait in vain.
+    /// How many splits are assigned; readers wait forever for the rest.
     pub released: u64,
 }
 
@@ -96,13 +96,13 @@ impl SourceReader for Reader {
     }
 }
 
-/// What the tasks of a sink have written, and which of them take nothing for now.
+/// The output of a sink's tasks, and which task is stalled.
 pub struct Sunk<T> {
     inner: Arc<Mutex<Inner<T>>>,
 }
 
 struct Inner<T> {
-    /// With the subtask that wrote it.
+    /// Each record with the subtask that wrote it.
     records: Vec<(u32, T)>,
     stalled: Option<u32>,
     waker: Option<Waker>,
@@ -200,7 +200,7 @@ pub fn program<T: Record>(
     released_program(mode, sunk, 40, build)
 }
 
-/// The same, with so many splits of them; others never come.
+/// Like `program`, but only `splits` splits are ever assigned.
 pub fn released_program<T: Record>(
     mode: RuntimeMode,
     sunk: &Sunk<T>,

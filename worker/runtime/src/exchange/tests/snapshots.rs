@@ -1,4 +1,4 @@
-//! Snapshots over several executors: what is taken, what tasks start from again, and how they end with one.
+//! Snapshots across executors: taking them, restoring from them, and ending with one.
 
 use flott_dataflow::program::RuntimeMode;
 use flott_schema::control::{Placement, TaskState};
@@ -7,7 +7,7 @@ use flott_schema::snapshot::{AfterBarrier, Alignment, Barrier};
 use super::harness::{Cluster, DEADLINE};
 use super::programs::{Sunk, program, released_program};
 
-/// How often each number was counted, by a rolling sum of ones for each key that crosses executors.
+/// A job that counts numbers with a rolling sum of ones per key, across executors.
 fn counting(sunk: &Sunk<(u64, u64)>) -> Cluster {
     let built = program(RuntimeMode::Streaming, sunk, |numbers| {
         numbers.map(|n| (n % 1000, 1u64)).key_by(|(key, _)| *key).sum(|(_, count)| count)
@@ -24,7 +24,7 @@ fn place_all(cluster: &mut Cluster, epoch: u32) -> Vec<Placement> {
     tasks
 }
 
-/// The highest count of each key, if all are there.
+/// The highest count of each key, if all are present.
 fn totals(sunk: &Sunk<(u64, u64)>) -> Vec<u64> {
     let mut totals = vec![0; 1000];
     for (key, count) in sunk.sorted() {
@@ -33,7 +33,7 @@ fn totals(sunk: &Sunk<(u64, u64)>) -> Vec<u64> {
     totals
 }
 
-/// Waits until the sink has something.
+/// Waits until the sink has received records.
 fn wait_for_records(sunk: &Sunk<(u64, u64)>) {
     let started = std::time::Instant::now();
     while sunk.sorted().is_empty() {
@@ -68,7 +68,7 @@ fn tasks_go_on_from_a_snapshot_and_count_each_record_once() {
     end_from_here(&mut cluster, &sunk, &tasks, Barrier::of_checkpoint(1));
 }
 
-/// The same in one task, with so many key groups, and so many of the 40 splits.
+/// Like `counting` in one task, with `max_parallelism` key groups and `splits` of the 40 splits.
 fn counting_in_one_task(sunk: &Sunk<(u64, u64)>, max_parallelism: u32, splits: u64) -> Cluster {
     let built = released_program(RuntimeMode::Streaming, sunk, splits, |numbers| {
         let counted = numbers.map(|n| (n % 1000, 1u64)).key_by(|(key, _)| *key).sum(|(_, count)| count);
@@ -79,12 +79,12 @@ fn counting_in_one_task(sunk: &Sunk<(u64, u64)>, max_parallelism: u32, splits: u
     cluster
 }
 
-/// As windows over whole streams have, which had as many key groups as other operators in earlier versions.
+/// Applies to non-keyed windows, which in earlier versions had as many key groups as other operators.
 #[test]
 fn a_vertex_with_one_key_group_goes_on_from_a_snapshot_in_which_it_had_many() {
     let folder = tempfile::tempdir().unwrap();
     let mut restore = None;
-    // The second one goes on with the state of the first, and so does the third with that of the second.
+    // Each run restores the state of the previous one.
     for (epoch, max_parallelism, splits) in [(0, 128, 20), (1, 1, 30), (2, 1, 40)] {
         let sunk = Sunk::new();
         let mut cluster = counting_in_one_task(&sunk, max_parallelism, splits);
