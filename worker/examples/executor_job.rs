@@ -1,4 +1,4 @@
-//! Not an example for people: the program that the tests of executors start. Its first argument says how it behaves.
+//! Not a user example: the program that executor tests start. Its first argument selects its behavior.
 
 use std::alloc::GlobalAlloc;
 use std::io::Write;
@@ -16,7 +16,7 @@ use flott_schema::config::Configuration;
 use flott_worker::executor;
 use flott_worker::supervisor::{self, WorkerProcess};
 
-/// What programs that link flott run with.
+/// The allocator of programs that link flott.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -79,7 +79,7 @@ fn behave(behaviour: &str, n: u64) -> u64 {
         "aborts" => std::process::abort(),
         "panics" => panic!("no rule for {n}"),
         "never returns" => {
-            // A process of its own, which must not be left behind either.
+            // A child process, which must be cleaned up too.
             let _ = std::process::Command::new("sleep").arg("3600").spawn();
             sleep_for_ever()
         }
@@ -89,12 +89,12 @@ fn behave(behaviour: &str, n: u64) -> u64 {
     }
 }
 
-/// Takes 600 MiB once, as a library in C does: beside the allocator.
+/// Allocates 600 MiB once, bypassing the global allocator as a C library would.
 fn take_share(n: u64) -> u64 {
     static TAKEN: std::sync::Once = std::sync::Once::new();
     TAKEN.call_once(|| {
         let layout = std::alloc::Layout::from_size_align(600 << 20, 4096).unwrap();
-        // SAFETY: the layout is not empty. What is allocated is never used.
+        // SAFETY: the layout has a non-zero size. The allocation is never used.
         if unsafe { std::alloc::System.alloc(layout) }.is_null() {
             std::alloc::handle_alloc_error(layout);
         }
@@ -102,7 +102,7 @@ fn take_share(n: u64) -> u64 {
     n
 }
 
-/// Takes 4 GiB at most, if nothing stops it.
+/// Allocates up to 4 GiB unless a limit stops it.
 fn take_all_memory() -> u64 {
     let mut taken = Vec::new();
     for _ in 0..256 {
@@ -112,7 +112,7 @@ fn take_all_memory() -> u64 {
     std::process::exit(5)
 }
 
-/// Numbers from 0; an endless source says nothing at all.
+/// Numbers from 0; the endless variant emits nothing.
 #[derive(Clone)]
 struct Numbers {
     count: u64,
@@ -192,7 +192,7 @@ impl SourceReader for Reader {
     }
 }
 
-/// Writes how many records a task had, at the end, to a file of its own.
+/// Writes each task's final record count to a separate file.
 #[derive(Clone)]
 struct Tally(PathBuf);
 

@@ -1,4 +1,4 @@
-//! Handing an open descriptor to another process over a Unix socket (SCM_RIGHTS), with a message beside it.
+//! Passes an open descriptor and a message to another process over a Unix socket (SCM_RIGHTS).
 //!
 //! On the socket a message is its length (4 bytes, little-endian) and its bytes; the descriptor travels with the length. The sender
 //! never blocks, the receiver always may.
@@ -7,14 +7,14 @@ use std::io::{Error, ErrorKind, IoSlice, Read, Result};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 
-/// Longest message that may travel beside a descriptor: short enough for the kernel to take all of it or nothing.
+/// Maximum message length: short enough for the kernel to accept all of it or nothing.
 pub const MESSAGE_BYTES_MAX: usize = 8 << 10;
 
-/// Room for one control message with one descriptor; `u64` for the alignment that `cmsghdr` wants.
+/// Space for one control message with one descriptor; `u64` for the alignment of `cmsghdr`.
 type ControlBuffer = [u64; 8];
 
-/// Sends `descriptor` and `message` over `socket`. `WouldBlock` if a socket that does not block has no room: nothing was sent
-/// then. A message that went out in part cannot be completed: any other error means that the socket is of no use any more.
+/// Sends `descriptor` and `message` over `socket`. `WouldBlock` means that a non-blocking socket is full and
+/// nothing was sent. Any other error leaves the socket unusable: a partial message cannot be completed.
 pub fn send(socket: BorrowedFd<'_>, message: &[u8], descriptor: BorrowedFd<'_>) -> Result<()> {
     if message.len() > MESSAGE_BYTES_MAX {
         return Err(Error::new(ErrorKind::InvalidInput, "message beside a descriptor is too long"));
@@ -48,7 +48,7 @@ pub fn send(socket: BorrowedFd<'_>, message: &[u8], descriptor: BorrowedFd<'_>) 
     }
 }
 
-/// Waits for the next message and its descriptor; nothing when the other side has closed the socket.
+/// Waits for the next message and its descriptor; `None` if the peer has closed the socket.
 pub fn receive(socket: &mut UnixStream) -> Result<Option<(Vec<u8>, OwnedFd)>> {
     let mut length = [0u8; 4];
     let (read, descriptor) = receive_start(socket.as_fd(), &mut length)?;
@@ -93,8 +93,8 @@ fn receive_start(socket: BorrowedFd<'_>, into: &mut [u8]) -> Result<(usize, Opti
             }
         }
     };
-    // SAFETY: the kernel has filled `msg_control` up to `msg_controllen`, so that the first control message, if there is one,
-    // is complete; one of SCM_RIGHTS with room for one descriptor holds one, which is ours from here on.
+    // SAFETY: the kernel has filled `msg_control` up to `msg_controllen`, so the first control message, if
+    // any, is complete. An SCM_RIGHTS message sized for one descriptor holds one, which we now own.
     let descriptor = unsafe {
         let first = libc::CMSG_FIRSTHDR(&header);
         let holds_one = !first.is_null()

@@ -1,8 +1,9 @@
 //! The worker process and its executors.
 //!
-//! What lives here: the [`session`] with the leading coordinator, the `supervisor` that starts one process per job, and the [`executor`] that runs the
-//! task runtime (`flott-runtime`) in that process. Who may call it: the `flott` command, and a program that is started as an executor. What must never
-//! happen here: a decision about a job, or a record in the worker process.
+//! Contains the [`session`] with the leader, the `supervisor` that starts one process per job, and the
+//! [`executor`] that runs the task runtime (`flott-runtime`) in that process. Called by the `flott` command
+//! and by programs started as executors. Must never make decisions about a job, or handle records in the
+//! worker process.
 
 pub mod executor;
 #[cfg(target_os = "linux")]
@@ -12,6 +13,6 @@ pub mod session;
 #[cfg(target_os = "linux")]
 pub mod supervisor;
 
-// Released paths of the task runtime.
+// Re-exports the task runtime under its released paths.
 #[doc(hidden)]
 pub use flott_runtime::*;

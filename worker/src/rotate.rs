@@ -1,5 +1,5 @@
-//! Log files that stay small: when one is full it becomes `NAME.1`, the former `NAME.1` becomes `NAME.2`, and
-//! so on; the oldest goes.
+//! Log rotation: a full file becomes `NAME.1`, the former `NAME.1` becomes `NAME.2`, and so on. The oldest is
+//! deleted.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Result, Write};
@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// How large a log file grows, and how many are kept.
 #[derive(Clone, Copy, Debug)]
 pub struct Rotation {
-    /// Bytes after which a file is put aside.
+    /// The size at which a file is rotated.
     pub file_bytes_max: u64,
-    /// Files that are kept beside the one that is written.
+    /// Rotated files kept in addition to the current one.
     pub files_kept: u32,
 }
 
@@ -21,8 +21,7 @@ impl Default for Rotation {
     }
 }
 
-/// A log file that is put aside when it is full. A line is never split between two files, unless a writer
-/// splits it.
+/// A log file that is rotated when full. A line is never split between two files, unless a writer splits it.
 pub struct RotatingFile {
     path: PathBuf,
     rotation: Rotation,
@@ -31,7 +30,7 @@ pub struct RotatingFile {
 }
 
 impl RotatingFile {
-    /// Opens a log file, to go on where it ends.
+    /// Opens a log file for appending.
     pub fn open(path: impl Into<PathBuf>, rotation: Rotation) -> Result<Self> {
         let path = path.into();
         let file = open_locked(&path)?;
@@ -45,7 +44,7 @@ impl RotatingFile {
             name.push(format!(".{number}"));
             PathBuf::from(name)
         };
-        // Where a rename fails the file simply grows on; a log must not be lost for that.
+        // If a rename fails, the file keeps growing rather than losing output.
         for number in (1..self.rotation.files_kept).rev() {
             let _ = std::fs::rename(aside(number), aside(number + 1));
         }
@@ -58,17 +57,17 @@ impl RotatingFile {
         Ok(())
     }
 
-    /// Where it is written.
+    /// The path of the current file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 }
 
-/// Opens a file to append to, and says to others that it is written to: until it is closed it holds a shared lock. Such a lock needs the right to
-/// read on NFS.
+/// Opens a file for appending, with a shared lock that marks it as in use until it is closed. On NFS that
+/// lock requires read access.
 pub(crate) fn open_locked(path: &Path) -> Result<File> {
     let file = OpenOptions::new().read(true).create(true).append(true).open(path)?;
-    // Where files cannot be locked, none is removed for being old.
+    // If locking is unsupported, old logs are never removed.
     let _ = file.try_lock_shared();
     Ok(file)
 }
@@ -88,7 +87,7 @@ impl Write for RotatingFile {
     }
 }
 
-/// A writer of one [`RotatingFile`] that threads share: what the log of a process is written to
+/// A thread-safe writer to one [`RotatingFile`], for a process's log
 /// (`fmt().with_writer(move || writer.clone())` in `tracing_subscriber`).
 #[derive(Clone)]
 pub struct SharedLog(Arc<Mutex<RotatingFile>>);

@@ -68,7 +68,7 @@ fn results_that_are_lost_with_a_killed_executor_are_reported() {
             let target = worker.folder().join("tally");
             let job = worker.deploy(&["counts", target.to_str().unwrap()]).await;
             worker.until(|reports| ended(reports, job).len() == 4).await;
-            // Nobody has released the job: a later stage may want to read what these tasks have made.
+            // The job is not released: a later stage may still need these tasks' results.
             support::kill(executors_of(job)[0]);
             let lost = |report: &TaskReport| report.state == TaskState::Failed;
             let reports = worker.until(|reports| ended(reports, job).iter().all(lost)).await;
@@ -188,7 +188,7 @@ fn a_task_that_never_returns_is_killed_with_its_executor_when_it_is_cancelled() 
             support::eventually(|| executors_of(job).len() == 3).await;
             worker.cancel(job).await;
             let reports = worker.until(|reports| ended(reports, job).len() == 4).await;
-            // The sources may have come to their end before; what they made is lost with the executor then.
+            // The sources may already have finished; their results are then lost with the executor.
             let finished = |attempt| {
                 reports.iter().any(|report| report.attempt == attempt && report.state == TaskState::Finished)
             };
@@ -220,7 +220,7 @@ fn an_executor_that_takes_too_much_memory_ends_and_another_job_goes_on() {
 
 #[test]
 fn memory_that_the_allocator_has_only_set_aside_does_not_count() {
-    // Together more than 1 GiB, which mimalloc sets aside at first, but less than that and what the tasks take.
+    // The total exceeds mimalloc's initial 1 GiB reservation, but not that plus the tasks' allocations.
     let limited = |options| flott_worker::supervisor::Options { slot_memory_bytes: 576 << 20, ..options };
     run(limited, async |worker: &mut Worker| {
         let target = worker.folder().join("tally");
@@ -317,7 +317,7 @@ fn a_worker_that_stops_takes_its_executors_along() {
 
 #[test]
 fn a_killed_worker_takes_its_executors_along() {
-    // The worker is this test binary, started to run the test below alone.
+    // The worker is this test binary, running only the test below.
     let mut worker = support::start_worker_process("inner_worker_that_waits_to_be_killed");
     let jobs = worker.jobs(2);
     let executors: Vec<u32> = jobs.iter().flat_map(|job| executors_of(*job)).collect();

@@ -1,4 +1,4 @@
-//! A whole worker process against a coordinator that the test plays over the real control protocol.
+//! A whole worker process against a mock coordinator, over the real control protocol.
 
 mod support;
 
@@ -28,7 +28,7 @@ use support::{ended, eventually, executors_of};
 
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// What the worker has said.
+/// A message from the worker.
 enum Said {
     Registered(WorkerProfile, worker::Client),
     Reports(Vec<TaskReport>),

@@ -1,4 +1,4 @@
-//! How a program learns that it is an executor: one variable of its environment.
+//! The environment variable that makes a program an executor.
 
 use std::path::PathBuf;
 
@@ -8,48 +8,48 @@ use flott_schema::{Error, Result};
 use flott_security::Files;
 use serde::{Deserialize, Serialize};
 
-/// The variable; JSON of [`Environment`]. Not set: the program is none.
+/// Holds [`Environment`] as JSON. If it is unset, the program is not an executor.
 pub const VARIABLE: &str = "FLOTT_EXECUTOR";
 
-/// The key of a job's configuration that names the folder it was submitted from, in which its executors start. It is one of Flink's, so programs and
-/// coordinators of every version take it.
+/// The job configuration key for the folder from which the job was submitted, and in which its executors
+/// start. It is a Flink key, so programs and coordinators of every version accept it.
 pub const FOLDER_KEY: &str = "process.taskmanager.working-dir";
 
-/// What a worker tells its executor. Fields are added, never renamed: the program may be built with another
-/// version.
+/// Settings that a worker passes to its executor. Fields are added, never renamed: the program may be built
+/// with another version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Environment {
     /// The Unix socket for orders and reports.
     pub control: PathBuf,
     /// The Unix socket over which connections of other executors are handed over.
     pub data: PathBuf,
-    /// The job, as it is printed.
+    /// The job id as text.
     job: String,
-    /// Which call of `execute` is meant, from 0.
+    /// Zero-based index of the `execute` call to run.
     pub execution: u32,
     /// Slots of the worker.
     pub slots: u32,
     /// Batches that a channel takes before it blocks its sender.
     pub channel_capacity: usize,
-    /// Credit with which each channel from another executor begins, bytes.
+    /// Initial credit of each channel to another executor, in bytes.
     pub window_bytes: u32,
     /// How records to other executors are compressed.
     pub compression: ExchangeCompression,
-    /// How long other executors may take until they can be reached.
+    /// How long to wait for other executors to become reachable.
     pub connect_timeout_ms: u64,
     /// Bytes of spooled results kept in memory.
     pub spool_memory_bytes: usize,
     /// Where temporary files go.
     pub scratch: PathBuf,
-    /// Keys of the worker's configuration that say how snapshots are reached, secrets included.
+    /// The worker's snapshot storage settings, including secrets.
     #[serde(default)]
     pub storage: StorageKeys,
-    /// Where the certificate is that it shows to other executors; nothing: connections are plain.
+    /// The certificate files for connections to other executors; `None` for plaintext.
     #[serde(default)]
     pub tls: Option<Files>,
 }
 
-/// Keys and values that are not shown.
+/// Keys and values that are never displayed.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct StorageKeys(pub Vec<(String, String)>);
@@ -60,31 +60,31 @@ impl std::fmt::Debug for StorageKeys {
     }
 }
 
-/// What the task runtime of every executor of a worker is started with.
+/// Task runtime settings for all executors of a worker.
 #[derive(Clone, Debug)]
 pub struct RuntimeOptions {
     /// Slots of the worker.
     pub slots: u32,
     /// Batches that a channel takes before it blocks its sender.
     pub channel_capacity: usize,
-    /// Credit with which each channel from another executor begins, bytes.
+    /// Initial credit of each channel to another executor, in bytes.
     pub window_bytes: u32,
     /// How records to other executors are compressed.
     pub compression: ExchangeCompression,
-    /// How long other executors may take until they can be reached.
+    /// How long to wait for other executors to become reachable.
     pub connect_timeout_ms: u64,
     /// Bytes of spooled results kept in memory.
     pub spool_memory_bytes: usize,
     /// Where temporary files go.
     pub scratch: PathBuf,
-    /// Keys of the configuration that say how snapshots are reached.
+    /// Snapshot storage settings.
     pub storage: StorageKeys,
-    /// Where the certificate is that executors show to each other.
+    /// The certificate files for connections between executors.
     pub tls: Option<Files>,
 }
 
 impl Environment {
-    /// For execution `execution` of the program, as job `job`.
+    /// The environment for running the program's `execution` as `job`.
     pub fn new(
         control: PathBuf,
         data: PathBuf,
@@ -131,7 +131,7 @@ impl Environment {
     }
 }
 
-/// What the worker that started this process tells it; nothing if it was not started as an executor.
+/// The settings passed by the worker; `None` if this process is not an executor.
 pub fn environment() -> Result<Option<Environment>> {
     std::env::var(VARIABLE).ok().map(|value| Environment::parse(&value)).transpose()
 }

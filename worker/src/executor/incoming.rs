@@ -1,4 +1,4 @@
-//! Connections of other executors, handed over by the worker whose port they came in at.
+//! Connections from other executors, which the worker accepts and hands over.
 
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
@@ -11,11 +11,11 @@ use tokio::sync::mpsc;
 use crate::fd_passing;
 use flott_runtime::exchange::{Handshake, Incoming};
 
-/// Connections that may wait to be taken in.
+/// Maximum queued connections.
 const CONNECTIONS_MAX: usize = 64;
 
-/// Takes connections from the socket at `path`, on a thread of its own; the receiver ends with the socket.
-/// The streams do not block.
+/// Receives connections from the socket at `path` on a dedicated thread. The receiver closes with the socket.
+/// The streams are non-blocking.
 pub fn incoming(path: &Path) -> Result<mpsc::Receiver<Incoming>> {
     let mut socket =
         UnixStream::connect(path).map_err(|error| Error::io(format!("socket {}", path.display()), error))?;
@@ -24,7 +24,7 @@ pub fn incoming(path: &Path) -> Result<mpsc::Receiver<Incoming>> {
     let take = move || {
         while let Ok(Some((message, descriptor))) = fd_passing::receive(&mut socket) {
             let stream = TcpStream::from(descriptor);
-            // One that begins with TLS comes without its handshake.
+            // A TLS connection arrives without its handshake.
             let handshake = match message.is_empty() {
                 true => Ok(None),
                 false => from_bytes::<Handshake>(&message).map(Some),

@@ -1,12 +1,11 @@
-//! What runs inside the process of an executor: the job's own program, once it has come to the execution that
-//! is meant.
+//! The code that runs in an executor: the job's own program, once it reaches the selected execution.
 //!
-//! * [`environment`]: how a program learns that it is an executor
+//! * [`environment`]: how a program detects that it is an executor
 //! * [`run`]: becomes the executor; never returns
-//! * inside: `session` speaks with the worker, `incoming` takes connections that the worker hands over
+//! * private: `session` talks to the worker, `incoming` receives connections that the worker hands over
 //!
-//! Who may call it: the facade, when a program executes a job. What must never happen here: an executor that
-//! outlives its worker, user code on the thread that speaks with the worker.
+//! Called by the facade when a program executes a job. An executor must never outlive its worker, or run user
+//! code on the thread that talks to the worker.
 
 pub mod environment;
 #[cfg(target_os = "linux")]

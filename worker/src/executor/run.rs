@@ -1,4 +1,4 @@
-//! An executor from its hello to its end.
+//! An executor's lifecycle, from hello to exit.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,26 +22,26 @@ use flott_runtime::metrics::JobMetrics;
 use flott_runtime::open_files;
 use flott_runtime::service::{Options, Worker};
 
-/// Reports of tasks that may wait to be sent.
+/// Capacity of the task report queue.
 const REPORTS_MAX: usize = 1024;
-/// Reports that are sent together.
+/// Maximum reports sent together.
 const REPORTS_AT_ONCE: usize = 256;
-/// Bytes of state that a part of a snapshot may hold outside of files.
+/// Maximum bytes of inline state, not stored in files, in a snapshot part.
 const STATE_BYTES_MAX: usize = 32 << 20;
-/// The same of a last snapshot, which goes into the log of the coordinators.
+/// The same limit for a final snapshot, which goes into the coordinators' log.
 const LAST_STATE_BYTES_MAX: usize = 2 << 20;
-/// How often the worker hears how the tasks do.
+/// How often task statistics are sent to the worker.
 const STATS_INTERVAL: Duration = Duration::from_secs(1);
-/// How long its last word about them may take.
+/// Timeout for sending the final statistics.
 const LAST_STATS_DEADLINE: Duration = Duration::from_millis(500);
 /// The exit status of an executor whose worker is gone.
 const ORPHANED: i32 = 3;
 
 /// Becomes the executor that `environment` describes and runs the tasks of `program` on the worker's orders.
-/// The process ends with it: when the job is released, when the worker is gone, or with exit status 1 and the
-/// reason on the standard error.
+/// The process exits when the job is released or the worker is gone, or on error with status 1 and the reason
+/// on stderr.
 pub fn run(environment: Environment, program: Program) -> ! {
-    // Its worker has raised what it inherits, unless that was started otherwise.
+    // The worker has normally raised the inherited limit, unless it was started another way.
     if let Some(complaint) = open_files::complaint(&open_files::raise_limit()) {
         eprintln!("{complaint}");
     }
@@ -62,7 +62,7 @@ pub fn run(environment: Environment, program: Program) -> ! {
             eprintln!("{error}");
             std::process::exit(1)
         }
-        // The panic's message stands on the standard error.
+        // The panic message is already on stderr.
         Err(_) => std::process::exit(101),
     }
 }
@@ -74,10 +74,9 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
         Session::open(&environment.control, job).await?;
     actix::spawn(async move {
         let _ = closed.await;
-        // Without its worker it must not go on, whatever its tasks are at; so nothing is waited for or tidied
-        // up.
+        // Tasks must not outlive the worker, so exit without waiting or cleaning up.
         eprintln!("the worker is gone; its executor ends");
-        // SAFETY: _exit takes a number and does not return.
+        // SAFETY: _exit takes an integer and does not return.
         unsafe { libc::_exit(ORPHANED) }
     });
     let exchange_options = exchange::Options {
@@ -97,7 +96,7 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
         channel_capacity: environment.channel_capacity,
         spool_memory_bytes: environment.spool_memory_bytes,
         scratch: environment.scratch.clone(),
-        // The worker deletes that folder in the end, also where an executor was killed.
+        // The worker eventually deletes that folder, even if an executor was killed.
         state_folder: environment.control.parent().map(PathBuf::from),
         ..Options::new(worker, environment.slots)
     };
@@ -108,12 +107,12 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
     actix::spawn(forward_reports(outbox, speaker.clone(), metrics.clone(), job));
     actix::spawn(send_stats(speaker.clone(), metrics.clone(), job));
     runtime.with_exchange(exchange).run_job(orders, job).await;
-    // The last numbers of tasks that were short-lived; not worth a wait if the worker does not take them.
+    // Final statistics of short-lived tasks; not worth waiting for an unresponsive worker.
     let _ = timeout(LAST_STATS_DEADLINE, speaker.stats(&metrics.stats(job))).await;
     Ok(())
 }
 
-/// Tells the worker what becomes of the tasks, in order, everything that waits at once.
+/// Forwards task reports to the worker in order, batching all that are queued.
 async fn forward_reports(
     mut outbox: mpsc::Receiver<ToCoordinator>,
     speaker: Speaker,
@@ -139,8 +138,8 @@ async fn forward_reports(
             }
         }
         if let Err(error) = tell(&speaker, &metrics, job, &reports, &parts, &wanted).await {
-            // If the worker is gone, so is this process in a moment; else the worker cannot know the state of
-            // the tasks any more.
+            // Either the worker is gone and this process is about to exit, or the worker has lost track of
+            // the tasks' states.
             eprintln!("a report did not reach the worker: {error}");
             // SAFETY: as above.
             unsafe { libc::_exit(ORPHANED) }
@@ -156,15 +155,15 @@ async fn tell(
     parts: &[SnapshotReport],
     wanted: &[(JobId, AttemptId)],
 ) -> Result<()> {
-    // One message may hold a few large ones at most.
+    // A message can hold only a few large parts.
     for part in parts {
         speaker.snapshots(std::slice::from_ref(part)).await?;
     }
     let has_ended = |report: &&Report| matches!(report, Report::Task(report) if report.state.is_terminal());
     let ended: Vec<AttemptId> = reports.iter().filter(has_ended).map(|report| report.task().1).collect();
     if !ended.is_empty() {
-        // The last numbers of a task go before the word that it has ended. If they cannot be sent,
-        // neither can the word.
+        // A task's final statistics precede its terminal report. If they cannot be sent, neither can the
+        // report.
         let _ = speaker.stats(&metrics.stats_of(job, &ended)).await;
     }
     if !reports.is_empty() {
@@ -176,7 +175,7 @@ async fn tell(
     Ok(())
 }
 
-/// The part of a snapshot, or, if it holds more than messages and logs can take, word of that.
+/// Replaces a snapshot part with an error if it is too large for messages or the log.
 fn sendable(mut report: Box<SnapshotReport>) -> Box<SnapshotReport> {
     let bytes_max = if report.is_last() { LAST_STATE_BYTES_MAX } else { STATE_BYTES_MAX };
     let bytes = report.result.as_ref().map_or(0, TaskSnapshot::inline_bytes);
@@ -192,7 +191,7 @@ async fn send_stats(speaker: Speaker, metrics: Arc<JobMetrics>, job: JobId) {
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        // One without tasks says that it lives.
+        // Sent even without tasks, as a heartbeat.
         if speaker.stats(&metrics.stats(job)).await.is_err() {
             return;
         }

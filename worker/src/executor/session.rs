@@ -1,4 +1,4 @@
-//! The executor's side of the connection to its worker: hello, orders, reports, numbers.
+//! The executor's side of the connection to its worker: hello, orders, reports, statistics.
 
 use std::cell::OnceCell;
 use std::path::Path;
@@ -24,26 +24,26 @@ use crate::supervisor::control_socket::{PROTOCOL, reader_options};
 use flott_runtime::metrics::JobMetrics;
 use flott_runtime::stacks::profiler;
 
-/// Orders that may wait for the task runtime.
+/// Capacity of the task runtime's order queue.
 const ORDERS_MAX: usize = 256;
 
 /// A connection on which the hello has been answered.
 pub struct Session {
-    /// The worker, as the cluster names it.
+    /// The worker's id in the cluster.
     pub worker: WorkerId,
     /// The shared secret.
     pub token: String,
-    /// What the worker says.
+    /// Orders from the worker.
     pub orders: mpsc::Receiver<ToWorker>,
-    /// Ends with the connection: the worker is gone.
+    /// Completes when the connection closes: the worker is gone.
     pub closed: JoinHandle<()>,
-    /// What the worker is told.
+    /// Sends messages to the worker.
     pub speaker: Speaker,
-    /// To be set to the tasks that the worker may have sampled.
+    /// Set this to the tasks whose stacks the worker may sample.
     pub sampled: Rc<OnceCell<Arc<JobMetrics>>>,
 }
 
-/// Tells the worker.
+/// Sends messages to the worker.
 #[derive(Clone)]
 pub struct Speaker(executor_session::Client);
 
@@ -85,7 +85,7 @@ impl Session {
 }
 
 impl Speaker {
-    /// Tells of changes and last snapshots of tasks; returns when the worker has taken them in.
+    /// Reports task state changes and final snapshots; returns once the worker has accepted them.
     pub async fn report(&self, reports: &[Report]) -> Result<()> {
         let mut request = self.0.report_request();
         match Report::of_tasks_alone(reports) {
@@ -97,21 +97,21 @@ impl Speaker {
         request.send().promise.await.map(drop).map_err(refused)
     }
 
-    /// Hands in parts of snapshots; returns when the worker has taken them in.
+    /// Sends snapshot parts; returns once the worker has accepted them.
     pub async fn snapshots(&self, parts: &[SnapshotReport]) -> Result<()> {
         let mut request = self.0.snapshots_request();
         fields::write_list("reports", parts, |length| request.get().init_reports(length))?;
         request.send().promise.await.map(drop).map_err(refused)
     }
 
-    /// Says which tasks wait for a snapshot.
+    /// Reports the tasks that wait for a snapshot.
     pub async fn snapshots_wanted(&self, tasks: &[(JobId, AttemptId)]) -> Result<()> {
         let mut request = self.0.snapshots_wanted_request();
         fields::write_list("tasks", tasks, |length| request.get().init_tasks(length))?;
         request.send().promise.await.map(drop).map_err(refused)
     }
 
-    /// Tells how the tasks do.
+    /// Sends task statistics.
     pub async fn stats(&self, tasks: &[TaskStats]) -> Result<()> {
         let mut request = self.0.stats_request();
         fields::write_list("tasks", tasks, |length| request.get().init_tasks(length))?;
@@ -123,7 +123,7 @@ fn refused(error: capnp::Error) -> Error {
     Error::new(ErrorKind::Io, format!("the worker: {}", error.extra))
 }
 
-/// What the worker calls.
+/// The RPC object that the worker calls.
 struct Orders {
     sender: mpsc::Sender<ToWorker>,
     sampled: Rc<OnceCell<Arc<JobMetrics>>>,

@@ -1,4 +1,4 @@
-//! The object that coordinators call: orders, and questions to the worker.
+//! The RPC object that receives orders and queries from coordinators.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -17,18 +17,18 @@ use tokio::task::spawn_blocking;
 use super::book::Book;
 use super::side::WorkerSide;
 
-/// Most bytes of a log file in one answer.
+/// Maximum log bytes per response.
 const LOG_PART_BYTES_MAX: u32 = 4 << 20;
 
-/// Questions that are answered at the same time; further ones wait.
+/// Maximum concurrent queries; further ones wait.
 const QUESTIONS_MAX: usize = 4;
 
-/// Programs that run as clients at the same time; they may take minutes, and log files are to be read meanwhile.
+/// Maximum concurrent client programs. They may run for minutes, and must not block log reads.
 const RUNS_MAX: usize = 4;
 
-/// What a session keeps from one connection to the next.
+/// Session state that survives reconnects.
 pub(super) struct Shared {
-    /// The coordinators: those of the configuration, then those that the leader has named last.
+    /// Coordinator addresses: initially the configured ones, later the leader's latest list.
     pub coordinators: RefCell<Vec<String>>,
     pub book: RefCell<Book>,
     /// The highest term seen.
@@ -40,7 +40,7 @@ pub(super) struct Shared {
 /// The worker as a coordinator sees it through one connection.
 pub(super) struct Answers {
     shared: Rc<Shared>,
-    /// Orders wait until the registration is through, so that none overtakes what follows from it.
+    /// Orders wait until registration completes, so that none overtakes its effects.
     open: watch::Receiver<bool>,
     questions: Semaphore,
     runs: Semaphore,
@@ -58,7 +58,7 @@ impl Answers {
         self.fence(&order)?;
         let room = self.shared.orders.reserve().await;
         let room = room.map_err(|_| Error::new(ErrorKind::Cancelled, "the worker is ending"))?;
-        // The wait may have been long.
+        // Check again: the wait may have been long.
         self.fence(&order)?;
         self.shared.term.set(order.term);
         self.shared.book.borrow_mut().note_order(&order);
@@ -175,7 +175,7 @@ impl worker::Server for Answers {
     }
 }
 
-/// An error as it goes back to the caller.
+/// Converts an error for the RPC caller.
 fn failed(error: Error) -> capnp::Error {
     capnp::Error::failed(error.to_string())
 }

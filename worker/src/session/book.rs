@@ -1,10 +1,9 @@
-//! What the cluster still has to hear: the reports that it has not acknowledged, the parts of snapshots that wait, and the tasks
-//! that it believes to run here.
+//! Tracks unacknowledged reports, unsent snapshot parts, and the tasks that the cluster believes to run here.
 //!
-//! Pure: no clock, no connection. When a connection breaks, nobody knows which of the last reports arrived; so they are all sent
-//! again, and until then the tasks they are about are listed as in the earliest state that an order can put them in. A report that
-//! is behind what the cluster knows is ignored there. A part of a pending snapshot is sent once: if it is lost, so is the snapshot.
-//! That a task waits for a snapshot is told to every leader anew, until the task has ended.
+//! Pure: no clock, no connection. After a disconnect it is unknown which reports arrived, so all
+//! unacknowledged ones are resent. Until then their tasks are listed in the earliest state that an order can
+//! produce. The cluster ignores stale reports. A part of a pending snapshot is sent once: if it is lost, so
+//! is the snapshot. A task's request for a snapshot is repeated to every leader until the task ends.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,28 +12,28 @@ use flott_schema::control::{
 };
 use flott_schema::ids::{AttemptId, JobId};
 
-/// Bytes that a report takes at least, about.
+/// Approximate minimum size of a report.
 const REPORT_BYTES: usize = 64;
 
 /// Reports and tasks of one worker, as the cluster should see them.
 #[derive(Debug, Default)]
 pub(super) struct Book {
-    /// Tasks that were ordered and whose end has not been acknowledged, with the state that has been.
+    /// Deployed tasks whose end is not yet acknowledged, with their last acknowledged state.
     tasks: BTreeMap<(JobId, AttemptId), TaskState>,
-    /// Jobs that the worker may keep something for.
+    /// Jobs for which the worker may hold resources.
     jobs: BTreeSet<JobId>,
     /// Reports that are not acknowledged, oldest first.
     reports: VecDeque<Report>,
-    /// How many of them are on their way.
+    /// How many of `reports` are in flight.
     sent: usize,
     /// Parts of snapshots that have not been sent.
     snapshots: VecDeque<SnapshotReport>,
-    /// Tasks that wait for a snapshot, and whether this leader was told so.
+    /// Tasks that wait for a snapshot, and whether the current leader was notified.
     waiting: BTreeMap<(JobId, AttemptId), bool>,
 }
 
 impl Book {
-    /// Notes an order that is about to be handed to the worker.
+    /// Records an order before it is passed to the worker.
     pub(super) fn note_order(&mut self, order: &Order) {
         match &order.message {
             ToWorker::Deploy { job, tasks, .. } => {
@@ -56,7 +55,7 @@ impl Book {
         }
     }
 
-    /// Adds what the worker reports.
+    /// Queues the worker's reports.
     pub(super) fn add(&mut self, reports: impl IntoIterator<Item: Into<ToCoordinator>>) {
         for report in reports {
             match report.into() {
@@ -74,13 +73,13 @@ impl Book {
         }
     }
 
-    /// Reports and parts of snapshots that wait, reports on their way included.
+    /// The number of queued reports and snapshot parts, including reports in flight.
     pub(super) fn held(&self) -> usize {
         self.reports.len() + self.snapshots.len()
     }
 
-    /// The next reports to send, at most `reports_max` of them and, beyond the first one, about `bytes_max` of failures and state;
-    /// none while others are on their way.
+    /// The next reports to send: at most `reports_max` and about `bytes_max` of failures and state, though
+    /// the first always fits. Empty while others are in flight.
     pub(super) fn take_up(&mut self, reports_max: usize, bytes_max: usize) -> Vec<Report> {
         if self.sent > 0 {
             return Vec::new();
@@ -99,7 +98,7 @@ impl Book {
         self.snapshots.drain(..count).collect()
     }
 
-    /// The tasks that wait for a snapshot, as far as this leader has not been told.
+    /// Tasks that wait for a snapshot and were not yet reported to the current leader.
     pub(super) fn take_waiting(&mut self) -> Vec<(JobId, AttemptId)> {
         let untold = self.waiting.iter_mut().filter(|(_, told)| !**told);
         untold
@@ -110,7 +109,7 @@ impl Book {
             .collect()
     }
 
-    /// The reports on their way have arrived and are committed.
+    /// Marks the in-flight reports as delivered and committed.
     pub(super) fn acknowledge(&mut self) {
         for report in self.reports.drain(..std::mem::take(&mut self.sent)) {
             let task = report.task();
@@ -124,7 +123,7 @@ impl Book {
         }
     }
 
-    /// Whether the reports on their way arrived will never be known: they are sent again.
+    /// Requeues the in-flight reports, which may or may not have arrived.
     pub(super) fn connection_lost(&mut self) {
         self.sent = 0;
         self.waiting.values_mut().for_each(|told| *told = false);
@@ -140,8 +139,8 @@ impl Book {
             .collect()
     }
 
-    /// The cluster had given the worker up, and knows it under a new id as one that runs nothing. Forgets everything, and gives
-    /// the orders that make it true.
+    /// Resets after the cluster declared the worker lost and registered it under a new id, without tasks.
+    /// Returns the orders that end its old jobs.
     pub(super) fn start_anew(&mut self, term: u64) -> Vec<Order> {
         self.reports.clear();
         self.sent = 0;
@@ -158,7 +157,7 @@ impl Book {
     }
 }
 
-/// How many of the things with these sizes fit: at most `count_max` and, beyond the first one, about `bytes_max`.
+/// How many items of these sizes fit into `count_max` and about `bytes_max`. The first may be of any size.
 fn fitting(sizes: impl Iterator<Item = usize>, count_max: usize, bytes_max: usize) -> usize {
     let mut bytes = 0;
     let fits = |size: usize| {

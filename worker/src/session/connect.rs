@@ -23,20 +23,21 @@ use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
 use super::answers::Answers;
 
-/// Words of the largest message that a coordinator may send: the deployment of a very large job. 64 Mi words are 512 MiB.
+/// Maximum size of a coordinator message in words, enough to deploy a very large job. 64 Mi words are 512
+/// MiB.
 const MESSAGE_WORDS_MAX: usize = 64 << 20;
 
-/// The name that is called in TLS: any, since members of a cluster know each other by their authority.
+/// The TLS server name. It is arbitrary: cluster members authenticate each other by their CA.
 const CALLED: &str = "coordinator.flott";
 
-/// Why an attempt came to nothing.
+/// Why an attempt failed.
 #[derive(Debug)]
 pub(super) enum Miss {
-    /// It may succeed later.
+    /// A retry may succeed.
     Later(String),
-    /// Another coordinator leads; empty: it is not known which.
+    /// The leader's address, as this coordinator does not lead; empty if unknown.
     NotLeader(String),
-    /// This worker is not wanted.
+    /// The coordinator rejects this worker.
     Refused(String),
 }
 
@@ -50,17 +51,17 @@ pub(super) struct Registered {
     pub connection: Connection,
 }
 
-/// A connection to a coordinator that has let this process in. It is closed when this is dropped.
+/// An authenticated connection to a coordinator. Closed on drop.
 pub(super) struct Connection {
     pub cluster: cluster::Client,
     pub line: Line,
 }
 
-/// The task that reads and writes a connection. It ends with the connection, and the connection when this is dropped.
+/// The task that drives a connection and ends with it. Dropping this closes the connection.
 pub(super) struct Line(JoinHandle<capnp::Result<()>>);
 
 impl Line {
-    /// Waits until the connection is closed, and says why.
+    /// Waits until the connection is closed, and returns the reason.
     pub(super) async fn closed(&mut self) -> String {
         match (&mut self.0).await {
             Ok(Ok(())) => "it was closed".into(),
@@ -76,7 +77,7 @@ impl Drop for Line {
     }
 }
 
-/// What a worker says of itself.
+/// A worker's registration data.
 pub(super) struct Introduction<'a> {
     pub token: &'a Token,
     pub tls: Option<&'a Tls>,
@@ -103,7 +104,7 @@ pub(super) async fn register(
 /// Connects and says hello.
 async fn open(address: &str, introduction: &Introduction<'_>) -> std::result::Result<Connection, Miss> {
     let stream = TcpStream::connect(address).await.map_err(|error| Miss::Later(error.to_string()))?;
-    // Calls are small, and each is waited for.
+    // Calls are small, and each is awaited.
     stream.set_nodelay(true).map_err(|error| Miss::Later(error.to_string()))?;
     let stream = match introduction.tls {
         Some(tls) => tls.connect(stream, CALLED).await.map_err(|failure| match failure.blame {
@@ -179,14 +180,14 @@ fn unclear(error: impl std::fmt::Display) -> Miss {
     Miss::Later(format!("its answer cannot be read: {error}"))
 }
 
-/// What a peer said in an error, without the words that the library puts in front.
+/// The peer's error message, without the library's prefix.
 pub(super) fn said(error: &capnp::Error) -> String {
     let text = if error.extra.is_empty() { error.to_string() } else { error.extra.clone() };
     text.strip_prefix("remote exception: ").map(str::to_string).unwrap_or(text)
 }
 
-/// An error of a call as one of this process: of the kind `Io` where the call came to nothing, and may be made again; what the
-/// coordinator itself said is its answer.
+/// Converts an RPC error. Transport failures become `Io` and may be retried; an error from the coordinator
+/// itself is its answer.
 pub(super) fn call_failed(error: capnp::Error) -> Error {
     match error.kind {
         capnp::ErrorKind::Failed => Error::new(ErrorKind::BadInput, said(&error)),

@@ -1,4 +1,4 @@
-//! Service of one connection: heartbeats, reports and reads of programs go out until it breaks.
+//! Serves one connection: sends heartbeats, reports and program reads until it breaks.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,41 +21,41 @@ use super::connect::{Registered, call_failed, said};
 use super::handle::{ReadProgram, SessionEnd};
 use super::run::Queues;
 
-/// Reports in one call.
+/// Maximum reports per call.
 const REPORTS_MAX: usize = 1_024;
 
-/// Bytes of failures and of state in one call, about.
+/// Approximate limit on bytes of failures and state per call.
 const REPORT_BYTES_MAX: usize = 4 << 20;
 
-/// Reports held here; further ones wait in the queue, and then their senders.
+/// Maximum reports buffered here; beyond that the queue fills, and then senders wait.
 const REPORTS_HELD_MAX: usize = 8 * REPORTS_MAX;
 
-/// Bytes of a program in one call.
+/// Maximum program bytes per call.
 const PROGRAM_PART_BYTES_MAX: u32 = 4 << 20;
 
-/// Most time between two heartbeats, whatever the leader asks for: the numbers that people look at come with them.
+/// Maximum heartbeat interval, whatever the leader requests: heartbeats carry the statistics that users see.
 const NUMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Addresses of coordinators that a leader may name.
+/// Maximum coordinator addresses accepted from a leader.
 const COORDINATORS_MAX: usize = 16;
 
-/// How the service of a connection ended.
+/// Why serving a connection ended.
 pub(super) enum Served {
     /// The session is over.
     Over(SessionEnd),
-    /// The connection is of no use any more.
+    /// The connection is unusable.
     Broken(String),
 }
 
 /// The answer to a heartbeat.
 struct Heard {
-    /// Empty unless the leader names them.
+    /// Empty unless the leader lists the coordinators.
     coordinators: Vec<String>,
     /// No job needs this leaving worker any more.
     drained: bool,
 }
 
-/// A call that has ended.
+/// A completed call.
 enum Done {
     Heartbeat(std::result::Result<Heard, String>),
     Reports(std::result::Result<(), String>),
@@ -127,13 +127,14 @@ pub(super) async fn serve(shared: &Rc<Shared>, queues: &mut Queues, registered: 
     }
 }
 
-/// How long a coordinator may leave a call unanswered. In a group the worker must have looked for the next leader before that one
-/// gives it up, one heartbeat timeout after its election. A coordinator that is alone may sleep for a while: there is nobody else.
+/// Timeout for calls to a coordinator. In a group, the worker must find the next leader before that one
+/// declares it lost, one heartbeat timeout after the election. A sole coordinator may stall for longer: there
+/// is no other.
 fn patience(heartbeat_timeout: Duration, coordinators: usize) -> Duration {
     if coordinators > 1 { heartbeat_timeout / 3 } else { heartbeat_timeout * 3 }
 }
 
-/// Sends numbers, which are a sign of life too.
+/// Sends statistics, which double as a heartbeat.
 async fn tell(
     session: worker_session::Client,
     stats: WorkerStats,
@@ -142,7 +143,7 @@ async fn tell(
 ) -> std::result::Result<Heard, String> {
     let mut request = session.heartbeat_request();
     if let Err(error) = stats.write(request.get().init_stats()) {
-        // Numbers for people: a heartbeat without them is better than none.
+        // Statistics are informational: a heartbeat without them is better than none.
         tracing::warn!(%error, "the statistics do not fit a heartbeat");
         request = session.heartbeat_request();
         request.get().init_stats().init_usage();
@@ -169,7 +170,7 @@ async fn report(
     let has_ended = |report: &&Report| matches!(report, Report::Task(report) if report.state.is_terminal());
     let ended: Vec<_> = reports.iter().filter(has_ended).map(Report::task).collect();
     if !ended.is_empty() {
-        // The last numbers of a task come before the word that it has ended: who waits for that word reads them.
+        // Send a task's final statistics before its terminal report: clients read them once it arrives.
         let told = tell(session.clone(), shared.side.last_stats(&ended), false, deadline).await;
         if let Err(reason) = told {
             return Done::Reports(Err(reason));
@@ -182,7 +183,7 @@ async fn report(
     Done::Reports(in_time("reports", deadline, request.send().promise).await.map(drop))
 }
 
-/// Reports of tasks alone, or all there are in order.
+/// Writes a list of only task reports, or else all reports in order.
 fn write_reports(reports: &[Report], form: worker_session::report_params::Builder<'_>) -> Result<()> {
     match Report::of_tasks_alone(reports) {
         Some(tasks) => write_list("reports", &tasks, |length| form.init_reports(length)),
@@ -237,7 +238,7 @@ async fn answer_read(cluster: cluster::Client, read: ReadProgram) -> Done {
     };
     let answer: Option<Result<FilePart>> = tokio::select! {
         answer = work => Some(answer),
-        // Whoever asked has given up.
+        // The caller has stopped waiting.
         () = reply.closed() => None,
     };
     if let Some(answer) = answer {

@@ -14,23 +14,23 @@ use tokio::time::timeout;
 /// Why a session is over.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum SessionEnd {
-    /// It was told to stop.
+    /// A stop was requested.
     #[error("the session was stopped")]
     Stopped,
-    /// No coordinator took the worker for too long.
+    /// No coordinator accepted the worker in time.
     #[error("no coordinator took this worker within {waited_ms} ms; the last reason: {reason}")]
     NoCoordinator {
-        /// How long was waited.
+        /// How long the worker waited.
         waited_ms: u64,
-        /// What the last attempt came to.
+        /// Why the last attempt failed.
         reason: String,
     },
-    /// A coordinator does not want this worker, and never had it.
+    /// A coordinator rejected the worker's first registration.
     #[error("the coordinator at {address} refuses this worker: {reason}")]
     Refused {
-        /// Its address.
+        /// The coordinator's address.
         address: String,
-        /// What is wrong.
+        /// The reason for the rejection.
         reason: String,
     },
     /// The orders are no longer read.
@@ -42,7 +42,7 @@ pub enum SessionEnd {
 }
 
 impl SessionEnd {
-    /// The end in the form that crosses rooms.
+    /// Converts to the error type that the crates share.
     pub fn into_error(self) -> Error {
         let kind = match self {
             SessionEnd::Stopped => ErrorKind::Cancelled,
@@ -57,19 +57,19 @@ impl SessionEnd {
 /// What a session is doing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SessionState {
-    /// Looks for the coordinator that leads. What the worker runs goes on.
+    /// Searching for the leader. The worker's tasks keep running.
     Searching,
     /// Registered.
     Registered {
-        /// The id that the cluster has given the worker. Another one than before means that the cluster had given the worker up;
-        /// orders to end its former jobs are in the queue then.
+        /// The id assigned by the cluster. A changed id means that the cluster had declared the worker lost;
+        /// orders to end its former jobs are then queued.
         worker: WorkerId,
         /// Term of the leader.
         term: u64,
         /// `host:port` of its control port.
         leader: String,
     },
-    /// It is over.
+    /// The session has ended.
     Ended(SessionEnd),
 }
 
@@ -92,14 +92,14 @@ pub struct SessionHandle {
 }
 
 impl SessionHandle {
-    /// Reports what becomes of tasks. Their changes and last snapshots reach the cluster in the order of the calls, across any
-    /// number of broken connections, unless the cluster gives the worker up; parts of a snapshot reach the leader that the worker
-    /// has now or next, or none. Waits while too much is unsent.
+    /// Queues task reports. State changes and final snapshots reach the cluster in call order, across any
+    /// number of reconnects, unless the cluster declares the worker lost. Snapshot parts reach the current
+    /// leader, the next one, or none. Waits while too much is unsent.
     pub async fn report<T: Into<ToCoordinator>>(&self, reports: Vec<T>) -> Result<(), SessionEnd> {
         if reports.is_empty() {
             return Ok(());
         }
-        // The queue may outlive the session's last word by a moment.
+        // The queue may briefly outlive the session.
         if let SessionState::Ended(end) = &*self.state.borrow() {
             return Err(end.clone());
         }
@@ -107,12 +107,12 @@ impl SessionHandle {
         self.reports.send(reports).await.map_err(|_| self.end())
     }
 
-    /// What the session is doing, now and later.
+    /// Subscribes to the session's state.
     pub fn watch(&self) -> watch::Receiver<SessionState> {
         self.state.clone()
     }
 
-    /// The id that the cluster has given the worker last; nothing while it is not registered.
+    /// The worker's latest id; `None` while it is not registered.
     pub fn worker(&self) -> Option<WorkerId> {
         match &*self.state.borrow() {
             SessionState::Registered { worker, .. } => Some(*worker),
@@ -135,8 +135,8 @@ impl SessionHandle {
         }
     }
 
-    /// Reads a part of a stored program from the cluster: at most `length_max` bytes from `offset`. Fails after a deadline,
-    /// also while there is no connection.
+    /// Reads up to `length_max` bytes at `offset` of a program stored in the cluster. The timeout applies
+    /// even while disconnected.
     pub async fn read_program(
         &self,
         digest: ProgramDigest,
@@ -166,7 +166,7 @@ impl SessionHandle {
     /// Waits for the end of the session.
     pub async fn ended(&self) -> SessionEnd {
         let mut state = self.state.clone();
-        // An error means that the thread is gone; its last word counts.
+        // An error means that the thread is gone; use its last state.
         let _ = state.wait_for(|state| matches!(state, SessionState::Ended(_))).await;
         self.end()
     }

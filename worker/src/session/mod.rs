@@ -1,14 +1,14 @@
-//! A worker's session with the cluster: the connection to the coordinator that leads, kept up for as long as the worker lives.
+//! A worker's session with the cluster: the connection to the leader, maintained for the worker's lifetime.
 //!
-//! * [`start`]: a thread that registers, sends heartbeats and reports, takes orders, and looks for the leader again when the
-//!   connection breaks
-//! * [`SessionHandle`]: what the rest of the worker says to it; the receiver that [`start`] gives: the orders
-//! * [`WorkerSide`]: what coordinators ask of the worker beside orders; [`Directory`]: where they are now, if they move
-//! * inside: `book` (tasks and reports that the cluster still has to hear of) and `search` (which address is tried when) are
-//!   pure; `connect` makes a connection, `connected` serves it, `answers` is the object that coordinators call
+//! * [`start`]: a thread that registers, sends heartbeats and reports, receives orders, and searches for the
+//!   leader when the connection breaks
+//! * [`SessionHandle`]: the interface for the rest of the worker; orders arrive on the receiver that
+//!   [`start`] returns
+//! * [`WorkerSide`]: coordinator requests other than orders; [`Directory`]: locates coordinators that move
+//! * private: `book` (unacknowledged tasks and reports) and `search` (which address to try when) are pure;
+//!   `connect` opens a connection, `connected` serves it, `answers` is the object that coordinators call
 //!
-//! Who may call it: the supervisor of a worker process. What must never happen here: a decision about a task, a wait that
-//! nothing ends.
+//! Called by a worker's supervisor. Must never make decisions about a task, or wait indefinitely.
 
 mod answers;
 mod book;

@@ -1,4 +1,4 @@
-//! The thread of a session: search, registration, service of the connection, and again.
+//! The session thread: search, register, serve the connection, repeat.
 
 use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, RandomState};
@@ -24,7 +24,7 @@ use super::handle::{ReadProgram, SessionEnd, SessionHandle, SessionState};
 use super::search::Search;
 use super::side::{Directory, WorkerSide};
 
-/// Parts of programs that may be asked for at the same time.
+/// Maximum concurrent requests for program parts.
 const READS_CAPACITY: usize = 16;
 /// How long a directory may take to answer.
 const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,28 +32,28 @@ const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Settings of a session.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// `host:port` of the coordinators' control ports; any that can be reached names the one that leads.
+    /// `host:port` of the coordinators' control ports; any reachable one redirects to the leader.
     pub addresses: Vec<String>,
     /// The secret of the cluster.
     pub token: Token,
-    /// What connections are encrypted with.
+    /// TLS configuration for connections.
     pub tls: Option<Tls>,
     /// What the worker offers.
     pub profile: WorkerProfile,
     /// How long the session looks for a coordinator before it ends (`worker.registration.timeout`).
     pub registration_timeout_ms: u64,
-    /// How long one attempt to register may take, and one read of a program.
+    /// Timeout for one registration attempt, and for one program read.
     pub attempt_timeout_ms: u64,
-    /// Orders that may wait for the worker.
+    /// Capacity of the order queue.
     pub orders_capacity: usize,
-    /// Calls of [`SessionHandle::report`] that may wait to be sent; further callers wait for room.
+    /// Maximum queued calls of [`SessionHandle::report`]; further callers wait.
     pub reports_capacity: usize,
-    /// Is asked where the coordinator is when none of the addresses helps.
+    /// Locates the coordinator when none of the addresses works.
     pub directory: Option<Arc<dyn Directory>>,
 }
 
 impl Options {
-    /// Options for these addresses, and for the rest what suits most clusters.
+    /// Options for these addresses, with defaults that suit most clusters.
     pub fn new(addresses: Vec<String>, token: Token, profile: WorkerProfile) -> Self {
         Options {
             addresses,
@@ -69,8 +69,8 @@ impl Options {
     }
 }
 
-/// Starts a session on a thread of its own. Gives the handle, and the orders of the coordinators that led, in order; the orders
-/// end with the session.
+/// Starts a session on its own thread. Returns its handle and a receiver of the leaders' orders, in sequence,
+/// which closes with the session.
 pub fn start(options: Options, side: Arc<dyn WorkerSide>) -> Result<(SessionHandle, mpsc::Receiver<Order>)> {
     if options.addresses.is_empty() {
         return Err(Error::configuration("a worker needs the address of a coordinator; none is given"));
@@ -105,7 +105,7 @@ pub fn start(options: Options, side: Arc<dyn WorkerSide>) -> Result<(SessionHand
         let end = LocalSet::new().block_on(&runtime, session.run());
         tracing::info!(reason = %end, "session with the cluster ended");
         session.state.send_replace(SessionState::Ended(end));
-        // A log file that is being read must not hold up the end.
+        // A log read in progress must not delay shutdown.
         runtime.shutdown_background();
     };
     std::thread::Builder::new()
@@ -115,7 +115,7 @@ pub fn start(options: Options, side: Arc<dyn WorkerSide>) -> Result<(SessionHand
     Ok((handle, orders))
 }
 
-/// What the rest of the worker wants of the session.
+/// Requests from the rest of the worker.
 pub(super) struct Queues {
     pub reports: mpsc::Receiver<Vec<ToCoordinator>>,
     pub reads: mpsc::Receiver<ReadProgram>,
@@ -123,7 +123,7 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    /// Waits until the session has to stop: it was told to, or nobody holds its handle any more.
+    /// Waits until a stop is requested or all handles are dropped.
     pub(super) async fn stop(stopped: &mut watch::Receiver<bool>) {
         // An error means that all handles are gone.
         let _ = stopped.wait_for(|stop| *stop).await;
@@ -136,7 +136,7 @@ struct Session {
     shared: Rc<Shared>,
     queues: Queues,
     state: watch::Sender<SessionState>,
-    /// The id that the cluster gave last.
+    /// The last id assigned by the cluster.
     worker: Option<WorkerId>,
 }
 
@@ -199,7 +199,7 @@ impl Session {
         }
     }
 
-    /// One attempt to register. Gives the gate too, behind which orders wait.
+    /// Makes one registration attempt. Also returns the switch that holds back orders.
     async fn attempt(&self, address: &str) -> std::result::Result<(Registered, watch::Sender<bool>), Miss> {
         let (gate, open) = watch::channel(false);
         let answers = Rc::new(Answers::new(self.shared.clone(), open));
@@ -221,7 +221,7 @@ impl Session {
         Ok((registered, gate))
     }
 
-    /// A registered worker, until the connection breaks.
+    /// Serves a registered connection until it breaks.
     async fn serve(&mut self, address: &str, registered: Registered, gate: watch::Sender<bool>) -> Served {
         let (worker, term) = (registered.worker, registered.term);
         self.search.found(address);
@@ -247,7 +247,7 @@ impl Session {
         gate.send_replace(true);
         let served = serve(&self.shared, &mut self.queues, registered).await;
         self.search.learn(&self.shared.coordinators.borrow());
-        // Nothing of the old connection may come through any more.
+        // Block any further orders from the old connection.
         gate.send_replace(false);
         self.shared.book.borrow_mut().connection_lost();
         self.state.send_replace(SessionState::Searching);

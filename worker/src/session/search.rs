@@ -1,39 +1,39 @@
-//! Which coordinator is tried next, and after which delay. Pure: time and chance come from outside.
+//! Chooses the next coordinator to try, and the delay. Pure: the caller supplies time and randomness.
 
 use std::collections::BTreeMap;
 
-/// Delay before the first repetition.
+/// Delay before the first retry.
 const DELAY_MIN_MS: u64 = 100;
 
 /// Longest delay.
 const DELAY_MAX_MS: u64 = 5_000;
 
-/// The search for the coordinator that leads.
+/// The search for the leader.
 #[derive(Debug)]
 pub(super) struct Search {
-    /// The configured ones first, then others that a leader has named.
+    /// Configured addresses first, then those learned from a leader.
     addresses: Vec<String>,
     configured: usize,
     /// Index of the configured address to try next.
     next: usize,
-    /// A leader that a coordinator or an earlier session has named: tried before the configured ones.
+    /// The leader according to a coordinator or an earlier session; tried before the configured addresses.
     hint: Option<String>,
     /// Hints followed since the last delay.
     hints_followed: usize,
     delay_ms: u64,
-    /// What each address said last, so that the log says it once.
+    /// The last failure of each address, so that it is logged only once.
     said: BTreeMap<String, String>,
 }
 
 impl Search {
-    /// A search among these addresses, the first one first.
+    /// Searches these addresses in order.
     pub(super) fn new(addresses: Vec<String>) -> Self {
         let said = BTreeMap::new();
         let configured = addresses.len();
         Search { addresses, configured, next: 0, hint: None, hints_followed: 0, delay_ms: DELAY_MIN_MS, said }
     }
 
-    /// A leader has named the coordinators: the group may have changed since this worker was configured.
+    /// Adds the leader's list of coordinators: the group may have changed since this worker was configured.
     pub(super) fn learn(&mut self, coordinators: &[String]) {
         self.addresses.truncate(self.configured);
         for address in coordinators {
@@ -54,7 +54,8 @@ impl Search {
         address
     }
 
-    /// A coordinator has named the leader. True: try it at once. A hint that leads in circles is not followed.
+    /// Records a redirect to the leader; returns true if it should be tried at once. Redirect loops are not
+    /// followed.
     pub(super) fn follow(&mut self, leader: &str) -> bool {
         if leader.is_empty() || self.hints_followed > self.addresses.len() {
             return false;
@@ -64,17 +65,18 @@ impl Search {
         true
     }
 
-    /// An attempt has failed: how long to wait before the next one. `chance` is any number; it spreads the workers of a cluster,
-    /// so that they do not all come at the same time.
+    /// The backoff after a failed attempt. `chance` is a random number for jitter, so that workers do not all
+    /// retry at once.
     pub(super) fn delay_ms(&mut self, chance: u64) -> u64 {
         self.hints_followed = 0;
         let full = self.delay_ms;
         self.delay_ms = (full * 2).min(DELAY_MAX_MS);
-        // Between half and all of it.
+        // Between half and the full delay.
         full / 2 + chance % (full / 2 + 1)
     }
 
-    /// The worker is registered with the coordinator at that address, which will be asked first when the connection breaks.
+    /// Records a successful registration. That address is tried first after a disconnect, unless `left`
+    /// clears the hint.
     pub(super) fn found(&mut self, address: &str) {
         self.hint = Some(address.to_string());
         self.hints_followed = 0;
@@ -82,8 +84,8 @@ impl Search {
         self.said.clear();
     }
 
-    /// The connection to the coordinator at that address is of no use any more. Others are asked first, if there are any: it
-    /// may hang, and not have died.
+    /// Records a broken connection. Other coordinators, if any, are tried first: this one may be hung rather
+    /// than dead.
     pub(super) fn left(&mut self, address: &str) {
         if self.addresses.len() > 1 {
             self.hint = None;
@@ -93,7 +95,7 @@ impl Search {
         }
     }
 
-    /// Whether this is news of an address, to be put in the log.
+    /// Whether this failure is new for the address, and should be logged.
     pub(super) fn is_news(&mut self, address: &str, reason: &str) -> bool {
         match self.said.get_mut(address) {
             Some(said) if said == reason => false,
@@ -102,7 +104,7 @@ impl Search {
                 true
             }
             None => {
-                // A leader that moves from address to address must not make this grow.
+                // Bound the map in case the leader keeps changing its address.
                 if self.said.len() > 4 * self.addresses.len() + 16 {
                     self.said.clear();
                 }

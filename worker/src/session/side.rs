@@ -1,4 +1,4 @@
-//! What a worker is asked beside orders.
+//! Requests to a worker other than orders.
 
 use flott_schema::answer::{FilePart, ProgramRun};
 use flott_schema::error::Result;
@@ -7,24 +7,24 @@ use flott_schema::job::ProgramRef;
 use flott_schema::stats::{LogFile, SampledStack, ThreadInfo, WorkerStats};
 use futures_util::future::BoxFuture;
 
-/// Answers what coordinators ask of a worker beside orders.
+/// Handles coordinator requests other than orders.
 pub trait WorkerSide: Send + Sync + 'static {
-    /// The numbers that go with a heartbeat. Called on the thread of the session, so it must not wait.
+    /// The statistics for a heartbeat. Called on the session thread, so it must not block.
     fn stats(&self) -> WorkerStats;
 
-    /// The numbers of these tasks, which have just ended; they are sent before the word that they have. As [`Self::stats`], which
-    /// is what is given by default.
+    /// The statistics of tasks that have just ended, sent before their terminal reports. Same rules as
+    /// [`Self::stats`], which is the default.
     fn last_stats(&self, tasks: &[(JobId, AttemptId)]) -> WorkerStats {
         let _ = tasks;
         self.stats()
     }
 
-    /// Whether the worker wants its jobs moved elsewhere. The session ends when they have.
+    /// Whether the worker wants its jobs moved elsewhere. The session ends once they have moved.
     fn is_leaving(&self) -> bool {
         false
     }
 
-    /// The threads of the worker and its executors. Called where blocking is allowed.
+    /// The threads of the worker and its executors. May block.
     fn list_threads(&self) -> Vec<ThreadInfo> {
         Vec::new()
     }
@@ -39,14 +39,15 @@ pub trait WorkerSide: Send + Sync + 'static {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// The log files that the worker keeps. Called where blocking is allowed.
+    /// The worker's log files. May block.
     fn list_logs(&self) -> Result<Vec<LogFile>>;
 
-    /// A piece of one of them: at most `length_max` bytes from `offset`. Called where blocking is allowed.
+    /// Reads up to `length_max` bytes of a log file at `offset`. May block.
     fn read_log(&self, name: &str, offset: u64, length_max: u32) -> Result<FilePart>;
 
-    /// Runs a stored program's main on this host, as a client would; it submits to `rest_address`, or gives its plan only. The
-    /// future is polled on the thread of the session, so it must not block; it is dropped when nobody waits for the answer.
+    /// Runs a stored program's main on this host as a client, which submits to `rest_address` or only returns
+    /// its plan. The future is polled on the session thread, so it must not block; it is dropped if the
+    /// caller stops waiting.
     fn run_program(
         &self,
         program: ProgramRef,
@@ -55,8 +56,8 @@ pub trait WorkerSide: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<ProgramRun>>;
 }
 
-/// Knows where the coordinators are now, where they may come back at another address.
+/// Locates coordinators that may restart at another address.
 pub trait Directory: std::fmt::Debug + Send + Sync {
-    /// `host:port` of a control port; nothing: it does not know.
+    /// `host:port` of a control port, or `None` if unknown.
     fn find(&self) -> BoxFuture<'static, Option<String>>;
 }

@@ -1,7 +1,7 @@
-//! The process of an executor, or of a program run as a client: how it is started, killed, and waited for.
+//! Starts, kills and reaps executor and client processes.
 //!
-//! It dies with its worker: the kernel kills it when the thread ends that started it. So [`spawn`] may be
-//! called only on a thread that lives as long as the worker process.
+//! A child dies with its worker: the kernel kills it when the spawning thread exits. So call [`spawn`] only
+//! on a thread that lives as long as the worker process.
 
 use std::io::{ErrorKind, Result, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -21,16 +21,15 @@ use crate::rotate::{RotatingFile, Rotation};
 use crate::supervisor::limits::{ExecutorLimit, TAKE_NO_MEMORY_AHEAD, limit_own_data};
 use crate::supervisor::output::{Tail, copy};
 
-/// How long the last output of a process is waited for after its end: a process of its own may hold the
-/// stream open.
+/// How long to wait for output after a process exits: one of its children may hold the stream open.
 const OUTPUT_DEADLINE: Duration = Duration::from_millis(500);
-/// Tries while the program's file is still held open for writing, by a process just about to start.
+/// Attempts while a process that is about to start still has the program file open for writing.
 const BUSY_TRIES: u32 = 50;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
-/// How much rather than the worker the kernel ends an executor when the host is out of memory.
+/// OOM score adjustment, so that the kernel kills an executor rather than the worker.
 const OUT_OF_MEMORY_SCORE: &str = "500";
 
-/// A process that runs, or has ended and was not waited for.
+/// A process that is running or not yet reaped.
 pub struct Running {
     child: Child,
     outputs: [oneshot::Receiver<()>; 2],
@@ -38,23 +37,23 @@ pub struct Running {
     process: Rc<Process>,
 }
 
-/// The means to kill a process, harmless once it is gone.
+/// A handle for killing a process; harmless once it is gone.
 #[derive(Debug)]
 pub struct Process {
     id: std::cell::Cell<Option<libc::pid_t>>,
 }
 
 impl Process {
-    /// The process id, while it is not gone.
+    /// The process id, or `None` once the process is gone.
     pub fn id(&self) -> Option<libc::pid_t> {
         self.id.get()
     }
 
-    /// Kills the process and those that it has started.
+    /// Kills the process and its children.
     pub fn kill(&self) {
         if let Some(id) = self.id.get() {
-            // SAFETY: kill takes numbers only. The id is that of a child which has not been waited for (else
-            // it would have been taken out), so it is not that of another process; the child leads its group.
+            // SAFETY: kill takes only integers. The id is cleared when the child is reaped, so it cannot
+            // belong to another process; the child leads its group.
             unsafe {
                 libc::kill(-id, libc::SIGKILL);
                 libc::kill(id, libc::SIGKILL);
@@ -63,15 +62,15 @@ impl Process {
     }
 }
 
-/// What a process is started with.
+/// Parameters for starting a process.
 pub struct Start<'a> {
     /// The file of the program.
     pub path: &'a Path,
     /// Its arguments and configuration.
     pub program: &'a ProgramRef,
-    /// Variables that say what it is: an executor, a client.
+    /// Environment variables that select the role: executor or client.
     pub variables: &'a [(&'a str, &'a str)],
-    /// Its memory.
+    /// Its memory limit.
     pub limit: &'a ExecutorLimit,
     /// Name of its log files without `.out` and `.log`.
     pub log: &'a Path,
@@ -83,7 +82,7 @@ pub struct Start<'a> {
 pub async fn spawn(start: Start<'_>) -> Result<Running> {
     let mut command = Command::new(start.path);
     command.args(&start.program.arguments);
-    // What configures the worker must not configure the job: it has to build the same graph on every host.
+    // The worker's settings must not leak into the job, which must build the same graph on every host.
     for (name, _) in std::env::vars_os() {
         if name.to_str().is_some_and(|name| name.starts_with("FLOTT_") && name != flott_faults::VARIABLE) {
             command.env_remove(name);
@@ -98,8 +97,7 @@ pub async fn spawn(start: Start<'_>) -> Result<Running> {
         command.env(name, value);
     }
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    // A group of its own: Ctrl-C at the worker's terminal is not meant for it, and it is killed with what it
-    // has started.
+    // Use a separate process group: it gets no Ctrl-C from the worker's terminal, and is killed as a whole.
     command.process_group(0);
     let (worker, data_bytes) = (std::process::id(), start.limit.data_bytes());
     // SAFETY: the closure runs between fork and exec. It makes system calls only, allocates nothing and takes
@@ -123,7 +121,7 @@ pub async fn spawn(start: Start<'_>) -> Result<Running> {
             let notice =
                 format!("relative paths count from {} here: there is no folder {missing}\n", here.display());
             tail.push(notice.as_bytes());
-            // The job runs without the notice as well.
+            // The job can run without the notice.
             let _ = log.write_all(notice.as_bytes());
         }
     }
@@ -147,12 +145,13 @@ pub async fn spawn(start: Start<'_>) -> Result<Running> {
     }
 }
 
-/// The folder in which the job was submitted, so that its relative paths mean the same; its name if this host does not have it.
+/// The folder from which the job was submitted, so that relative paths resolve the same. Fails with its name
+/// if this host lacks it.
 fn folder_of(program: &ProgramRef) -> std::result::Result<Option<PathBuf>, &str> {
     let Some((_, folder)) = program.configuration.iter().find(|(key, _)| key == FOLDER_KEY) else {
         return Ok(None);
     };
-    // Of a folder that may not be entered, nothing in it can be asked for.
+    // Looking up "." also checks the permission to enter the folder.
     match Path::new(folder).join(".").metadata() {
         Ok(there) if there.is_dir() => Ok(Some(folder.into())),
         _ => Err(folder),
@@ -171,9 +170,9 @@ async fn start_unless_busy(command: &mut Command) -> Result<Child> {
     command.spawn()
 }
 
-/// What a child does to itself before it becomes the program.
+/// Runs in the child before exec.
 fn prepare(worker: u32, data_bytes: Option<u64>) -> Result<()> {
-    // SAFETY: prctl with these arguments takes numbers only.
+    // SAFETY: prctl with these arguments takes only integers.
     if unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong, 0, 0, 0) } != 0 {
         return Err(std::io::Error::last_os_error());
     }
@@ -186,18 +185,18 @@ fn prepare(worker: u32, data_bytes: Option<u64>) -> Result<()> {
 }
 
 impl Running {
-    /// The means to kill it.
+    /// A handle for killing the process.
     pub fn process(&self) -> Rc<Process> {
         self.process.clone()
     }
 
-    /// Waits for its end; gives how it ended and the last lines of its standard error.
+    /// Waits for the process to exit. Returns its status and the last lines of its stderr.
     pub async fn ended(mut self) -> Result<(ExitStatus, String)> {
         let mut children = signal(SignalKind::child())?;
         let status = loop {
-            // Asked after the listening has begun, so that no end is missed.
+            // Check after subscribing to SIGCHLD, so that no exit is missed.
             if has_ended(self.child.id())? {
-                // Not waited for yet, so its group still is its own: what it has started goes with it.
+                // The child is not reaped yet, so its group id is still valid: kill its children.
                 self.process.kill();
                 break self.child.wait()?;
             }
@@ -210,12 +209,12 @@ impl Running {
     }
 }
 
-/// Whether a child has ended; it stays to be waited for.
+/// Whether a child has exited, without reaping it.
 fn has_ended(child: u32) -> Result<bool> {
     // SAFETY: an all-zero `siginfo_t` is a valid one.
     let mut info: libc::siginfo_t = unsafe { std::mem::zeroed() };
     let how = libc::WEXITED | libc::WNOWAIT | libc::WNOHANG;
-    // SAFETY: `info` may be written to for the time of the call.
+    // SAFETY: `info` is writable during the call.
     if unsafe { libc::waitid(libc::P_PID, child, &mut info, how) } != 0 {
         return Err(std::io::Error::last_os_error());
     }
@@ -223,7 +222,7 @@ fn has_ended(child: u32) -> Result<bool> {
     Ok(unsafe { info.si_pid() } != 0)
 }
 
-/// An exit status in words.
+/// Formats an exit status.
 pub fn describe(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("ended with exit status {code}"),

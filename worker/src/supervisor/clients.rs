@@ -1,5 +1,5 @@
-//! Programs run as clients: their main submits their jobs to the cluster, or gives their plans. So a program
-//! that was uploaded can be run without running user code in a coordinator.
+//! Runs programs as clients, whose main submits jobs to the cluster or returns their plans. This lets
+//! uploaded programs run without user code in a coordinator.
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
@@ -25,24 +25,24 @@ use crate::supervisor::program_cache::{ProgramCache, ProgramSource};
 
 /// How long a program's main may take to submit all its jobs.
 const DEADLINE: Duration = Duration::from_secs(300);
-/// Most bytes of what a program notes.
+/// Maximum size of the results that a program records.
 const NOTES_BYTES_MAX: u64 = 16 << 20;
-/// The variable of `security.token`.
+/// The environment variable for `security.token`.
 const TOKEN_VARIABLE: &str = "FLOTT_CONF_SECURITY_TOKEN";
 
-/// A wish to run a program.
+/// A request to run a program.
 pub struct ClientRun {
     /// The program.
     pub program: ProgramRef,
-    /// Where it submits to.
+    /// The address to which the program submits.
     pub rest_address: String,
-    /// Whether it gives its plan only.
+    /// Whether to return only the plan.
     pub plan_only: bool,
-    /// Who wants to know; the program is killed when nobody does any more.
+    /// Receives the result; the program is killed if the receiver is dropped.
     pub answer: oneshot::Sender<Result<ProgramRun>>,
 }
 
-/// What programs that are run as clients need of their worker.
+/// Worker resources that client programs need.
 #[derive(Clone)]
 pub struct Clients {
     pub(super) programs: Rc<ProgramCache>,
@@ -52,11 +52,11 @@ pub struct Clients {
     pub(super) rotation: Rotation,
     pub(super) jobs_logged_max: usize,
     pub(super) token: Token,
-    /// Keys of the configuration that say how the REST API is called by TLS.
+    /// TLS settings for calling the REST API.
     pub(super) rest: Vec<(String, String)>,
 }
 
-/// Kills the process if it is dropped before that has ended.
+/// Kills the process on drop, if it is still running.
 struct Guard(Rc<Process>);
 
 impl Drop for Guard {
@@ -66,7 +66,7 @@ impl Drop for Guard {
 }
 
 impl Clients {
-    /// Runs what is wished, each beside the others, until the wishes end.
+    /// Runs requests concurrently until the channel closes.
     pub async fn serve(self, mut wishes: mpsc::Receiver<ClientRun>) {
         while let Some(ClientRun { program, rest_address, plan_only, mut answer }) = wishes.recv().await {
             let clients = self.clone();
@@ -123,8 +123,7 @@ impl Clients {
         let guard = Guard(running.process());
         let (tell, told) = oneshot::channel();
         let (logs, jobs_max) = (self.logs.clone(), self.jobs_logged_max);
-        // Of its own: one that is killed because nobody waits for it any more has to be waited for all the
-        // same.
+        // A separate task: a process that is killed because its caller left must still be reaped.
         spawn_local(async move {
             let ended = running.ended().await;
             drop(held);
@@ -143,7 +142,7 @@ impl Clients {
     }
 }
 
-/// What a program that has ended came to.
+/// The result of a program that has exited.
 fn outcome(notes: &str, plan_only: bool, status: ExitStatus, tail: &str) -> Result<ProgramRun> {
     let failed = |what: &str| {
         let mut text = format!("{} {what}", describe(status));
@@ -179,7 +178,7 @@ mod tests {
     use super::*;
     use crate::supervisor::program_cache::ProgramPart;
 
-    /// Tells its process id, and never ends.
+    /// Writes its process id, and never exits.
     const ENDLESS: &[u8] = b"#!/bin/sh\necho $$ > \"$1\"\nexec sleep 3600\n";
 
     struct Endless;
@@ -229,7 +228,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             };
             drop(answered);
-            // One that has ended and was not waited for is still listed there.
+            // A zombie is still listed in /proc.
             while std::path::Path::new("/proc").join(&process).exists() {
                 assert!(began.elapsed() < Duration::from_secs(120), "process {process} is still there");
                 tokio::time::sleep(Duration::from_millis(5)).await;

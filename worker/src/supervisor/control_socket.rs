@@ -1,5 +1,5 @@
-//! The Unix socket on which executors say hello, take orders and report. Who is at the other end is asked of
-//! the kernel: only processes that this worker has started as executors are let in.
+//! The Unix socket on which executors say hello, receive orders and report. The kernel identifies the peer:
+//! only processes that this worker started as executors are accepted.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -25,16 +25,16 @@ use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 use crate::supervisor::links::{Known, Links};
 use crate::supervisor::machine::{Event, ExecutorNumber};
 
-/// The protocol spoken on the socket; another is refused with the reason.
+/// The protocol version; others are rejected with a reason.
 pub const PROTOCOL: u32 = 1;
-/// Orders that may wait for an executor; one that lets more of them pile up is of no use.
+/// Maximum queued orders per executor; one that falls further behind is unusable.
 const ORDERS_MAX: usize = 256;
-/// How long after the deadline of its silence an executor may still be heard.
+/// Grace period after an executor's silence timeout.
 const LAST_CHANCE: Duration = Duration::from_secs(1);
-/// Words of a message: orders of large jobs name many placements.
+/// Maximum message size in words: orders of large jobs list many placements.
 const MESSAGE_WORDS_MAX: usize = 64 << 20;
 
-/// How messages between a worker and its executors are read.
+/// Reader options for messages between a worker and its executors.
 pub fn reader_options() -> ReaderOptions {
     let mut options = ReaderOptions::new();
     options.traversal_limit_in_words(Some(MESSAGE_WORDS_MAX));
@@ -52,7 +52,7 @@ pub fn listen(path: &Path) -> Result<UnixListener> {
     })
 }
 
-/// Takes executors in, for ever.
+/// Accepts executor connections forever.
 pub async fn serve(listener: UnixListener, links: Rc<Links>) {
     loop {
         match listener.accept().await {
@@ -62,7 +62,7 @@ pub async fn serve(listener: UnixListener, links: Rc<Links>) {
     }
 }
 
-/// After a failure to accept: out of descriptors, most likely, which passes.
+/// Backs off after a failed accept, most likely a temporary lack of descriptors.
 pub async fn pause(error: &std::io::Error) {
     tracing::warn!("a connection could not be accepted: {error}");
     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
@@ -97,8 +97,8 @@ async fn serve_one(stream: UnixStream, links: Rc<Links>) {
     }
 }
 
-/// Waits until nothing was heard for too long. What was said meanwhile may wait to be read, as after a pause of this process
-/// itself, so there is a last chance.
+/// Waits until the executor has been silent for too long. A grace period covers messages that are still
+/// unread, for example after this process was paused.
 async fn silence(heard: &Cell<Instant>, silence_max: Duration) {
     loop {
         sleep_until(heard.get() + silence_max).await;
@@ -158,13 +158,13 @@ impl supervisor::Server for Door {
         answer.set_session(new_client(session));
         answer.set_worker(worker.0);
         answer.set_token(self.links.token.reveal());
-        // The orders that wait for this are sent behind the answer.
+        // Queued orders are sent after the response.
         let _ = self.links.events.send(Event::Connected(executor)).await;
         Ok(())
     }
 }
 
-/// Hands orders to an executor, one after the other.
+/// Delivers orders to an executor, one at a time.
 async fn deliver(
     executor: ExecutorNumber,
     client: executor::Client,
@@ -179,9 +179,9 @@ async fn deliver(
         };
         match sent {
             Ok(()) => {}
-            // Its end is noticed elsewhere.
+            // The executor's exit is detected elsewhere.
             Err(error) if error.kind == capnp::ErrorKind::Disconnected => return,
-            // A program may be built with an older Flott, which has no such order; its tasks begin without.
+            // A program built with an older Flott lacks this order; its tasks start unprepared.
             Err(error) if matches!(order.message, ToWorker::Prepare(_)) => {
                 tracing::debug!(executor = executor.0, "it does not make ready: {}", error.extra);
             }
@@ -193,7 +193,7 @@ async fn deliver(
     }
 }
 
-/// What an executor says after its hello.
+/// Receives an executor's calls after its hello.
 struct Session {
     executor: ExecutorNumber,
     links: Rc<Links>,
@@ -201,7 +201,7 @@ struct Session {
 }
 
 impl Session {
-    /// Returns when it is taken in, so that an executor cannot flood its worker.
+    /// Waits until the event is queued, so that an executor cannot flood its worker.
     async fn tell(&self, event: Event) -> capnp::Result<()> {
         self.links.events.send(event).await.map_err(|_| stopped())
     }
@@ -300,7 +300,7 @@ mod tests {
 
     const JOB: JobId = JobId(7);
 
-    /// An executor that knows no order.
+    /// An executor that rejects every order as unknown.
     struct Strange;
 
     impl executor::Server for Strange {

@@ -1,7 +1,6 @@
-//! The port at which executors of other workers reach those of this one. A connection is read up to its
-//! handshake, which says for which job it is, and then handed over to that job's executor; no record passes
-//! through the worker. Where connections are encrypted, the name that one calls says for which job it is, and the executor
-//! does the rest.
+//! The port on which remote executors reach this worker's executors. The worker reads the handshake, which
+//! names the job, and hands the connection to that job's executor; no record passes through the worker. With
+//! TLS, the server name identifies the job, and the executor does the rest.
 
 use std::cell::RefCell;
 use std::os::fd::AsFd;
@@ -25,15 +24,15 @@ use crate::supervisor::links::Links;
 use crate::supervisor::machine::Machine;
 use flott_runtime::exchange::{Handshake, HandshakeReply, handshake};
 
-/// How long a connection may take to say what it wants.
+/// Timeout for a connection's handshake.
 const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
-/// How long it waits for its executor, which may be about to start; then it is to be tried again, for the other end may have more
-/// time.
+/// How long a connection waits for its executor to start. The peer is then asked to retry, as its deadline
+/// may be longer.
 const EXECUTOR_DEADLINE: Duration = Duration::from_secs(30);
-/// Connections that may wait for either.
+/// Maximum connections waiting for a handshake or an executor.
 const WAITING_MAX: usize = 4096;
 
-/// The port.
+/// The data port.
 pub struct DataPort {
     links: Rc<Links>,
     machine: Rc<RefCell<Machine>>,
@@ -43,13 +42,13 @@ pub struct DataPort {
 }
 
 impl DataPort {
-    /// A port that hands over to the executors of `links`.
+    /// A port that hands connections to the executors of `links`.
     pub fn new(links: Rc<Links>, machine: Rc<RefCell<Machine>>, tls: Option<Tls>) -> Self {
         let waiting = Arc::new(Semaphore::new(WAITING_MAX));
         DataPort { links, machine, waiting, executor_deadline: EXECUTOR_DEADLINE, tls }
     }
 
-    /// Takes connections, for ever.
+    /// Accepts connections forever.
     pub async fn serve(self, listener: TcpListener) {
         let port = Rc::new(self);
         loop {
@@ -109,7 +108,7 @@ impl DataPort {
         {
             return hand_over(job, &[], &stream, &socket).await;
         }
-        // Nobody waits here who has not shown a certificate.
+        // Only peers with a certificate may wait here.
         let mut stream = match tls.accept(stream).await {
             Ok(Accepted::Encrypted(stream)) => stream,
             Ok(Accepted::Plain(plain)) => {
@@ -133,7 +132,7 @@ impl DataPort {
             return self.not_yet(&handshake, &mut stream).await;
         };
         let reply = match meant(&handshake, worker) {
-            // A connection that is encrypted already cannot be handed over.
+            // An established TLS connection cannot be handed over.
             Ok(()) => HandshakeReply::NotYet("its executor has come up just now".into()),
             Err(error) => HandshakeReply::Refused(error.to_string()),
         };
@@ -146,7 +145,7 @@ impl DataPort {
         handshake::write_reply(stream, &HandshakeReply::NotYet(text), HANDSHAKE_DEADLINE).await
     }
 
-    /// The socket of the job's executor, once there is one, and the id of the worker that it has been told.
+    /// Waits for the job's executor. Returns its socket and the worker id that it was given.
     async fn executor(&self, job: JobId) -> (Rc<UnixStream>, WorkerId) {
         loop {
             let changed = self.links.data_changed().notified();
@@ -172,7 +171,8 @@ fn meant(handshake: &Handshake, worker: WorkerId) -> Result<()> {
     Err(Error::new(ErrorKind::Io, text))
 }
 
-/// Gives the connection to the executor, which answers the handshake; `message` is that, or empty if it is still to be read.
+/// Passes the connection to the executor, which answers the handshake. `message` is the handshake, or empty
+/// if still unread.
 async fn hand_over(job: JobId, message: &[u8], stream: &TcpStream, socket: &UnixStream) -> Result<()> {
     let send = || fd_passing::send(socket.as_fd(), message, stream.as_fd());
     let sent = timeout(HANDSHAKE_DEADLINE, socket.async_io(Interest::WRITABLE, send)).await;
@@ -180,7 +180,7 @@ async fn hand_over(job: JobId, message: &[u8], stream: &TcpStream, socket: &Unix
     sent.map_err(|error| Error::io(format!("handing over to the executor of job {job}"), error))
 }
 
-/// Takes the sockets over which executors want connections, for ever.
+/// Accepts, forever, the sockets over which executors receive connections.
 pub async fn serve_executors(listener: UnixListener, links: Rc<Links>) {
     loop {
         match listener.accept().await {
@@ -251,7 +251,7 @@ mod tests {
         ToWorker::Deploy { job: JOB, spec, tasks, peers, hosts, restore: None }
     }
 
-    /// Runs a test with a data port whose executor is this process, once it connects to the socket given.
+    /// Runs a test with a data port. This process becomes the executor by connecting to the given socket.
     fn with_port(test: impl AsyncFnOnce(std::net::SocketAddr, std::path::PathBuf)) {
         with_patient_port(EXECUTOR_DEADLINE, test);
     }

@@ -1,15 +1,15 @@
-//! What happens to the supervisor of executors, and what it wants done.
+//! Events and actions of the executor supervisor.
 
 use flott_schema::control::{SnapshotReport, TaskReport, ToWorker};
 use flott_schema::error::ErrorKind;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::ProgramRef;
 
-/// An executor of this worker; never used twice.
+/// Identifies an executor of this worker; never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ExecutorNumber(pub u64);
 
-/// What waits for its time to come.
+/// A pending timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
     /// The executor has to say hello.
@@ -20,74 +20,74 @@ pub enum Timer {
     End,
 }
 
-/// What happened.
+/// An input to the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The coordinator's order.
     Order(ToWorker),
-    /// The process of an executor runs.
+    /// An executor's process has started.
     Spawned(ExecutorNumber),
     /// An executor could not be started: its program could not be fetched or executed.
     NotStarted {
         /// The executor.
         executor: ExecutorNumber,
-        /// Who may act.
+        /// The error kind, which indicates who can fix it.
         kind: ErrorKind,
-        /// Why.
+        /// The error message.
         reason: String,
     },
-    /// It said hello, and takes orders now.
+    /// The executor said hello and now accepts orders.
     Connected(ExecutorNumber),
-    /// Its control connection has closed.
+    /// The executor's control connection has closed.
     Disconnected(ExecutorNumber),
-    /// It has said nothing for too long, and is most likely frozen.
+    /// The executor has been silent for too long, and is probably frozen.
     Silent(ExecutorNumber),
-    /// It cannot run its job.
+    /// The executor cannot run its job.
     Refused {
         /// The executor.
         executor: ExecutorNumber,
-        /// Why.
+        /// The error message.
         reason: String,
     },
-    /// A task of it changed state.
+    /// A task changed state.
     Report {
         /// The executor.
         executor: ExecutorNumber,
-        /// What its task became.
+        /// The task's new state.
         report: TaskReport,
     },
-    /// A task of it has handed in its part of a snapshot.
+    /// A task reported its part of a snapshot.
     Snapshot {
         /// The executor.
         executor: ExecutorNumber,
         /// The part.
         report: Box<SnapshotReport>,
     },
-    /// A task of it has ended but for what its sinks have to commit.
+    /// A task has finished except for its sinks' commits.
     SnapshotWanted {
         /// The executor.
         executor: ExecutorNumber,
         /// The task.
         attempt: AttemptId,
     },
-    /// Its process has ended.
+    /// The executor's process has exited.
     Exited {
         /// The executor.
         executor: ExecutorNumber,
-        /// How: an exit status or a signal.
+        /// The exit status or signal.
         how: String,
-        /// What is known beside: last lines of its standard error, an exceeded limit.
+        /// Further details: the last lines of stderr, an exceeded limit.
         details: String,
         /// Whether it ran into its memory limit.
         out_of_memory: bool,
     },
     /// A timer is due.
     Due(ExecutorNumber, Timer),
-    /// The worker ends, or has lost its place in the cluster: all executors are to end.
+    /// End all executors: the worker is stopping or has lost its cluster membership.
     EndAll,
 }
 
-/// What is to be done.
+/// An output of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Fetch the program and start an executor; answered by `Spawned` or `NotStarted`.
@@ -96,26 +96,26 @@ pub enum Action {
         executor: ExecutorNumber,
         /// Its job.
         job: JobId,
-        /// The worker, as the cluster names it.
+        /// The worker's id in the cluster.
         worker: WorkerId,
         /// Its program.
         program: ProgramRef,
         /// Slots of this worker that the job holds.
         slots: u32,
     },
-    /// The job holds this many slots now: the limits of its executor follow.
+    /// Adjust the executor's limits to the job's new slot count.
     Resize(ExecutorNumber, u32),
-    /// Hand an order on.
+    /// Forward an order.
     Send(ExecutorNumber, ToWorker),
-    /// Tell the coordinator.
+    /// Report to the coordinator.
     Report(TaskReport),
-    /// Hand a part of a snapshot on to the coordinator.
+    /// Forward a snapshot part to the coordinator.
     Snapshot(Box<SnapshotReport>),
     /// Tell the coordinator that a task waits for a snapshot.
     SnapshotWanted(JobId, AttemptId),
-    /// Call again with `Due` after this time.
+    /// Deliver `Due` after this delay.
     SetTimer(ExecutorNumber, Timer, u64),
-    /// End the process at once; answered by `Exited`, or `NotStarted` if it did not run yet.
+    /// Kill the process; answered by `Exited`, or `NotStarted` if it was not running yet.
     Kill(ExecutorNumber),
     /// The executor is gone: forget its connection, limits and timers.
     Forget(ExecutorNumber),

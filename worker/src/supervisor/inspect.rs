@@ -1,4 +1,4 @@
-//! Looks into the worker and its executors for people: thread dumps, and stack samples.
+//! Diagnostics of the worker and its executors: thread dumps and stack samples.
 
 use std::rc::Rc;
 
@@ -29,7 +29,7 @@ pub(super) struct Sampling {
     pub answer: oneshot::Sender<Result<Vec<SampledStack>>>,
 }
 
-/// Passes requests on to executors, for as long as their senders wait.
+/// Forwards requests to executors while their callers wait.
 pub(super) async fn serve(links: Rc<Links>, mut requests: mpsc::Receiver<Sampling>) {
     while let Some(Sampling { job, tasks, mut answer }) = requests.recv().await {
         let links = links.clone();

@@ -1,40 +1,40 @@
-//! The memory that an executor may take: `worker.slot.memory` for each slot that its job holds on the worker.
+//! Executor memory limits: `worker.slot.memory` for each slot that the job holds on the worker.
 //!
-//! Where the worker may divide its cgroup (version 2, memory controller delegated to it, nothing else running
-//! in it), each executor gets a cgroup of its own with `memory.max`: all memory counts, and what exceeds it
-//! is killed by the kernel. Elsewhere the limit is `RLIMIT_DATA`: private writable memory counts, and an
-//! allocation beyond it fails, which ends a Rust program.
+//! If the worker can subdivide its cgroup (version 2, memory controller delegated, no other processes), each
+//! executor gets its own cgroup with `memory.max`: all memory counts, and the kernel kills an executor that
+//! exceeds it. Otherwise the limit is `RLIMIT_DATA`: private writable memory counts, and an allocation beyond
+//! it fails, which aborts a Rust program.
 
 use std::io::Result;
 use std::path::{Path, PathBuf};
 
-/// What a process needs beside its slots: code, stacks and queues. Given on top where the limit counts
-/// address space.
+/// Per-process overhead for code, stacks and queues. Added if the limit counts address space.
 const PROCESS_BYTES: u64 = 128 << 20;
 
-/// Has mimalloc, with which most programs allocate, take memory when it is needed: else it makes 1 GiB writable at once, which counts as used.
+/// Makes mimalloc, which most programs use, commit memory on demand. Otherwise it makes 1 GiB writable up
+/// front, which counts as used.
 pub const TAKE_NO_MEMORY_AHEAD: (&str, &str) = ("MIMALLOC_ARENA_EAGER_COMMIT", "0");
 
 /// How limits are set on this host.
 #[derive(Debug)]
 pub enum Limits {
-    /// None are.
+    /// No limits.
     Off,
     /// By `RLIMIT_DATA`.
     Data {
-        /// Bytes a slot.
+        /// Bytes per slot.
         slot_bytes: u64,
     },
     /// By cgroups below this folder.
     Cgroup {
-        /// Bytes a slot.
+        /// Bytes per slot.
         slot_bytes: u64,
-        /// The cgroup of the worker, of which executors' ones are children.
+        /// The worker's cgroup, parent of the executors' cgroups.
         parent: PathBuf,
     },
 }
 
-/// The limit of one executor. The cgroup goes when it is dropped.
+/// The limit of one executor. Its cgroup is removed on drop.
 #[derive(Debug)]
 pub struct ExecutorLimit {
     kind: Kind,
@@ -49,7 +49,7 @@ enum Kind {
 }
 
 impl Limits {
-    /// Finds out what can be done here. `slot_bytes` 0: nothing is limited.
+    /// Detects the mechanism available on this host. A `slot_bytes` of 0 disables limits.
     pub fn detect(slot_bytes: u64) -> Self {
         if slot_bytes == 0 {
             return Limits::Off;
@@ -77,7 +77,7 @@ impl Limits {
         Ok(limit)
     }
 
-    /// The job holds another number of slots; `process` is the executor where it runs already.
+    /// Adjusts the limit to a new slot count. `process` is the executor, if already running.
     pub fn resize(&self, limit: &mut ExecutorLimit, slots: u32, process: Option<i32>) -> Result<()> {
         match (self, &limit.kind) {
             (Limits::Data { slot_bytes }, Kind::Data) => {
@@ -86,7 +86,7 @@ impl Limits {
             }
             (Limits::Cgroup { slot_bytes, .. }, Kind::Cgroup(group)) => {
                 limit.bytes = slot_bytes.saturating_mul(u64::from(slots));
-                // Where there is no swap accounting, there is no such file.
+                // The file is missing without swap accounting.
                 let _ = std::fs::write(group.join("memory.swap.max"), "0");
                 std::fs::write(group.join("memory.max"), limit.bytes.to_string())
             }
@@ -96,12 +96,12 @@ impl Limits {
 }
 
 impl ExecutorLimit {
-    /// Of a process that is not limited.
+    /// No limit.
     pub fn none() -> Self {
         ExecutorLimit { kind: Kind::Off, bytes: 0 }
     }
 
-    /// To be called in the child between fork and exec: sets what the process inherits. Allocates nothing.
+    /// The `RLIMIT_DATA`, if any, that the child must set between fork and exec. Allocates nothing.
     pub fn data_bytes(&self) -> Option<u64> {
         matches!(self.kind, Kind::Data).then_some(self.bytes)
     }
@@ -114,8 +114,8 @@ impl ExecutorLimit {
         }
     }
 
-    /// What to say of an executor that has ended: nothing if its memory was not the cause. `tail` is the end
-    /// of its standard error.
+    /// The message for an executor that died of its memory limit; `None` for other causes. `tail` is the end
+    /// of its stderr.
     pub fn exceeded(&self, signal: Option<i32>, tail: &str) -> Option<String> {
         let exceeded = match &self.kind {
             Kind::Off => false,
@@ -136,26 +136,27 @@ impl ExecutorLimit {
 impl Drop for ExecutorLimit {
     fn drop(&mut self) {
         if let Kind::Cgroup(group) = &self.kind {
-            // Takes what the executor has left running with it. An empty group can be removed, and else
-            // stays, harmlessly.
+            // Kill any processes that the executor left. A group that is not empty cannot be removed, which
+            // is harmless.
             let _ = std::fs::write(group.join("cgroup.kill"), "1");
             let _ = std::fs::remove_dir(group);
         }
     }
 }
 
-/// Makes a cgroup with a name unlike those that a worker which was killed has left behind in the same parent.
+/// Creates a cgroup whose name cannot collide with a killed worker's leftovers in the same parent.
 fn new_group(parent: &Path, prefix: &str) -> Result<PathBuf> {
     let made = tempfile::Builder::new().prefix(prefix).make_in(parent, |path| std::fs::create_dir(path))?;
-    // It goes as folders go, not as files do.
+    // A cgroup must be removed as a directory, not as a file.
     made.into_temp_path().keep().map_err(|kept| kept.error)
 }
 
-/// Sets `RLIMIT_DATA` of a process that runs, `0` for this one, as far as its hard limit lets: only root may raise that.
+/// Sets `RLIMIT_DATA` of a running process (`0` for this one), capped at the hard limit, which only root may
+/// raise.
 fn set_data_limit(process: i32, bytes: u64) -> Result<()> {
     let mut limit = data_limit(process)?;
     limit.rlim_cur = bytes.min(limit.rlim_max);
-    // SAFETY: `limit` is a valid `rlimit` for the time of the call, and no old value is asked for.
+    // SAFETY: `limit` is a valid `rlimit` during the call, and the old value is not requested.
     match unsafe { libc::prlimit(process, libc::RLIMIT_DATA, &limit, std::ptr::null_mut()) } {
         0 => Ok(()),
         _ => Err(std::io::Error::last_os_error()),
@@ -164,7 +165,7 @@ fn set_data_limit(process: i32, bytes: u64) -> Result<()> {
 
 fn data_limit(process: i32) -> Result<libc::rlimit> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` may be written to for the time of the call, and no new value is given.
+    // SAFETY: `limit` is writable during the call, and no new value is passed.
     match unsafe { libc::prlimit(process, libc::RLIMIT_DATA, std::ptr::null(), &mut limit) } {
         0 => Ok(limit),
         _ => Err(std::io::Error::last_os_error()),
@@ -182,8 +183,8 @@ fn oom_kills(group: &Path) -> u64 {
     line.and_then(|count| count.trim().parse().ok()).unwrap_or(0)
 }
 
-/// Moves this process into a child of its cgroup, so that the cgroup can have others; gives the cgroup.
-/// Undone where it fails.
+/// Moves this process into a child of its cgroup, so that the cgroup can have other children. Returns the
+/// cgroup; rolls back on failure.
 fn divide_own_cgroup() -> std::result::Result<PathBuf, String> {
     let own = std::fs::read_to_string("/proc/self/cgroup").map_err(|error| error.to_string())?;
     let path = own.lines().find_map(|line| line.strip_prefix("0::")).ok_or("there is no cgroup version 2")?;
@@ -225,7 +226,7 @@ mod tests {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         let process = i32::try_from(child.id()).unwrap();
         let hard = libc::rlimit { rlim_cur: 1 << 30, rlim_max: 1 << 30 };
-        // SAFETY: `hard` is a valid `rlimit` for the time of the call, and no old value is asked for.
+        // SAFETY: `hard` is a valid `rlimit` during the call, and the old value is not requested.
         assert_eq!(unsafe { libc::prlimit(process, libc::RLIMIT_DATA, &hard, std::ptr::null_mut()) }, 0);
         let mut soft = Vec::new();
         for bytes in [512 << 20, 2 << 30, 768 << 20] {

@@ -1,4 +1,4 @@
-//! What the parts of a supervisor know of each other's executors. All of them run on one thread.
+//! The executor registry shared by the parts of a supervisor, which all run on one thread.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -22,19 +22,19 @@ pub struct Known {
     pub executor: ExecutorNumber,
     /// Its job.
     pub job: JobId,
-    /// This worker, as the cluster names it.
+    /// This worker's id in the cluster.
     pub worker: WorkerId,
 }
 
-/// The executors by what they are reached by.
+/// The executors and their connections.
 pub struct Links {
-    /// Where incidents are told.
+    /// The supervisor's event queue.
     pub events: mpsc::Sender<Event>,
     /// The shared secret.
     pub token: Token,
-    /// What executors say of their tasks.
+    /// Task statistics reported by executors.
     pub statistics: Statistics,
-    /// How long an executor may say nothing.
+    /// How long an executor may be silent.
     pub silence_max: Duration,
     /// By process id.
     processes: RefCell<HashMap<u32, Known>>,
@@ -45,7 +45,7 @@ pub struct Links {
 }
 
 impl Links {
-    /// Without executors.
+    /// Creates an empty registry.
     pub fn new(
         events: mpsc::Sender<Event>,
         token: Token,
@@ -65,12 +65,12 @@ impl Links {
         })
     }
 
-    /// A process was started.
+    /// Registers a started process.
     pub fn add_process(&self, id: u32, known: Known) {
         self.processes.borrow_mut().insert(id, known);
     }
 
-    /// The executor that this process is.
+    /// Looks up an executor by process id.
     pub fn process(&self, id: Option<i32>) -> Option<Known> {
         let id = u32::try_from(id?).ok()?;
         self.processes.borrow().get(&id).copied()
@@ -81,12 +81,12 @@ impl Links {
         self.processes.borrow().iter().map(|(id, known)| (*id, known.job)).collect()
     }
 
-    /// The executor takes orders here. False if it has done so before.
+    /// Registers an executor's order queue. Returns false if it already had one.
     pub fn connect(&self, executor: ExecutorNumber, orders: mpsc::Sender<Order>) -> bool {
         self.orders.borrow_mut().insert(executor, orders).is_none()
     }
 
-    /// The executor answers questions here.
+    /// Registers the client for queries to an executor.
     pub(super) fn set_client(&self, known: Known, client: executor::Client) {
         self.clients.borrow_mut().insert(known.job, (known.executor, client));
     }
@@ -96,28 +96,28 @@ impl Links {
         self.clients.borrow().get(&job).map(|(_, client)| client.clone())
     }
 
-    /// Hands an order on. False if the executor takes none.
+    /// Forwards an order. Returns false if the executor cannot accept it.
     pub fn order(&self, executor: ExecutorNumber, order: Order) -> bool {
         self.orders.borrow().get(&executor).is_some_and(|orders| orders.try_send(order).is_ok())
     }
 
-    /// The executor takes connections here.
+    /// Registers the socket on which an executor receives connections.
     pub fn connect_data(&self, known: Known, socket: UnixStream) {
         self.data.borrow_mut().insert(known.executor, (Rc::new(socket), known.worker));
         self.data_changed.notify_waiters();
     }
 
-    /// Where an executor takes connections, and the worker's id that it has been told.
+    /// The socket on which an executor receives connections, and the worker id that it was given.
     pub fn data(&self, executor: ExecutorNumber) -> Option<(Rc<UnixStream>, WorkerId)> {
         self.data.borrow().get(&executor).cloned()
     }
 
-    /// Wakes when another executor takes connections.
+    /// Notified when an executor registers its data socket.
     pub fn data_changed(&self) -> &Notify {
         &self.data_changed
     }
 
-    /// The executor is gone.
+    /// Removes an executor that is gone.
     pub fn forget(&self, executor: ExecutorNumber) {
         self.processes.borrow_mut().retain(|_, known| known.executor != executor);
         self.orders.borrow_mut().remove(&executor);

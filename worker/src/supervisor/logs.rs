@@ -1,5 +1,4 @@
-//! The log folder as others see it: which files there are, and what stands in them. A name never leads out of
-//! the folder.
+//! Lists and reads the files in the log folder. A name can never escape the folder.
 
 use std::fs::File;
 use std::io::Result;
@@ -11,10 +10,10 @@ use flott_schema::nearest::nearest;
 use flott_schema::stats::LogFile;
 use flott_schema::{Error, ErrorKind};
 
-/// Most bytes that one call reads.
+/// Maximum bytes per read.
 pub const PART_BYTES_MAX: u32 = 1 << 20;
 
-/// Most files that are listed.
+/// Maximum files listed.
 const FILES_MAX: usize = 1000;
 
 /// The log folder of a worker.
@@ -27,12 +26,12 @@ impl LogFolder {
         LogFolder(path.into())
     }
 
-    /// Where it is.
+    /// The folder's path.
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// The files, those written last first.
+    /// Lists the files, most recently written first.
     pub fn list(&self) -> flott_schema::Result<Vec<LogFile>> {
         let mut files = self.files().map_err(|error| Error::io(self.0.display(), error))?;
         files.sort_by(|a, b| b.modified_ms.cmp(&a.modified_ms).then_with(|| a.name.cmp(&b.name)));
@@ -44,7 +43,7 @@ impl LogFolder {
         let mut files = Vec::new();
         for entry in std::fs::read_dir(&self.0)? {
             let entry = entry?;
-            // A file may go between the listing and the question.
+            // The file may have been deleted since the listing.
             let Ok(metadata) = entry.metadata() else { continue };
             let (true, Ok(name)) = (metadata.is_file(), entry.file_name().into_string()) else { continue };
             let modified = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
@@ -56,7 +55,7 @@ impl LogFolder {
 
     /// At most `length` bytes of a file from `offset`, and the size of the file.
     pub fn read(&self, name: &str, offset: u64, length: u32) -> flott_schema::Result<(Vec<u8>, u64)> {
-        // A name without a separator which is a plain file cannot lead out of the folder.
+        // A regular file named without a separator cannot be outside the folder.
         let is_name = !name.is_empty() && name != "." && name != ".." && !name.contains(['/', '\0']);
         if !is_name {
             return Err(Error::bad_input(format!("'{name}' is no name of a log file")));
@@ -94,8 +93,8 @@ impl LogFolder {
     }
 }
 
-/// The name of new log files, `NAME-N` without their endings, where N is `first` or the next that is free: workers may share a log folder,
-/// and so may containers, in which processes have the same ids.
+/// The base name `NAME-N` for new log files, where N is the first free number from `first`. Workers may share
+/// a log folder, and so may containers, whose process ids collide.
 pub fn new_log(folder: &Path, name: &str, first: u64) -> Result<PathBuf> {
     let mut number = first;
     loop {

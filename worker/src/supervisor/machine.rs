@@ -1,11 +1,11 @@
-//! Which executors a worker has and what becomes of them: orders and incidents in, actions out. No clock, no
-//! process, no socket.
+//! The state machine for a worker's executors: orders and events in, actions out. No clock, process or
+//! socket.
 //!
-//! A job has at most one *current* executor; one that is to end (released, refused, killed) is no longer
-//! current, so that a restart of its job does not wait for it. An attempt is reported in a terminal state by
-//! its executor, or by the machine once the executor is gone: what is reported ended does not run any more. A
-//! finished attempt is reported failed after all if its executor ends before the job is released, because the
-//! results that a later stage may want to read went with it.
+//! A job has at most one *current* executor. One that is ending (released, refused, killed) is no longer
+//! current, so a job restart does not wait for it. An attempt's terminal state is reported by its executor,
+//! or by the machine once the executor is gone, so an attempt reported as ended no longer runs. A finished
+//! attempt is later reported as failed if its executor ends before the job is released, because results that
+//! a later stage may need are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,9 +24,9 @@ pub use super::event::{Action, Event, ExecutorNumber, Timer};
 pub struct Deadlines {
     /// From the start of a process to its hello.
     pub hello_ms: u64,
-    /// From the wish that an executor ends to its being killed.
+    /// From the request to exit until the executor is killed.
     pub end_ms: u64,
-    /// How long an executor may say nothing: it sends the numbers of its tasks every second.
+    /// How long an executor may be silent; it sends task statistics every second.
     pub silence_ms: u64,
 }
 
@@ -36,7 +36,7 @@ impl Default for Deadlines {
     }
 }
 
-/// The state.
+/// The state machine.
 #[derive(Debug, Default)]
 pub struct Machine {
     deadlines: Deadlines,
@@ -48,11 +48,11 @@ pub struct Machine {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// Its program is fetched, or it has not said hello yet.
+    /// The program is being fetched, or has not said hello yet.
     Starting,
-    /// It takes orders.
+    /// Accepts orders.
     Connected,
-    /// It is to end.
+    /// Asked to exit, or killed.
     Ending,
 }
 
@@ -61,21 +61,20 @@ struct Executor {
     job: JobId,
     spec: Arc<JobSpec>,
     phase: Phase,
-    /// Orders that wait for its hello.
+    /// Orders queued until the hello.
     queued: Vec<ToWorker>,
     attempts: BTreeMap<AttemptId, Attempt>,
-    /// Tasks that have finished, the newest attempt of each: the process keeps their results until the job is
-    /// released.
+    /// The newest attempt of each finished task. The process keeps their results until the job is released.
     finished: BTreeMap<TaskId, AttemptId>,
     slots: BTreeSet<u32>,
-    /// Why it is to end, where that is a failure of its tasks.
+    /// Why the executor is ending, if that fails its tasks.
     reason: Option<(ErrorKind, String)>,
 }
 
 #[derive(Debug)]
 struct Attempt {
     state: TaskState,
-    /// The number of the first cancellation that named it.
+    /// The first cancellation that included this attempt.
     cancellation: Option<u64>,
 }
 
@@ -85,7 +84,7 @@ impl Machine {
         Machine { deadlines, ..Machine::default() }
     }
 
-    /// The tasks that run, as a worker names them when it comes back to a coordinator.
+    /// The running tasks, as listed when the worker reconnects to a coordinator.
     pub fn running(&self) -> Vec<RunningTask> {
         let tasks = self.executors.values().flat_map(|executor| {
             let job = executor.job;
@@ -98,7 +97,7 @@ impl Machine {
         tasks.collect()
     }
 
-    /// Number of executors, those included that are about to start or to end.
+    /// The number of executors, including those starting or ending.
     pub fn executors(&self) -> usize {
         self.executors.len()
     }
@@ -108,7 +107,7 @@ impl Machine {
         self.current.get(&job).copied()
     }
 
-    /// Takes in an event.
+    /// Applies an event and returns the resulting actions.
     pub fn apply(&mut self, event: Event) -> Vec<Action> {
         let mut actions = Vec::new();
         match event {
@@ -124,7 +123,8 @@ impl Machine {
             }
             Event::Connected(number) => self.connected(number, &mut actions),
             Event::Disconnected(number) => {
-                // An executor that ends closes its connection first; one that lives on without is of no use.
+                // An exiting executor closes its connection first; one that keeps running without it is
+                // useless.
                 if self.executors.contains_key(&number) {
                     actions.push(Action::SetTimer(number, Timer::End, self.deadlines.end_ms));
                 }
@@ -210,7 +210,7 @@ impl Machine {
             ToWorker::Prepare(order) => self.prepare(order, actions),
             ToWorker::Checkpoint(order) => self.checkpoint(order, actions),
             ToWorker::CheckpointEnded { job, checkpoint, completed, attempts } => {
-                // Who has no executor any more has nothing to commit.
+                // A job without an executor has nothing to commit.
                 if let Some(number) = self.connected_executor(job) {
                     let ended = ToWorker::CheckpointEnded { job, checkpoint, completed, attempts };
                     actions.push(Action::Send(number, ended));
@@ -225,7 +225,7 @@ impl Machine {
         }
     }
 
-    /// Starts an executor for tasks that may come, unless there is one, and hands the order on.
+    /// Starts an executor for expected tasks, if there is none, and forwards the order.
     fn prepare(&mut self, order: PrepareOrder, actions: &mut Vec<Action>) {
         let (job, spec) = (order.job, order.spec.clone());
         let (Some(program), Some(first)) = (spec.program.clone(), order.tasks.first()) else { return };
@@ -245,7 +245,8 @@ impl Machine {
         }
     }
 
-    /// Hands the order on. Tasks that are not there cannot take part; the coordinator is told so, rather than left to wait.
+    /// Forwards the order. Absent tasks get a failed snapshot report, so that the coordinator does not wait
+    /// for them.
     fn checkpoint(&mut self, order: CheckpointOrder, actions: &mut Vec<Action>) {
         let number = self.connected_executor(order.job);
         let executor = number.and_then(|number| self.executors.get(&number));
@@ -294,7 +295,7 @@ impl Machine {
                 .find(|(_, executor)| executor.job == job && executor.attempts.contains_key(&attempt));
             match holder {
                 Some((number, _)) => known.entry(*number).or_default().push(attempt),
-                // It has ended, or never came here.
+                // The attempt has ended, or was never deployed here.
                 None => actions.push(Action::Report(ended(job, attempt, None))),
             }
         }
@@ -302,7 +303,7 @@ impl Machine {
             let Some(executor) = self.executors.get_mut(&number) else { continue };
             match executor.phase {
                 Phase::Starting => executor.withdraw(&attempts, actions),
-                // Its end is near, and will be reported.
+                // The executor is about to exit, which will be reported.
                 Phase::Ending => executor.mark(&attempts, 0),
                 Phase::Connected => {
                     self.last_cancellation += 1;
@@ -372,7 +373,7 @@ impl Machine {
         }
     }
 
-    /// Asks an executor to end, and sees to it that it does.
+    /// Asks an executor to exit, and kills it if it does not.
     fn end(&mut self, number: ExecutorNumber, actions: &mut Vec<Action>) {
         let Some(executor) = self.executors.get_mut(&number) else { return };
         let job = executor.job;
@@ -386,7 +387,7 @@ impl Machine {
         }
         executor.phase = Phase::Ending;
         executor.queued.clear();
-        // Nobody wants to hear of its tasks any more, or to read their results.
+        // Its tasks' reports and results are no longer needed.
         executor.attempts.clear();
         executor.finished.clear();
         if self.current.get(&job) == Some(&number) {
@@ -418,9 +419,9 @@ impl Machine {
         actions.push(Action::Kill(number));
     }
 
-    /// The process is no more: what it still ran has ended, and the results of what had finished are lost.
-    /// These are told first, so that the coordinator sees one loss of results and readers rather than readers
-    /// that fail, then results.
+    /// Handles a process exit: running tasks have ended, and the results of finished ones are lost. Lost
+    /// results are reported first, so that the coordinator sees one combined loss rather than failed readers
+    /// followed by lost results.
     fn gone(&mut self, number: ExecutorNumber, reason: (ErrorKind, String), actions: &mut Vec<Action>) {
         let Some(executor) = self.executors.remove(&number) else { return };
         if self.current.get(&executor.job) == Some(&number) {
@@ -442,7 +443,7 @@ impl Machine {
 }
 
 impl Executor {
-    /// Whether the task runs in it, or has finished there.
+    /// Whether the attempt is running or has finished in this executor.
     fn has(&self, attempt: &AttemptId) -> bool {
         self.attempts.contains_key(attempt) || self.finished.get(&attempt.task) == Some(attempt)
     }
@@ -473,7 +474,7 @@ impl Executor {
         place(&self.spec, attempt)
     }
 
-    /// What the failures of its tasks say.
+    /// The failure reason reported for this executor's tasks.
     fn end_reason(&mut self, kind: ErrorKind, how: &str, details: &str) -> (ErrorKind, String) {
         let with = |text: String| match details.is_empty() {
             true => text,

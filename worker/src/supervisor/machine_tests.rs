@@ -1,4 +1,4 @@
-//! Tests of the machine: an event in, the actions that must follow.
+//! Tests of the state machine: events and their expected actions.
 
 use flott_schema::control::Placement;
 use flott_schema::graph::{ExecutionMode, JobGraph, Vertex};
@@ -131,7 +131,7 @@ fn what_an_executor_still_ran_has_failed_when_it_is_gone_and_the_next_one_has_an
     machine.apply(Event::Report { executor: FIRST, report: report(0, TaskState::Finished) });
     let actions = machine.apply(exited(FIRST));
     let message = "executor ended by signal 9 (SIGKILL); last words".to_string();
-    // The result of the one that had finished is lost with the process.
+    // The finished task's result is lost with the process.
     let lost = [(0, TaskState::Failed, message.clone()), (1, TaskState::Failed, message)];
     assert_eq!(reports(&actions), lost);
     assert_eq!(actions.last(), Some(&Action::Forget(FIRST)));
@@ -228,7 +228,7 @@ fn cancelled_tasks_that_do_not_end_in_time_take_their_executor_with_them() {
     assert_eq!(actions, expected);
     machine.apply(Event::Report { executor: FIRST, report: report(0, TaskState::Canceled) });
     assert_eq!(machine.apply(Event::Due(FIRST, due)), [Action::Kill(FIRST)]);
-    // A restart does not wait for the process to go.
+    // A restart does not wait for the process to exit.
     assert_eq!(machine.current(JOB), None);
     let reports = reports(&machine.apply(exited(FIRST)));
     assert_eq!((reports[0].0, reports[0].1), (1, TaskState::Canceled));
@@ -402,6 +402,6 @@ fn parts_of_snapshots_are_passed_on_and_only_for_tasks_that_the_executor_has() {
     assert_eq!(machine.apply(foreign), []);
     let wanted = |subtask| Event::SnapshotWanted { executor: FIRST, attempt: attempt(subtask) };
     assert_eq!(machine.apply(wanted(1)), [Action::SnapshotWanted(JOB, attempt(1))]);
-    // It has finished.
+    // The task has finished.
     assert_eq!(machine.apply(wanted(0)), []);
 }

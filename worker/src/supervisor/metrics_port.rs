@@ -1,5 +1,5 @@
-//! The port at which Prometheus reads the metrics of a worker: HTTP, `GET /metrics`, a request a connection.
-//! With a secret in the cluster it has to be shown, as `Authorization: Bearer`.
+//! A worker's Prometheus endpoint: HTTP `GET /metrics`, one request per connection. If the cluster has a
+//! secret, it is required as `Authorization: Bearer`.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,34 +18,34 @@ use crate::supervisor::control_socket::pause;
 use crate::supervisor::prometheus::render;
 use crate::supervisor::statistics::Statistics;
 
-/// Connections that are served at the same time; further ones wait in the kernel's queue.
+/// Maximum concurrent connections; further ones wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 8;
-/// Bytes of a request.
+/// Maximum request size.
 const REQUEST_BYTES_MAX: usize = 8 << 10;
 /// How long a request may take from the first byte to the end of the answer.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// What is told, and to whom.
+/// The metrics to serve, and who may read them.
 #[derive(Clone)]
 pub struct MetricsPort {
-    /// The host of the worker, for people.
+    /// The worker's host, for display.
     pub host: String,
-    /// Its name.
+    /// The worker's name.
     pub worker: String,
-    /// Its slots.
+    /// The worker's slot count.
     pub slots: u32,
-    /// The numbers.
+    /// The statistics to serve.
     pub statistics: Statistics,
     /// The shared secret.
     pub token: Token,
-    /// People, whose tokens are as good here.
+    /// Users, whose tokens are also accepted.
     pub people: Option<People>,
-    /// What connections are encrypted with, as those of the REST API.
+    /// TLS configuration, as for the REST API.
     pub tls: Option<Tls>,
 }
 
-/// The first free port of `ports` on `host`, with its number; nothing where none is free, which the log
-/// tells: a worker without metrics is better than none.
+/// Binds the first free port of `ports` on `host`. If none is free, logs that and returns `None`: a worker
+/// without metrics is better than no worker.
 pub async fn bind(host: &str, ports: &PortRanges) -> Option<(TcpListener, u16)> {
     let mut reason = "no port is named".to_string();
     for port in ports.iter() {
@@ -64,18 +64,18 @@ pub async fn bind(host: &str, ports: &PortRanges) -> Option<(TcpListener, u16)> 
 }
 
 impl MetricsPort {
-    /// Answers, for ever. Must be called inside a `LocalSet`.
+    /// Serves requests forever. Must be called inside a `LocalSet`.
     pub async fn serve(self, listener: TcpListener) {
         let port = Rc::new(self);
         let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         loop {
-            // An error means a closed semaphore, and this one never is.
+            // Fails only if the semaphore is closed, which never happens.
             let Ok(permit) = room.clone().acquire_owned().await else { return };
             match listener.accept().await {
                 Ok((stream, _)) => {
                     let port = port.clone();
                     spawn_local(async move {
-                        // Who goes away or says nothing needs no answer.
+                        // A client that disconnects or stays silent needs no response.
                         let _ = timeout(DEADLINE, port.answer(stream)).await;
                         drop(permit);
                     });
@@ -89,7 +89,7 @@ impl MetricsPort {
         let mut stream = match &self.tls {
             Some(tls) => match tls.accept(stream).await {
                 Ok(Accepted::Encrypted(stream)) => stream,
-                // What it would show of itself should not be sent.
+                // The client should not send its credentials in plaintext.
                 Ok(Accepted::Plain(_)) => return Ok(()),
                 Err(failure) => return Err(std::io::Error::other(failure)),
             },
@@ -140,7 +140,7 @@ impl MetricsPort {
 
     async fn text(&self) -> String {
         let Self { host, worker, slots, statistics, .. } = self.clone();
-        // A worker with many tasks has much to write, and orders are not to wait for that.
+        // Rendering many tasks is slow, and must not delay orders.
         let text = spawn_blocking(move || render(&host, &worker, slots, &statistics.snapshot()));
         text.await.unwrap_or_default()
     }
@@ -152,7 +152,7 @@ enum Decision {
     Refused(&'static str, &'static str, &'static str),
 }
 
-/// Reads a request up to the empty line. What has none within the bound is cut there, and found wanting.
+/// Reads a request up to the empty line. An oversized request is truncated at the limit.
 async fn read_head(stream: &mut Stream) -> std::io::Result<String> {
     let mut bytes = Vec::with_capacity(1 << 10);
     while bytes.len() < REQUEST_BYTES_MAX && !bytes.windows(4).any(|end| end == b"\r\n\r\n") {
@@ -164,7 +164,7 @@ async fn read_head(stream: &mut Stream) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// The secret that a request shows.
+/// The request's bearer token.
 fn bearer<'a>(headers: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let mut headers = headers.take_while(|line| !line.is_empty()).filter_map(|line| line.split_once(':'));
     let (_, value) = headers.find(|(name, _)| name.eq_ignore_ascii_case("authorization"))?;

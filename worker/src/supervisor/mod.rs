@@ -1,20 +1,19 @@
-//! A worker process: the executors that it starts for jobs, and what they need of it.
+//! A worker process: starts executors for jobs and provides their services.
 //!
 //! * [`run`](run()): a whole worker process, as its configuration describes it ([`WorkerProcess`])
-//! * [`service`]: the loop; orders in, reports out; [`machine`]: what it decides, without processes, sockets
-//!   and clock
-//! * [`child`]: the process of an executor, [`output`] what it writes, [`limits`] the memory it may take
+//! * [`service`]: the loop, orders in and reports out; [`machine`]: its decisions, without processes, sockets
+//!   or clock
+//! * [`child`]: an executor's process; [`output`]: its stdout and stderr; [`limits`]: its memory limit
 //! * [`program_cache`]: the programs on disk; [`clients`]: programs that are run to submit their jobs
-//! * [`control_socket`], [`links`]: the executors at the other end; [`data_port`]: connections between
+//! * [`control_socket`], [`links`]: connections to the executors; [`data_port`]: connections between
 //!   executors of the cluster
-//! * `metrics_port`: where Prometheus reads the numbers, `prometheus` what it reads
-//! * [`statistics`]: the numbers of a heartbeat; [`logs`]: log files as others read them; [`rotate`]: log
-//!   files that stay small, [`old_logs`]: those that go
+//! * `metrics_port`: the Prometheus endpoint; `prometheus`: its format
+//! * [`statistics`]: heartbeat statistics; [`logs`]: log file access; [`rotate`]: log rotation; [`old_logs`]:
+//!   log cleanup
 //!
-//! Who may call it: `flott worker`; log files also the other processes. What must never happen here: user
-//! code, a record, a decision about a job, an executor that outlives the worker. Everything but the
-//! statistics, the log files and the output of executors lives on one thread, and nothing on it waits for a
-//! disk or for an executor.
+//! Called by `flott worker`; other processes also use the log modules. Must never run user code, handle
+//! records, make decisions about a job, or let an executor outlive the worker. Everything except statistics,
+//! log files and executor output runs on one thread, which never blocks on a disk or an executor.
 
 pub mod child;
 pub mod clients;

@@ -1,6 +1,6 @@
-//! The log files of executors and clients that go: a worker that runs for years keeps those of the last jobs only.
+//! Deletes old executor and client logs, so that a long-running worker keeps only those of recent jobs.
 //!
-//! A file that is written to is locked by its writer, in whichever process that is: workers may share a log folder.
+//! A file in use is locked by its writer, which may be another process: workers may share a log folder.
 
 use std::collections::BTreeMap;
 use std::fs::TryLockError;
@@ -15,8 +15,8 @@ struct Group {
     files: Vec<PathBuf>,
 }
 
-/// Removes the log files in `folder` of all but the `jobs_max` jobs whose executors wrote last, and likewise of clients. Those
-/// that are still written to stay. May wait for the disk.
+/// Removes the logs in `folder` except those of the `jobs_max` jobs that wrote most recently, and likewise
+/// for clients. Files in use are kept. May block on the disk.
 pub fn remove_old(folder: &Path, jobs_max: usize) {
     for of in [job_of, client_of] {
         let mut groups: Vec<Group> = groups(folder, of).into_values().collect();
@@ -26,7 +26,7 @@ pub fn remove_old(folder: &Path, jobs_max: usize) {
                 continue;
             }
             for file in &group.files {
-                // One that stays is tried again next time.
+                // A failed removal is retried next time.
                 if let Err(error) = std::fs::remove_file(file) {
                     tracing::debug!(file = %file.display(), %error, "an old log file stays");
                 }
@@ -63,7 +63,7 @@ fn client_of(name: &str) -> Option<&str> {
     name.strip_prefix("flott-client-")?.split_once('.').map(|(client, _)| client)
 }
 
-/// Also true where that cannot be found out.
+/// Also true if the lock state is unknown.
 fn is_written_to(file: &Path) -> bool {
     match open_to_lock(file) {
         Ok(file) => match file.try_lock() {
@@ -95,7 +95,7 @@ mod tests {
                 write(&format!("flott-executor-{job}-{end}"), age * 1000);
             }
         }
-        // What a job wrote last counts.
+        // A job's most recent write counts.
         write("flott-executor-cc-3.log", 10);
         write("flott-client-77-0.log", 9000);
         write("flott-client-77-1.log", 8000);

@@ -1,5 +1,5 @@
-//! What an executor writes to its standard output and error: into log files, and the last lines into memory
-//! for failure messages.
+//! Copies an executor's stdout and stderr to log files, and keeps the last lines in memory for failure
+//! messages.
 
 use std::collections::VecDeque;
 use std::io::{Read, Write};
@@ -9,18 +9,18 @@ use tokio::sync::oneshot;
 
 use crate::rotate::RotatingFile;
 
-/// Bytes of the end that are kept in memory.
+/// Trailing bytes kept in memory.
 const TAIL_BYTES_MAX: usize = 4 << 10;
-/// Lines of it that a failure message shows.
+/// Trailing lines shown in a failure message.
 const TAIL_LINES: usize = 10;
 const STACK_BYTES: usize = 128 << 10;
 
-/// The end of a stream.
+/// The last bytes of a stream.
 #[derive(Clone, Default)]
 pub struct Tail(Arc<Mutex<VecDeque<u8>>>);
 
 impl Tail {
-    /// Adds to the end.
+    /// Appends bytes.
     pub fn push(&self, bytes: &[u8]) {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = &bytes[bytes.len().saturating_sub(TAIL_BYTES_MAX)..];
@@ -38,8 +38,8 @@ impl Tail {
     }
 }
 
-/// Copies a stream into a file until it ends, on a thread of its own, so that an executor that writes much
-/// holds up itself alone. The receiver resolves at the end.
+/// Copies a stream to a file on a dedicated thread, so that a verbose executor slows only itself. The
+/// receiver resolves when the stream ends.
 pub fn copy(
     mut stream: impl Read + Send + 'static,
     mut file: RotatingFile,
@@ -55,8 +55,7 @@ pub fn copy(
                 Ok(0) => break,
                 Ok(read) => {
                     tail.push(&buffer[..read]);
-                    // A full disk must not stop the job; what is written later appears if there is room
-                    // again.
+                    // A full disk must not stop the job; logging resumes once there is space.
                     let written = file.write_all(&buffer[..read]);
                     if let (Err(error), false) = (&written, failed) {
                         tracing::warn!("{}: {error}", file.path().display());

@@ -32,13 +32,13 @@ use crate::supervisor::service::{Options, Supervisor};
 use crate::supervisor::side::Side;
 use crate::supervisor::statistics::{Statistics, host_memory_bytes};
 
-/// Calls for reports, and wishes to run programs, that may wait.
+/// Queue capacities for report calls and for client run requests.
 const REPORTS_MAX: usize = 64;
 const CLIENTS_MAX: usize = 8;
-/// Ports of coordinators that are tried at most.
+/// Maximum coordinator ports to try.
 const COORDINATOR_PORTS_MAX: usize = 16;
 
-/// What a worker process is started with.
+/// Settings of a worker process.
 #[derive(Clone, Debug)]
 pub struct WorkerProcess {
     /// The session with the cluster; the profile's data address is filled in when the data port is open.
@@ -47,20 +47,20 @@ pub struct WorkerProcess {
     pub supervisor: Options,
     /// Address on which the data port listens.
     pub bind_host: String,
-    /// Ports for it, of which the first free one is taken.
+    /// Candidate data ports; the first free one is used.
     pub data_ports: PortRanges,
-    /// Ports for metrics, of which the first free one is taken; nothing: no metrics.
+    /// Candidate metrics ports; the first free one is used. `None` disables metrics.
     pub metrics_ports: Option<PortRanges>,
-    /// Who may read them beside those who know the secret.
+    /// Users who may read metrics, besides holders of the secret.
     pub people: Option<People>,
-    /// What connections to them are encrypted with.
+    /// TLS configuration of the metrics port.
     pub metrics_tls: Option<Tls>,
-    /// How long it waits after SIGTERM for its jobs to move.
+    /// How long the worker waits after SIGTERM for its jobs to move.
     pub drain_timeout: Duration,
 }
 
 impl WorkerProcess {
-    /// What the configuration says. Refuses to listen to other machines without a secret.
+    /// Reads the settings from the configuration. Refuses to accept remote connections without a secret.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let token = Token::from_configuration(configuration, |path| std::fs::read_to_string(path))?;
         let bind_host = configuration.get(&options::WORKER_BIND_HOST)?;
@@ -132,7 +132,7 @@ impl WorkerProcess {
             Some(_) => Files::rest_server(configuration)?.map(|files| Tls::rest(files, asks)).transpose()?,
             None => None,
         };
-        // Only who asks for metrics needs them; the file may be for coordinators alone.
+        // User tokens are needed only for metrics; the file may be available only to coordinators.
         let people = People::from_configuration(configuration).unwrap_or_else(|error| {
             tracing::warn!(%error, "tokens of people are not known here");
             None
@@ -150,8 +150,8 @@ impl WorkerProcess {
     }
 }
 
-/// Runs a worker until it is told to end by SIGTERM or SIGINT, or finds no coordinator for too long. To be
-/// called on the main thread: its executors are killed when the thread ends that calls this.
+/// Runs a worker until SIGTERM or SIGINT, or until the search for a coordinator times out. Call on the main
+/// thread: executors are killed when the calling thread exits.
 pub fn run(process: WorkerProcess) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Error::io("the runtime of the worker", error))?;
@@ -172,7 +172,7 @@ async fn serve(process: WorkerProcess) -> Result<()> {
         drain_timeout,
     } = process;
     for folder in [&mut supervisor.logs, &mut supervisor.programs, &mut supervisor.runtime.scratch] {
-        // Executors may change the folder they are in.
+        // Executors may have a different working directory.
         *folder = std::path::absolute(&*folder).map_err(|error| Error::io(folder.display(), error))?;
     }
     own_folder(&supervisor.programs)?;
@@ -233,7 +233,7 @@ async fn serve(process: WorkerProcess) -> Result<()> {
         tracing::info!("told to end");
         if signal == EndSignal::Terminate && !drain_timeout.is_zero() && !links.processes().is_empty() {
             tracing::info!(?drain_timeout, "draining: waits for its jobs to move");
-            // The session ends by itself when they have.
+            // The session ends once the jobs have moved.
             side.is_leaving.store(true, Ordering::Relaxed);
             if tokio::time::timeout(drain_timeout, signals.next()).await.is_err() {
                 tracing::warn!(
@@ -244,7 +244,7 @@ async fn serve(process: WorkerProcess) -> Result<()> {
         }
         stopper.stop();
         signals.next().await;
-        // The executors go with the process.
+        // The executors die with the process.
         std::process::exit(130);
     });
     supervisor.run(orders, reports).await;
@@ -254,7 +254,7 @@ async fn serve(process: WorkerProcess) -> Result<()> {
     }
 }
 
-/// Programs as the leading coordinator gives them.
+/// Fetches programs from the leader.
 struct FromCluster(SessionHandle);
 
 impl ProgramSource for FromCluster {
@@ -267,7 +267,7 @@ impl ProgramSource for FromCluster {
     }
 }
 
-/// How programs that this worker runs as clients call the REST API where that speaks TLS.
+/// The TLS variables with which client programs call the REST API.
 fn rest_variables(configuration: &Configuration) -> Result<Vec<(String, String)>> {
     let Files { keystore, truststore, .. } = Files::rest(configuration)?;
     let named = [("KEYSTORE", keystore), ("TRUSTSTORE", truststore)];
@@ -297,7 +297,7 @@ fn address(host: &str, port: u16) -> String {
     }
 }
 
-/// The address from which this host speaks to the first coordinator that can be resolved; nothing is sent.
+/// The local address on the route to the first resolvable coordinator. Sends nothing.
 fn own_address(coordinators: &[String]) -> String {
     let towards = |coordinator: &String| {
         let peer: SocketAddr = coordinator.to_socket_addrs().ok()?.next()?;
@@ -332,7 +332,7 @@ fn own_user() -> u32 {
     unsafe { libc::geteuid() }
 }
 
-/// Makes a folder that others cannot write to: what lies there is executed.
+/// Creates a folder that other users cannot write to, because its contents are executed.
 fn own_folder(path: &Path) -> Result<()> {
     let prepare = || -> std::io::Result<bool> {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;

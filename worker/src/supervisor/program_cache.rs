@@ -1,9 +1,8 @@
-//! Programs on this worker's disk: a file a program, named by its SHA-256, fetched once and checked,
-//! executable.
+//! The worker's disk cache of programs: one executable file each, named by its SHA-256, fetched once and
+//! verified.
 //!
-//! A file is complete when it has its name: it is written under another one and renamed. Programs that nobody
-//! uses go when the cache is over its size, those unused for longest first; files of earlier processes count
-//! from the time they were written.
+//! A file is written under a temporary name and renamed when complete. Over its size limit, the cache evicts
+//! unused programs, least recently used first; files of earlier processes count as used when written.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
@@ -22,22 +21,22 @@ use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-/// A part of a program and the size of the whole.
+/// A part of a program, and the program's total size.
 pub type ProgramPart = Pin<Box<dyn Future<Output = Result<(Vec<u8>, u64)>>>>;
 
 /// Where programs come from: the leading coordinator.
 pub trait ProgramSource {
-    /// At most `length` bytes from `offset`. Calls are made one after the other. An error of the kind `Io`
-    /// says that the coordinator could not be asked; any other is its answer.
+    /// Reads up to `length` bytes at `offset`. Calls are sequential. An `Io` error means that the coordinator
+    /// was unreachable; any other is its answer.
     fn read(&self, digest: ProgramDigest, offset: u64, length: u32) -> ProgramPart;
 }
 
 /// Bytes fetched by one call.
 const PART_BYTES: u32 = 1 << 20;
-/// Pause after the first read that reached no coordinator, and the longest one after further ones.
+/// Initial and maximum backoff when no coordinator is reachable.
 const RETRY: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// Largest program.
+/// Maximum program size.
 const PROGRAM_BYTES_MAX: u64 = 4 << 30;
 
 /// The cache.
@@ -45,14 +44,14 @@ pub struct ProgramCache {
     folder: PathBuf,
     bytes_max: u64,
     patience: Duration,
-    /// One fetch at a time; a second wish for the same program finds it there.
+    /// One fetch at a time, so that a second request for a program finds it cached.
     fetching: Mutex<()>,
     used: RefCell<HashMap<ProgramDigest, Use>>,
     /// Programs whose files this process has read or written in full.
     checked: RefCell<HashSet<ProgramDigest>>,
 }
 
-/// A program that is used, and so stays in the cache.
+/// A program in use, pinned in the cache.
 pub struct HeldProgram {
     cache: Rc<ProgramCache>,
     digest: ProgramDigest,
@@ -78,9 +77,8 @@ struct Use {
 }
 
 impl ProgramCache {
-    /// A cache in `folder`, which is made where it is missing. Programs that nobody uses take `bytes_max` at
-    /// most. A fetch goes on where it was when no coordinator was to be asked for less than `patience`: the
-    /// next one gives the rest.
+    /// Opens a cache in `folder`, creating it if needed. Unused programs take at most `bytes_max`. A fetch
+    /// resumes from the next coordinator if one becomes reachable within `patience`.
     pub fn open(folder: impl Into<PathBuf>, bytes_max: u64, patience: Duration) -> Result<Rc<Self>> {
         let folder = folder.into();
         std::fs::create_dir_all(&folder).map_err(|error| Error::io(folder.display(), error))?;
@@ -96,7 +94,7 @@ impl ProgramCache {
         Ok(Rc::new(cache))
     }
 
-    /// A program, which stays there as long as what is given; fetched where it is missing.
+    /// Returns a program, fetching it if needed. It stays cached while the result is held.
     pub async fn acquire(
         self: &Rc<Self>,
         digest: ProgramDigest,
@@ -114,7 +112,7 @@ impl ProgramCache {
         Ok(held)
     }
 
-    /// Whether the file is there. One that another process has written is read once: a disk may have lost a
+    /// Whether the file is present. One written by another process is verified once: the disk may have lost
     /// part of it.
     async fn is_there(&self, held: &HeldProgram) -> bool {
         if !held.path.is_file() {
@@ -196,7 +194,7 @@ impl ProgramCache {
         }
     }
 
-    /// Removes unused programs, longest unused first, until the unused ones are within the bound.
+    /// Evicts unused programs, least recently used first, until they fit the limit.
     fn evict(&self) {
         let mut unused = Vec::new();
         let mut bytes = 0;
@@ -218,14 +216,14 @@ impl ProgramCache {
             if bytes <= self.bytes_max {
                 break;
             }
-            // A file that stays is tried again next time.
+            // A failed removal is retried next time.
             let _ = std::fs::remove_file(path);
             bytes -= size;
         }
     }
 
-    /// Removes what a process that was killed has left half-fetched; another worker of this folder may be
-    /// fetching, so only old ones.
+    /// Removes partial downloads of killed processes. Only old ones: another worker may be fetching into this
+    /// folder.
     fn remove_fragments(&self) {
         for entry in std::fs::read_dir(&self.folder).into_iter().flatten().flatten() {
             let is_fragment = entry.file_name().to_str().is_some_and(|name| name.starts_with("fetching-"));
@@ -244,13 +242,14 @@ fn digest_of_file(path: &Path) -> std::io::Result<ProgramDigest> {
     Ok(ProgramDigest(hash.finalize().into()))
 }
 
-/// Makes a complete file executable, forces it to disk and gives it its name.
+/// Makes a complete file executable, syncs it and renames it.
 fn finish(fragment: tempfile::NamedTempFile, path: &Path, digest: ProgramDigest) -> std::io::Result<()> {
     fragment.as_file().set_permissions(Permissions::from_mode(0o755))?;
     fragment.as_file().sync_all()?;
     // The file must not be open for writing when it is executed, so it is closed here.
     let written = fragment.into_temp_path();
-    // Another worker may run its copy already, and a process whose file is replaced finds no symbols for its stacks.
+    // Another worker may be running its copy, and replacing the file would leave its stack traces without
+    // symbols.
     if let Err(taken) = written.persist_noclobber(path)
         && digest_of_file(path).ok() != Some(digest)
     {
@@ -269,13 +268,13 @@ mod tests {
 
     use super::*;
 
-    /// Programs of a coordinator, given in parts of `part` bytes.
+    /// A coordinator's programs, served in parts of `part` bytes.
     struct Programs {
         bytes: Rc<Vec<u8>>,
         part: usize,
         calls: Rc<Cell<u32>>,
         size: u64,
-        /// Calls that reach no coordinator, from the third on.
+        /// How many calls fail to reach a coordinator, starting with the third.
         lost: Cell<u32>,
     }
 

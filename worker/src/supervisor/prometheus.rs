@@ -1,9 +1,7 @@
-//! The metrics of a worker and of the tasks on it, as text for Prometheus, under the names that Flink's
-//! Prometheus reporter gives them: `flink_taskmanager_...`, every one a gauge, as there. What Flink has no
-//! name for begins with `flott_`.
+//! Renders worker and task metrics as Prometheus text. As in Flink's Prometheus reporter, they are all gauges
+//! named `flink_taskmanager_...`. Metrics without a Flink name start with `flott_`.
 //!
-//! What there is to tell is measured when it is asked for, into a recorder that lives for that answer: a job
-//! that is gone leaves no series behind.
+//! Each scrape collects the metrics into a new recorder, so a job that is gone leaves no series behind.
 
 use flott_schema::graph::{JobGraph, Vertex};
 use flott_schema::metric_names::{
@@ -16,7 +14,7 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 
 use crate::supervisor::statistics::Snapshot;
 
-/// Everything as text. `host` and `worker` name the worker on each line.
+/// Renders all metrics, labelled with `host` and `worker`.
 pub fn render(host: &str, worker: &str, slots: u32, snapshot: &Snapshot) -> String {
     let recorder = PrometheusBuilder::new().build_recorder();
     let rendered = recorder.handle();
@@ -116,7 +114,7 @@ fn task_series(own: &[Label], graph: &JobGraph, samples: &TaskSamples) {
     }
 }
 
-/// The name of an operator, by its id or its place in the chain.
+/// The name of an operator, by its id or its position in the chain.
 fn operator_name<'a>(vertex: &'a Vertex, stats: &OperatorStats, index: usize) -> &'a str {
     let by_id = stats.operator.and_then(|id| vertex.operators.iter().find(|operator| operator.id == id));
     by_id.or_else(|| vertex.operators.get(index)).map_or("operator", |operator| operator.name.as_str())
@@ -133,7 +131,7 @@ mod tests {
     use super::*;
     use crate::supervisor::statistics::ExecutorUsage;
 
-    /// A worker with one task behind a source.
+    /// A worker with one task downstream of a source.
     fn snapshot() -> Snapshot {
         let vertex = |name: &str, is_source| {
             let id = OperatorId::of_uid(name);

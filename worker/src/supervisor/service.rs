@@ -1,4 +1,4 @@
-//! The loop of a supervisor: orders and incidents go into the machine, what it decides is done here.
+//! The supervisor loop: feeds orders and events to the state machine, and executes its actions.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -33,46 +33,46 @@ use crate::supervisor::program_cache::{ProgramCache, ProgramSource};
 use crate::supervisor::statistics::{Statistics, usage};
 use flott_runtime::leftovers;
 
-/// Incidents that may wait for the loop.
+/// Capacity of the event queue.
 const EVENTS_MAX: usize = 1024;
-/// How the name of a worker's own folder begins.
+/// Name prefix of a worker's own folder.
 const FOLDER_PREFIX: &str = "flott-worker-";
 /// The sockets of executors.
 const CONTROL: &str = "control";
 const DATA: &str = "data";
-/// Bytes that the path of a socket may have.
+/// Maximum length of a socket path in bytes.
 const SOCKET_PATH_MAX: usize = 107;
-/// How often it is looked up what processes use.
+/// How often process resource usage is sampled.
 const USAGE_INTERVAL: Duration = Duration::from_secs(1);
-/// How long after their killing the executors of a worker that stops are waited for.
+/// How long a stopping worker waits for its executors after killing them.
 const LAST_END: Duration = Duration::from_secs(3);
 
-/// What a supervisor is started with.
+/// Settings of a supervisor.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// For the task runtimes of its executors.
+    /// Settings for the executors' task runtimes.
     pub runtime: RuntimeOptions,
-    /// Memory that a slot's share of an executor may take; 0: not limited.
+    /// Executor memory limit per slot; 0 for unlimited.
     pub slot_memory_bytes: u64,
     /// Folder of the executors' log files.
     pub logs: PathBuf,
-    /// How large they grow.
+    /// Log rotation settings.
     pub rotation: Rotation,
-    /// Jobs of which log files are kept, and clients.
+    /// How many jobs, and how many clients, keep their log files.
     pub jobs_logged_max: usize,
     /// Folder of the programs.
     pub programs: PathBuf,
-    /// Bytes that programs may take there which no executor uses.
+    /// Maximum total size of unused programs.
     pub programs_bytes_max: u64,
-    /// How long the fetch of a program waits for a coordinator that gives more of it.
+    /// How long a program fetch waits for a coordinator to resume from.
     pub program_patience_ms: u64,
     /// The shared secret of the cluster.
     pub token: Token,
-    /// What connections between executors are encrypted with.
+    /// TLS configuration for connections between executors.
     pub tls: Option<Tls>,
-    /// Variables that tell programs which are run as clients how the REST API is called by TLS.
+    /// The TLS variables with which client programs call the REST API.
     pub rest_variables: Vec<(String, String)>,
-    /// How long executors may take.
+    /// Executor timeouts.
     pub deadlines: Deadlines,
 }
 
@@ -81,13 +81,13 @@ pub struct Supervisor {
     inner: Rc<Inner>,
     events: mpsc::Receiver<Event>,
     executors: HashMap<ExecutorNumber, Supervised>,
-    /// Reports that wait for room in the queue to the coordinator.
+    /// Reports waiting for space in the queue to the coordinator.
     reports: Vec<ToCoordinator>,
     last_term: u64,
     listeners: Vec<JoinHandle<()>>,
 }
 
-/// What the tasks of the service share.
+/// State shared by the service's tasks.
 struct Inner {
     options: Options,
     machine: Rc<RefCell<Machine>>,
@@ -96,17 +96,17 @@ struct Inner {
     source: Rc<dyn ProgramSource>,
     limits: Limits,
     sizes: RefCell<BTreeMap<ExecutorNumber, Size>>,
-    /// It goes with the service.
+    /// Deleted with the service.
     folder: OwnFolder,
-    /// The folder of the sockets: that one, or a shorter one aside.
+    /// The socket folder: `folder`, or a separate one with a shorter path.
     sockets: PathBuf,
     _aside: Option<OwnFolder>,
 }
 
-/// A folder, and what tells other workers that it is used.
+/// A folder, and the lock that shows other workers that it is in use.
 type OwnFolder = (tempfile::TempDir, leftovers::FolderLock);
 
-/// Makes a folder that only the owner may enter, and with it reach the sockets.
+/// Creates a folder that only the owner can enter, which protects the sockets.
 fn own_folder(parent: &Path) -> Result<OwnFolder> {
     let folder = tempfile::Builder::new().prefix(FOLDER_PREFIX).tempdir_in(parent);
     let folder = folder.map_err(|error| Error::io(parent.display(), error))?;
@@ -114,22 +114,22 @@ fn own_folder(parent: &Path) -> Result<OwnFolder> {
     Ok((folder, held))
 }
 
-/// How large an executor may become.
+/// An executor's slot count and memory limit.
 struct Size {
     slots: u32,
     limit: Option<ExecutorLimit>,
     process: Option<Rc<Process>>,
 }
 
-/// An executor that has not been forgotten.
+/// An executor that is still tracked.
 struct Supervised {
-    /// Gives its start up, where its process does not run yet.
+    /// Aborts the start if the process is not running yet.
     give_up: Option<oneshot::Sender<()>>,
     fate: Rc<Fate>,
     timers: Vec<JoinHandle<()>>,
 }
 
-/// Whether an executor is to be killed, and how.
+/// Whether an executor should be killed, and the handle to do so.
 #[derive(Default)]
 struct Fate {
     killed: Cell<bool>,
@@ -144,7 +144,7 @@ impl Fate {
         }
     }
 
-    /// The process runs: it is killed now if it was to be before.
+    /// Records the started process, and kills it if that was already requested.
     fn runs(&self, process: Rc<Process>) {
         if self.killed.get() {
             process.kill();
@@ -222,7 +222,7 @@ impl Supervisor {
         self.inner.links.clone()
     }
 
-    /// What runs programs as clients, beside the executors.
+    /// Returns the runner for client programs.
     pub fn clients(&self) -> Clients {
         let Options { logs, rotation, jobs_logged_max, token, rest_variables, .. } = &self.inner.options;
         Clients {
@@ -237,7 +237,7 @@ impl Supervisor {
         }
     }
 
-    /// Obeys until `orders` ends; then ends all executors, and returns when they are gone.
+    /// Executes orders until `orders` closes, then ends all executors and waits for them.
     pub async fn run(mut self, mut orders: mpsc::Receiver<Order>, reports: mpsc::Sender<Vec<ToCoordinator>>) {
         let mut usage_tick = interval(USAGE_INTERVAL);
         usage_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -254,7 +254,7 @@ impl Supervisor {
                 Some(event) = self.events.recv() => self.apply(event),
                 room = reports.reserve(), if !self.reports.is_empty() => match room {
                     Ok(room) => room.send(std::mem::take(&mut self.reports)),
-                    // Nobody wants to hear of them; the orders end as well.
+                    // The receiver is gone; the orders will end too.
                     Err(_) => self.reports.clear(),
                 },
                 _ = usage_tick.tick() => self.look_up_usage(),
@@ -357,7 +357,7 @@ impl Supervisor {
 }
 
 impl Inner {
-    /// An executor's whole life.
+    /// Runs an executor from start to exit.
     async fn execute(
         self: Rc<Self>,
         known: Known,

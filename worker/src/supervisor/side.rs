@@ -1,4 +1,4 @@
-//! What the session with the cluster asks of the worker process.
+//! Handles the session's requests to the worker process.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -16,7 +16,7 @@ use crate::supervisor::inspect::{self, Sampling};
 use crate::supervisor::logs::LogFolder;
 use crate::supervisor::statistics::Statistics;
 
-/// What coordinators ask of the worker.
+/// Answers coordinator requests.
 pub(super) struct Side {
     pub logs: LogFolder,
     pub statistics: Statistics,

@@ -1,4 +1,4 @@
-//! The numbers that go with a heartbeat: what the processes use, and what executors say of their tasks.
+//! Heartbeat statistics: process resource usage, and the task statistics that executors report.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,36 +11,36 @@ use flott_schema::stats::{TaskStats, WorkerStats, WorkerUsage};
 
 use crate::supervisor::machine::ExecutorNumber;
 
-/// Ended tasks whose last numbers wait for a heartbeat.
+/// Maximum ended tasks whose final statistics await a heartbeat.
 const ENDED_MAX: usize = 10_000;
 
-/// The numbers; cheap to clone.
+/// Shared statistics; cheap to clone.
 #[derive(Clone)]
 pub struct Statistics(Arc<Mutex<Numbers>>);
 
-/// What an executor uses.
+/// An executor's resource usage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExecutorUsage {
-    /// Its process.
+    /// Its process id.
     pub process: u32,
     /// Its job.
     pub job: JobId,
-    /// Resident memory, bytes.
+    /// Resident memory in bytes.
     pub resident_bytes: u64,
-    /// Processor time, milliseconds.
+    /// CPU time in milliseconds.
     pub cpu_ms: u64,
 }
 
-/// Everything that is known at a moment.
+/// All statistics at one point in time.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
-    /// What the processes use.
+    /// Resource usage of the processes.
     pub usage: WorkerUsage,
-    /// Each executor.
+    /// Usage per executor.
     pub executors: Vec<ExecutorUsage>,
-    /// Slots that executors have.
+    /// Slots held by executors.
     pub slots_used: u32,
-    /// Jobs, each with its tasks here.
+    /// Jobs, each with its local tasks.
     pub jobs: Vec<(Arc<JobGraph>, Vec<TaskSamples>)>,
 }
 
@@ -63,10 +63,10 @@ struct Numbers {
     usage: WorkerUsage,
     executors: Vec<ExecutorUsage>,
     slots_used: u32,
-    /// What the tasks belong to, for people.
+    /// The tasks' job graphs, for display.
     jobs: BTreeMap<JobId, Arc<JobGraph>>,
     tasks: BTreeMap<ExecutorNumber, BTreeMap<TaskId, TaskSamples>>,
-    /// Of executors that are gone, until they have been read once.
+    /// Task statistics of exited executors, kept until read once.
     ended: Vec<TaskStats>,
 }
 
@@ -75,7 +75,7 @@ impl Statistics {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An executor says how some of its tasks do, or all.
+    /// Records an executor's statistics for some or all of its tasks.
     pub fn note_tasks(&self, executor: ExecutorNumber, tasks: Vec<TaskStats>) {
         let mut numbers = self.lock();
         let at_ms = u64::try_from(numbers.started.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -88,17 +88,17 @@ impl Statistics {
         }
     }
 
-    /// Tasks of a job are to run here.
+    /// Registers a job whose tasks will run here.
     pub fn note_job(&self, job: JobId, graph: Arc<JobGraph>) {
         self.lock().jobs.insert(job, graph);
     }
 
-    /// A job is over.
+    /// Removes a job that has ended.
     pub fn forget_job(&self, job: JobId) {
         self.lock().jobs.remove(&job);
     }
 
-    /// What the processes use now, and how many slots executors have.
+    /// Updates resource usage and the number of slots in use.
     pub fn set_usage(&self, usage: WorkerUsage, executors: Vec<ExecutorUsage>, slots_used: u32) {
         let mut numbers = self.lock();
         numbers.usage = usage;
@@ -106,7 +106,7 @@ impl Statistics {
         numbers.slots_used = slots_used;
     }
 
-    /// Everything, for metrics.
+    /// Returns all statistics, for metrics.
     pub fn snapshot(&self) -> Snapshot {
         let numbers = self.lock();
         let mut by_job: BTreeMap<JobId, Vec<TaskSamples>> = BTreeMap::new();
@@ -122,7 +122,7 @@ impl Statistics {
         }
     }
 
-    /// An executor is gone.
+    /// Removes an executor that is gone.
     pub fn forget(&self, executor: ExecutorNumber) {
         let mut numbers = self.lock();
         if let Some(tasks) = numbers.tasks.remove(&executor) {
@@ -131,7 +131,7 @@ impl Statistics {
         }
     }
 
-    /// For a heartbeat.
+    /// Takes the statistics for a heartbeat.
     pub fn take(&self) -> WorkerStats {
         let mut numbers = self.lock();
         let mut tasks = std::mem::take(&mut numbers.ended);
@@ -140,7 +140,7 @@ impl Statistics {
         WorkerStats { usage: numbers.usage.clone(), tasks }
     }
 
-    /// Of some tasks, as far as they are known.
+    /// The known statistics of the given tasks.
     pub fn of(&self, tasks: &[(JobId, AttemptId)]) -> WorkerStats {
         let numbers = self.lock();
         let of_task = |(job, attempt): &(JobId, AttemptId)| {
@@ -152,8 +152,8 @@ impl Statistics {
     }
 }
 
-/// What the worker (this process) and its executors use, as the kernel counts it; what cannot be read counts
-/// as nothing.
+/// Resource usage of this worker process and its executors, according to the kernel. Unreadable values count
+/// as zero.
 pub fn usage(executors: &[(u32, JobId)]) -> (WorkerUsage, Vec<ExecutorUsage>) {
     let own = std::process::id();
     let (resident_bytes, own_cpu_ms) = process_usage(own).unwrap_or_default();
@@ -174,7 +174,7 @@ pub fn usage(executors: &[(u32, JobId)]) -> (WorkerUsage, Vec<ExecutorUsage>) {
     (usage, each)
 }
 
-/// Memory of the host, bytes; 0 where it is not known.
+/// Host memory in bytes; 0 if unknown.
 pub fn host_memory_bytes() -> u64 {
     memory_line("MemTotal:").unwrap_or(0)
 }
@@ -185,7 +185,7 @@ fn memory_line(name: &str) -> Option<u64> {
     Some(line.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
-/// Resident bytes and processor milliseconds.
+/// Resident bytes and CPU milliseconds.
 fn process_usage(process: u32) -> Option<(u64, u64)> {
     let memory = std::fs::read_to_string(format!("/proc/{process}/statm")).ok()?;
     let pages: u64 = memory.split_whitespace().nth(1)?.parse().ok()?;

@@ -1,6 +1,6 @@
-//! A supervisor with a coordinator played by the test.
+//! A supervisor, with the test acting as its coordinator.
 
-// Each test binary uses its share of these.
+// Each test binary uses only a subset.
 #![allow(dead_code)]
 
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ pub fn program() -> &'static (PathBuf, ProgramDigest) {
     })
 }
 
-/// The coordinator's programs: that one.
+/// A program source that serves only the test program.
 struct Programs;
 
 impl ProgramSource for Programs {
@@ -151,7 +151,7 @@ impl Worker {
         self.deploy_program(job, arguments, program().1).await;
     }
 
-    /// Says that the program may be deployed under a new job, and waits for its executor.
+    /// Sends a prepare order for the program under a new job, and waits for its executor.
     pub async fn prepare(&mut self, arguments: &[&str]) -> JobId {
         let job = new_job();
         let (_, order) = deployment(job, arguments, program().1);
@@ -188,7 +188,7 @@ impl Worker {
         self.orders.send(Order { term: 1, message }).await.unwrap();
     }
 
-    /// Waits until the reports so far fulfil `holds`.
+    /// Waits until the reports so far satisfy `holds`.
     pub async fn until(&mut self, holds: impl Fn(&[TaskReport]) -> bool) -> Vec<TaskReport> {
         while !holds(&self.seen) {
             let more = timeout(DEADLINE / 2, self.reports.recv()).await;
@@ -220,7 +220,7 @@ impl Worker {
         .await
     }
 
-    /// What stands in the log files of a job's executors.
+    /// The contents of the log files of a job's executors.
     pub fn log(&self, job: JobId, ending: &str) -> String {
         let files = std::fs::read_dir(self.folder().join("logs")).unwrap().map(|file| file.unwrap().path());
         let of_job = files.filter(|path| {
@@ -231,7 +231,7 @@ impl Worker {
     }
 }
 
-/// The order to start the program's tasks, each in the slot with the number of its subtask.
+/// The order that deploys the program's tasks, subtask i in slot i.
 pub fn deployment(job: JobId, arguments: &[&str], digest: ProgramDigest) -> (Arc<JobSpec>, ToWorker) {
     let program = ProgramRef {
         digest,
@@ -274,7 +274,7 @@ fn attempts(spec: &JobSpec) -> Vec<AttemptId> {
     tasks.map(|task| AttemptId { task, job_epoch: 0, attempt: 0 }).collect()
 }
 
-/// The last word about each task of a job that has ended: one that has finished fails after all when its executor is gone.
+/// The last terminal report of each task of a job. A finished task still fails if its executor dies.
 pub fn ended(reports: &[TaskReport], job: JobId) -> Vec<TaskReport> {
     let ended = reports.iter().filter(|report| report.job == job && report.state.is_terminal());
     let last: BTreeMap<AttemptId, &TaskReport> = ended.map(|report| (report.attempt, report)).collect();
@@ -287,7 +287,7 @@ pub fn message(reports: &[TaskReport], job: JobId) -> String {
     ended.iter().find_map(|report| report.failure.as_ref()).map_or(String::new(), |f| f.message.clone())
 }
 
-/// The living processes that were started for a job: its executor, and what that has started.
+/// The live processes of a job: its executor and the executor's children.
 pub fn executors_of(job: JobId) -> Vec<u32> {
     let job = job.to_string();
     let mut found = Vec::new();
@@ -303,7 +303,7 @@ pub fn executors_of(job: JobId) -> Vec<u32> {
     found
 }
 
-/// Waits until a condition that no event tells of holds.
+/// Polls until a condition holds, for conditions that no event signals.
 pub async fn eventually(mut holds: impl FnMut() -> bool) {
     while !holds() {
         sleep(Duration::from_millis(5)).await;
@@ -329,11 +329,11 @@ pub fn signal(name: &str, process: u32) {
 pub struct WorkerProcess {
     child: Child,
     lines: std::io::Lines<BufReader<std::process::ChildStdout>>,
-    /// What it cannot tidy up when it is killed.
+    /// Files that a killed worker cannot clean up.
     _scratch: tempfile::TempDir,
 }
 
-/// Starts this test binary with one test, which plays the worker.
+/// Starts this test binary with one test, which acts as the worker.
 pub fn start_worker_process(test: &str) -> WorkerProcess {
     let scratch = tempfile::tempdir().unwrap();
     let mut child = Command::new(std::env::current_exe().unwrap())
@@ -351,7 +351,7 @@ pub fn is_worker_process() -> bool {
     std::env::var_os(WORKER_PROCESS).is_some()
 }
 
-/// Says which jobs the worker process runs.
+/// Prints the jobs that the worker process runs.
 pub fn announce(jobs: &[JobId]) {
     let mut out = std::io::stdout();
     jobs.iter().try_for_each(|job| writeln!(out, "job {job}")).unwrap();
@@ -359,7 +359,7 @@ pub fn announce(jobs: &[JobId]) {
 }
 
 impl WorkerProcess {
-    /// Waits for the jobs that it announces.
+    /// Waits for the worker to announce its jobs.
     pub fn jobs(&mut self, count: usize) -> Vec<JobId> {
         let mut jobs = Vec::new();
         while jobs.len() < count {

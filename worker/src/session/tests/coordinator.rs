@@ -1,4 +1,4 @@
-//! A coordinator's control port that asks the test what to do.
+//! A mock coordinator control port, driven by the test.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
 use super::soon;
 
-/// What a registration is answered with.
+/// The response to a registration.
 pub enum Answer {
     Accepted { worker: u64, term: u64, heartbeat_interval_ms: u64, heartbeat_timeout_ms: u64 },
     NotLeader(String),
@@ -27,13 +27,13 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// Accepted, with heartbeats that never come late.
+    /// Accepted, with heartbeats that never time out.
     pub fn accepted(worker: u64, term: u64) -> Self {
         Answer::Accepted { worker, term, heartbeat_interval_ms: 3_600_000, heartbeat_timeout_ms: 3_600_000 }
     }
 }
 
-/// A worker that wants to be registered.
+/// A pending registration.
 pub struct Applicant {
     pub protocol: u32,
     pub token: String,
@@ -46,7 +46,7 @@ pub struct Applicant {
     events: mpsc::Receiver<Event>,
 }
 
-/// What a registered worker says. Reports are acknowledged by the test; heartbeats of a coordinator that is not deaf at once.
+/// A message from a registered worker. The test acknowledges reports and heartbeats.
 pub enum Event {
     Reports(Vec<TaskReport>, oneshot::Sender<()>),
     Mixed(Vec<Report>, oneshot::Sender<()>),
@@ -62,7 +62,7 @@ pub struct Registered {
     line: AbortHandle,
 }
 
-/// A port.
+/// A mock control port.
 pub struct Port {
     pub address: SocketAddr,
     applicants: mpsc::Receiver<Applicant>,
@@ -90,7 +90,7 @@ impl Port {
         self.address.to_string()
     }
 
-    /// Closes the port, so that it can be opened again; connections stay.
+    /// Closes the port so that it can be reopened; connections stay open.
     pub async fn close(mut self) {
         self.accepting.abort();
         let _ = (&mut self.accepting).await;
@@ -120,7 +120,7 @@ impl Applicant {
 }
 
 impl Registered {
-    /// Gives an order and waits until the worker has taken it.
+    /// Sends an order and waits until the worker accepts it.
     pub async fn order(&self, order: &Order) -> capnp::Result<()> {
         let mut request = self.client.order_request();
         order.write(request.get().init_order()).unwrap();
@@ -138,7 +138,7 @@ impl Registered {
         }
     }
 
-    /// What the worker says next but numbers.
+    /// The worker's next message, skipping heartbeats.
     pub async fn word(&mut self) -> Event {
         loop {
             match soon("a word", self.events.recv()).await.expect("the connection is there") {

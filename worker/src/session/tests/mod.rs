@@ -1,4 +1,4 @@
-//! Sessions over real connections of the loopback, with a coordinator every step of which a test decides.
+//! Sessions over real loopback connections, with a coordinator that the test controls step by step.
 
 mod coordinator;
 mod reconnecting;
@@ -30,7 +30,7 @@ const JOB: JobId = JobId(7);
 /// Long enough that no test comes near it unless something hangs.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Runs a test on a thread of its own kind: calls over connections are bound to a thread.
+/// Runs a test in a `LocalSet`: RPC calls are bound to one thread.
 fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     LocalSet::new().block_on(&runtime, async { soon("the test", test).await });

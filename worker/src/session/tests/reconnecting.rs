@@ -23,7 +23,7 @@ fn a_lost_connection_keeps_the_id_and_unacknowledged_reports_are_sent_again_exac
         assert_eq!(first, [report(0, TaskState::Running)]);
         acknowledge.send(()).unwrap();
         handle.report(vec![report(0, TaskState::Finished), report(1, TaskState::Running)]).await.unwrap();
-        // These two arrive, and nobody will ever know.
+        // These two reports arrive but are never acknowledged.
         let (lost, _unanswered) = coordinator.reports().await;
         assert_eq!(lost.len(), 2);
         coordinator.cut();
@@ -32,7 +32,7 @@ fn a_lost_connection_keeps_the_id_and_unacknowledged_reports_are_sent_again_exac
 
         let applicant = port.applicant().await;
         assert_eq!(applicant.previous, 5);
-        // No end is claimed before its report, and no state ahead of one.
+        // The registration claims no end or other state ahead of its report.
         let claimed = [0, 1, 2].map(|subtask| running(subtask, TaskState::Deploying));
         assert_eq!(applicant.tasks, claimed);
         let mut coordinator = applicant.answer(Answer::accepted(5, 1));
@@ -50,7 +50,7 @@ fn a_lost_connection_keeps_the_id_and_unacknowledged_reports_are_sent_again_exac
         ];
         assert_eq!(again, expected);
 
-        // What has been acknowledged is the truth of the next registration.
+        // The next registration uses the acknowledged states.
         handle.report(vec![report(2, TaskState::Canceling)]).await.unwrap();
         let (_, acknowledge) = coordinator.reports().await;
         acknowledge.send(()).unwrap();
@@ -96,7 +96,7 @@ fn a_worker_that_was_given_up_ends_its_jobs_before_it_takes_new_orders() {
         assert_eq!(soon("an order", orders.recv()).await, Some(deploy(2, 0..1)));
         assert_eq!(handle.worker(), Some(WorkerId(6)));
 
-        // The old report is void.
+        // The old report is discarded.
         handle.report(vec![report(0, TaskState::Initializing)]).await.unwrap();
         let (reports, _) = coordinator.reports().await;
         assert_eq!(reports, [report(0, TaskState::Initializing)]);

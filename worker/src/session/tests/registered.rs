@@ -93,7 +93,7 @@ fn reports_that_gathered_while_others_were_on_their_way_go_out_together() {
         }
         let all: Vec<_> = (0..200).map(|subtask| report(subtask, TaskState::Running)).collect();
         assert_eq!(received, all);
-        // The thread of the session may have looked at the queue while it was being filled.
+        // The session thread may have polled the queue while it was being filled.
         assert!(calls < 100, "{calls} calls for 200 reports");
     });
 }
@@ -205,7 +205,7 @@ fn it_reads_programs_and_says_why_it_cannot() {
         let mut port = Port::open().await;
         let (handle, _orders) = session(Options { attempt_timeout_ms: 200, ..options(&[&port.name()]) });
         let stored = ProgramDigest([0; 32]);
-        // Nobody has taken the worker yet.
+        // The worker is not registered yet.
         let error = handle.read_program(stored, 0, 10).await.unwrap_err();
         assert!(error.to_string().contains("200 ms"), "{error}");
         let applicant = port.applicant().await;

@@ -1,10 +1,10 @@
-//! The search for the coordinator that leads.
+//! The search for the leader.
 
 use super::coordinator::{Answer, Port};
 use super::*;
 use crate::session::{SessionEnd, SessionState};
 
-/// An address at which nobody listens.
+/// An address without a listener.
 async fn nobody() -> String {
     let port = Port::open().await;
     let name = port.name();
@@ -43,7 +43,7 @@ fn while_there_is_no_leader_it_goes_on_asking() {
         for _ in 0..3 {
             port.applicant().await.answer(Answer::NotLeader(String::new()));
         }
-        // One that failed in between makes no difference.
+        // A failed attempt in between makes no difference.
         drop(port.applicant().await);
         let _registered = port.register(1, 1).await;
         assert_eq!(handle.registered().await, Ok(WorkerId(1)));
@@ -59,7 +59,7 @@ fn a_leader_of_an_older_term_than_was_seen_is_left() {
         let coordinator = new.register(1, 5).await;
         coordinator.order(&release(7, 1)).await.unwrap();
         orders.recv().await.unwrap();
-        // The leader of before is asked first; it is gone, and the other has not heard that its time is over.
+        // The previous leader is gone, and the other coordinator does not know that its term is over.
         new.close().await;
         coordinator.cut();
         let stale = old.register(1, 6).await;

@@ -1,4 +1,4 @@
-//! Parts of snapshots, last ones, and tasks that wait for one.
+//! Snapshot parts, final snapshots, and tasks that wait for a snapshot.
 
 use flott_schema::control::{LAST_SNAPSHOT, Report, SnapshotReport, TaskState, ToCoordinator};
 
