@@ -1,4 +1,4 @@
-//! What a container is started with: by the ResourceManager, which takes JSON, and by NodeManagers, which take messages.
+//! Container launch settings: as JSON for the ResourceManager, and as messages for NodeManagers.
 
 use std::collections::BTreeMap;
 
@@ -11,21 +11,21 @@ use crate::credentials::{Credentials, Token};
 use crate::hdfs::FileStatus;
 use crate::messages::node::{LaunchContext, LocalResource, NamedResource, Url, Variable};
 
-/// What NodeManagers put in place of the folder of logs.
+/// The placeholder that NodeManagers replace with the log folder.
 pub const LOG_FOLDER: &str = "<LOG_DIR>";
 
-/// `FILE`, and `PRIVATE`: a node keeps it for all applications of the user.
+/// `FILE` and `PRIVATE`: a node caches the file for all of the user's applications.
 const FILE: i32 = 2;
 const PRIVATE: i32 = 2;
 
-/// A file in HDFS that a container gets.
+/// An HDFS file that is shipped to a container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shipped {
     /// `hdfs://..`.
     pub uri: String,
-    /// Bytes.
+    /// Size in bytes.
     pub length: u64,
-    /// Milliseconds since 1970. One that has changed since is refused.
+    /// Modification time in milliseconds since 1970. A file modified since then is rejected.
     pub modified_ms: u64,
 }
 
@@ -36,22 +36,22 @@ impl Shipped {
     }
 }
 
-/// What a container is started with.
+/// The launch settings of a container.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Launch {
-    /// By their names in the container's folder; they are executable.
+    /// Executable files, by their names in the container's folder.
     pub files: BTreeMap<String, Shipped>,
     pub environment: BTreeMap<String, String>,
-    /// A line for the shell; see [`LOG_FOLDER`] and [`quoted`].
+    /// A shell command line; see [`LOG_FOLDER`] and [`quoted`].
     pub command: String,
-    /// What the file of tokens holds; others can't see it.
+    /// Secrets stored in the token file, hidden from others.
     pub secrets: BTreeMap<String, Vec<u8>>,
     /// Delegation tokens, with which the NodeManager fetches the files.
     pub tokens: BTreeMap<String, Token>,
 }
 
 impl Launch {
-    /// For a NodeManager.
+    /// The launch context for a NodeManager.
     pub fn context(&self) -> LaunchContext {
         let file = |(name, file): (&String, &Shipped)| NamedResource {
             key: Some(name.clone()),
@@ -76,7 +76,7 @@ impl Launch {
         }
     }
 
-    /// For the REST API of the ResourceManager.
+    /// The JSON for the ResourceManager's REST API.
     pub(crate) fn json(&self) -> Value {
         let files = self.files.iter().map(|(name, file)| {
             let resource = json!({
@@ -103,7 +103,7 @@ impl Launch {
     }
 }
 
-/// A URI as NodeManagers take it. One without a port names several NameNodes.
+/// Converts a URI for NodeManagers. One without a port refers to several NameNodes.
 fn url(uri: &str) -> Url {
     let (scheme, rest) = uri.split_once("://").unwrap_or(("hdfs", uri));
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
@@ -114,7 +114,7 @@ fn url(uri: &str) -> Url {
     Url { scheme: Some(scheme.into()), host: Some(host.into()), port: Some(port), file: Some(path.into()) }
 }
 
-/// A word that the shell takes as it is.
+/// Quotes a word for the shell.
 pub fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }

@@ -1,8 +1,9 @@
-//! Hadoop YARN: how an application gets there, and how its master asks for containers. In Rust, without Java beside it.
+//! Hadoop YARN: submitting an application, and requesting containers as its master. In Rust, without Java.
 //!
-//! What lives here: [`manager`], the ResourceManager's REST API; [`launch`], what a container is started with; [`rpc`], Hadoop's RPC with the [`messages`] it carries; [`master`], the application master. Where the parts of a cluster are,
-//! and its files, is the business of `hadoop`.
-//! Who may call it: the `flott` command. What must never happen here: knowledge of jobs, workers or coordinators.
+//! Contains [`manager`], the ResourceManager's REST API; [`launch`], container launch settings; [`rpc`],
+//! Hadoop's RPC with its [`messages`]; and [`master`], the application master. Cluster addresses and file
+//! access belong to `hadoop`. Called by the `flott` command. Must never know about jobs, workers or
+//! coordinators.
 
 pub mod launch;
 pub mod manager;

@@ -1,4 +1,4 @@
-//! The ResourceManager's REST API: what the cluster has, and the life of an application from outside.
+//! The ResourceManager's REST API: cluster resources, and the application lifecycle as a client sees it.
 
 use flott_hadoop::http::{Answer, Http};
 use flott_hadoop::site::Manager;
@@ -32,32 +32,32 @@ pub struct Room {
 pub struct NewApplication {
     #[serde(rename = "application-id")]
     pub id: String,
-    /// The largest container there may be.
+    /// The maximum container size.
     #[serde(rename = "maximum-resource-capability")]
     pub maximum: Room,
 }
 
-/// An application as it is to be.
+/// The specification of an application.
 #[derive(Clone, Debug, Default)]
 pub struct Submission {
     pub name: String,
-    /// Its kind, for people.
+    /// The application type, for display.
     pub kind: String,
     pub queue: String,
-    /// Of the master.
+    /// Memory of the master.
     pub memory_mb: u64,
     pub cores: u32,
     pub priority: Option<u32>,
-    /// How often the master may be started.
+    /// Maximum master attempts.
     pub attempts: u32,
-    /// Falls that are older do not count.
+    /// Failures older than this do not count.
     pub failures_validity_ms: Option<u64>,
     pub node_label: Option<String>,
     pub tags: Vec<String>,
     pub launch: Launch,
 }
 
-/// What the cluster has.
+/// The cluster's resources.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub struct Metrics {
     #[serde(rename = "totalMB", default)]
@@ -72,7 +72,7 @@ pub struct Metrics {
     pub nodes: u32,
 }
 
-/// How an application is.
+/// The status of an application.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
@@ -89,18 +89,18 @@ pub struct Report {
     pub diagnostics: String,
     #[serde(default)]
     pub tracking_url: Option<String>,
-    /// Where the master's log is.
+    /// The location of the master's log.
     #[serde(default)]
     pub am_container_logs: Option<String>,
 }
 
 impl Report {
-    /// Whether it is over.
+    /// Whether the application has ended.
     pub fn has_ended(&self) -> bool {
         matches!(self.state.as_str(), "FINISHED" | "FAILED" | "KILLED")
     }
 
-    /// Why it has ended or still waits, in a line.
+    /// Why the application has ended or is still waiting, in one line.
     pub fn reason(&self) -> String {
         let lines = self.diagnostics.lines().map(str::trim).filter(|line| !line.is_empty());
         let lines: Vec<&str> = lines.take(REASON_LINES_MAX).collect();
@@ -108,7 +108,7 @@ impl Report {
     }
 }
 
-/// Lines of YARN's diagnostics that say something; stacks follow.
+/// The number of useful lines in YARN's diagnostics; stack traces follow.
 const REASON_LINES_MAX: usize = 4;
 
 #[derive(Deserialize)]
@@ -133,12 +133,12 @@ impl ResourceManager {
         ResourceManager { http, managers }
     }
 
-    /// A number for an application, and the largest container there may be.
+    /// Requests an application id and the maximum container size.
     pub fn new_application(&self) -> Result<NewApplication> {
         self.parse(&self.call(Method::POST, "/ws/v1/cluster/apps/new-application", Some(""))?)
     }
 
-    /// Has the master of an application started.
+    /// Submits an application, which starts its master.
     pub fn submit(&self, id: &str, submission: &Submission) -> Result<()> {
         let mut body = json!({
             "application-id": id,
@@ -168,7 +168,7 @@ impl ResourceManager {
         }
     }
 
-    /// How an application is; nothing: there is none.
+    /// The status of an application; `None` if it does not exist.
     pub fn report(&self, id: &str) -> Result<Option<Report>> {
         let answer = self.call(Method::GET, &format!("/ws/v1/cluster/apps/{id}"), None)?;
         match answer.status {
@@ -177,7 +177,7 @@ impl ResourceManager {
         }
     }
 
-    /// Ends an application, and all its containers.
+    /// Kills an application and all its containers.
     pub fn kill(&self, id: &str) -> Result<()> {
         let path = format!("/ws/v1/cluster/apps/{id}/state");
         let answer = self.call(Method::PUT, &path, Some("{\"state\":\"KILLED\"}"))?;
@@ -187,13 +187,13 @@ impl ResourceManager {
         }
     }
 
-    /// What the cluster has.
+    /// The cluster's resources.
     pub fn metrics(&self) -> Result<Metrics> {
         let answer = self.call(Method::GET, "/ws/v1/cluster/metrics", None)?;
         self.parse::<ClusterMetrics>(&answer).map(|it| it.metrics)
     }
 
-    /// Refuses a queue that does not exist, and names the nearest one. Where queues are made when they are needed, none is refused.
+    /// Rejects an unknown queue and suggests the closest name. Accepts any if queues are created on demand.
     pub fn check_queue(&self, queue: &str) -> Result<()> {
         let scheduler: Value = self.parse(&self.call(Method::GET, "/ws/v1/cluster/scheduler", None)?)?;
         let info = &scheduler["scheduler"]["schedulerInfo"];
@@ -218,12 +218,12 @@ impl ResourceManager {
         })
     }
 
-    /// Asks one ResourceManager after the other, until the active one answers.
+    /// Tries each ResourceManager until the active one responds.
     fn call(&self, method: Method, path: &str, json: Option<&str>) -> Result<Answer> {
         let mut reasons = Vec::new();
         for manager in &self.managers {
             match self.http.call(method.clone(), &manager.web, path, json) {
-                // One on standby leads to the other, or says so in a page.
+                // A standby redirects to the active one, or returns a notice page.
                 Ok(answer)
                     if (300..400).contains(&answer.status)
                         || answer.text.starts_with("This is standby RM") =>
@@ -255,12 +255,12 @@ fn refused(answer: &Answer) -> Error {
     Error::new(ErrorKind::Resources, format!("YARN refuses: {}", answer.complaint()))
 }
 
-/// The queues below one.
+/// The child queues.
 fn children(queue: &Value) -> &[Value] {
     queue["queues"]["queue"].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// The names of the queues that take applications.
+/// The names of the queues that accept applications.
 fn leaves(queue: &Value) -> Vec<String> {
     let children = children(queue);
     if children.is_empty() {

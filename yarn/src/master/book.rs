@@ -1,4 +1,5 @@
-//! What a master has asked for, and what it holds. Pure: takes wishes and answers, gives the next request and what is to be done.
+//! Tracks the containers that a master has requested and holds. Pure: turns worker requests and responses
+//! into the next request and effects.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,65 +18,66 @@ const ENDED_BY_YARN: &[(i32, &str)] = &[
     (-107, "YARN has ended it with its application"),
 ];
 
-/// A worker that is wanted.
+/// A requested worker.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Worker {
-    /// What it is called.
+    /// The worker's name.
     pub name: String,
-    /// What it needs.
+    /// The resources that the worker needs.
     pub resource: Resource,
 }
 
-/// A worker that an earlier master, or the same one before its fall, had asked for.
+/// A worker requested by an earlier master, or by this one before it failed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Former {
-    /// What was asked for.
+    /// The original request.
     pub worker: Worker,
-    /// Its container as text, if it was started.
+    /// Its container id as text, if it was started.
     pub container: Option<String>,
 }
 
-/// What has become of a worker.
+/// A worker's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
-    /// There is no room for it yet.
+    /// No capacity is available yet.
     Waiting { name: String, reason: String },
-    /// It was started.
+    /// The worker was started.
     Started { name: String, container: String },
-    /// It was not started, and is not asked for any more. For good: nor would another one like it be.
+    /// The worker was not started and is no longer requested. With `for_good`, an identical request would
+    /// fail too.
     Refused { name: String, reason: String, for_good: bool },
-    /// It is gone.
+    /// The worker is gone.
     Lost { name: String, reason: String },
 }
 
-/// What is to be done.
+/// An action for the master to perform.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Effect {
     Report(Report),
-    /// This container is to be started as this worker.
+    /// Start this worker in this container.
     Start(Box<Container>, Worker),
 }
 
 /// Containers of one size, which share a priority: YARN counts them together.
 struct Class {
     resource: Resource,
-    /// How many the ResourceManager still owes, as far as is known.
+    /// The last known number of containers outstanding at the ResourceManager.
     asked: usize,
 }
 
-/// See the head of this file.
+/// A master's requested and held containers.
 #[derive(Default)]
 pub(super) struct Book {
     classes: Vec<Class>,
     waiting: VecDeque<Worker>,
     held: BTreeMap<ContainerId, Worker>,
-    /// Those of earlier masters, until somebody says which are known.
+    /// Containers of earlier masters, until they are adopted or released.
     found: BTreeSet<ContainerId>,
-    /// Whether the ResourceManager has said which there are.
+    /// Whether the ResourceManager has listed the existing containers.
     is_registered: bool,
-    /// Whether somebody has said which are known.
+    /// Whether `adopt` has supplied the known workers.
     is_led: bool,
-    /// Said before the ResourceManager has.
+    /// Workers passed to `adopt` before registration.
     former: Vec<Former>,
     releases: Vec<ContainerId>,
     response_id: i32,
@@ -88,14 +90,14 @@ impl Book {
         Book { node_label, ..Book::default() }
     }
 
-    /// The ResourceManager has taken the master in, perhaps again: it knows nothing of what was asked for.
+    /// Handles a registration or re-registration, after which the ResourceManager knows no earlier requests.
     pub(super) fn registered(&mut self, maximum: Option<Resource>, living: &[Container]) -> Vec<Effect> {
         self.maximum = maximum;
         self.response_id = 0;
         self.classes.clear();
         self.is_registered = true;
         self.find(living);
-        // Some may have been wanted before anybody knew how large they can be.
+        // Recheck workers that were requested before the maximum size was known.
         let early = std::mem::take(&mut self.waiting);
         let mut effects: Vec<Effect> = early.into_iter().filter_map(|worker| self.want(worker)).collect();
         let former = std::mem::take(&mut self.former);
@@ -110,7 +112,7 @@ impl Book {
         self.found.extend(ids.filter(|id| !self.held.contains_key(id)));
     }
 
-    /// These workers were there before. Containers that belong to none of them are given back.
+    /// Adopts existing workers, and releases containers that belong to none of them.
     pub(super) fn adopt(&mut self, former: Vec<Former>) -> Vec<Effect> {
         self.is_led = true;
         if !self.is_registered {
@@ -141,7 +143,7 @@ impl Book {
         effects
     }
 
-    /// One more worker is wanted.
+    /// Requests one more worker.
     pub(super) fn want(&mut self, worker: Worker) -> Option<Effect> {
         if let Some(maximum) = self.maximum.filter(|maximum| !maximum.holds(&worker.resource)) {
             let reason = format!(
@@ -156,7 +158,7 @@ impl Book {
         None
     }
 
-    /// A worker may go. The end of one that runs is told when it has come.
+    /// Releases a worker. A running one is reported once it has exited.
     pub(super) fn drop(&mut self, name: &str) -> Option<Effect> {
         if let Some(index) = self.waiting.iter().position(|worker| worker.name == name) {
             self.waiting.remove(index);
@@ -167,18 +169,18 @@ impl Book {
             self.releases.push(*id);
             return None;
         }
-        // A container that nobody claims is given back.
+        // An unclaimed container gets released.
         self.former.retain(|former| former.worker.name != name);
         let reason = "it has no container any more".into();
         Some(Effect::Report(Report::Lost { name: name.into(), reason }))
     }
 
-    /// Whether containers are awaited.
+    /// Whether container requests are pending.
     pub(super) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Whether the ResourceManager has to be told something.
+    /// Whether there are changes to send to the ResourceManager.
     pub(super) fn has_news(&self) -> bool {
         let is_new = |worker: &Worker| !self.classes.iter().any(|class| class.resource == worker.resource);
         !self.releases.is_empty()
@@ -190,7 +192,7 @@ impl Book {
         self.waiting.iter().filter(|worker| worker.resource == *resource).count()
     }
 
-    /// The next heartbeat.
+    /// Builds the next heartbeat.
     pub(super) fn request(&mut self) -> AllocateRequest {
         for worker in &self.waiting {
             if !self.classes.iter().any(|class| class.resource == worker.resource) {
@@ -221,7 +223,7 @@ impl Book {
         }
     }
 
-    /// The heartbeat `request` did not arrive, or was refused: what it said is said again.
+    /// Requeues the contents of a heartbeat `request` that was lost or rejected.
     pub(super) fn take_back(&mut self, request: AllocateRequest) {
         self.releases.extend(request.release);
         for asked in request.ask {
@@ -231,14 +233,14 @@ impl Book {
         }
     }
 
-    /// What was asked last is more than the cluster gives to anybody: who wants it is told.
+    /// Reports the workers in `request` as refused, because it exceeds the cluster's limits.
     pub(super) fn refuse(&mut self, request: &AllocateRequest, reason: &str) -> Vec<Effect> {
         let refused: Vec<Resource> = request.ask.iter().filter_map(|ask| ask.capability).collect();
         let (gone, rest) = std::mem::take(&mut self.waiting)
             .into_iter()
             .partition::<Vec<_>, _>(|worker| refused.contains(&worker.resource));
         self.waiting = rest.into();
-        // The scheduler has kept none of them.
+        // The scheduler has kept none of these requests.
         self.classes
             .iter_mut()
             .filter(|class| refused.contains(&class.resource))
@@ -248,7 +250,7 @@ impl Book {
         gone.into_iter().map(report).map(Effect::Report).collect()
     }
 
-    /// The answer to `request`.
+    /// Handles the response to `request`.
     pub(super) fn answer(
         &mut self,
         request: &AllocateRequest,
@@ -269,7 +271,7 @@ impl Book {
             let class =
                 index(container.priority).and_then(|index| Some((index, self.classes.get_mut(index)?)));
             let resource = class.map(|(index, class)| {
-                // What comes with the answer to a question was granted before it, and the question counted anew.
+                // Containers returned with a new ask were granted before it, and the ask reset the count.
                 if !asked_now(index) {
                     class.asked = class.asked.saturating_sub(1);
                 }
@@ -287,7 +289,7 @@ impl Book {
         effects
     }
 
-    /// A container was started, or was not.
+    /// Records the outcome of a container launch.
     pub(super) fn launched(&mut self, id: ContainerId, outcome: Result<(), String>) -> Option<Effect> {
         let Err(reason) = outcome else {
             let name = self.held.get(&id)?.name.clone();
@@ -313,7 +315,7 @@ impl Book {
         Some(Effect::Report(Report::Lost { name, reason: format!("{}: {how}", id.text()) }))
     }
 
-    /// Says of those that wait what they wait for.
+    /// Reports why each pending worker is waiting.
     pub(super) fn complain(&self, room: Option<&Resource>) -> Vec<Effect> {
         let free = room.map_or(String::new(), |room| format!("; the queue has room for {}", Size(room)));
         let report = |worker: &Worker| {

@@ -25,7 +25,7 @@ fn container(number: i64, priority: i32) -> Container {
     }
 }
 
-/// A book whose ResourceManager gives at most 4096 MB.
+/// A book whose ResourceManager grants at most 4096 MB.
 fn registered() -> Book {
     let mut book = Book::new(None);
     assert_eq!(book.registered(Some(Resource::new(4096, 4)), &[]), []);
@@ -49,7 +49,7 @@ fn beat(
     (request, effects)
 }
 
-/// Priority and number of containers of each question.
+/// Priority and container count of each ask.
 fn asked(request: &AllocateRequest) -> Vec<(i32, i32)> {
     request.ask.iter().map(|ask| (ask.priority.unwrap().priority(), ask.num_containers())).collect()
 }
@@ -89,7 +89,7 @@ fn what_comes_beside_a_new_question_was_granted_before_and_is_given_back() {
     book.want(worker("a", 100));
     beat(&mut book, Vec::new(), Vec::new());
     book.want(worker("b", 100));
-    // The ResourceManager owes two from now on, and gives one that it had granted before.
+    // Two containers are now outstanding, and the ResourceManager returns one that it had granted earlier.
     let (request, effects) = beat(&mut book, vec![container(1, 1)], Vec::new());
     assert_eq!((asked(&request), started(&effects)), (vec![(1, 2)], vec![(1, "a".into())]));
     let (request, effects) = beat(&mut book, vec![container(2, 1), container(3, 1)], Vec::new());
@@ -108,7 +108,7 @@ fn a_question_that_was_lost_is_asked_again() {
     book.take_back(request);
     assert!(book.has_news());
     assert_eq!(asked(&book.request()), [(1, 1)]);
-    // The ResourceManager was started anew.
+    // The ResourceManager has restarted.
     book.registered(None, &[]);
     assert_eq!((asked(&book.request()), book.request().response_id()), (vec![(1, 1)], 0));
 }
@@ -171,7 +171,7 @@ fn the_next_master_takes_over_who_is_known_and_gives_back_the_rest() {
         container: number.map(|number| id(number).text()),
     };
     let all = vec![former("a", Some(1)), former("b", Some(9)), former("c", None)];
-    // Whoever is quicker.
+    // Adoption and registration may come in either order.
     for is_led_first in [true, false] {
         let mut book = Book::new(None);
         let living = [container(1, 1), container(2, 1)];

@@ -1,8 +1,9 @@
-//! The application master: registers with the ResourceManager, asks it for containers, and has workers started in them.
+//! The application master: registers with the ResourceManager, requests containers, and launches workers in
+//! them.
 //!
-//! What lives here: `book`, what was asked for and what is held (pure); `run`, the thread that speaks with the ResourceManager; `nodes`,
-//! the calls to NodeManagers; [`Master`], by which others speak with it. Who may call it: the coordinator's launcher for YARN.
-//! What must never happen here: a decision about how many workers there should be.
+//! Contains `book`, the requested and held containers (pure); `run`, the thread that talks to the
+//! ResourceManager; `nodes`, the calls to NodeManagers; and [`Master`], the handle. Called by the
+//! coordinator's YARN launcher. Must never decide the number of workers.
 
 mod book;
 mod nodes;

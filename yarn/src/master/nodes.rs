@@ -1,4 +1,4 @@
-//! Calls to NodeManagers, each on a thread of its own: one that hangs holds up no heartbeat.
+//! Calls to NodeManagers, each on its own thread, so that a hung call delays no heartbeat.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,10 +9,10 @@ use crate::rpc::{Connection, Fault};
 
 const PROTOCOL: &str = "org.apache.hadoop.yarn.api.ContainerManagementProtocolPB";
 
-/// Calls at the same time.
+/// Maximum concurrent calls.
 const CALLS_MAX: usize = 16;
 
-/// What became of containers that were to be started.
+/// The results of container launches.
 pub(super) type Outcomes = Vec<(ContainerId, Result<(), String>)>;
 
 /// Containers to be started on one node.
@@ -31,13 +31,13 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// Lets the master call these.
+    /// Stores the tokens for calling these NodeManagers.
     pub(super) fn learn(&mut self, tokens: Vec<NodeToken>) {
         let tokens = tokens.into_iter().filter_map(|it| Some((it.node?.address(), it.token?)));
         self.tokens.extend(tokens);
     }
 
-    /// Has containers started. What comes of it goes to `tell`, from another thread.
+    /// Launches containers. `tell` receives the results, on another thread.
     pub(super) fn start<F>(&mut self, starts: Vec<(Container, LaunchContext)>, tell: F) -> Outcomes
     where
         F: FnOnce(Outcomes) + Clone + Send + 'static,
@@ -60,7 +60,7 @@ impl Nodes {
         failed
     }
 
-    /// A call has come back.
+    /// Handles a completed call.
     pub(super) fn returned<F>(&mut self, tell: F)
     where
         F: FnOnce(Outcomes) + Clone + Send + 'static,
@@ -80,7 +80,7 @@ impl Nodes {
                 std::thread::Builder::new().name("flott-yarn-node".into()).spawn(move || tell(call(batch)));
             match started {
                 Ok(_) => self.calls += 1,
-                // Too many threads: the next call that comes back, or the next container, tries again.
+                // Too many threads: retry on the next completed call or the next container.
                 Err(error) => return tracing::warn!(%error, "no thread for a call to a node"),
             }
         }

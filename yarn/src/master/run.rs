@@ -1,4 +1,4 @@
-//! The thread that speaks with the ResourceManager.
+//! The thread that talks to the ResourceManager.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -19,34 +19,35 @@ use crate::rpc::{Connection, Fault};
 
 const PROTOCOL: &str = "org.apache.hadoop.yarn.api.ApplicationMasterProtocolPB";
 
-/// Wishes and answers of nodes that may wait: more than a coordinator has at once, since it must not wait for a thread that may wait for it.
+/// Capacity of the queue of requests and node responses. It exceeds what a coordinator sends at once: the
+/// coordinator must not block on a thread that may be waiting for it.
 const EVENTS_MAX: usize = 16_384;
-/// Between two attempts to reach a ResourceManager.
+/// Delay between attempts to reach a ResourceManager.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long containers are awaited before people are told why; and again.
+/// Delay before, and between, reports of why containers are still pending.
 const COMPLAINT_AFTER: Duration = Duration::from_secs(3);
-/// How long the ResourceManager may take to let the master go.
+/// Timeout for unregistering from the ResourceManager.
 const FINISH_MAX: Duration = Duration::from_secs(10);
 
-/// What a master is started with.
+/// Settings of a master.
 pub struct Options {
     /// `host:port` of each ResourceManager, as application masters call it.
     pub managers: Vec<String>,
-    /// The token for them.
+    /// The token for the ResourceManagers.
     pub token: Token,
-    /// Where clients find this application, as its report says.
+    /// The address that the application report shows to clients.
     pub host: String,
     pub port: u16,
-    /// What the ResourceManager's pages lead to.
+    /// The URL to which the ResourceManager's web UI links.
     pub tracking_url: String,
-    /// Between two heartbeats, while containers are awaited and else.
+    /// Heartbeat intervals with and without pending container requests.
     pub request_interval: Duration,
     pub heartbeat_interval: Duration,
-    /// How long no ResourceManager may be there before the master gives up.
+    /// How long all ResourceManagers may be unreachable before the master gives up.
     pub silence_max: Duration,
     /// Nodes on which workers may run.
     pub node_label: Option<String>,
-    /// How a worker is started.
+    /// Builds a worker's launch settings.
     pub launch: Arc<dyn Fn(&Worker) -> Launch + Send + Sync>,
 }
 
@@ -54,16 +55,16 @@ pub struct Options {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
     pub succeeded: bool,
-    /// A word on it, for people.
+    /// A message for users.
     pub diagnostics: String,
 }
 
 /// Why the thread has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// It was told to.
+    /// A stop was requested.
     Told,
-    /// The ResourceManager does not know this master any more, or is gone for too long.
+    /// The ResourceManager no longer knows this master, or was unreachable for too long.
     Cast(String),
 }
 
@@ -76,7 +77,7 @@ enum Event {
     Leave,
 }
 
-/// Speaks with a master that runs.
+/// A handle to a running master.
 pub struct Master {
     events: SyncSender<Event>,
     thread: Option<JoinHandle<()>>,
@@ -89,7 +90,8 @@ impl std::fmt::Debug for Master {
 }
 
 impl Master {
-    /// Starts a master. `report` is told what becomes of workers, `ended` why the master has ended; both on its thread.
+    /// Starts a master. `report` receives worker status changes, and `ended` the reason for the master's end;
+    /// both run on its thread.
     pub fn start(
         options: Options,
         report: impl FnMut(Report) + Send + 'static,
@@ -118,33 +120,34 @@ impl Master {
         Ok(Master { events, thread: Some(thread) })
     }
 
-    /// These workers were there before; other containers of earlier masters are given back.
+    /// Adopts existing workers; other containers of earlier masters are released.
     pub fn adopt(&self, former: Vec<Former>) {
         self.tell(Event::Adopt(former));
     }
 
-    /// More workers are wanted.
+    /// Requests more workers.
     pub fn want(&self, workers: Vec<Worker>) {
         self.tell(Event::Want(workers));
     }
 
-    /// A worker may go.
+    /// Releases a worker.
     pub fn drop_worker(&self, name: &str) {
         self.tell(Event::Drop(name.into()));
     }
 
-    /// Ends the application, and with it all its containers. Returns when the ResourceManager knows, or after a deadline.
+    /// Ends the application and all its containers. Returns once the ResourceManager confirms, or after a
+    /// timeout.
     pub fn finish(self, verdict: Verdict) {
         self.end(Event::Finish(verdict));
     }
 
-    /// Ends this master alone: the next attempt goes on with the workers.
+    /// Stops only this master: the next attempt takes over the workers.
     pub fn leave(self) {
         self.end(Event::Leave);
     }
 
     fn tell(&self, event: Event) {
-        // A master that has ended has said so.
+        // If the master has ended, it has already reported that.
         let _ = self.events.send(event);
     }
 
@@ -248,7 +251,7 @@ impl Running {
         }
     }
 
-    /// One heartbeat, after a registration where there is need of one. Gives what the application may still get.
+    /// Sends one heartbeat, registering first if needed. Returns the application's headroom.
     fn beat(&mut self) -> Result<Option<Resource>, Gone> {
         if self.connection.is_none() {
             self.connect()?;
@@ -263,7 +266,8 @@ impl Running {
         let effects = self.book.answer(&request, &mut response);
         self.perform(effects);
         if let Some(token) = response.master_token {
-            // The keys of the ResourceManager change from day to day; the connection lives on, the next one needs the new token.
+            // The ResourceManager rotates its keys daily. This connection stays valid; the next needs the new
+            // token.
             self.options.token = Token { service: String::new(), ..token };
         }
         Ok(response.limit)
@@ -277,14 +281,14 @@ impl Running {
         }
         self.book.take_back(request);
         if fault.is("ApplicationMasterNotRegisteredException") {
-            // It was started anew, and has kept the containers.
+            // The ResourceManager has restarted and kept the containers.
             self.register()?;
             return Ok(None);
         }
         Err(Gone::from(fault))
     }
 
-    /// Connects to the ResourceManager that is active, and registers unless it knows this master.
+    /// Connects to the active ResourceManager, and registers unless already registered.
     fn connect(&mut self) -> Result<(), Gone> {
         let (first, count) = (self.preferred, self.options.managers.len());
         let mut last = Gone::Later("none is named".into());
@@ -328,7 +332,7 @@ impl Running {
                 self.perform(effects);
                 Ok(())
             }
-            // The connection alone was lost.
+            // Only the connection was lost.
             Err(fault) if fault.to_string().contains("already registered") => Ok(()),
             Err(fault) => Err(Gone::from(fault)),
         }
@@ -372,18 +376,18 @@ impl Running {
     }
 }
 
-/// Brings what nodes say to the thread of the master.
+/// Forwards node responses to the master's thread.
 fn teller(events: &SyncSender<Event>) -> impl FnOnce(Outcomes) + Clone + Send + 'static {
     let events = events.clone();
     move |outcomes| drop(events.send(Event::Launched(outcomes)))
 }
 
-/// Why a ResourceManager is of no use.
+/// Why a ResourceManager is unusable.
 #[derive(Debug)]
 enum Gone {
-    /// It may come back, or another one may take its place.
+    /// It may recover or fail over.
     Later(String),
-    /// It has given this master up.
+    /// It has permanently rejected this master.
     ForGood(String),
 }
 

@@ -17,7 +17,7 @@ pub struct RegisterRequest {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct RegisterResponse {
-    /// The largest container that may be asked for.
+    /// The maximum container size.
     #[prost(message, optional, tag = "1")]
     pub maximum: Option<Resource>,
     #[prost(message, repeated, tag = "4")]
@@ -28,7 +28,7 @@ pub struct RegisterResponse {
     pub node_tokens_from_previous_attempts: Vec<NodeToken>,
 }
 
-/// So many containers of a size. Takes the place of what was asked with the same priority before.
+/// A request for a number of containers of one size. Replaces any earlier request with the same priority.
 #[derive(Clone, PartialEq, Message)]
 pub struct ResourceRequest {
     #[prost(message, optional, tag = "1")]
@@ -61,7 +61,7 @@ pub struct AllocateRequest {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct AllocateResponse {
-    /// Resynchronise 1, shut down 2: from Hadoop 2 only; later ones throw.
+    /// Resynchronise 1, shut down 2. Hadoop 2 only; later versions throw.
     #[prost(int32, optional, tag = "1")]
     pub command: Option<i32>,
     #[prost(int32, optional, tag = "2")]
@@ -70,15 +70,15 @@ pub struct AllocateResponse {
     pub allocated: Vec<Container>,
     #[prost(message, repeated, tag = "4")]
     pub completed: Vec<ContainerStatus>,
-    /// What the application may still get.
+    /// The application's headroom.
     #[prost(message, optional, tag = "5")]
     pub limit: Option<Resource>,
     #[prost(message, repeated, tag = "9")]
     pub node_tokens: Vec<NodeToken>,
-    /// Takes the place of the one that the master has.
+    /// Replaces the master's current token.
     #[prost(message, optional, tag = "12")]
     pub master_token: Option<Token>,
-    /// Said late by a node that comes back.
+    /// Reported late by a node that reconnects.
     #[prost(message, repeated, tag = "17")]
     pub containers_from_previous_attempts: Vec<Container>,
 }

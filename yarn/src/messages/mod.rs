@@ -1,8 +1,9 @@
-//! Hadoop's messages, with the fields that Flott reads or writes. Numbers and types are those of Hadoop 2.7 to 3.4; fields that are not
-//! named here are skipped.
+//! Hadoop's messages, with the fields that Flott reads or writes. Field numbers and types match Hadoop 2.7 to
+//! 3.4; other fields are skipped.
 //!
-//! What lives here: [`rpc`], the frames of a connection; [`records`], what both protocols speak of; [`manager`], calls to the
-//! ResourceManager; [`node`], calls to NodeManagers. What must never happen here: anything but declarations.
+//! Contains [`rpc`], the frames of a connection; [`records`], the types that both protocols share;
+//! [`manager`], calls to the ResourceManager; and [`node`], calls to NodeManagers. Must contain only
+//! declarations.
 
 pub mod manager;
 pub mod node;

@@ -27,7 +27,7 @@ pub struct Variable {
     pub value: Option<String>,
 }
 
-/// A file that stands in the container's folder under this name.
+/// A file placed in the container's folder under this name.
 #[derive(Clone, PartialEq, Message)]
 pub struct NamedResource {
     #[prost(string, optional, tag = "1")]
@@ -42,7 +42,7 @@ pub struct LocalResource {
     pub resource: Option<Url>,
     #[prost(int64, optional, tag = "2")]
     pub size: Option<i64>,
-    /// When the file was changed last; another one is refused.
+    /// The file's modification time; a mismatch is rejected.
     #[prost(int64, optional, tag = "3")]
     pub timestamp: Option<i64>,
     /// Archive 1, file 2.
@@ -69,7 +69,7 @@ pub struct Url {
 pub struct StartRequest {
     #[prost(message, optional, tag = "1")]
     pub context: Option<LaunchContext>,
-    /// That of the granted container.
+    /// The token of the granted container.
     #[prost(message, optional, tag = "2")]
     pub container_token: Option<Token>,
 }
@@ -80,7 +80,7 @@ pub struct StartContainersRequest {
     pub requests: Vec<StartRequest>,
 }
 
-/// The answer to starting and to stopping containers.
+/// The response to starting or stopping containers.
 #[derive(Clone, PartialEq, Message)]
 pub struct ContainersResponse {
     #[prost(message, repeated, tag = "3")]

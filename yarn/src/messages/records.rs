@@ -1,4 +1,4 @@
-//! What both of YARN's protocols speak of: `yarn_protos.proto`.
+//! Types that both YARN protocols share: `yarn_protos.proto`.
 
 use std::fmt;
 
@@ -32,11 +32,11 @@ pub struct ContainerId {
     pub id: Option<i64>,
 }
 
-/// Bits of a container's number; above them stands how often the ResourceManager was started.
+/// Bits of a container's number; the higher bits count ResourceManager starts.
 const NUMBER_BITS: u32 = 40;
 
 impl ContainerId {
-    /// As YARN writes it: `container_e17_1410901177871_0001_01_000005`.
+    /// Formats the id as YARN does: `container_e17_1410901177871_0001_01_000005`.
     pub fn text(&self) -> String {
         let attempt = self.attempt.unwrap_or_default();
         let application = attempt.application.or(self.application).unwrap_or_default();
@@ -67,7 +67,7 @@ impl NodeId {
     }
 }
 
-/// What a container has.
+/// A container's resources.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Resource {
     /// Megabytes.
@@ -82,14 +82,14 @@ impl Resource {
         Resource { memory: Some(memory_mb.into()), virtual_cores: i32::try_from(cores).ok() }
     }
 
-    /// Whether `other` fits in.
+    /// Whether `other` fits within these resources.
     pub fn holds(&self, other: &Resource) -> bool {
-        // A scheduler that looks at memory alone gives one core, whatever is asked for.
+        // A memory-only scheduler grants one core, whatever is requested.
         self.memory() >= other.memory()
     }
 }
 
-/// For people.
+/// Formats a resource for display.
 pub struct Size<'a>(pub &'a Resource);
 
 impl fmt::Display for Size<'_> {
@@ -121,7 +121,7 @@ pub struct Container {
     pub token: Option<Token>,
 }
 
-/// How a container is, or ended.
+/// A container's current or final status.
 #[derive(Clone, PartialEq, Message)]
 pub struct ContainerStatus {
     #[prost(message, optional, tag = "1")]

@@ -3,7 +3,7 @@
 pub use flott_hadoop::credentials::Token;
 use prost::Message;
 
-/// In front of every request.
+/// Precedes every request.
 #[derive(Clone, PartialEq, Message)]
 pub struct RequestHeader {
     /// `RPC_PROTOCOL_BUFFER` is 2.
@@ -20,12 +20,12 @@ pub struct RequestHeader {
     pub retry_count: Option<i32>,
 }
 
-/// In front of every answer.
+/// Precedes every response.
 #[derive(Clone, PartialEq, Message)]
 pub struct ResponseHeader {
     #[prost(uint32, required, tag = "1")]
     pub call_id: u32,
-    /// 0: success; 1: the call failed; 2: the connection is of no use any more.
+    /// 0: success; 1: the call failed; 2: the connection is unusable.
     #[prost(int32, required, tag = "2")]
     pub status: i32,
     #[prost(string, optional, tag = "4")]
@@ -34,7 +34,7 @@ pub struct ResponseHeader {
     pub error_msg: Option<String>,
 }
 
-/// A step of the negotiation.
+/// A step of the SASL negotiation.
 #[derive(Clone, PartialEq, Message)]
 pub struct Sasl {
     #[prost(enumeration = "SaslState", required, tag = "2")]
@@ -56,7 +56,7 @@ pub enum SaslState {
     Wrap = 5,
 }
 
-/// A way to prove who calls.
+/// An authentication method.
 #[derive(Clone, PartialEq, Message)]
 pub struct SaslAuth {
     #[prost(string, required, tag = "1")]
@@ -71,14 +71,14 @@ pub struct SaslAuth {
     pub challenge: Option<Vec<u8>>,
 }
 
-/// Says which protocol a connection is for.
+/// Names the connection's protocol.
 #[derive(Clone, PartialEq, Message)]
 pub struct ConnectionContext {
     #[prost(string, optional, tag = "3")]
     pub protocol: Option<String>,
 }
 
-/// Says which method is called.
+/// Names the method to call.
 #[derive(Clone, PartialEq, Message)]
 pub struct CallHeader {
     #[prost(string, required, tag = "1")]

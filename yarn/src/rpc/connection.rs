@@ -1,4 +1,4 @@
-//! A connection to one protocol of a ResourceManager or a NodeManager: one call after the other.
+//! A connection to one protocol of a ResourceManager or NodeManager. Calls are sequential.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
@@ -12,12 +12,12 @@ use super::frame::{ANSWER_BYTES_MAX, answer, request};
 use super::handshake::{Handshake, Step};
 use crate::messages::rpc::{CallHeader, Token};
 
-/// How long a connection may take to be made.
+/// Timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long each read and write may take.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// A connection over `S`, which has deadlines of its own.
+/// A connection over `S`, which enforces its own timeouts.
 pub struct Connection<S = TcpStream> {
     stream: S,
     protocol: &'static str,
@@ -26,7 +26,7 @@ pub struct Connection<S = TcpStream> {
 }
 
 impl Connection {
-    /// Connects to `host:port`, and shows `token`.
+    /// Connects to `host:port` and authenticates with `token`.
     pub fn open(address: &str, protocol: &'static str, token: &Token) -> Result<Self, Fault> {
         Connection::over(connect(address)?, protocol, token, random(), &nonce())
     }
@@ -49,7 +49,7 @@ fn connect(address: &str) -> io::Result<TcpStream> {
 }
 
 impl<S: Read + Write> Connection<S> {
-    /// A connection over a stream that nothing has gone through yet; see [`Handshake::begin`].
+    /// Opens a connection over an unused stream; see [`Handshake::begin`].
     pub fn over(
         mut stream: S,
         protocol: &'static str,
@@ -70,9 +70,9 @@ impl<S: Read + Write> Connection<S> {
         }
     }
 
-    /// Calls `method`, and waits for its answer.
+    /// Calls `method` and waits for the response.
     pub fn call<T: Message + Default>(&mut self, method: &str, message: &impl Message) -> Result<T, Fault> {
-        // Numbers below zero mean something else.
+        // Negative call ids are reserved.
         self.calls = self.calls.checked_add(1).unwrap_or(0);
         let header = CallHeader {
             method_name: method.into(),
@@ -92,7 +92,7 @@ fn receive(stream: &mut impl Read) -> Result<Vec<u8>, Fault> {
     if length > ANSWER_BYTES_MAX {
         return Err(Fault::Garbled(format!("it has {length} bytes; is this a port of Hadoop's RPC?")));
     }
-    // Grows with what comes, not with what is promised.
+    // Grow with the bytes received, not with the declared length.
     let mut frame = Vec::new();
     stream.take(length as u64).read_to_end(&mut frame)?;
     match frame.len() == length {
@@ -101,7 +101,7 @@ fn receive(stream: &mut impl Read) -> Result<Vec<u8>, Fault> {
     }
 }
 
-/// Unlike any other: the keys of a hasher are random, and differ each time.
+/// A unique value: hasher keys are random and differ each time.
 fn random() -> [u8; 16] {
     let number = || RandomState::new().hash_one(std::process::id()).to_be_bytes();
     let mut bytes = [0; 16];

@@ -1,4 +1,5 @@
-//! DIGEST-MD5 (RFC 2831) with `qop=auth`: who calls shows that it knows a token's password, and so does the server. Pure.
+//! DIGEST-MD5 (RFC 2831) with `qop=auth`: client and server each prove that they know a token's password.
+//! Pure.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,11 +8,11 @@ use md5::{Digest, Md5};
 use super::fault::Fault;
 use crate::messages::rpc::Token;
 
-/// An answer to a challenge.
+/// A response to a challenge.
 pub(super) struct Answer {
-    /// What is sent.
+    /// The text to send.
     pub(super) text: String,
-    /// What the server has to say in return.
+    /// The proof expected from the server.
     pub(super) proof: String,
 }
 

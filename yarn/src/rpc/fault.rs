@@ -1,32 +1,32 @@
-//! Why a call came to nothing.
+//! RPC errors.
 
 use flott_schema::{Error, ErrorKind};
 
-/// Why a call came to nothing.
+/// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// The connection: the call may be made again.
+    /// A connection error; the call may be retried.
     #[error("{0}")]
     Line(#[from] std::io::Error),
-    /// The server has refused it.
+    /// The server rejected the call.
     #[error("{message} ({class})")]
     Refused {
-        /// Java's class of the exception, without its package.
+        /// The Java exception class, without its package.
         class: String,
-        /// Its message, without the stack.
+        /// The message, without the stack trace.
         message: String,
     },
-    /// The server said what cannot be understood.
+    /// The server's response is malformed.
     #[error("the answer cannot be read: {0}")]
     Garbled(String),
 }
 
 impl Fault {
-    /// What the server threw, `class` with its package and `message` with its stack.
+    /// Converts a server exception; `class` includes the package, and `message` the stack trace.
     pub(super) fn thrown(class: &str, message: &str) -> Self {
         let class = class.rsplit(['.', '$']).next().unwrap_or_default().to_string();
         let first = message.lines().next().unwrap_or_default().trim();
-        // Wrapped exceptions stand with their class in front.
+        // Wrapped exceptions are prefixed with their class.
         let message = first.rsplit("Exception: ").next().unwrap_or(first).to_string();
         Fault::Refused { class, message }
     }
@@ -36,7 +36,7 @@ impl Fault {
         matches!(self, Fault::Refused { class, .. } if class == name)
     }
 
-    /// In the form that crosses rooms, with whom was called.
+    /// Converts to the error type that the crates share, naming the server `whom`.
     pub fn into_error(self, whom: &str) -> Error {
         let kind = match &self {
             Fault::Line(_) => ErrorKind::Io,

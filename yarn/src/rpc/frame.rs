@@ -1,4 +1,4 @@
-//! Frames: a length, then messages, each behind its own length. Pure.
+//! Frames: a length, then length-prefixed messages. Pure.
 
 use prost::Message;
 
@@ -10,17 +10,17 @@ const KIND: i32 = 2;
 /// `RPC_FINAL_PACKET`.
 const FINAL: i32 = 0;
 
-/// Bytes of the largest answer: Hadoop's own limit.
+/// Maximum response size: Hadoop's own limit.
 pub(super) const ANSWER_BYTES_MAX: usize = 128 << 20;
 
-/// A frame with the messages, each of them written with its length.
+/// Builds a request frame from length-prefixed messages.
 pub(super) fn request(call: i32, client: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
     let header = RequestHeader {
         rpc_kind: Some(KIND),
         rpc_op: Some(FINAL),
         call_id: call,
         client_id: client.to_vec(),
-        // Calls of the connection itself are not counted.
+        // Connection setup calls have no retry count.
         retry_count: Some(if call < 0 { -1 } else { 0 }),
     };
     let header = header.encode_length_delimited_to_vec();
@@ -32,7 +32,7 @@ pub(super) fn request(call: i32, client: &[u8], messages: &[Vec<u8>]) -> Vec<u8>
     frame
 }
 
-/// The answer in a frame, which came without its length.
+/// Decodes the response in a frame without its length prefix.
 pub(super) fn answer<T: Message + Default>(mut frame: &[u8]) -> Result<T, Fault> {
     let header = ResponseHeader::decode_length_delimited(&mut frame)?;
     if header.status != 0 {

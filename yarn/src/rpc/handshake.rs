@@ -1,4 +1,4 @@
-//! The steps until a connection can be used. Pure: gives what is to be sent, and takes what came.
+//! Connection setup. Pure: takes received frames and returns the bytes to send.
 
 use prost::Message;
 
@@ -7,23 +7,23 @@ use super::fault::Fault;
 use super::frame::{answer, request};
 use crate::messages::rpc::{ConnectionContext, Sasl, SaslState, Token};
 
-/// Magic, version 9, service class 0, and that there will be a negotiation.
+/// Magic, version 9, service class 0, and the marker for SASL negotiation.
 const PREAMBLE: &[u8] = b"hrpc\x09\x00\xdf";
-/// Numbers of calls that belong to the connection.
+/// Call ids reserved for connection setup.
 const SASL: i32 = -33;
 const CONTEXT: i32 = -3;
 
-/// A connection that is being made.
+/// A handshake in progress.
 pub struct Handshake<'a> {
     protocol: &'static str,
     token: &'a Token,
     client: &'a [u8],
     nonce: &'a str,
-    /// What the server still has to prove; nothing: it has not made its offer.
+    /// The proof expected from the server; `None` before its offer.
     proof: Option<String>,
 }
 
-/// What comes next.
+/// The next step.
 pub enum Step {
     /// Send this, and wait for the next frame.
     Ask(Vec<u8>),
@@ -32,8 +32,8 @@ pub enum Step {
 }
 
 impl<'a> Handshake<'a> {
-    /// Begins a connection for calls of `protocol`; the bytes are sent first. `client` names the caller with 16 bytes, `nonce` has never
-    /// been used before.
+    /// Starts a handshake for `protocol`; send the returned bytes first. `client` is the 16-byte client id,
+    /// and `nonce` must be fresh.
     pub fn begin(
         protocol: &'static str,
         token: &'a Token,

@@ -1,8 +1,8 @@
 //! Hadoop's RPC, for callers that have a token.
 //!
-//! What lives here: `frame`, how calls are written and answers read; `digest`, the proof that the caller knows a token's password;
-//! [`Handshake`], the steps until a connection can be used, all pure; [`Connection`], which sends and waits.
-//! Who may call it: the application master. What must never happen here: a wait without a deadline.
+//! Contains `frame`, which encodes calls and decodes responses; `digest`, token authentication;
+//! [`Handshake`], connection setup, all pure; and [`Connection`], which does the I/O. Called by the
+//! application master. Must never wait without a deadline.
 
 mod connection;
 mod digest;

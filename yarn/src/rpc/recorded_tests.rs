@@ -1,5 +1,5 @@
-//! What a master and a real ResourceManager of Hadoop 3.4.3 said to each other, said again. `UPDATE=1 cargo test -p flott-yarn --test hadoop
-//! conversation` records it anew.
+//! Replays a recorded session between a master and a real Hadoop 3.4.3 ResourceManager. Re-record it with
+//! `UPDATE=1 cargo test -p flott-yarn --test hadoop conversation`.
 
 use std::io::{self, Read, Write};
 
@@ -16,9 +16,9 @@ fn bytes(hex: &str) -> Vec<u8> {
     (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
 }
 
-/// Says what the server said, and refuses other bytes than the master's.
+/// Replays the server's bytes, and checks the master's against the recording.
 struct Replay {
-    /// Whether the server says it, and what.
+    /// Whether the server is the sender, and the bytes.
     lines: Vec<(bool, Vec<u8>)>,
 }
 
@@ -55,7 +55,7 @@ impl Replay {
 
 impl Read for Replay {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // In small pieces, as a network may give them.
+        // Short reads, as on a real network.
         let piece = self.next(true, buffer.len().min(7));
         buffer[..piece.len()].copy_from_slice(&piece);
         Ok(piece.len())
@@ -93,7 +93,7 @@ fn a_master_says_again_what_a_real_manager_has_understood() {
 #[test]
 fn a_server_that_does_not_know_the_token_is_refused() {
     let (mut replay, token) = Replay::new();
-    // The third thing that is said, by the server: its proof, a number in hex at the end.
+    // The server's second message ends with its proof, a hex number.
     let proof = replay.lines.iter_mut().rev().filter(|(is_server, _)| *is_server).nth(1).unwrap();
     *proof.1.last_mut().unwrap() ^= 1;
     let refused = Connection::over(replay, PROTOCOL, &token, [7; 16], "recorded").err().unwrap();

@@ -1,4 +1,4 @@
-//! HDFS and the ResourceManager, called as clients do.
+//! Client calls to HDFS and the ResourceManager.
 
 use std::io::Cursor;
 

@@ -1,4 +1,4 @@
-//! Records what a master and the ResourceManager say to each other, for the tests that have no server.
+//! Records the traffic between a master and the ResourceManager, for tests without a server.
 
 use std::fmt::Write as _;
 use std::io::{self, Read, Write};
@@ -12,7 +12,7 @@ use flott_yarn::rpc::Connection;
 
 const PROTOCOL: &str = "org.apache.hadoop.yarn.api.ApplicationMasterProtocolPB";
 
-/// Notes each byte on its way.
+/// Records every byte sent or received.
 struct Recorder<'a> {
     stream: TcpStream,
     notes: &'a mut String,
@@ -46,7 +46,8 @@ impl Write for Recorder<'_> {
     }
 }
 
-/// The life of a master that wants nothing, in the form that `src/rpc/recorded_tests.rs` reads.
+/// Records the session of a master that requests nothing, in the format that `src/rpc/recorded_tests.rs`
+/// reads.
 pub fn record(scheduler: &str, token: &Token) -> String {
     let mut notes = String::new();
     note(&mut notes, "identifier", &token.identifier);

@@ -1,4 +1,5 @@
-//! With a real Hadoop on the loopback, which `scripts/lib/hadoop.sh` starts: one for all tests. Where it cannot be had, they are left out.
+//! Tests that share one real Hadoop, which `scripts/lib/hadoop.sh` starts on loopback. They are skipped if it
+//! is unavailable.
 
 mod calls;
 mod conversation;

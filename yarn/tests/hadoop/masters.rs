@@ -1,4 +1,4 @@
-//! Application masters, which are this test program itself, started by YARN in a container.
+//! Application master tests. YARN starts this test binary in a container as the master.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -17,14 +17,14 @@ use flott_yarn::messages::records::Resource;
 use crate::conversation::record;
 use crate::server::{Hadoop, hadoop};
 
-/// What this program is in a container; not set: the tests.
+/// This program's role in a container; unset when it runs the tests.
 const ROLE: &str = "FLOTT_YARN_TEST_ROLE";
 const SCHEDULER: &str = "FLOTT_YARN_TEST_SCHEDULER";
 const FILES: &str = "the file system";
 const SECRET: &str = "a word";
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Runs this program as the master of an application, until that has ended.
+/// Runs this program as an application master until the application ends.
 fn run(hadoop: &Hadoop, role: &str) -> Application {
     let program = std::env::current_exe().unwrap();
     let path = format!("{}/{role}", hadoop.hdfs.home());
@@ -90,13 +90,13 @@ fn more_memory_than_a_container_may_have_is_refused() {
     check("refuse");
 }
 
-/// What is recorded goes into the samples when they are to be made anew.
+/// The recording replaces the sample when an update is requested.
 #[test]
 fn a_conversation_can_be_recorded() {
     let Some(hadoop) = hadoop() else { return };
     let report = run(hadoop, "record");
     assert_eq!(report.final_status, "SUCCEEDED", "{report:?}");
-    // It writes it when YARN has done with it.
+    // The master writes the recording after it has unregistered.
     let path = format!("{}/conversation", hadoop.hdfs.home());
     let begin = Instant::now();
     let conversation = loop {
@@ -161,7 +161,7 @@ fn as_a_master() {
     assert_eq!(ended.recv().unwrap(), Ended::Told);
 }
 
-/// A worker that shows that it has got its secret and its name, and ends if it is called `short`.
+/// A worker that checks that it received its secret and name, and exits if it is named `short`.
 fn launch(worker: &Worker) -> Launch {
     let command = format!(
         "grep -q 'of a worker' $HADOOP_TOKEN_FILE_LOCATION || exit 3; test {} != short || exit 7; sleep 60",
@@ -197,7 +197,8 @@ fn start(master: &Master, reports: &Receiver<Report>) {
     assert!(matches!(next(reports), Report::Lost { name, .. } if name == "long"));
 }
 
-/// The first attempt falls with two workers running. The second one knows of one of them, and of one that never was.
+/// The first attempt crashes with two workers running. The second knows one of them, and one that never
+/// existed.
 fn fall(master: &Master, reports: &Receiver<Report>) {
     let container = std::env::var("CONTAINER_ID").unwrap();
     let notes = Path::new(&std::env::var("LOCAL_DIRS").unwrap()).join("notes");
@@ -216,7 +217,7 @@ fn fall(master: &Master, reports: &Receiver<Report>) {
     let a = std::fs::read_to_string(notes).unwrap();
     master.adopt(vec![former("never", "container_1_0001_01_000009".into()), former("a", a)]);
     assert!(matches!(next(reports), Report::Lost { name, .. } if name == "never"));
-    // It lives, and ends when it is told to.
+    // The adopted worker keeps running until it is released.
     assert!(reports.recv_timeout(Duration::from_secs(1)).is_err());
     master.drop_worker("a");
     assert!(matches!(next(reports), Report::Lost { name, .. } if name == "a"));

@@ -1,6 +1,6 @@
-//! The Hadoop of these tests.
+//! The Hadoop cluster for these tests.
 
-// Each test binary uses its share of it.
+// Each test binary uses only a subset.
 #![allow(dead_code)]
 
 #[path = "../../../hadoop/tests/server/mod.rs"]
@@ -18,14 +18,14 @@ use flott_yarn::site::Site;
 pub use process::script;
 
 pub struct Hadoop {
-    /// Of its configuration.
+    /// The configuration folder.
     pub folder: PathBuf,
     pub site: Site,
     pub manager: ResourceManager,
     pub hdfs: Hdfs,
 }
 
-/// The Hadoop of this test binary; nothing where there can be none.
+/// This test binary's Hadoop cluster; `None` if it is unavailable.
 pub fn hadoop() -> Option<&'static Hadoop> {
     static HADOOP: OnceLock<Option<Hadoop>> = OnceLock::new();
     HADOOP.get_or_init(start).as_ref()
