@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Kills executors and workers of a running job at random moments, and executors and the coordinator at chosen steps of a checkpoint, lets writes
-# fail, rescales the job and takes savepoints in between; then checks that every record was counted and written exactly once. The last line
+# Kills executors and workers of a running job at random moments, and executors and the coordinator at chosen steps of a checkpoint, fails
+# writes, rescales the job and takes savepoints in between; then checks that every record was counted and written exactly once. The last line
 # reads: faults=N expected=E missing=M duplicate=D
 #
-# With --kafka the job goes from topic to topic, with a real broker (Java 17 and Maven): that one is killed as well, and connections to it are cut
-# and held up; a reader with isolation.level=read_committed has to see each record once.
+# With --kafka the job runs topic to topic on a real broker (Java 17 and Maven). The broker is killed too, and its connections are dropped
+# and stalled; a consumer with isolation.level=read_committed must see each record once.
 #
 # usage: scripts/chaos.sh [--kafka] [--faults N] [--seed S] [--workers W]      default: 200 faults, with --kafka 300; seed 1, 3 workers
 # shellcheck source=lib/setup.sh

@@ -6,8 +6,8 @@
 #        scripts/coordinator.sh stop [INSTANCE]
 #        scripts/coordinator.sh status [INSTANCE]
 #
-# INSTANCE is a number that tells coordinators of one host apart; default 1. Logs are in $FLOTT_LOG_DIR/coordinator-INSTANCE.
-# With --join behind it, a new coordinator waits to be added to a group: flott cluster add-coordinator HOST:CONTROL-PORT.
+# INSTANCE numbers the coordinators on a host; default 1. Logs are in $FLOTT_LOG_DIR/coordinator-INSTANCE.
+# With a trailing --join, a new coordinator waits to be added to a group: flott cluster add-coordinator HOST:CONTROL-PORT.
 # shellcheck source=lib/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/cluster.sh"
 
@@ -17,15 +17,15 @@ instance=1
 if [[ ${1:-} =~ ^[0-9]+$ ]]; then instance=$1; shift; fi
 address_file=$FLOTT_PID_DIR/flott-coordinator-$instance.address
 
-# Where the REST API is called. The file says the scheme only if that is https.
+# The REST URL. The file includes the scheme only for https.
 url() {
   local address
   address=$(cat "$address_file" 2>/dev/null || echo '?')
   case "$address" in https://*) echo "$address" ;; *) echo "http://$address" ;; esac
 }
 
-# log_directory DIR: where this coordinator has its log, if it has one. Whether scripts/start-cluster.sh means DIR or DIR/INSTANCE
-# depends on how many there are, and that may have changed.
+# log_directory DIR: finds this coordinator's Raft log, if any. Whether scripts/start-cluster.sh uses DIR or DIR/INSTANCE
+# depends on the coordinator count, which may have changed.
 log_directory() {
   local place places=("$1" "$1/$instance")
   [ "$instance" != 1 ] || places+=("${1%/1}")

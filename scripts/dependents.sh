@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Shows that people can build on Flott: makes projects that get it in each way that the guide names, from a git repository made of
+# Tests Flott as a dependency: creates a project for each installation method in the guide, using a git repository made from
 # the last commit here, and runs their jobs and tests.
 #
 # usage: scripts/dependents.sh            all
 #        scripts/dependents.sh WAY...     only those named:
 #          install   cargo install --git, then flott new, which depends on the same repository
-#          git       cargo add --git, in a project of one's own
-#          package   the packages that cargo package makes, as a registry would give them
+#          git       cargo add --git, in an existing project
+#          package   the output of cargo package, as a registry would serve it
 case "${1:-}" in
   -h | --help) sed -n '2,/^case/{/^#/s/^# \{0,1\}//p}' "$0"; exit 0 ;;
 esac
@@ -15,14 +15,14 @@ esac
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 
 work=$(mktemp -dt flott-dependents-XXXXXX)
-# With a name of its own: cargo keeps what it fetches from the repository under that name. Everything else of cargo's is shared, since a
-# library whose source is elsewhere would be compiled anew.
+# Use a unique name: cargo caches the repository by name. The rest of cargo's cache is shared, since a
+# library with a different source path would be rebuilt.
 name=${work##*/}
 repository=file://$work/$name.git
 trap 'rm -rf "$work" "${CARGO_HOME:-$HOME/.cargo}"/git/{db,checkouts}/"$name"-*' EXIT
 git clone --quiet --bare "$FLOTT_ROOT" "$work/$name.git"
 
-# expect WHAT COMMAND...: runs it, and looks for a text in what it prints.
+# expect WHAT COMMAND...: runs COMMAND and checks its output for WHAT.
 expect() {
   local what=$1 output
   shift
@@ -32,7 +32,7 @@ expect() {
   grep -qF -- "$what" <<<"$output" || fail "$* does not print '$what'"
 }
 
-# The guide's own project, with its dependency as $1 says it.
+# The guide's project, with the dependency given by $1.
 own_project() {
   cd "$work"
   cargo new --quiet --vcs none "$2"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Shows a job from topic to topic, exactly once: starts a Kafka broker on this machine, fills a topic with orders, runs the job, and prints what it has
-# committed. Needs Java 17 or later and Maven, which fetches Kafka the first time. The broker ends with the script.
+# Demonstrates an exactly-once topic-to-topic job: starts a local Kafka broker, fills a topic with orders, runs the job, and prints what it
+# committed. Needs Java 17 or later and Maven, which fetches Kafka the first time. The broker exits with the script.
 #
 # usage: scripts/kafka-example.sh [ORDERS]     how many; default 10000
 #

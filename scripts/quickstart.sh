@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Sets up what is missing, builds, and runs two jobs in an embedded cluster: the words of real text, counted, and a
+# Sets up what is missing, builds, and runs two jobs in an embedded cluster: a word count of real text and a
 # windowed job on a stream of auction bids.
 #
 # usage: scripts/quickstart.sh [PATH]     a file or folder of text; without one, this project's own documents
@@ -13,12 +13,12 @@ esac
 [ $# -le 1 ] || { echo "usage: scripts/quickstart.sh [PATH]" >&2; exit 2; }
 input=${1:-$FLOTT_ROOT/docs}
 [ -e "$input" ] || { echo "flott: there is no file or folder $input" >&2; exit 2; }
-# Relative to where the caller stands, not to the project.
+# Relative to the caller's directory, not the project.
 input=$(cd "$(dirname "$input")" && pwd)/$(basename "$input")
 
 say "1 of 3: building (the first time 11 to 20 minutes on two cores; kept in $CARGO_TARGET_DIR)"
 cd "$FLOTT_ROOT"
-# A release build takes twice as long. The tests build most of this in the same way; what jobs spend their time in is optimised here.
+# A release build takes twice as long. The tests share most of this build, and its hot paths are optimised.
 optimised=()
 for crate in flott flott-connectors flott-dataflow flott-state; do
   optimised+=(--config "profile.dev.package.$crate.opt-level=1")

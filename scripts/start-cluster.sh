@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Starts a cluster: the coordinators of conf/coordinators and the workers of conf/workers, here or over ssh. Waits until all
-# workers are registered, and prints the address of the REST API. What runs already is left alone. If something does not
-# start, what it said last is shown, and what was started is stopped again.
+# workers are registered, and prints the address of the REST API. Running processes are left alone. If one fails to
+# start, prints its last output and stops those just started.
 #
 # usage: scripts/start-cluster.sh [-D key=value]...
 #
-# conf/coordinators: one HOST[:REST-PORT[:CONTROL-PORT]] a line; one, three or five of them (default ports 8081 and 6123).
-# conf/workers: one HOST a line; a host that stands there twice gets two workers. With `-D coordinator.launcher=local` it may be missing:
-# the coordinator starts workers on its own host when jobs want them.
-# Pairs of -D go to every process, over conf/flott.yaml. FLOTT_CONFIG_DIR, FLOTT_LOG_DIR, FLOTT_BIN: see scripts/lib/cluster.sh.
+# conf/coordinators: one HOST[:REST-PORT[:CONTROL-PORT]] per line; one, three or five of them (default ports 8081 and 6123).
+# conf/workers: one HOST per line; a host listed twice gets two workers. With `-D coordinator.launcher=local` it may be missing:
+# the coordinator starts workers on its own host when jobs need them.
+# -D settings go to every process and override conf/flott.yaml. FLOTT_CONFIG_DIR, FLOTT_LOG_DIR, FLOTT_BIN: see scripts/lib/cluster.sh.
 # shellcheck source=lib/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/cluster.sh"
 
@@ -32,7 +32,7 @@ esac
 # host, REST port and control port of a line of conf/coordinators.
 split_line() { IFS=: read -r host rest_port control_port <<<"$1"; }
 
-# Where coordinators are, for all processes. With one line, what the configuration says counts.
+# Coordinator addresses for all processes. With a single line, the configuration applies.
 group=()
 if [ ${#coordinators[@]} -gt 1 ]; then
   members=
@@ -51,7 +51,7 @@ run_on() {
   if is_here "$1"; then "$FLOTT_ROOT/scripts/$2" "${@:3}"; else on "$@"; fi
 }
 
-# setting KEY: its value in the file or in the pairs, if it is said.
+# setting KEY: its value from the file or -D, if set.
 setting() {
   local value pair
   value=$({ sed -n "s/^${1//./\\.}:[[:space:]]*//p" "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true; } | tail -n 1)
@@ -76,7 +76,7 @@ launched=()
 coordinators_starting=()
 status_check=
 
-# What a start that failed has started is ended again; what ran before it is left alone.
+# On failure, stop only the processes that this run started.
 finish() {
   local code=$? index ended=()
   trap - EXIT
@@ -100,7 +100,7 @@ finish() {
 }
 trap finish EXIT
 
-# note_launched "HOST SCRIPT INSTANCE" FILE: remembers what was started, as its script has said in the file.
+# note_launched "HOST SCRIPT INSTANCE" FILE: records a launch that the script reported in FILE.
 note_launched() {
   if grep -q 'started (process' "$2"; then launched+=("$1"); fi
 }
@@ -123,7 +123,7 @@ for index in "${!coordinators[@]}"; do
   run_on "$host" coordinator.sh start "${instance_of[$host]}" "${group[@]}" "${own[@]}" "${properties[@]}" "${after[@]}" >"$outputs/$index" 2>&1 &
   coordinators_starting[index]=$!
 done
-# At the same time: workers look for their coordinators by themselves.
+# Start concurrently: workers find their coordinators themselves.
 instance_of=()
 worker_places=()
 for host in "${workers[@]}"; do
@@ -135,7 +135,7 @@ for host in "${workers[@]}"; do
   worker_places+=("$place")
 done
 
-# check_workers WHERE: fails if a worker has ended; of `here`, or of `all` hosts.
+# check_workers WHERE: fails if a worker has exited, `here` or on `all` hosts.
 check_workers() {
   local place host script instance
   for place in "${worker_places[@]}"; do
@@ -148,7 +148,7 @@ check_workers() {
   done
 }
 
-# In the order in which they end, so that the first that fails is noticed.
+# Wait in completion order, to catch the first failure.
 while [ ${#coordinators_starting[@]} -gt 0 ]; do
   for index in "${!coordinators_starting[@]}"; do
     ! exists "${coordinators_starting[$index]}" || continue
@@ -167,12 +167,12 @@ for index in "${!coordinators[@]}"; do
   said=$(sed -n 's/^REST API: //p' "$outputs/$index" | tail -n 1)
   scheme=${said%%://*} said=${said#*://}
   is_here "$host" || said=$host:${said##*:}
-  # Certificates are for names, and not for all addresses of a host.
+  # Certificates cover hostnames, not the wildcard address.
   [ "$scheme" != https ] || said=https://${said/#0.0.0.0:/localhost:}
   addresses+=${addresses:+,}$said
   cat "$outputs/$index"
 done
-# How the REST API is called, which the file says to the other processes.
+# REST security settings, which other processes read from the file.
 FLOTT_PROPERTIES=${FLOTT_PROPERTIES-$(sed -n '/^security\./p' "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true)} \
   "$FLOTT_BIN" cluster status -m "$addresses" --wait "${#workers[@]}" --timeout "$START_SECONDS s" "${properties[@]}" \
   >/dev/null 2>"$outputs/status" &

@@ -11,10 +11,10 @@ esac
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$FLOTT_ROOT"
 install_openssl_headers
-# Tests compare error texts; the engine takes the backtraces of user code itself.
+# Tests compare error messages; the engine captures user backtraces itself.
 export RUST_BACKTRACE=0
 
-# A step of clippy or rustfmt is left out on a machine without them, except where everything must be checked.
+# Skip clippy or rustfmt if not installed, unless all checks are required.
 has() {
   cargo "$1" --version >/dev/null 2>&1 && return
   [ -z "${CI:-}" ] || fail "cargo $1 is missing; run: rustup component add clippy rustfmt"
@@ -33,7 +33,7 @@ STEPS="format lint test doc web"
 ON_REQUEST="browser kubernetes hosts"
 FEATURES=flott/kafka,flott/avro,flott/protobuf,flott/columnar,flott-benches/kafka
 step_format() { ! has fmt || cargo fmt --all --check; }
-# Of the benchmarks too, so that they keep building, and with what programs may ask of `flott`; running them takes a quiet machine.
+# Includes optional `flott` features and the benchmarks, so that they keep building; running them needs a quiet machine.
 step_lint() {
   ! has clippy || cargo clippy --locked --workspace --all-targets --features "$FEATURES" --quiet -- --deny warnings
 }
@@ -45,7 +45,7 @@ step_test() {
   cargo test --locked --workspace --exclude flott-benches --quiet --no-fail-fast --lib --bins --tests
 }
 step_doc() { cargo test --locked --workspace --exclude flott-benches --quiet --doc; }
-# The dashboard stands in the tree as it is built, for all who have no Node: it must be what its sources give.
+# The built dashboard is checked in for users without Node, and must match its sources.
 step_web() {
   has_node || return 0
   local built

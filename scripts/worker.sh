@@ -6,9 +6,9 @@
 #        scripts/worker.sh stop [INSTANCE]
 #        scripts/worker.sh stop-all     without draining
 #        scripts/worker.sh status [INSTANCE]
-#        scripts/worker.sh check [INSTANCE]     fails, with what it said last, if it has ended after its start
+#        scripts/worker.sh check [INSTANCE]     fails, with its last output, if it has exited since starting
 #
-# INSTANCE is a number that tells workers of one host apart; default 1. Logs, those of the jobs too, are in
+# INSTANCE numbers the workers on a host; default 1. Logs, including job logs, are in
 # $FLOTT_LOG_DIR/worker-INSTANCE.
 # shellcheck source=lib/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/cluster.sh"

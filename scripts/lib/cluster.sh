@@ -1,11 +1,11 @@
-# Sourced by the scripts that start and stop a cluster: where its files are, and how a process is started and ended.
+# Sourced by the cluster start and stop scripts: file locations and process management.
 # shellcheck shell=bash
 #
 # FLOTT_BIN       the flott command; default: the one built by cargo, else the one in PATH
 # FLOTT_CONFIG_DIR  folder of flott.yaml, coordinators and workers; default: conf of this project
-# FLOTT_LOG_DIR   folder of log files; default: log of this project
-# FLOTT_PID_DIR   folder of process ids; default: FLOTT_LOG_DIR
-# FLOTT_SSH_OPTS  options of ssh for hosts other than this one
+# FLOTT_LOG_DIR   log directory; default: log of this project
+# FLOTT_PID_DIR   PID file directory; default: FLOTT_LOG_DIR
+# FLOTT_SSH_OPTS  ssh options for remote hosts
 
 set -euo pipefail
 
@@ -14,9 +14,9 @@ FLOTT_CONFIG_DIR=${FLOTT_CONFIG_DIR:-$FLOTT_ROOT/conf}
 FLOTT_LOG_DIR=${FLOTT_LOG_DIR:-$FLOTT_ROOT/log}
 FLOTT_PID_DIR=${FLOTT_PID_DIR:-$FLOTT_LOG_DIR}
 
-# How long a process may take to end when it is asked, before it is killed; seconds.
+# Shutdown grace period before a process is killed, in seconds.
 END_SECONDS=${FLOTT_END_SECONDS:-15}
-# How long a coordinator may take until it answers; seconds.
+# Coordinator startup timeout, in seconds.
 START_SECONDS=${FLOTT_START_SECONDS:-30}
 
 usage() { sed -n '2,/^[^#]/{/^# shellcheck/d;/^#/s/^# \{0,1\}//p}' "$0"; }
@@ -31,7 +31,7 @@ find_flott() {
     [ -x "$FLOTT_BIN" ] || fail "FLOTT_BIN is $FLOTT_BIN, which is no program"
     return
   fi
-  # What was built inside this clone is meant, if there is any; the quickstart's build is the slower one.
+  # Prefer a build inside this clone; the quickstart's binary is slower.
   for candidate in "$FLOTT_ROOT/target/release/flott" "$target/release/flott" "$(command -v flott || true)" "$target/debug/flott"; do
     if [ -n "$candidate" ] && [ -x "$candidate" ]; then FLOTT_BIN=$candidate; return; fi
   done
@@ -50,14 +50,14 @@ is_here() {
   esac
 }
 
-# exists PID: whether there is such a process that has not ended. One that nobody has waited for yet has.
+# exists PID: whether the process is running. Zombies do not count.
 exists() {
   kill -0 "$1" 2>/dev/null || return 1
   ! grep -q '^[^)]*) Z' "/proc/$1/stat" 2>/dev/null
 }
 
-# is_ours PID ROLE INSTANCE: whether a process is what `launch` has made of it. A number may have been given to some other
-# program since, an editor in the checkout of this project as well.
+# is_ours PID ROLE INSTANCE: whether `launch` started this process. The PID may have been reused by another
+# program, even an editor in this checkout.
 is_ours() {
   local words
   [ -d /proc/self ] || return 0
@@ -65,7 +65,7 @@ is_ours() {
   [ "${words[1]:-}" = "$2" ] && [[ "${words[2]:-} ${words[3]:-}" = "-D env.log.dir="*"/$2-$3" ]]
 }
 
-# living ROLE INSTANCE: the number of the process in the pid file, if it is one of ours and lives.
+# living ROLE INSTANCE: the PID from the pid file, if that process is ours and running.
 living() {
   local pid pid_file=$FLOTT_PID_DIR/flott-$1-$2.pid
   [ -s "$pid_file" ] || return 1
@@ -87,16 +87,16 @@ launch() {
   mkdir -p "$logs" "$FLOTT_PID_DIR"
   local arguments=("$role" -D "env.log.dir=$logs")
   [ ! -e "$FLOTT_CONFIG_DIR/flott.yaml" ] || arguments+=(--config "$FLOTT_CONFIG_DIR/flott.yaml")
-  # A session of its own: it outlives the terminal, and Ctrl-C there is not meant for it.
+  # New session, so it outlives the terminal and does not get its Ctrl-C.
   setsid "$FLOTT_BIN" "${arguments[@]}" "$@" </dev/null >"$logs/flott-$role.out" 2>&1 &
   pid=$!
   echo "$pid" >"$pid_file"
-  # Until it has become the flott command it is not known as ours.
+  # It is not recognised as ours until it has exec'd flott.
   until is_ours "$pid" "$role" "$instance" || ! exists "$pid"; do sleep 0.002; done
   say "$role $instance started (process $pid, logs in $logs)"
 }
 
-# Whether a process that was started still lives; else says what it said last, and forgets it.
+# Whether a launched process is alive; if not, prints its last output and stops tracking it.
 check_alive() {
   local role=$1 instance=$2 logs=$FLOTT_LOG_DIR/$1-$2/flott-$1
   living "$role" "$instance" >/dev/null && return
@@ -105,7 +105,7 @@ check_alive() {
   fail "$role $instance has ended; its log is $FLOTT_LOG_DIR/$role-$instance"
 }
 
-# end ROLE INSTANCE [SIGNAL]: asks a process to end, and kills it if it does not.
+# end ROLE INSTANCE [SIGNAL]: asks a process to exit, and kills it if it does not.
 end() {
   local role=$1 instance=$2 pid_file pid deadline
   pid_file=$FLOTT_PID_DIR/flott-$role-$instance.pid

@@ -3,9 +3,9 @@
 #
 #   scripts/lib/flink-client.sh fetch          fetches its jars into the cache, once
 #   scripts/lib/flink-client.sh run ARGS...    runs `flink ARGS...`, such as: list -m localhost:8081
-#   scripts/lib/flink-client.sh dashboard      prints the folder with the files of its dashboard
+#   scripts/lib/flink-client.sh dashboard      prints its dashboard directory
 #
-# Left out (exit code 77, with the reason) where Java 17, pip or the network is missing.
+# Skipped (exit code 77, with the reason) if Java 17, pip or the network is missing.
 #
 # FLOTT_CACHE   where the jars are kept; default ~/.cache/flott
 
@@ -25,15 +25,15 @@ check_java() {
   [ "${version:-0}" -ge 17 ] || left_out "Java $version is too old; Flink $VERSION needs version 17"
 }
 
-# The client is a part of the jars that PyFlink's package carries. Only what the command needs is kept, in one go, so
-# that a fetch that was cut short leaves nothing behind.
+# The client is in PyFlink's jars. Keep only what the command needs, and install it atomically so
+# that an interrupted fetch leaves nothing behind.
 fetch() {
   [ -e "$CLIENT/flink-dist-$VERSION.jar" ] && return
   local python work
   python=$(command -v python3) || left_out "there is no python3 to fetch Flink's client from PyPI"
   mkdir -p "$CACHE"
   work=$(mktemp -d "$CACHE/flink-client.XXXXXX")
-  # shellcheck disable=SC2064  # the folder of this call
+  # shellcheck disable=SC2064  # expand the path now
   trap "rm -rf '$work'" EXIT
   printf 'apache-flink-libraries==%s --hash=sha256:%s\n' "$VERSION" "$SHA256" >"$work/wanted"
   "$python" -m pip download -q --no-deps --no-binary apache-flink-libraries --require-hashes -r "$work/wanted" -d "$work" \
@@ -49,7 +49,7 @@ run() {
   folder=$(mktemp -d)
   # shellcheck disable=SC2064
   trap "rm -rf '$folder'" EXIT
-  # Two tries, a second apart: enough for a server that is there.
+  # Two tries, a second apart: enough for a running server.
   printf 'rest.retry.max-attempts: 2\nrest.retry.delay: 1 s\nclient.timeout: 30 s\n' >"$folder/config.yaml"
   FLINK_CONF_DIR=$folder java -XX:TieredStopAtLevel=1 -cp "$CLIENT/*" org.apache.flink.client.cli.CliFrontend "$@"
 }

@@ -2,16 +2,16 @@
 # Apache Flink's side of the Kafka benchmark: the job in benches/kafka/FlinkJob.java, in one JVM.
 #
 #   scripts/lib/flink-kafka.sh fetch          fetches Flink and its connector into the cache, once, and compiles the job
-#   scripts/lib/flink-kafka.sh run ARGS...    runs the job; its arguments are at its head
+#   scripts/lib/flink-kafka.sh run ARGS...    runs the job; see its header for arguments
 #
-# Left out (exit code 77, with the reason) where a JDK 17, Maven, pip or the network is missing.
+# Skipped (exit code 77, with the reason) if a JDK 17, Maven, pip or the network is missing.
 #
-# FLOTT_CACHE   where all is kept; default ~/.cache/flott
+# FLOTT_CACHE   cache directory; default ~/.cache/flott
 
 set -euo pipefail
 
 FLINK=2.3.0
-# The newest there is. It is built for Flink 2.2, and runs on 2.3.
+# The latest release. It is built for Flink 2.2, and runs on 2.3.
 CONNECTOR=5.0.0-2.2
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 JOB=$HERE/../../benches/kafka/FlinkJob.java
@@ -19,7 +19,7 @@ CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 JARS=$CACHE/flink-connector-kafka-$CONNECTOR
 CLASSES=$JARS/classes
 CLASS_PATH="$CACHE/flink-client-$FLINK/*:$JARS/*"
-# The collector and the heap cost the least processor time; all code may be compiled by C2.
+# GC and heap settings that minimise CPU time; C2 may compile all code.
 JAVA=(java -XX:+UseParallelGC -Xms2g -Xmx2g -Djava.net.preferIPv4Stack=true)
 # As Flink's own scripts.
 for package in java.lang java.lang.reflect java.io java.net java.nio java.text java.time java.util java.util.concurrent java.util.concurrent.atomic; do
@@ -35,7 +35,7 @@ fetch() {
     command -v mvn >/dev/null || left_out "there is no Maven to fetch Flink's Kafka connector"
     local work
     work=$(mktemp -d "$CACHE/flink-connector-kafka.XXXXXX")
-    # shellcheck disable=SC2064  # the folder of this call
+    # shellcheck disable=SC2064  # expand the path now
     trap "rm -rf '$work'" EXIT
     cat >"$work/pom.xml" <<POM
 <project xmlns="http://maven.apache.org/POM/4.0.0">

@@ -1,4 +1,4 @@
-# Sourced by hadoop.sh: a KDC on the loopback, certificates, and the settings that make Hadoop ask for both.
+# Sourced by hadoop.sh: a KDC on the loopback, certificates, and the settings that make Hadoop require both.
 # shellcheck shell=bash
 
 REALM=FLOTT.TEST

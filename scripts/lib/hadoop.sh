@@ -1,22 +1,22 @@
 #!/usr/bin/env bash
 # A real Hadoop on the loopback, HDFS and YARN, for tests and for trying things out.
 #
-#   scripts/lib/hadoop.sh start DIR              starts it, waits until it takes files and applications, and prints HADOOP_CONF_DIR; its files
+#   scripts/lib/hadoop.sh start DIR              starts it, waits until it accepts files and applications, and prints HADOOP_CONF_DIR; its files
 #                                                stay in DIR
-#   scripts/lib/hadoop.sh stop DIR               ends it
-#   scripts/lib/hadoop.sh serve                  one with a folder of its own, until the standard input of this script ends
+#   scripts/lib/hadoop.sh stop DIR               stops it
+#   scripts/lib/hadoop.sh serve                  runs it in its own directory until stdin closes
 #   scripts/lib/hadoop.sh tool DIR CLASS [ARGUMENT]...   one of Hadoop's own tools, such as org.apache.hadoop.fs.FsShell -ls /
 #
-# It needs Java 17 or later; Maven fetches Hadoop when it is first used. Where one of them or the network is missing, the exit code is 77,
+# It needs Java 17 or later; Maven fetches Hadoop on first use. If one of them or the network is missing, the exit code is 77,
 # and the reason is printed.
 #
 # HADOOP_PORT      the first of 15 ports; default 8020
 # HADOOP_PORTS     or all of them: NameNode (RPC, web), DataNode (data, RPC, web), ResourceManager (web, clients, masters, nodes, admin),
 #                  NodeManager (containers, files, web, collector), KDC
-# HADOOP_PARTS     what is started; default namenode datanode resourcemanager nodemanager. The first two are HDFS
-# HADOOP_MEMORY    megabytes that containers may take; default 4096
+# HADOOP_PARTS     daemons to start; default namenode datanode resourcemanager nodemanager. The first two are HDFS
+# HADOOP_MEMORY    megabytes for containers; default 4096
 # HADOOP_SECURE    if set: with Kerberos and HTTPS. DIR/kerberos then has krb5.conf (for KRB5_CONFIG), ann.keytab and authority.pem
-# HADOOP_SETTINGS  more settings, KEY=VALUE lines; they win over those below
+# HADOOP_SETTINGS  more settings, KEY=VALUE lines; they override those below
 # FLOTT_CACHE      where Hadoop is kept; default ~/.cache/flott
 
 set -euo pipefail
@@ -26,7 +26,7 @@ CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 JARS=$CACHE/hadoop-$VERSION
 FIRST_PORT=${HADOOP_PORT:-8020}
 read -ra PORTS <<<"${HADOOP_PORTS:-$(seq -s ' ' "$FIRST_PORT" $((FIRST_PORT + 14)))}"
-# Quick to start rather than fast in the long run. The pages and the RPC reach into the JDK.
+# Tuned for startup time, not throughput. The web UI and RPC need JDK internals.
 JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xss512k -Xmx256m -Djava.net.preferIPv4Stack=true -Djava.awt.headless=true
   --add-opens=java.base/java.lang=ALL-UNNAMED)
 declare -A CLASSES=(
@@ -39,14 +39,14 @@ HOST=127.0.0.1
 CURL=(curl -fsS)
 SCHEME=http
 
-# Also on a machine that does other work.
+# Allows for a loaded machine.
 START_SECONDS=180
 STOP_SECONDS=20
 
 left_out() { printf 'left out: %s\n' "$*" >&2; exit 77; }
 fail() { printf 'hadoop.sh: %s\n' "$*" >&2; exit 1; }
 
-# One at a time: tests that run side by side need it at the same moment.
+# Take a lock: parallel tests need it at the same time.
 fetch() {
   local found artifact dependencies='' work
   command -v curl >/dev/null || left_out "curl is missing; install it"
@@ -79,7 +79,7 @@ POM
   exec 9>&-
 }
 
-# site FILE: writes the KEY=VALUE lines of the standard input, then HADOOP_SETTINGS; of two with one key the last one wins.
+# site FILE: writes the KEY=VALUE lines from stdin, then HADOOP_SETTINGS; the last value of a key wins.
 site() {
   {
     echo '<configuration>'
@@ -90,7 +90,7 @@ site() {
 
 configure() {
   local dir=$1 host=$HOST
-  # Folders of pages, which are in no jar.
+  # Web app directories, missing from the jars.
   mkdir -p "$dir"/conf/webapps/{hdfs,datanode}
   site "$dir/conf/core-site.xml" <<CORE
 fs.defaultFS=hdfs://$host:${PORTS[0]}
@@ -150,18 +150,18 @@ tool() {
   "${JAVA[@]}" -cp "$dir/conf:$JARS/*" "$@"
 }
 
-# Whether the process that was noted is that part of the Hadoop in DIR still, and not another with its number.
+# Whether the recorded PID is still that daemon of the Hadoop in DIR and has not been reused.
 is_up() { [ -s "$1/$2.pid" ] && grep -qzxF "$1/conf:$JARS/*" "/proc/$(cat "$1/$2.pid")/cmdline" 2>/dev/null; }
 
 launch() {
   local dir=$1 part=$2
   (cd "$dir" && HADOOP_CONF_DIR=$dir/conf exec setsid "${JAVA[@]}" -cp "$dir/conf:$JARS/*" "org.apache.hadoop.${CLASSES[$part]}" >"$dir/$part.log" 2>&1 </dev/null) &
   echo $! >"$dir/$part.pid"
-  # Whoever kills it need not be told.
+  # Suppress the shell's kill message.
   disown
 }
 
-# The DataNode has joined, and the NameNode takes files.
+# The DataNode has joined, and the NameNode accepts files.
 takes_files() {
   "${CURL[@]}" "$SCHEME://$HOST:${PORTS[1]}/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState" \
     | tr -d ' \n' | grep -q '"FSState":"Operational".*"NumLiveDataNodes":1'
@@ -196,7 +196,7 @@ start() {
   echo "HADOOP_CONF_DIR=$dir/conf"
 }
 
-# Succeeds while a process lives that the NodeManager has started for an application.
+# Succeeds while any application process started by the NodeManager is running.
 has_containers() {
   local file
   for file in "$1"/data/containers/nmPrivate/*/*/*.pid; do
@@ -207,7 +207,7 @@ has_containers() {
 
 stop() {
   local part _ deadline=$((SECONDS + STOP_SECONDS))
-  # It ends its containers at once, and itself much later.
+  # It stops its containers at once but exits much later.
   if is_up "$1" nodemanager; then
     kill "$(cat "$1/nodemanager.pid")"
     for _ in $(seq 100); do has_containers "$1" || break; sleep 0.1; done
@@ -229,10 +229,10 @@ stop() {
 serve() {
   local dir
   dir=$(mktemp -d "${TMPDIR:-/tmp}/flott-hadoop.XXXXXX")
-  # shellcheck disable=SC2064  # the folder of this call
+  # shellcheck disable=SC2064  # expand the path now
   trap "stop '$dir'; rm -rf '$dir'" EXIT
   start "$dir"
-  # Whoever started it may be killed: then this ends as well.
+  # Also exits if the parent is killed.
   while read -r; do :; done
 }
 

@@ -2,18 +2,18 @@
 # A real Kafka broker on the loopback, for tests and for trying things out.
 #
 #   scripts/lib/kafka.sh start DIR               starts it, waits until it answers, and prints its address; its topics stay in DIR
-#   scripts/lib/kafka.sh stop DIR                ends it
-#   scripts/lib/kafka.sh serve                   one with a folder of its own, until the standard input of this script ends; each line there has it
-#                                                killed, and started again with its data
+#   scripts/lib/kafka.sh stop DIR                stops it
+#   scripts/lib/kafka.sh serve                   runs it in its own directory until stdin closes; each input line
+#                                                kills it and restarts it with its data
 #   scripts/lib/kafka.sh tool CLASS [ARGUMENT]...   one of Kafka's own tools, such as org.apache.kafka.tools.TopicCommand
 #
-# It needs Java 17 or later; Maven fetches Kafka when it is first used. Where one of them or the network is missing, the exit code is 77,
+# It needs Java 17 or later; Maven fetches Kafka on first use. If one of them or the network is missing, the exit code is 77,
 # and the reason is printed.
 #
 # KAFKA_VERSION          default 4.4.0
 # KAFKA_PORT             where clients connect; default 9092
-# KAFKA_CONTROLLER_PORT  where the broker speaks to itself; default KAFKA_PORT + 1
-# KAFKA_SETTINGS         more lines of server.properties; they win over those below
+# KAFKA_CONTROLLER_PORT  internal controller port; default KAFKA_PORT + 1
+# KAFKA_SETTINGS         more lines of server.properties; they override those below
 # FLOTT_CACHE            where Kafka is kept; default ~/.cache/flott
 
 set -euo pipefail
@@ -23,10 +23,10 @@ CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 JARS=$CACHE/kafka-$VERSION
 PORT=${KAFKA_PORT:-9092}
 CONTROLLER_PORT=${KAFKA_CONTROLLER_PORT:-$((PORT + 1))}
-# Quick to start rather than fast in the long run.
+# Tuned for startup time, not throughput.
 JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xss512k -Xmx256m -Djava.net.preferIPv4Stack=true)
 
-# Also on a machine that does other work.
+# Allows for a loaded machine.
 START_SECONDS=180
 STOP_SECONDS=20
 
@@ -40,7 +40,7 @@ check_java() {
   [ "${found:-0}" -ge 17 ] || left_out "Kafka needs Java 17 or later, and this is ${found:-another}"
 }
 
-# One at a time: tests that run side by side need it at the same moment.
+# Take a lock: parallel tests need it at the same time.
 fetch() {
   check_java
   mkdir -p "$CACHE"
@@ -95,7 +95,7 @@ ${KAFKA_SETTINGS:-}
 SETTINGS
 }
 
-# Whether the process that was noted is the broker of DIR still, and not another with its number.
+# Whether the recorded PID is still DIR's broker and has not been reused.
 is_up() { [ -s "$1/pid" ] && grep -qzxF "$1/server.properties" "/proc/$(cat "$1/pid")/cmdline" 2>/dev/null; }
 
 start() {
@@ -108,7 +108,7 @@ start() {
     || fail "the folder of the broker cannot be made: $(tail -n 3 "$dir/log")"
   setsid "${JAVA[@]}" -cp "$JARS/*" kafka.Kafka "$dir/server.properties" >"$dir/log" 2>&1 </dev/null &
   echo $! >"$dir/pid"
-  # Whoever kills it need not be told.
+  # Suppress the shell's kill message.
   disown
   until grep -q 'Kafka Server started' "$dir/log"; do
     if [ "$SECONDS" -ge "$deadline" ] || ! kill -0 "$(cat "$dir/pid")" 2>/dev/null; then
@@ -134,12 +134,12 @@ stop() {
 serve() {
   local dir
   dir=$(mktemp -d "${TMPDIR:-/tmp}/flott-kafka.XXXXXX")
-  # shellcheck disable=SC2064  # the folder of this call
+  # shellcheck disable=SC2064  # expand the path now
   trap "stop '$dir'; rm -rf '$dir'" EXIT
   start "$dir"
-  # One that was killed is taken for alive for this time, and may not come back before.
+  # A killed broker counts as alive for this long and cannot rejoin sooner.
   KAFKA_SETTINGS=${KAFKA_SETTINGS:-}$'\nbroker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=500'
-  # Whoever started it may be killed: then this ends as well.
+  # Also exits if the parent is killed.
   while read -r; do
     ! is_up "$dir" || kill -9 "$(cat "$dir/pid")" || true
     while is_up "$dir"; do sleep 0.05; done

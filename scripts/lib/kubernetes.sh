@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs a command beside a real one-node Kubernetes: API server, controllers, scheduler, kubelet and containerd. All of it lives in namespaces of
-# its own, has no route to any network, and ends with the command. There is no kube-proxy, so only headless services work.
+# Runs a command beside a real one-node Kubernetes: API server, controllers, scheduler, kubelet and containerd. It runs in its own
+# namespaces, has no route to any network, and ends with the command. There is no kube-proxy, so only headless services work.
 #
 # usage: scripts/lib/kubernetes.sh COMMAND [ARGUMENT]...
 #
-# The command has kubectl and helm, a folder $NODE, and `load_image NAME ENTRYPOINT [FILE]...`, which makes an image of programs of this host.
+# The command has kubectl and helm, a folder $NODE, and `load_image NAME ENTRYPOINT [FILE]...`, which builds an image from host binaries.
 # It needs root, micromamba, and Debian's containerd, runc, containernetworking-plugins, iproute2 and dnsmasq-base; else the exit code is 77.
 #
 # FLOTT_CACHE   where Kubernetes is kept; default ~/.cache/flott

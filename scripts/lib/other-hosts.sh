@@ -3,7 +3,7 @@
 # The Rust toolchain must have both targets: rustup target add aarch64-apple-darwin x86_64-pc-windows-msvc
 set -euo pipefail
 
-# Stands in for the C compilers and archivers of these systems.
+# Stub for these targets' C compilers and archivers.
 nothing=$CARGO_TARGET_DIR/no-compiler
 cat >"$nothing" <<'SCRIPT'
 #!/bin/sh

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Compiles the RocksDB that the crate librocksdb-sys carries, once a version, into the cache. Its own build script compiles each of
-# 340 files by itself, and reads the same headers 340 times; a few large units take a fifth of the time.
+# Compiles the RocksDB bundled with librocksdb-sys into the cache, once per version. The crate's build script compiles
+# 340 files separately, parsing the same headers 340 times; a few large units take a fifth of the time.
 #
 # usage: rocksdb.sh [--configure] [PROJECT]    prints the folder of librocksdb.a
 #
 # PROJECT is the folder of a Cargo.lock, which names the version; default: here. --configure writes PROJECT/.cargo/config.toml, so that
-# cargo finds the library there. Other builds are told with ROCKSDB_LIB_DIR=(that folder) ROCKSDB_STATIC=1.
+# cargo finds the library there. Other builds need ROCKSDB_LIB_DIR=(that folder) ROCKSDB_STATIC=1.
 #
 # FLOTT_CACHE   where it is kept; default ~/.cache/flott
 
@@ -26,7 +26,7 @@ crate_folder() {
 
 locked_version() { sed -n '/^name = "librocksdb-sys"$/{n;s/^version = "\(.*\)"$/\1/p;}' Cargo.lock 2>/dev/null || true; }
 
-# compile UNIT FLAG...: and says how far all are.
+# compile UNIT FLAG...: also prints progress.
 compile() {
   local unit=$1 compiler
   shift
@@ -45,11 +45,11 @@ build() {
   lz4=$(crate_folder lz4-sys)
   if [ ! -e "$sys/rocksdb_lib_sources.txt" ] || [ ! -e "$lz4/liblz4/lib/lz4.h" ]; then fail "cargo has no sources of librocksdb-sys $1"; fi
 
-  # Beside its place, so that it gets there in one step.
+  # Next to the destination, for an atomic rename.
   work=$(mktemp -d "$CACHE/rocksdb.XXXXXX")
-  # shellcheck disable=SC2064  # the folder of this call
+  # shellcheck disable=SC2064  # expand the path now
   trap "rm -rf '$work'" EXIT
-  # What the build script of the crate gives its compiler.
+  # Compiler flags from the crate's build script.
   flags=(-O2 -std=c++20 -w -fPIC -ffunction-sections -fdata-sections -include cstdint
     "-I$sys/rocksdb/include" "-I$sys/rocksdb" "-I$sys" "-I$lz4/liblz4/lib"
     -DNDEBUG=1 -DLZ4=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX
@@ -76,7 +76,7 @@ build() {
   mv "$work/librocksdb.a" "$2/librocksdb.a"
 }
 
-# configure FOLDER: tells cargo where the library is, unless the project's file is somebody else's.
+# configure FOLDER: points cargo at the library, unless the project has its own config file.
 configure() {
   local file=.cargo/config.toml folder=${1//\\/\\\\}
   if [ -e "$file" ] && ! grep -qF "$MARK" "$file"; then
@@ -100,7 +100,7 @@ version=$(locked_version)
 library=$CACHE/rocksdb-$version-$(uname -m)
 if [ ! -s "$library/librocksdb.a" ]; then
   mkdir -p "$CACHE"
-  # One at a time: the second one finds what the first has made.
+  # Take a lock: a second run reuses the first one's build.
   exec 9>"$CACHE/rocksdb.lock"
   flock 9
   [ -s "$library/librocksdb.a" ] || build "$version" "$library"

@@ -2,10 +2,10 @@
 # Versity's S3 gateway, a real S3 server over a folder, for the tests of snapshots in object stores.
 #
 #   scripts/lib/s3-server.sh fetch             builds it into the cache, once, and prints where it is
-#   scripts/lib/s3-server.sh run PORT FOLDER   serves FOLDER, whose folders are buckets, on a port of the loopback;
-#                                              ROOT_ACCESS_KEY and ROOT_SECRET_KEY are who may
+#   scripts/lib/s3-server.sh run PORT FOLDER   serves FOLDER, one bucket per subdirectory, on a loopback port;
+#                                              ROOT_ACCESS_KEY and ROOT_SECRET_KEY are the credentials
 #
-# Left out (exit code 77, with the reason) where neither Go nor pip is there, or the network is missing.
+# Skipped (exit code 77, with the reason) if both Go and pip are missing, or there is no network.
 #
 # FLOTT_CACHE   where it is kept; default ~/.cache/flott
 
@@ -19,7 +19,7 @@ SERVER=$CACHE/versitygw-$VERSION/versitygw
 
 left_out() { printf 'left out: %s\n' "$*" >&2; exit 77; }
 
-# The Go compiler: that of the machine, or one that is fetched into the folder $1 for this build alone.
+# The system's Go compiler, or one fetched into $1 for this build only.
 go_compiler() {
   if command -v go >/dev/null; then command -v go; return; fi
   [ -x /usr/local/go/bin/go ] && { echo /usr/local/go/bin/go; return; }
@@ -30,7 +30,7 @@ go_compiler() {
   echo "$1/go/bin/go"
 }
 
-# One at a time: tests that run side by side need it at the same moment.
+# Take a lock: parallel tests need it at the same time.
 fetch() {
   mkdir -p "$CACHE"
   exec 9>"$CACHE/versitygw.lock"
@@ -38,7 +38,7 @@ fetch() {
   if [ ! -x "$SERVER" ]; then
     local work go
     work=$(mktemp -d "$CACHE/versitygw.XXXXXX")
-    # shellcheck disable=SC2064  # the folder of this call
+    # shellcheck disable=SC2064  # expand the path now
     trap "chmod -R u+w '$work'; rm -rf '$work'" EXIT
     go=$(go_compiler "$work")
     GOBIN=$work/bin CGO_ENABLED=0 GOFLAGS=-buildvcs=false "$go" install -trimpath -ldflags '-s -w' \

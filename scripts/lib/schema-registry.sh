@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Apicurio Registry, a real schema registry that also speaks the API of Confluent's, for the tests of formats.
+# Apicurio Registry, a real schema registry with a Confluent-compatible API, for format tests.
 #
 #   scripts/lib/schema-registry.sh fetch             fetches it into the cache, once, and prints where it is
-#   scripts/lib/schema-registry.sh run PORT FOLDER   serves it on a port of the loopback; what it keeps goes into FOLDER
+#   scripts/lib/schema-registry.sh run PORT FOLDER   serves it on a loopback port, with its data in FOLDER
 #
-# Its addresses are http://127.0.0.1:PORT/apis/ccompat/v6 and http://127.0.0.1:PORT/apis/registry/v2. Left out (exit code 77, with the
-# reason) where Java 17, Maven or the network is missing.
+# Its addresses are http://127.0.0.1:PORT/apis/ccompat/v6 and http://127.0.0.1:PORT/apis/registry/v2. Skipped (exit code 77, with the
+# reason) if Java 17, Maven or the network is missing.
 #
 # FLOTT_CACHE   where it is kept; default ~/.cache/flott
 
@@ -15,9 +15,9 @@ VERSION=2.3.1.Final
 CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 REGISTRY=$CACHE/apicurio-registry-$VERSION
 JAR=$REGISTRY/apicurio-registry-app-$VERSION-runner.jar
-# Classes as Java has them in memory: with these it is up in half the time.
+# Class data sharing archive: halves startup time.
 CLASSES=$REGISTRY/classes.jsa
-# Small and quick to start rather than fast in the long run.
+# Tuned for footprint and startup time, not throughput.
 JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xmx256m -Djava.net.preferIPv4Stack=true -Dquarkus.http.host=127.0.0.1)
 PREPARE_SECONDS=90
 
@@ -30,7 +30,7 @@ check_java() {
   [ "${version:-0}" -ge 17 ] || left_out "Java $version is too old; the schema registry needs version 17"
 }
 
-# One at a time: tests that run side by side need it at the same moment.
+# Take a lock: parallel tests need it at the same time.
 fetch() {
   mkdir -p "$CACHE"
   exec 9>"$CACHE/apicurio-registry.lock"
@@ -39,7 +39,7 @@ fetch() {
     command -v mvn >/dev/null || left_out "there is no Maven to fetch the schema registry"
     local work
     work=$(mktemp -d "$CACHE/apicurio-registry.XXXXXX")
-    # shellcheck disable=SC2064  # the folder of this call
+    # shellcheck disable=SC2064  # expand the path now
     trap "rm -rf '$work'" EXIT
     mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
       -Dartifact="io.apicurio:apicurio-registry-app:$VERSION:tar.gz:all" -DoutputDirectory="$work" >"$work/log" 2>&1 9>&- \
@@ -53,20 +53,20 @@ fetch() {
   echo "$JAR"
 }
 
-# Runs it once on any free port, and keeps its classes. It works without them, so nothing here is an error.
+# Runs it once on a free port to archive its classes. The archive is optional, so errors are ignored.
 prepare() (
   log=$REGISTRY/prepare.log address=
   : >"$log"
   "${JAVA[@]}" "-XX:ArchiveClassesAtExit=$CLASSES" -Dquarkus.http.port=0 -Dquarkus.datasource.jdbc.url=jdbc:h2:mem:schemas -jar "$JAR" >"$log" 2>&1 &
   server=$!
-  # Also where this script is interrupted.
+  # Even if this script is interrupted.
   trap 'kill "$server" 2>/dev/null; wait "$server"; [ -e "$CLASSES" ] || : >"$CLASSES"' EXIT
   for ((second = 0; second < PREPARE_SECONDS; second++)); do
     address=$(sed -n 's/.*Listening on: \(http:[^ ]*\).*/\1/p' "$log")
     { [ -z "$address" ] && kill -0 "$server" 2>/dev/null; } || break
     sleep 1
   done
-  # What answers requests belongs to it.
+  # Load the request handlers too.
   for path in ccompat/v6/subjects registry/v2/search/artifacts; do
     [ -z "$address" ] || curl --silent --max-time 10 --output /dev/null "$address/apis/$path"
   done

@@ -1,8 +1,8 @@
-# Sourced by the scripts: finds the project, installs what the machine lacks, and says where cargo builds.
+# Sourced by the scripts: finds the project, installs missing dependencies, and sets cargo's target directory.
 # shellcheck shell=bash
 #
 # FLOTT_CACHE       where build output is kept from run to run; default ~/.cache/flott
-# CARGO_TARGET_DIR  if set, wins over FLOTT_CACHE
+# CARGO_TARGET_DIR  if set, overrides FLOTT_CACHE
 
 set -euo pipefail
 
@@ -10,12 +10,12 @@ FLOTT_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 FLOTT_CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 if [ -z "${CARGO_TARGET_DIR:-}" ]; then
   export CARGO_TARGET_DIR=$FLOTT_CACHE/target
-  # Cargo without these scripts builds there too, so that it finds what they have compiled.
+  # Plain cargo builds there too, so it reuses the scripts' output.
   [ -e "$FLOTT_ROOT/target" ] || ln -sfn "$CARGO_TARGET_DIR" "$FLOTT_ROOT/target"
 fi
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-auto}
 
-# say TEXT...: what the script is doing, on the standard error.
+# say TEXT...: prints progress to stderr.
 say() { printf '\n== %s\n' "$*" >&2; }
 fail() { printf '\nflott: %s\n' "$*" >&2; exit 1; }
 
@@ -27,7 +27,7 @@ as_root() {
   fi
 }
 
-# Some of the crates compile C and C++ (RocksDB): that takes compilers, their headers, a linker, and libclang for the bindings.
+# Some of the crates compile C and C++ (RocksDB): that needs compilers, their headers, a linker, and libclang for the bindings.
 # The crates come over HTTPS.
 install_packages() {
   local missing=()
@@ -51,12 +51,12 @@ has_libclang() {
   compgen -G '/usr/lib/llvm-*/lib/libclang[.-][s0-9]*' >/dev/null || compgen -G '/usr/lib/*/libclang[.-][s0-9]*' >/dev/null
 }
 
-# Cap'n Proto's compiler makes the generated code of the schemas anew, for one test; that is left out where there is none.
+# One test regenerates the schema code with the Cap'n Proto compiler, and is skipped without it.
 install_schema_compiler() {
   command -v capnp >/dev/null || install_for_tests capnproto libcapnp-dev
 }
 
-# install_for_tests PACKAGE...: the tests that need them are left out where they cannot be had.
+# install_for_tests PACKAGE...: if they are unavailable, their tests are skipped.
 install_for_tests() {
   command -v apt-get >/dev/null && ! dpkg --status "$@" >/dev/null 2>&1 || return 0
   say "installing $*"
@@ -64,7 +64,7 @@ install_for_tests() {
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >&2 || true
 }
 
-# The dashboard is tested in a browser; that is left out where there is none.
+# Dashboard tests need a browser, and are skipped without one.
 install_browser() {
   command -v chromium >/dev/null && return
   if command -v apt-get >/dev/null; then
@@ -76,7 +76,7 @@ install_browser() {
   return 1
 }
 
-# The Kafka client is compiled with the OpenSSL of the system. Programs without the feature `kafka` do without.
+# The Kafka client builds against the system OpenSSL. Only the `kafka` feature needs it.
 install_openssl_headers() {
   [ -e /usr/include/openssl/ssl.h ] && command -v make >/dev/null && return
   command -v apt-get >/dev/null || fail "missing: the headers of OpenSSL, or make; install them with the package manager of this system"
@@ -86,8 +86,8 @@ install_openssl_headers() {
     || fail "could not install them; run: sudo apt-get install libssl-dev make pkg-config"
 }
 
-# RocksDB, a C++ library, is compiled once a version, not once a target folder. Cargo without these scripts finds it too, unless somebody
-# has configured it otherwise.
+# RocksDB, a C++ library, is compiled once per version, not per target directory. Plain cargo finds it too, unless
+# configured otherwise.
 use_rocksdb() {
   local options=(--configure)
   [ -z "${ROCKSDB_LIB_DIR:-}" ] && [ "$(uname -s)" = Linux ] || return 0
@@ -99,7 +99,7 @@ use_rocksdb() {
 # version_at_least WANTED FOUND
 version_at_least() { [ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -n 1)" = "$1" ]; }
 
-# A toolchain is the user's choice, so it is asked for and not fetched.
+# The user chooses the toolchain, so require one but do not install it.
 check_rust() {
   if ! command -v cargo >/dev/null && [ -x "${HOME:-}/.cargo/bin/cargo" ]; then
     export PATH="$HOME/.cargo/bin:$PATH"
