@@ -1,6 +1,6 @@
 //! Serialises values with some leaves replaced: a float by a string, a string by another string.
 //!
-//! Who may call it: encoders of formats that cannot represent every value. What must never happen here: a
+//! Callers: encoders of formats that cannot represent every value. Not allowed here: a
 //! change to a map's keys or to the structure.
 
 use std::borrow::Cow;

@@ -5,7 +5,7 @@
 //! [`collect`]. Shorthands for all of them are in [`api`]; policies for bad input are in [`bad_record`].
 //! Message formats are in [`text`], [`json`], [`csv`] and [`change`]; `FORMATS.md` lists them all.
 //!
-//! Who may call it: job authors, the SQL planner and the binary. What must never happen here: a use of the runtime; a
+//! Callers: job authors, the SQL planner and the binary. Not allowed here: a use of the runtime; a
 //! connector knows the traits of `flott-dataflow` and nothing that runs them.
 
 mod alike;

@@ -1,7 +1,7 @@
 //! Retries decoding a value with dates like `31.01.2024` and `2024-01-31 09:05` converted to ISO 8601, as its
 //! type expects.
 //!
-//! Who may call it: formats, when a value fails to decode verbatim, so that it costs nothing otherwise. What
+//! Callers: formats, when a value fails to decode verbatim, so that it costs nothing otherwise. What
 //! must never happen here: changing a string for a type that accepts any string.
 
 use std::cell::{Cell, RefCell};

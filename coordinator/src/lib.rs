@@ -1,13 +1,13 @@
 //! The control plane: jobs, their states, and the slots in which their tasks run.
 //!
-//! What lives here: [`machine`], the job state machine (pure); [`scheduler`], the placement of subtasks in
+//! Contents: [`machine`], the job state machine (pure); [`scheduler`], the placement of subtasks in
 //! slots (pure); [`journal`], where events are committed before they are applied; [`service`], the loop that
 //! owns the machine's state and performs its effects; [`link`], the transport to workers; [`launch`], workers
 //! on demand; [`live`], unreplicated worker statistics and queries; [`rpc`], the control port; [`programs`],
 //! the stored programs of jobs; [`copies`], a copy of the state in the storage; [`rest`], the REST API,
 //! [`archive`], its archives of ended jobs, [`metrics`], the Prometheus metrics, and [`trends`], metric
-//! history; [`process`], which assembles them. Who may call it: the `flott` binary and the embedded cluster,
-//! through a [`Handle`]. What must never happen here: user code, knowledge of operators, a job's data
+//! history; [`process`], which assembles them. Callers: the `flott` binary and the embedded cluster,
+//! through a [`Handle`]. Not allowed here: user code, knowledge of operators, a job's data
 //! records.
 
 pub mod archive;

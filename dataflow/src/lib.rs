@@ -1,8 +1,8 @@
 //! The programming model, without the runtime.
 //!
-//! What lives here: batches, time, windows, keyed state, the operator, source and sink traits, the built-in
+//! Contents: batches, time, windows, keyed state, the operator, source and sink traits, the built-in
 //! typed operators, and the DataStream builder that turns a program into a job graph plus task factories. Who
-//! may call it: job authors (through the facade), connectors, the worker. What must never happen here:
+//! may call it: job authors (through the facade), connectors, the worker. Not allowed here:
 //! threads (except those a sink's committer requests), sockets, actors, knowledge of a worker or coordinator.
 
 pub mod api;

@@ -1,6 +1,6 @@
 //! Non-fatal warnings from any part of a job to the people who run it.
 //!
-//! Who may call it: sources, sinks and the runtime, rarely; code that displays a job listens. What must never
+//! Callers: sources, sinks and the runtime, rarely; code that displays a job listens. What must never
 //! happen here: per-record messages, blocking.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

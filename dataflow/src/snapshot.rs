@@ -1,8 +1,8 @@
 //! How operators snapshot their state at a barrier and restore it on restart.
 //!
-//! What lives here: the traits between operator state, which is typed and in memory, and a state backend,
-//! which keeps rows of bytes in files. Who may call it: operators, through their context; backends implement
-//! it. What must never happen here: knowledge of files, or per-record work that could be deferred to a
+//! Contents: the traits between operator state, which is typed and in memory, and a state backend,
+//! which keeps rows of bytes in files. Callers: operators, through their context; backends implement
+//! it. Not allowed here: knowledge of files, or per-record work that could be deferred to a
 //! barrier.
 //!
 //! An operator has **list states** (small; written in full at each barrier) and **tables** of keyed state. A

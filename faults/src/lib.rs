@@ -4,7 +4,7 @@
 //! * `plan`: parses `FLOTT_FAULTS` and decides the action at a point; pure
 //! * `strike`: finds this process's role, injects faults and writes markers
 //!
-//! Who may call it: every room. What must never happen here: fault injection in a build for users. So
+//! Callers: every room. Not allowed here: fault injection in a build for users. So
 //! everything is behind `debug_assertions`, and points are no-ops in release builds. A feature would do the
 //! same, but would recompile the whole engine between a test and a run. The crate depends on nothing in
 //! Flott, so that every room may call it.

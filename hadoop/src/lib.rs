@@ -5,7 +5,7 @@
 //!   for authentication
 //! * [`hdfs`]: files in HDFS
 //!
-//! Who may call it: `storage`, for files; `yarn`. What must never happen here: a wait without a deadline; knowledge of snapshots, jobs or
+//! Callers: `storage`, for files; `yarn`. Not allowed here: a wait without a deadline; knowledge of snapshots, jobs or
 //! containers.
 
 pub mod credentials;

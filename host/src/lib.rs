@@ -1,6 +1,6 @@
 //! What the client and the embedded cluster need from the operating system. `unix` and `windows` have the same items.
 //!
-//! Who may call it: every room but `schema`. What must never happen here: knowledge of Flott. Workers and executors need Linux, and call it
+//! Callers: every room but `schema`. Not allowed here: knowledge of Flott. Workers and executors need Linux, and call it
 //! directly.
 
 #[cfg_attr(unix, path = "unix.rs")]

@@ -1,8 +1,8 @@
 //! Kubernetes: starts pods on demand and tracks their status.
 //!
-//! What lives here: [`access`], the API server's address and credentials; [`http`], calls to it; [`pod`], pod
+//! Contents: [`access`], the API server's address and credentials; [`http`], calls to it; [`pod`], pod
 //! status; [`mould`], builds a pod from the cluster's template; [`words`], error messages with remedies;
-//! [`keeper`], which creates, watches and removes pods. Who may call it: the `flott` command. What must never
+//! [`keeper`], which creates, watches and removes pods. Callers: the `flott` command. What must never
 //! happen here: knowledge of jobs, workers or coordinators.
 
 pub mod access;

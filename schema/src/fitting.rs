@@ -1,6 +1,6 @@
 //! Checks whether a job can start from a snapshot, using only the graph and the manifest.
 //!
-//! Who may call it: the process that has both before anything starts: the client, else the leader. What must
+//! Callers: the process that has both before anything starts: the client, else the leader. What must
 //! never happen here: checking state types, which needs the operators themselves.
 
 use crate::graph::{JobGraph, OperatorSpec};

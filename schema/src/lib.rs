@@ -1,7 +1,7 @@
 //! The types that Flott's crates share.
 //!
-//! What lives here: ids, key groups and the stable hash, the job graph as data, its plan as text and JSON,
-//! configuration, the error type, the rules of access, the calendar. Who may call it: every crate. What must never happen here: I/O, a clock,
+//! Contents: ids, key groups and the stable hash, the job graph as data, its plan as text and JSON,
+//! configuration, the error type, the rules of access, the calendar. Callers: every crate. Not allowed here: I/O, a clock,
 //! randomness, or a dependency on another room.
 
 pub mod answer;

@@ -5,7 +5,7 @@
 //! hold legacy uids of name and position (`Reduce-5`), and a source may have been replaced since. [`adopt`]
 //! finds the successors of such operators.
 //!
-//! Who may call it: code that names operators, or reads the manifest that a job starts from. What must never
+//! Callers: code that names operators, or reads the manifest that a job starts from. What must never
 //! happen here: a guess between two operators. State that may belong to either gets no successor, and is
 //! rejected by the code that looks for one.
 

@@ -1,6 +1,6 @@
 //! A sink that collects records in memory, for tests and small results.
 //!
-//! Who may call it: job authors whose job runs in their own process (the embedded cluster), tests. What must never happen
+//! Callers: job authors whose job runs in their own process (the embedded cluster), tests. What must never happen
 //! here: growth without bound.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};

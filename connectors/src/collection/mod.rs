@@ -1,6 +1,6 @@
 //! A source of in-memory values.
 //!
-//! Who may call it: job authors, tests. What must never happen here: a copy of the whole collection in each
+//! Callers: job authors, tests. Not allowed here: a copy of the whole collection in each
 //! task; only the enumerator holds it, and assigns it in splits.
 
 use std::collections::VecDeque;

@@ -1,6 +1,6 @@
 //! CSV by serde: a record is a struct whose fields are named in the header, or a tuple.
 //!
-//! Who may call it: job authors. What must never happen here: anything that [`crate::files`] does for all formats.
+//! Callers: job authors. Not allowed here: anything that [`crate::files`] does for all formats.
 
 mod advice;
 mod decoder;

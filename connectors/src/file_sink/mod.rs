@@ -1,9 +1,9 @@
 //! File sinks: rolling part files, or a single file for a whole result.
 //!
-//! What lives here: encoders, buckets, in-progress files, their commit by rename, manifests of committed
-//! files, snapshot state. Who may call it: job authors.
+//! Contents: encoders, buckets, in-progress files, their commit by rename, manifests of committed
+//! files, snapshot state. Callers: job authors.
 //!
-//! What must never happen here: a file visible under its final name before it is complete, durable and
+//! Not allowed here: a file visible under its final name before it is complete, durable and
 //! committed; a finished file overwritten by another run.
 
 mod buckets;

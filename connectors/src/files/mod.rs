@@ -1,12 +1,12 @@
 //! Shared code for file sources: line-based here, block-based in `blocks`.
 //!
-//! What lives here: listing a path, splitting files, fast line reading, resuming inside a split, assigning
+//! Contents: listing a path, splitting files, fast line reading, resuming inside a split, assigning
 //! new files of a watched folder. A format (text, CSV, JSON) decodes lines into records: [`LineFormat`].
 //!
-//! Who may call it: the format modules; job authors see [`Files`] under the formats' names. Reads block, a
+//! Callers: the format modules; job authors see [`Files`] under the formats' names. Reads block, a
 //! few hundred kilobytes at a time; slow remote storage stalls the task.
 //!
-//! What must never happen here: knowledge of a format, a system call per line, a line lost or read twice at a
+//! Not allowed here: knowledge of a format, a system call per line, a line lost or read twice at a
 //! split boundary.
 
 mod blocks;

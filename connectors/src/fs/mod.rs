@@ -1,6 +1,6 @@
 //! File operations on local paths and on `file://`, `hdfs://` and `s3://` URIs alike.
 //!
-//! Who may call it: the file sources and sinks. All calls block. What must never happen here: a URI mistaken
+//! Callers: the file sources and sinks. All calls block. Not allowed here: a URI mistaken
 //! for a relative path.
 
 mod input;

@@ -1,6 +1,6 @@
 //! A source of synthetic records, each a function of its number, at a given rate.
 //!
-//! Who may call it: job authors, tests, demonstrations. What must never happen here: state between two calls
+//! Callers: job authors, tests, demonstrations. Not allowed here: state between two calls
 //! of the function; a checkpoint holds only numbers.
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! JSON: a record is a value on a line of its own (<https://jsonlines.org>), or in a message.
 //!
-//! Who may call it: job authors. What must never happen here: anything that [`crate::files`] does for all formats.
+//! Callers: job authors. Not allowed here: anything that [`crate::files`] does for all formats.
 
 use std::marker::PhantomData;
 

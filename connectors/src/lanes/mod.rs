@@ -1,7 +1,7 @@
 //! Shared code for sources that generate records from their numbers: the numbers are partitioned into lanes
 //! (every n-th) and generated at a given rate.
 //!
-//! Who may call it: the generator and the Nexmark source. What must never happen here: a record that depends on anything
+//! Callers: the generator and the Nexmark source. Not allowed here: a record that depends on anything
 //! but its number.
 
 mod lane;

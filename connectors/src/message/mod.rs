@@ -1,7 +1,7 @@
 //! Message formats: the encodings of payloads in topics, queues and change streams.
 //!
-//! Each format lives in its own module, and connectors accept any. Who may call it: connectors that read or
-//! write messages. What must never happen here: blocking. A decoder that lacks a schema reports that, and is
+//! Each format lives in its own module, and connectors accept any. Callers: connectors that read or
+//! write messages. Not allowed here: blocking. A decoder that lacks a schema reports that, and is
 //! called again when it has it.
 
 use std::task::{Context, Poll};

@@ -1,13 +1,13 @@
 //! Nexmark: the event model and generator of the streaming benchmark by Tucker et al., following its Java
 //! generator for Flink (people, auctions and bids of an auction house, 1 : 3 : 46).
 //!
-//! What lives here: the three event types, their cheap string ([`Text`]), the configuration, and a generator
+//! Contents: the three event types, their cheap string ([`Text`]), the configuration, and a generator
 //! that derives event number `n` from `n` alone, so it can be split over readers, stopped, and resumed from
 //! one `u64`. `source` wraps it as a source; nothing else here uses an engine trait or a clock.
 //!
-//! Who may call it: job authors, benchmarks, tests.
+//! Callers: job authors, benchmarks, tests.
 //!
-//! What must never happen here: I/O, randomness that is not derived from seed and event number, an allocation per event.
+//! Not allowed here: I/O, randomness that is not derived from seed and event number, an allocation per event.
 
 mod config;
 mod event_maker;

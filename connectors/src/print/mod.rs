@@ -1,6 +1,6 @@
 //! A sink that prints records.
 //!
-//! Who may call it: job authors. What must never happen here: a system call per record; a panic on a closed
+//! Callers: job authors. Not allowed here: a system call per record; a panic on a closed
 //! output. A slow reader of the output blocks printing, and so the task.
 
 use std::fmt::{Debug, Display, Write as _};

@@ -1,6 +1,6 @@
 //! A source of the integers in a range.
 //!
-//! Who may call it: job authors, benchmarks. What must never happen here: work per number beyond storing it.
+//! Callers: job authors, benchmarks. Not allowed here: work per number beyond storing it.
 
 use std::collections::VecDeque;
 use std::fmt::{Debug, Display};

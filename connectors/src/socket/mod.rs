@@ -1,6 +1,6 @@
 //! A source of lines from a TCP connection, for trying things out (`nc -lk 9999`) and simple feeds.
 //!
-//! Who may call it: job authors. What must never happen here: blocking; a pending read registers its waker
+//! Callers: job authors. Not allowed here: blocking; a pending read registers its waker
 //! with the connection.
 //!
 //! A socket cannot be replayed, so there is no position to store. A job restored from a checkpoint

@@ -1,6 +1,6 @@
 //! Text: a record is a line of a file, or a message; and messages that are the bytes of one value.
 //!
-//! Who may call it: job authors. What must never happen here: anything that [`crate::files`] does for all formats.
+//! Callers: job authors. Not allowed here: anything that [`crate::files`] does for all formats.
 
 use flott_schema::Result;
 

@@ -4,8 +4,8 @@
 //! * `format`: the file format (pure)
 //! * [`Shelf`]: the folders, an index of their files, and retention limits
 //!
-//! Who may call it: the REST API, which produces the archived responses and serves them. All calls block.
-//! What must never happen here: interpreting a response, beyond the job's summary.
+//! Callers: the REST API, which produces the archived responses and serves them. All calls block.
+//! Not allowed here: interpreting a response, beyond the job's summary.
 
 mod format;
 mod shelf;

@@ -1,6 +1,6 @@
 //! Plain data: the ledger's actions, their results, and the time.
 //!
-//! Who may call it: everything in this crate. What must never happen here: a decision.
+//! Callers: everything in this crate. Not allowed here: a decision.
 
 use flott_schema::ids::JobId;
 use flott_schema::snapshot::Manifest;

@@ -1,6 +1,6 @@
 //! Deleting a snapshot that another job has taken and this one has claimed.
 //!
-//! Who may call it: the snapshot thread. What must never happen here: deleting a file that another snapshot
+//! Callers: the snapshot thread. Not allowed here: deleting a file that another snapshot
 //! of the original job references.
 
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 //!
 //! State that outlives a leader is in the [machine](crate::machine): that a snapshot was triggered, completed
 //! or aborted. The state here is leader-local: parts, deadlines, files. A new leader aborts pending
-//! snapshots, and learns from the manifests which files the retained checkpoints share. Who may call it:
-//! [`crate::service`]. What must never happen here: deleting a file of a completed savepoint, or of a
+//! snapshots, and learns from the manifests which files the retained checkpoints share. Callers:
+//! [`crate::service`]. Not allowed here: deleting a file of a completed savepoint, or of a
 //! snapshot that the job does not own; blocking the service loop on a disk.
 //!
 //! * [`ledger`]: [`Ledger`], decisions without I/O: reports go in, [`Action`]s ([`action`]) come out; `job`:

@@ -3,8 +3,8 @@
 //!
 //! [`Copies`] is the folder; in [`Copies::keep`] the leader writes the programs and then the state there soon
 //! after each change; [`Copies::recover`] rebuilds the state from the newest copy and the jobs' stored
-//! checkpoints; [`Fence`] fences off a former leader. Who may call it: coordinator startup, and the threads
-//! that write manifests and delete files. What must never happen here: an older leader's copy superseding a
+//! checkpoints; [`Fence`] fences off a former leader. Callers: coordinator startup, and the threads
+//! that write manifests and delete files. Not allowed here: an older leader's copy superseding a
 //! newer leader's.
 //!
 //! Names: `metadata-TERM-ENTRIES`, both with 20 digits, so that the newest sorts last; `leader`, with the

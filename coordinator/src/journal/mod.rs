@@ -2,7 +2,7 @@
 //!
 //! [`Journal`] is the service's interface. It has two implementations: [`MemoryJournal`] for a standalone
 //! coordinator without persistence (the embedded cluster), and the [replicated log](raft) for a group of
-//! coordinators. Who may call it: the service loop, which owns its journal. What must never happen here: a
+//! coordinators. Callers: the service loop, which owns its journal. Not allowed here: a
 //! decision about a job, an effect on a worker.
 
 mod memory;
@@ -62,9 +62,7 @@ pub enum Notice {
         events: Vec<Event>,
     },
     /// A proposal was rejected because another coordinator leads. That leader may still commit it.
-    Refused {
-        proposal: u64,
-    },
+    Refused { proposal: u64 },
     /// The role has changed. A leader has applied everything that was committed before it became one.
     Role(Role),
     /// Requests a copy of the current state for a snapshot.

@@ -1,7 +1,7 @@
 //! Derives the desired number of workers from waiting jobs, free slots and pending workers.
 //!
 //! Only the leader decides, using its own configuration; its decisions are replicated as events. Who may call
-//! it: [`crate::service`], and tests. What must never happen here: I/O, a clock.
+//! it: [`crate::service`], and tests. Not allowed here: I/O, a clock.
 
 use std::collections::BTreeMap;
 

@@ -26,15 +26,9 @@ pub enum Event {
         at_ms: u64,
     },
     /// A worker is about to shut down and gets no more tasks.
-    WorkerDraining {
-        worker: WorkerId,
-        at_ms: u64,
-    },
+    WorkerDraining { worker: WorkerId, at_ms: u64 },
     /// A worker is lost, along with its tasks and stored results.
-    WorkerLost {
-        worker: WorkerId,
-        at_ms: u64,
-    },
+    WorkerLost { worker: WorkerId, at_ms: u64 },
     /// A registered worker reconnected after losing its connection or its coordinator. Its slots are
     /// unchanged.
     WorkerReturned {
@@ -66,10 +60,7 @@ pub enum Event {
         at_ms: u64,
     },
     /// A user asked to cancel the job.
-    CancelRequested {
-        job: JobId,
-        at_ms: u64,
-    },
+    CancelRequested { job: JobId, at_ms: u64 },
     /// The job's wait for slots timed out.
     SlotWaitExpired {
         job: JobId,
@@ -108,12 +99,7 @@ pub enum Event {
         at_ms: u64,
     },
     /// A snapshot's complete manifest is stored: the job can restore from it, and sinks may commit.
-    CheckpointCompleted {
-        job: JobId,
-        checkpoint: u64,
-        stats: CheckpointStats,
-        at_ms: u64,
-    },
+    CheckpointCompleted { job: JobId, checkpoint: u64, stats: CheckpointStats, at_ms: u64 },
     /// A snapshot is aborted.
     CheckpointFailed {
         job: JobId,
@@ -133,15 +119,9 @@ pub enum Event {
         at_ms: u64,
     },
     /// A user deletes the files of a savepoint.
-    SavepointDisposed {
-        folder: String,
-        at_ms: u64,
-    },
+    SavepointDisposed { folder: String, at_ms: u64 },
     /// The snapshot that a job claimed is deleted: the job no longer owns the folder's contents.
-    ClaimEnded {
-        job: JobId,
-        at_ms: u64,
-    },
+    ClaimEnded { job: JobId, at_ms: u64 },
     /// More workers are requested.
     WorkersAsked {
         /// 0 if none may be requested although jobs are waiting.
@@ -153,10 +133,7 @@ pub enum Event {
         at_ms: u64,
     },
     /// A launcher's report on a requested worker.
-    LaunchReported {
-        report: LaunchReport,
-        at_ms: u64,
-    },
+    LaunchReported { report: LaunchReport, at_ms: u64 },
     /// A requested worker is released, unless it has received tasks meanwhile.
     WorkerReleased {
         name: String,
@@ -213,15 +190,9 @@ pub enum Effect {
         restore: Option<Arc<RestoreFrom>>,
     },
     /// Prepare a worker for tasks that may be deployed there soon.
-    Prepare {
-        worker: WorkerId,
-        order: PrepareOrder,
-    },
+    Prepare { worker: WorkerId, order: PrepareOrder },
     /// Trigger a snapshot of the tasks on a worker.
-    Checkpoint {
-        worker: WorkerId,
-        order: CheckpointOrder,
-    },
+    Checkpoint { worker: WorkerId, order: CheckpointOrder },
     /// Notify the tasks on a worker that a snapshot completed or was aborted. Idempotent.
     CheckpointEnded {
         worker: WorkerId,
@@ -240,18 +211,11 @@ pub enum Effect {
         attempts: Vec<AttemptId>,
     },
     /// The job has ended: the worker may free the job's resources.
-    Release {
-        worker: WorkerId,
-        job: JobId,
-    },
+    Release { worker: WorkerId, job: JobId },
     /// Launch workers.
-    StartWorkers {
-        workers: Vec<WorkerRequest>,
-    },
+    StartWorkers { workers: Vec<WorkerRequest> },
     /// Release a requested worker.
-    ReleaseWorker {
-        name: String,
-    },
+    ReleaseWorker { name: String },
     /// Set a timer that fires [`Event::SlotWaitExpired`] with the same number.
     StartSlotWait {
         job: JobId,
@@ -275,8 +239,5 @@ pub enum Effect {
         at_ms: u64,
     },
     /// The job has ended: notify waiters.
-    JobEnded {
-        job: JobId,
-        outcome: JobOutcome,
-    },
+    JobEnded { job: JobId, outcome: JobOutcome },
 }

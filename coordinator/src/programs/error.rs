@@ -15,9 +15,7 @@ pub enum ProgramError {
     #[error(
         "the program is larger than {max_bytes} bytes, the most that is stored (coordinator.programs.max-size)"
     )]
-    TooLarge {
-        max_bytes: u64,
-    },
+    TooLarge { max_bytes: u64 },
     /// The file was truncated or altered in transit.
     #[error("the program's SHA-256 is {found}, not {expected}; upload it again")]
     WrongDigest {
@@ -37,10 +35,7 @@ pub enum ProgramError {
     },
     /// A disk operation failed.
     #[error("'{}': {reason}", .path.display())]
-    Disk {
-        path: PathBuf,
-        reason: std::io::Error,
-    },
+    Disk { path: PathBuf, reason: std::io::Error },
     /// Too few coordinators have the program to survive the loss of one.
     #[error("only {stored} of {members} coordinators could store program {digest}: {reason}")]
     NoMajority {

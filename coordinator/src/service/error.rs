@@ -38,10 +38,7 @@ pub enum CoordinatorError {
     },
     /// A worker cannot be accepted.
     #[error("worker {} cannot be taken: {reason}", .worker.0)]
-    RefusedWorker {
-        worker: WorkerId,
-        reason: String,
-    },
+    RefusedWorker { worker: WorkerId, reason: String },
     /// Another coordinator leads the group, or none does. A request made during a leader change may still
     /// have taken effect.
     #[error("this coordinator does not lead its group; {}", leader_hint(.leader))]
@@ -60,16 +57,10 @@ pub enum CoordinatorError {
         "{size_bytes} bytes are too many for an entry of the coordinators' log, which may have {max_bytes}; make the job \
          smaller: pass large settings in files, or split it into several jobs"
     )]
-    TooLarge {
-        size_bytes: usize,
-        max_bytes: usize,
-    },
+    TooLarge { size_bytes: usize, max_bytes: usize },
     /// The job keeps its parallelism.
     #[error("job {job} cannot be rescaled: {reason}")]
-    NotRescaled {
-        job: JobId,
-        reason: String,
-    },
+    NotRescaled { job: JobId, reason: String },
     /// A rescale is waiting for requested workers; retry it.
     #[error("job {job} waits for more workers before it is rescaled: {reason}")]
     AwaitsWorkers {

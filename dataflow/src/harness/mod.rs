@@ -1,8 +1,8 @@
 //! Runs one operator in isolation: a test feeds it records, watermarks and time, and inspects the output.
 //!
-//! What lives here: the harness; [`memory`], an in-memory state backend; [`parallel`], several tasks of one
-//! operator that can be restored and rescaled from a snapshot. Who may call it: tests, including those of job
-//! authors. What must never happen here: threads, clocks.
+//! Contents: the harness; [`memory`], an in-memory state backend; [`parallel`], several tasks of one
+//! operator that can be restored and rescaled from a snapshot. Callers: tests, including those of job
+//! authors. Not allowed here: threads, clocks.
 //!
 //! ```
 //! use flott_dataflow::harness::Harness;

@@ -1,8 +1,8 @@
 //! A sink's global committer: receives the committables of all writers and commits each snapshot's together.
 //!
 //! Committables arrive as records ahead of the barrier they were prepared for, so once that barrier is
-//! aligned, all of them are in this task's snapshot. Who may call it: the API, which adds it after a sink
-//! that has a global committer. What must never happen here: committing output that is in no completed
+//! aligned, all of them are in this task's snapshot. Callers: the API, which adds it after a sink
+//! that has a global committer. Not allowed here: committing output that is in no completed
 //! snapshot; a barrier that overtakes its committables.
 
 use std::cell::RefCell;

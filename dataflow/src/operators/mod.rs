@@ -1,7 +1,7 @@
 //! The built-in operators.
 //!
-//! What lives here: one file per operator or family. Who may call it: the API, which wraps them in factories.
-//! What must never happen here: blocking, threads, knowledge of channels.
+//! Contents: one file per operator or family. Callers: the API, which wraps them in factories.
+//! Not allowed here: blocking, threads, knowledge of channels.
 
 pub mod async_io;
 pub mod basic;

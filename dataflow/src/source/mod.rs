@@ -3,7 +3,7 @@
 //! The design follows Flink's FLIP-27: one enumerator per job, and a reader in every source task. Read
 //! positions are stored in the splits, so that checkpoints include them.
 //!
-//! What lives here: the source traits and their types, and the task that runs a reader. Who may call it:
+//! Contents: the source traits and their types, and the task that runs a reader. Callers:
 //! connectors, and job authors with a custom source; the worker calls the type-erased forms. What must never
 //! happen here: threads, clocks.
 //!

@@ -1,9 +1,9 @@
 //! Keyed state: a function's state for the key of the current record.
 //!
-//! What lives here: key tables, typed state tables, the handles that functions hold, timers, TTL; [`epochs`]
+//! Contents: key tables, typed state tables, the handles that functions hold, timers, TTL; [`epochs`]
 //! and [`TrackedTable`], which track the rows a snapshot still has to copy; [`rows`], the snapshot format. A
 //! table is typed and in memory; a backend holds state beyond memory and is queried once per batch for the
-//! misses. Who may call it: operators; functions through their handles. What must never happen here:
+//! misses. Callers: operators; functions through their handles. Not allowed here:
 //! serialisation or a virtual call per record.
 
 mod columns;

@@ -1,6 +1,6 @@
 //! Event time (timestamps, watermarks, idleness, alignment) and aggregate functions.
 //!
-//! Who may call it: job authors, operators. What must never happen here: reading a clock.
+//! Callers: job authors, operators. Not allowed here: reading a clock.
 
 pub mod aggregate;
 pub mod alignment;

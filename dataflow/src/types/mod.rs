@@ -8,7 +8,7 @@
 //!
 //! Called while a job graph is built and while state is opened or saved; never per record or per batch.
 //!
-//! What must never happen here: a panic or an endless loop because of a user's type, a change of the canonical text
+//! Not allowed here: a panic or an endless loop because of a user's type, a change of the canonical text
 //! or of the fingerprint of an existing shape (both are stored with state).
 
 pub mod key_check;

@@ -1,9 +1,9 @@
 //! Windows: finite sets of records of an unbounded stream.
 //!
-//! What lives here: the kinds of window, assigners (which windows a record belongs to), triggers (when a
+//! Contents: the kinds of window, assigners (which windows a record belongs to), triggers (when a
 //! window fires), evictors (which of its records count), functions (what it emits), and two families of
-//! operators: *slicing* for plain aligned windows, *general* for all others. Who may call it: job authors,
-//! through the API. What must never happen here: a virtual call or an allocation per record; any work per
+//! operators: *slicing* for plain aligned windows, *general* for all others. Callers: job authors,
+//! through the API. Not allowed here: a virtual call or an allocation per record; any work per
 //! empty window.
 //!
 //! ```

@@ -6,7 +6,7 @@
 //! * [`client`], [`configure`]: the clusters that this process knows
 //! * internal: `delegation` gets and replaces tokens; `failure` builds error messages with remedies
 //!
-//! When its writer is done, a file is complete and on the DataNodes' disks. What must never happen here:
+//! When its writer is done, a file is complete and on the DataNodes' disks. Not allowed here:
 //! treating a file as complete because its connection ended.
 
 mod clusters;

@@ -1,6 +1,6 @@
 //! Kerberos logins, from a keytab or the user's ticket cache, for HTTP requests (SPNEGO, RFC 4559).
 //!
-//! Who may call it: `http`. What must never happen here: a ticket on the disk, or in a message.
+//! Callers: `http`. Not allowed here: a ticket on the disk, or in a message.
 
 mod gssapi;
 

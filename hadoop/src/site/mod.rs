@@ -1,8 +1,8 @@
 //! Locates a Hadoop cluster's services as Hadoop's own clients do: from `core-site.xml`, `hdfs-site.xml` and
 //! `yarn-site.xml`.
 //!
-//! What lives here: [`Site`], the properties with `${...}` expansion and Hadoop's defaults; `addresses`, for
-//! ResourceManagers and NameNodes; `xml`, the file format. What must never happen here: a connection.
+//! Contents: [`Site`], the properties with `${...}` expansion and Hadoop's defaults; `addresses`, for
+//! ResourceManagers and NameNodes; `xml`, the file format. Not allowed here: a connection.
 
 mod addresses;
 mod xml;

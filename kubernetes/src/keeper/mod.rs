@@ -1,7 +1,7 @@
 //! Manages a cluster's pods: creates requested ones, deletes released ones, and reports the status of each.
 //!
-//! What lives here: `book`, desired and existing pods (pure); `run`, the thread that calls the API server;
-//! `watch`, the thread that watches it; [`Keeper`], the handle to them. What must never happen here: a
+//! Contents: `book`, desired and existing pods (pure); `run`, the thread that calls the API server;
+//! `watch`, the thread that watches it; [`Keeper`], the handle to them. Not allowed here: a
 //! decision about the number of pods.
 
 mod book;

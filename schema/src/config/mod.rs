@@ -1,8 +1,8 @@
 //! The configuration: one YAML file, environment variables and `-D key=value`, layered over the defaults.
 //!
-//! What lives here: [`Configuration`] (dotted key -> text, with each value's origin), typed
+//! Contents: [`Configuration`] (dotted key -> text, with each value's origin), typed
 //! [`ConfigOption`]s, the [`options`] that Flott reads, and all of Flink's key names, so that a Flink file is
-//! accepted unchanged and a mistyped key is an error that names the nearest known one. Who may call it: every
+//! accepted unchanged and a mistyped key is an error that names the nearest known one. Callers: every
 //! room; options are declared only in [`options`], because undeclared keys are rejected. What must never
 //! happen here: reading a file or the environment (the caller passes text and pairs), a global configuration,
 //! or a secret in a message.

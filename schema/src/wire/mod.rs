@@ -6,7 +6,7 @@
 //! * `common`, `graph`, `job`, `settings`, `control`, `snapshot`, `stats`: the encodings, one file per module
 //!   of types
 //!
-//! Who may call it: every room. What must never happen here: a field that is renumbered, retyped or removed;
+//! Callers: every room. Not allowed here: a field that is renumbered, retyped or removed;
 //! a panic on any input. A field added later is written only if its value differs from what its absence
 //! means, so that this version writes the same bytes as older ones.
 

@@ -1,7 +1,7 @@
 //! Record batches as brokers keep them: read in place (`batches`, and `old_batches` for logs from before Kafka 0.11), filled record by record (`pack`),
 //! compressed either way (`compression`).
 //!
-//! Who may call it: source and sink. What must never happen here: an allocation for a record.
+//! Callers: source and sink. Not allowed here: an allocation for a record.
 
 mod batches;
 mod compression;

@@ -1,9 +1,9 @@
 //! Shared code for sources of block-based files: Parquet row groups, ORC stripes, Avro containers.
 //!
-//! What lives here: distributing blocks over tasks, resuming inside a block, and bad records, on top of the
+//! Contents: distributing blocks over tasks, resuming inside a block, and bad records, on top of the
 //! listing and splits of line-based files. A format locates and decodes blocks: [`BlockFormat`].
 //!
-//! Who may call it: the format crates; job authors see [`BlockFiles`] under the formats' names. What must
+//! Callers: the format crates; job authors see [`BlockFiles`] under the formats' names. What must
 //! never happen here: knowledge of a format, a block read by two tasks or by none.
 
 mod format;

@@ -2,7 +2,7 @@
 //!
 //! Manifests, deletions, and requests from users and new leaders have separate thread pools: completing a
 //! checkpoint never waits for an older one's deletion. Each pool isolates jobs: an unresponsive storage
-//! occupies one thread and stalls the jobs that use it. Who may call it: [`crate::service`]. What must never
+//! occupies one thread and stalls the jobs that use it. Callers: [`crate::service`]. What must never
 //! happen here: a job's manifests written out of order; a deleted folder recreated by a late manifest.
 //!
 //! * [`Keeper`]: the handle to the threads; `pool`: their work queue; `work`: their operations; `storing`:

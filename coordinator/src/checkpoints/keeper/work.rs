@@ -1,6 +1,6 @@
 //! The threads' operations, and how they are queued.
 //!
-//! Who may call it: the threads. What must never happen here: a decision about what is deleted.
+//! Callers: the threads. Not allowed here: a decision about what is deleted.
 
 use std::collections::BTreeMap;
 

@@ -20,10 +20,7 @@ pub enum JournalError {
     },
     /// A record has a valid checksum but cannot be decoded: another version wrote it.
     #[error("{record} cannot be read: {reason}")]
-    Unreadable {
-        record: String,
-        reason: String,
-    },
+    Unreadable { record: String, reason: String },
     /// A database operation failed.
     #[error("the coordinator's log in '{}': {reason}", .directory.display())]
     Database {

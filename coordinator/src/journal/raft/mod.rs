@@ -1,7 +1,7 @@
 //! The replicated journal: a group of coordinators that agree on their events by Raft (openraft).
 //!
 //! [`RaftJournal`] is the journal of one member. Its log and snapshots are in its own database; the other
-//! members are called over the control port. Who may call it: coordinator startup. What must never happen
+//! members are called over the control port. Callers: coordinator startup. What must never happen
 //! here: applying an event before a majority has it on disk; blocking the thread that serves workers on the
 //! disk.
 //!

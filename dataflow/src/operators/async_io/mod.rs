@@ -1,9 +1,9 @@
 //! Asynchronous calls: many in flight per task, none blocking another.
 //!
-//! What lives here: the functions ([`function`]), retries ([`retry`]), the calls in flight ([`futures`]),
+//! Contents: the functions ([`function`]), retries ([`retry`]), the calls in flight ([`futures`]),
 //! their results in emission order ([`results`]), the operator. User futures run on the slot's thread, inside
-//! the task's poll, each with its own waker; timeouts and delays follow the task's clock. Who may call it:
-//! the API. What must never happen here: more calls in flight than the capacity, a result that overtakes a
+//! the task's poll, each with its own waker; timeouts and delays follow the task's clock. Callers:
+//! the API. Not allowed here: more calls in flight than the capacity, a result that overtakes a
 //! watermark, a record whose call neither completes nor fails the task.
 
 mod function;

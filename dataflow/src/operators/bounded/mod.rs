@@ -1,10 +1,10 @@
 //! The DataSet operators: they read bounded streams and emit their results once.
 //!
-//! What lives here: one file per operator family, and shared parts: end-of-input handling ([`ending`]), input
+//! Contents: one file per operator family, and shared parts: end-of-input handling ([`ending`]), input
 //! buffered in memory and in files ([`buffer`], [`sorter`], [`spill`]), grouping by key ([`groups`]). The
 //! operators behave alike in streaming and batch execution: they buffer the input, partly on disk, and emit
-//! results when it ends, in chunks that respect output credit. Who may call it: the API, which wraps the
-//! operators in factories. What must never happen here: memory that grows with the input, a file that
+//! results when it ends, in chunks that respect output credit. Callers: the API, which wraps the
+//! operators in factories. Not allowed here: memory that grows with the input, a file that
 //! outlives its operator, a result emitted after the final watermark.
 
 pub mod aggregate;

@@ -1,9 +1,9 @@
 //! The broadcast state pattern: one input goes to every task and fills maps, which are used to process the
 //! other.
 //!
-//! What lives here: the maps ([`state`]), the functions for non-keyed ([`plain`]) and keyed streams
+//! Contents: the maps ([`state`]), the functions for non-keyed ([`plain`]) and keyed streams
 //! ([`keyed`]), and the wrapper that reads the broadcast side first in batch execution ([`first`]). Who may
-//! call it: the API. What must never happen here: a map that differs between tasks. Hence only the broadcast
+//! call it: the API. Not allowed here: a map that differs between tasks. Hence only the broadcast
 //! side, which every task sees in full, can write.
 
 /// Methods shared by all contexts in this module, delegating to their `inner` field. Inherent methods instead

@@ -1,8 +1,8 @@
 //! Output that a sink has prepared but not yet committed.
 //!
-//! What lives here: commit scheduling ([`queue`], which only decides), the commit calls ([`driver`]),
+//! Contents: commit scheduling ([`queue`], which only decides), the commit calls ([`driver`]),
 //! snapshots of pending commits ([`open`]), and the commits of a sink's own tasks; global commits are in
-//! `global_commits`. Who may call it: a sink's stages, and the task when a snapshot completes. What must
+//! `global_commits`. Callers: a sink's stages, and the task when a snapshot completes. What must
 //! never happen here: committing output that is in no completed snapshot; committing ahead of an earlier
 //! checkpoint; a committable that is neither committed nor in state.
 

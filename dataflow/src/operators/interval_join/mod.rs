@@ -1,7 +1,7 @@
 //! The interval join: pairs of records of one key whose timestamps are close enough.
 //!
-//! What lives here: the bounds ([`Interval`]), the buffers of a key ([`buffer`]), the operator. Who may call it: the
-//! API. What must never happen here: work at a watermark that grows with the number of keys that have nothing to
+//! Contents: the bounds ([`Interval`]), the buffers of a key ([`buffer`]), the operator. Callers: the
+//! API. Not allowed here: work at a watermark that grows with the number of keys that have nothing to
 //! clean up.
 
 mod buffer;

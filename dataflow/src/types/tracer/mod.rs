@@ -12,7 +12,7 @@
 //! model, with several runs for enum variants, follows serde-reflection. The graph keyed by visitor types,
 //! the minimal values by height and the retried samples are our own.)
 //!
-//! What must never happen here: a panic that escapes [`trace`], an unbounded loop.
+//! Not allowed here: a panic that escapes [`trace`], an unbounded loop.
 
 mod access;
 mod deserializer;

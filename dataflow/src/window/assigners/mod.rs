@@ -1,7 +1,7 @@
 //! The built-in window assigners.
 //!
-//! What lives here: one file per kind of window, in event time and processing time. Who may call it: job
-//! authors, through `window` and `window_all`. What must never happen here: state; an assigner sees one
+//! Contents: one file per kind of window, in event time and processing time. Callers: job
+//! authors, through `window` and `window_all`. Not allowed here: state; an assigner sees one
 //! record only.
 
 mod fixed;

@@ -1,8 +1,8 @@
 //! Windows of every kind: any assigner, trigger and evictor, in either time domain.
 //!
-//! What lives here: the operator, which processes batches and advances the clocks, and two window stores:
+//! Contents: the operator, which processes batches and advances the clocks, and two window stores:
 //! [`ByWindow`], a table of keys per window, and [`Merging`], a list of windows per key, for merging windows.
-//! Who may call it: the API. What must never happen here: a timer per key where one per window will do.
+//! Callers: the API. Not allowed here: a timer per key where one per window will do.
 
 mod by_window;
 mod merging;

@@ -1,7 +1,7 @@
 //! Window logic: how a window stores its records, and what it emits when it fires.
 //!
-//! What lives here: two traits, one for all windows and one for windows built from slices, and one file per
-//! way of storing records. Who may call it: the operators; the API composes logics. What must never happen
+//! Contents: two traits, one for all windows and one for windows built from slices, and one file per
+//! way of storing records. Callers: the operators; the API composes logics. What must never happen
 //! here: knowledge of clocks, triggers and when a window fires.
 
 mod buffered;

@@ -1,7 +1,7 @@
 //! The built-in triggers.
 //!
-//! What lives here: one file per trigger or pair of triggers. Who may call it: job authors, through
-//! `WindowedStream::trigger`; assigners, for their default. What must never happen here: state outside
+//! Contents: one file per trigger or pair of triggers. Callers: job authors, through
+//! `WindowedStream::trigger`; assigners, for their default. Not allowed here: state outside
 //! `Trigger::State`, because one trigger object serves all keys and windows.
 
 mod continuous;

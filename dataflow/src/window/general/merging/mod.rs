@@ -1,7 +1,7 @@
 //! One list of windows per key; windows merge when a record bridges them.
 //!
-//! What lives here: the in-memory windows; `paging`, which evicts and fetches keys; and `index`, which
-//! locates their rows. Who may call it: the operator. What must never happen here: a key in memory with only
+//! Contents: the in-memory windows; `paging`, which evicts and fetches keys; and `index`, which
+//! locates their rows. Callers: the operator. Not allowed here: a key in memory with only
 //! some of its windows.
 
 mod index;
