@@ -26,7 +26,7 @@ fn events() -> flott::Result<u64> {
             std::process::exit(0);
         }
         [_, flag, events] if flag == "--events" => events.parse().map_err(|_| {
-            flott::Error::bad_input(format!("--events wants a number of events, not '{events}'"))
+            flott::Error::bad_input(format!("--events expects a number of events, not '{events}'"))
         }),
         _ => Err(flott::Error::bad_input(USAGE)),
     }

@@ -26,7 +26,7 @@ fn fail_at() -> flott::Result<Option<u64>> {
         [] => Ok(None),
         [flag, number] if flag == "--fail-at" => match number.parse() {
             Ok(number) => Ok(Some(number)),
-            Err(_) => Err(flott::Error::bad_input(format!("--fail-at wants a number, not '{number}'"))),
+            Err(_) => Err(flott::Error::bad_input(format!("--fail-at expects a number, not '{number}'"))),
         },
         _ => Err(flott::Error::bad_input(USAGE)),
     }

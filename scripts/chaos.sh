@@ -17,15 +17,15 @@ while [ $# -gt 0 ]; do
     -h | --help) sed -n '2,/^# shellcheck/{/^# shellcheck/d;s/^# \{0,1\}//p}' "$0"; exit 0 ;;
     --kafka) kafka=yes; shift ;;
     --faults | --seed | --workers)
-      [[ "${2:-}" =~ ^[0-9]+$ ]] || { echo "flott: $1 wants a number" >&2; exit 2; }
+      [[ "${2:-}" =~ ^[0-9]+$ ]] || { echo "flott: $1 expects a number" >&2; exit 2; }
       declare "${1#--}=$2"
       shift 2
       ;;
-    *) echo "flott: '$1' is not known; see --help" >&2; exit 2 ;;
+    *) echo "flott: unknown argument '$1'; see --help" >&2; exit 2 ;;
   esac
 done
 if [ -z "$faults" ]; then faults=$([ -n "$kafka" ] && echo 300 || echo 200); fi
-[ "$workers" -ge 1 ] || { echo "flott: --workers wants at least 1" >&2; exit 2; }
+[ "$workers" -ge 1 ] || { echo "flott: --workers must be at least 1" >&2; exit 2; }
 
 test=chaos packages=()
 if [ -n "$kafka" ]; then

@@ -65,8 +65,8 @@ case "$action" in
     rm -f "$address_file"
     ;;
   status)
-    pid=$(living coordinator "$instance") || { say "coordinator $instance does not run"; exit 1; }
-    say "coordinator $instance runs (process $pid), REST API: $(url)"
+    pid=$(living coordinator "$instance") || { say "coordinator $instance is not running"; exit 1; }
+    say "coordinator $instance is running (process $pid), REST API: $(url)"
     ;;
-  *) wrong "start, start-foreground, stop or status is wanted, not '$action'" ;;
+  *) wrong "start, start-foreground, stop or status is expected, not '$action'" ;;
 esac

@@ -74,7 +74,7 @@ way_package() {
 
 [ $# -gt 0 ] || set -- install git package
 for way in "$@"; do
-  declare -F "way_$way" >/dev/null || { echo "flott: there is no way '$way'; ways are: install git package" >&2; exit 2; }
+  declare -F "way_$way" >/dev/null || { echo "flott: unknown method '$way'; methods are: install git package" >&2; exit 2; }
   say "$way"
   before=$SECONDS
   ("way_$way")

@@ -16,9 +16,9 @@ properties=()
 while [ $# -gt 0 ]; do
   case "$1" in
     -h | --help) usage; exit 0 ;;
-    -D) [ $# -ge 2 ] || wrong "-D wants key=value"; properties+=(-D "$2"); shift 2 ;;
+    -D) [ $# -ge 2 ] || wrong "-D expects key=value"; properties+=(-D "$2"); shift 2 ;;
     -D*) properties+=(-D "${1#-D}"); shift ;;
-    *) wrong "'$1' is not known" ;;
+    *) wrong "unknown argument '$1'" ;;
   esac
 done
 find_flott
@@ -93,7 +93,7 @@ finish() {
       ended+=($!)
     done
     for index in "${ended[@]}"; do wait "$index" || true; done
-    [ ${#ended[@]} -eq 0 ] || printf 'flott: what this start had started is stopped again\n' >&2
+    [ ${#ended[@]} -eq 0 ] || printf 'flott: stopped the processes that this script had started\n' >&2
   fi
   rm -rf "$outputs"
   exit "$code"

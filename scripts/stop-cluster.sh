@@ -8,7 +8,7 @@
 case "${1:-}" in
   '') ;;
   -h | --help) usage; exit 0 ;;
-  *) wrong "'$1' is not known" ;;
+  *) wrong "unknown argument '$1'" ;;
 esac
 
 ending=()

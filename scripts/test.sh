@@ -73,7 +73,7 @@ started=$SECONDS
 for step in "${steps[@]}"; do
   case " $STEPS $ON_REQUEST " in
     *" $step "*) ;;
-    *) echo "flott: there is no step '$step'; steps are: $STEPS $ON_REQUEST" >&2; exit 2 ;;
+    *) echo "flott: unknown step '$step'; steps are: $STEPS $ON_REQUEST" >&2; exit 2 ;;
   esac
   say "$step"
   before=$SECONDS

@@ -33,9 +33,9 @@ case "$action" in
   stop) end worker "$instance" ;;
   stop-all) for instance in $(instances worker); do end worker "$instance" INT; done ;;
   status)
-    pid=$(living worker "$instance") || { say "worker $instance does not run"; exit 1; }
-    say "worker $instance runs (process $pid)"
+    pid=$(living worker "$instance") || { say "worker $instance is not running"; exit 1; }
+    say "worker $instance is running (process $pid)"
     ;;
   check) check_alive worker "$instance" ;;
-  *) wrong "start, start-foreground, stop, stop-all, status or check is wanted, not '$action'" ;;
+  *) wrong "start, start-foreground, stop, stop-all, status or check is expected, not '$action'" ;;
 esac

@@ -31,7 +31,7 @@ pub fn process_configuration() -> Result<Configuration> {
     let Ok(pairs) = std::env::var(variables::DYNAMIC_PROPERTIES) else { return Ok(configuration) };
     let pairs: Vec<String> = serde_json::from_str(&pairs).map_err(|error| {
         Error::configuration(format!(
-            "{} is not a JSON list of texts: {error}",
+            "{} is not a JSON list of strings: {error}",
             variables::DYNAMIC_PROPERTIES
         ))
     })?;

@@ -72,7 +72,7 @@ async fn obey(mut signals: EndSignals) {
             Order::Nothing => {}
             Order::Cancel(jobs) => jobs.iter().for_each(|job| job.notify_one()),
             Order::Leave => {
-                eprintln!("interrupted: ending at once");
+                eprintln!("interrupted: exiting immediately");
                 flott_host::exit_at_once(EXIT_CODE)
             }
         }

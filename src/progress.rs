@@ -64,7 +64,7 @@ impl Progress {
     pub fn update_remote(&mut self, state: &str, (running, tasks): (u64, u64), read: u64) {
         let Some(bar) = self.bar.clone() else { return };
         let events = self.events(read);
-        bar.set_message(format!("{state}, {running} of {tasks} tasks run, {events}"));
+        bar.set_message(format!("{state}, {running} of {tasks} tasks running, {events}"));
         bar.tick();
     }
 

@@ -61,9 +61,9 @@ impl Restarts {
         }
         Some(match restored.filter(|restored| restored.at_ms >= self.told_ms) {
             Some(Restored { checkpoint, folder, .. }) => {
-                format!("the job goes on from snapshot {checkpoint} in {folder}")
+                format!("the job resumes from snapshot {checkpoint} in {folder}")
             }
-            None => "the job begins again with empty state: it has no complete checkpoint".into(),
+            None => "the job restarts with empty state: it has no complete checkpoint".into(),
         })
     }
 }
@@ -77,7 +77,7 @@ pub fn advice(folder: &str) -> String {
     let arguments: Vec<String> =
         std::env::args_os().map(|argument| argument.to_string_lossy().into_owned()).collect();
     let command = command(folder, variable(variables::SUBMIT).as_deref(), &properties, &arguments);
-    format!("to go on from its newest snapshot: {command}")
+    format!("to resume from its newest snapshot: {command}")
 }
 
 /// The command that starts the program again from a snapshot, in the same cluster and with the same settings.
@@ -124,7 +124,7 @@ mod tests {
         let restored = |at_ms| Some(Restored { checkpoint: 4, folder: "file:///chk-4".into(), at_ms });
         assert_eq!(
             restarts.goes_on(restored(25)).unwrap(),
-            "the job goes on from snapshot 4 in file:///chk-4"
+            "the job resumes from snapshot 4 in file:///chk-4"
         );
         assert_eq!(restarts.goes_on(restored(25)), None);
         // An earlier restore does not apply to this restart.

@@ -70,7 +70,7 @@ fn checked(
     let is_seen = is_here
         || match folder.exists(MANIFEST_FILE) {
             Err(error) if folder.local_path().is_none() => {
-                tracing::warn!(%folder, %error, "the snapshot cannot be looked at from here; the cluster will");
+                tracing::warn!(%folder, %error, "the snapshot cannot be inspected from here; the cluster will check it");
                 false
             }
             seen => seen?,
@@ -108,7 +108,7 @@ fn refuse_folder_of_snapshots(folder: &Storage) -> Result<()> {
         more => format!(" and {more} older"),
     };
     Err(Error::bad_input(format!(
-        "'{}' is no snapshot, but has some in it; name one, the newest first: {}{more}",
+        "'{}' is not a snapshot, but contains some; specify one, the newest first: {}{more}",
         local.display(),
         named.join(", ")
     )))
@@ -118,7 +118,7 @@ fn refuse_folder_of_snapshots(folder: &Storage) -> Result<()> {
 pub fn note_plan(notes: &Path, configuration: &Configuration, program: &Arc<Program>) -> Result<()> {
     let Some(path) = configuration.get(&RECOVERY_PATH)? else {
         return Err(Error::configuration(
-            "there is nothing to plan: no snapshot to start from is named; say flott run -s PATH --plan",
+            "there is nothing to plan: no snapshot to start from is specified; use flott run -s PATH --plan",
         ));
     };
     let read = || {

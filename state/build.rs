@@ -31,7 +31,7 @@ fn check_library(folder: &Path) {
         println!("cargo::error=ROCKSDB_LIB_DIR is {place}, where there is no librocksdb.a; run: flott setup");
     } else if name.strip_prefix("rocksdb-").is_some_and(|version| !version.starts_with(VERSION)) {
         println!(
-            "cargo::error=the RocksDB in {place} is not of version {VERSION}, which this Flott uses; run: flott setup"
+            "cargo::error=the RocksDB in {place} is not version {VERSION}, which this Flott uses; run: flott setup"
         );
     }
 }

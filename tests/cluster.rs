@@ -98,7 +98,7 @@ fn jobs_are_listed_shown_and_cancelled_by_the_beginning_of_their_id() {
     let cancelled = run(&mut cluster.flott(&["cancel", &job[..8]])).succeeded();
     assert!(cancelled.contains("has ended: CANCELED"), "{cancelled}");
     let stderr = run(&mut cluster.flott(&["cancel", &job])).failed_with(1);
-    assert!(stderr.contains("has ended already: CANCELED"), "{stderr}");
+    assert!(stderr.contains("has already ended: CANCELED"), "{stderr}");
     cluster.until("an executor outlives its job", |cluster| cluster.executors().is_empty());
     cluster.stop();
 }
@@ -223,7 +223,10 @@ fn a_job_goes_on_without_its_coordinator_which_takes_it_over_when_it_comes_back(
 fn scripts_are_idempotent_and_say_what_they_want() {
     let cluster = Cluster::start(1);
     let said = cluster.script("start-cluster.sh", &[]).succeeded();
-    assert!(said.contains("coordinator 1 runs already") && said.contains("worker 1 runs already"), "{said}");
+    assert!(
+        said.contains("coordinator 1 is already running") && said.contains("worker 1 is already running"),
+        "{said}"
+    );
     for script in ["start-cluster.sh", "stop-cluster.sh", "coordinator.sh", "worker.sh"] {
         let help = cluster.script(script, &["--help"]).succeeded();
         assert!(help.contains(&format!("usage: scripts/{script}")), "{help}");
@@ -278,7 +281,7 @@ fn a_process_that_got_the_number_of_an_ended_one_is_left_alone() {
         .unwrap();
     std::fs::write(cluster.pid_file("worker-1"), other.id().to_string()).unwrap();
     let said = cluster.script("worker.sh", &["stop"]).succeeded();
-    assert!(said.contains("worker 1 does not run"), "{said}");
+    assert!(said.contains("worker 1 is not running"), "{said}");
     assert!(other.try_wait().unwrap().is_none(), "it was ended");
     std::fs::write(cluster.pid_file("worker-1"), other.id().to_string()).unwrap();
     let said = cluster.script("start-cluster.sh", &[]).succeeded();

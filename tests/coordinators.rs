@@ -30,7 +30,7 @@ fn add(cluster: &Cluster, address: &str) -> String {
 
 fn remove(cluster: &Cluster, address: &str) {
     let said = run(&mut cluster.flott(&["cluster", "remove-coordinator", address])).succeeded();
-    assert!(said.contains("is no coordinator any more"), "{said}");
+    assert!(said.contains("is no longer a coordinator"), "{said}");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_cluster_that_has_lost_its_coordinator_with_its_disk_goes_on_from_the_copy_i
     let arguments: Vec<&str> =
         ["coordinator"].into_iter().chain(pairs.flat_map(|pair| ["-D", pair])).collect();
     let stderr = run(&mut flott(&arguments)).failed_with(2);
-    assert!(stderr.contains("another coordinator has gone on from the copy"), "{stderr}");
+    assert!(stderr.contains("another coordinator has taken over from the copy"), "{stderr}");
 
     let end = finish(&cluster, &job, folder.path(), started);
     judge(folder.path(), end).passes(1);

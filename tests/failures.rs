@@ -164,7 +164,7 @@ fn a_stream_of_a_job_that_was_executed_cannot_be_used_in_the_next() {
     env.sequence(100, 105).map(|n| n * 7).discard();
     doubled.map(|n| n + 1).discard();
     let error = env.execute_with("second", EmbeddedOptions::default()).unwrap_err();
-    assert!(error.to_string().contains("a job that was executed already"), "{error}");
+    assert!(error.to_string().contains("a job that was already executed"), "{error}");
     env.sequence(1, 5).discard();
     env.execute_with("third", EmbeddedOptions::default()).unwrap();
 }

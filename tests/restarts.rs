@@ -58,7 +58,7 @@ fn who_waits_for_a_job_of_a_cluster_is_told_what_it_goes_on_from_and_info_lists_
         said.lines().any(|line| line.starts_with("failure: ") && line.ends_with("the job is restarted")),
         "{said}"
     );
-    assert_eq!(said.matches("the job goes on from snapshot ").count(), 1, "{said}");
+    assert_eq!(said.matches("the job resumes from snapshot ").count(), 1, "{said}");
 
     // For a failed job, the output says how to resume, or that no snapshot remains.
     let failing = [example_text("test_job"), "panic".into()];

@@ -71,14 +71,14 @@ fn mistakes_on_the_command_line_are_usage_errors_that_say_what_to_do() {
     for (arguments, wanted) in [
         (&["rum", "job"][..], "similar subcommand exists: 'run'"),
         (&["run"], "<PROGRAM>"),
-        (&["run", "--detached", &program], "-d submits a job to a cluster, but none is named"),
+        (&["run", "--detached", &program], "-d submits a job to a cluster, but none is specified"),
         (&["run", "--allow-non-restored-state", &program], "--from-savepoint <PATH>"),
         (&["run", "-s", "/savepoint", "--claim-mode", "clam", &program], "the nearest is `CLAIM`"),
-        (&["stop", "3f9a"], "no cluster is named: say -m HOST:PORT"),
+        (&["stop", "3f9a"], "no cluster is specified: use -m HOST:PORT"),
         (&["savepoint"], "<JOB>"),
         (&["rescale", "3f9a"], "--parallelism <N>"),
-        (&["list"], "no cluster is named: say -m HOST:PORT"),
-        (&["list", "-m", "host:0"], "the port is no number from 1 to 65535"),
+        (&["list"], "no cluster is specified: use -m HOST:PORT"),
+        (&["list", "-m", "host:0"], "the port is not a number from 1 to 65535"),
         (&["run", &missing], "did you mean"),
         (&["run", folder], "is a folder; build the job with `cargo build --release`"),
         (&["run", "-D", "paralelism.default=2", &program], "the nearest known key is `parallelism.default`"),
@@ -240,6 +240,6 @@ fn a_second_ctrl_c_ends_a_job_whose_code_never_returns() {
     let pressed = Instant::now();
     job.signal_group(libc::SIGINT);
     let stderr = job.wait().failed_with(1);
-    assert!(stderr.ends_with("interrupted: ending at once\n"), "{stderr}");
+    assert!(stderr.ends_with("interrupted: exiting immediately\n"), "{stderr}");
     assert!(pressed.elapsed() < Duration::from_secs(10), "{:?}", pressed.elapsed());
 }

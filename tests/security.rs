@@ -64,7 +64,7 @@ fn a_job_runs_where_every_connection_is_encrypted_and_strangers_get_nothing() {
             run(&mut flott(&["list", "-m", address, "-D", &authority, "-D", &token]))
         };
         by("eve").succeeded();
-        assert!(by("nobody").failed_with(2).contains("not that of this cluster"), "any token will do");
+        assert!(by("nobody").failed_with(2).contains("not valid for this cluster"), "any token will do");
     }
 
     let of_eve = format!("security.token-file={}", path("eve"));

@@ -199,7 +199,7 @@ fn a_program_that_gets_no_workers_says_why_and_is_no_success_when_it_is_ended() 
     let mut command = user.flott(&["run", "--target", "yarn-application", "-p", "4", &job, "endless"]);
     let mut client = command.stderr(std::fs::File::create(&said).unwrap()).spawn().unwrap();
     let said = || std::fs::read_to_string(&said).unwrap();
-    user.until("no reason is given", || said().contains("YARN has not given a container"));
+    user.until("no reason is given", || said().contains("YARN has not allocated a container"));
     // SAFETY: touches no memory. The process is this test's child.
     unsafe { libc::kill(client.id().cast_signed(), libc::SIGINT) };
     assert!(!client.wait().unwrap().success());
@@ -218,9 +218,9 @@ fn what_cannot_run_is_named_at_once_and_leaves_nothing() {
         assert!(said.code != Some(0) && said.stderr.contains(reason), "{arguments:?}: {}", said.stderr);
     };
     refused(&["-qu", "defualt"], "no queue 'defualt'; did you mean default?");
-    refused(&["-tm", "100g"], "a worker is to have 102400 MB (-tm)");
-    refused(&["-jm", "100g"], "the coordinator is to have 102400 MB (-jm)");
-    refused(&["-n", "9", "-tm", "1g"], "the cluster has 4096 MB in all");
+    refused(&["-tm", "100g"], "a worker needs 102400 MB (-tm)");
+    refused(&["-jm", "100g"], "the coordinator needs 102400 MB (-jm)");
+    refused(&["-n", "9", "-tm", "1g"], "the cluster has 4096 MB in total");
     refused(&["-xy"], "-x");
     refused(&["-id", "application_1_0001"], "YARN has no application application_1_0001");
 
@@ -230,7 +230,7 @@ fn what_cannot_run_is_named_at_once_and_leaves_nothing() {
     let other = TcpListener::bind("127.0.0.1:0").unwrap();
     let property = format!("flink.yarn.resourcemanager.webapp.address={}", other.local_addr().unwrap());
     std::thread::spawn(move || other.incoming().for_each(drop));
-    refused(&["-D", &property], "no ResourceManager of YARN answers");
+    refused(&["-D", &property], "no YARN ResourceManager answers");
 
     let safe_mode = |change: &str| {
         let folder = user.hadoop.folder.parent().unwrap();

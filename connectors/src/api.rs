@@ -76,7 +76,7 @@ impl Connectors for StreamEnv {
 /// A record that can be written as a line of text: any type that implements [`Display`].
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has no `Display`, so it cannot be written as a line of text",
-    label = "the records of this stream are no text",
+    label = "the records of this stream are not text",
     note = "`print_debug()` prints whatever has `Debug`; `write_csv` and `write_json` write whatever has `Serialize`",
     note = "or make lines of the records first: `stream.map(|record| record.name.to_string()).print()`"
 )]

@@ -264,9 +264,9 @@ fn what_a_file_leaves_open_is_an_error_that_names_the_method_that_settles_it() {
     for (content, words) in [
         (
             "id,area,amount\n7,North,12.5\n",
-            "missing field `region`: the header names id, area, amount, the records want id, region, amount",
+            "missing field `region`: the header names id, area, amount, the records expect id, region, amount",
         ),
-        ("id;region;amount\n7;North;1.250\n", "say decimal_comma(false) or decimal_comma(true)"),
+        ("id;region;amount\n7;North;1.250\n", "use decimal_comma(false) or decimal_comma(true)"),
         ("id\tregion\tamount\n7\tNorth\t1,250\n", "say decimal_comma(true) if a comma is the decimal mark"),
         ("id,region,amount\n7,North,12,5\n", "4 fields where the header has 3"),
         ("id,region,amount\n7,\"North,12.5\n8,South,3\n", "set multiline(true)"),
@@ -282,7 +282,7 @@ fn what_a_file_leaves_open_is_an_error_that_names_the_method_that_settles_it() {
     let text = error_of::<Optional>("7,North,12.5\n8,South,3.25\n", |files| files);
     assert!(
         text.contains(
-            "line 1 (byte 0): no field is named: the header names 7, North, 12.5, the records want"
+            "line 1 (byte 0): no field is named: the header names 7, North, 12.5, the records expect"
         ),
         "{text}"
     );
@@ -298,7 +298,7 @@ fn what_a_file_leaves_open_is_an_error_that_names_the_method_that_settles_it() {
     assert_eq!(records(&CsvFiles::<Sale>::new(&path).skip_lines(150).split_bytes(200)), sales());
     fs::write(&path, "by hand, and not short\n".repeat(9_000)).unwrap();
     let text = error(&CsvFiles::<Sale>::new(&path).skip_lines(8_000));
-    assert!(text.contains("skip_lines(8000) leaves out all"), "{text}");
+    assert!(text.contains("skip_lines(8000) skips the entire sampled part"), "{text}");
 }
 
 #[test]
@@ -335,7 +335,7 @@ fn words_for_nothing_are_nothing_and_wide_digits_are_digits() {
             error_of::<Sale>(format!("id,region,amount\n7,North,12.5\n{missing},South,3.25\n"), |files| {
                 files
             });
-        assert!(text.contains("field 1 'id'") && text.contains("let its type be an Option"), "{text}");
+        assert!(text.contains("field 1 'id'") && text.contains("make its type an Option"), "{text}");
     }
 }
 
@@ -345,12 +345,12 @@ fn what_is_no_table_is_named_with_what_to_do() {
     let titles = "Report: sales\n".repeat(120) + "id,region,amount\n7,North,12.5\n";
     let sheet = b"PK\x03\x04\x14\0\x06\0\x08\0\0\0!\0[Content_Types].xml \xa2\x04\n\x1b[31m";
     for (content, words) in [
-        (&b"Remember to ask Ann.\nShe has the rest.\n"[..], "if it is no CSV, take it out of what is read"),
-        (titles.as_bytes(), "say skip_lines(COUNT)"),
+        (&b"Remember to ask Ann.\nShe has the rest.\n"[..], "if it is not CSV, exclude it from the input"),
+        (titles.as_bytes(), "use skip_lines(COUNT)"),
         (b"no,zone,price in EUR\n7,North,12.5\n", "#[serde(alias = \"NAME IN THE FILE\")] id"),
         (b"id,region,total amount\n7,North,12.5\n", "#[serde(alias = \"total amount\")] amount"),
         (b"\x1b[31mid,\x07zone,x\n7,North,12.5\n", "names \\u{1b}[31mid, \\u{7}zone, x"),
-        (b"\x01\0,\0\x02x,\x03\n\0,\x04,\x05\n", "the file is no text"),
+        (b"\x01\0,\0\x02x,\x03\n\0,\x04,\x05\n", "the file is not text"),
     ] {
         let text = error_of(content, as_it_is);
         assert!(text.contains(words) && !text.contains("has_header(false)"), "{text}");
@@ -476,17 +476,17 @@ fn what_spreadsheets_leave_in_a_table_is_named() {
     for (content, words) in [
         (
             "id,region,amount\n,,EUR\n7,North,12.5\n",
-            "line 2 (byte 17): the row below the header is no record: EUR; if these are units",
+            "line 2 (byte 17): the row below the header is not a record: EUR; if these are units",
         ),
         (
             "id,region,amount\n7,North,#DIV/0!\n",
-            "field 3 'amount' is '#DIV/0!': invalid float literal; that is an error of a spreadsheet",
+            "field 3 'amount' is '#DIV/0!': invalid float literal; that is a spreadsheet error",
         ),
         ("id,region,amount\n7,North,12 kg\n", "field 3 'amount' is '12 kg': invalid float literal"),
         ("id;area;amount\n7;North;12,5\n", "missing field `region`: the header names id, area, amount"),
         (
             "id;region;amount\n1.2E+01;North;12,5\n",
-            "'12,5': invalid float literal; its decimal mark is another than that of '1.2E+01'",
+            "'12,5': invalid float literal; its decimal mark differs from that of '1.2E+01'",
         ),
     ] {
         let text = error_of(content, as_it_is);

@@ -33,7 +33,7 @@ impl OnBadRecord {
         let OnBadRecord::DeadLetter(path) = self else { return Ok(()) };
         if path.is_dir() {
             return Err(Error::configuration(format!(
-                "dead-letter file '{}' is a folder; name a file in it",
+                "dead-letter file '{}' is a folder; specify a file in it",
                 path.display()
             )));
         }

@@ -26,7 +26,7 @@ pub enum LinkError {
         capacity: usize,
     },
     /// The worker is gone.
-    #[error("worker {} has hung up", .0.0)]
+    #[error("worker {} has disconnected", .0.0)]
     Closed(WorkerId),
 }
 

@@ -106,6 +106,6 @@ impl AskWorkers for Silent {
 fn not_connected(worker: WorkerId) -> Error {
     Error::new(
         flott_schema::error::ErrorKind::Io,
-        format!("worker {} lives in this process and cannot be asked", worker.0),
+        format!("worker {} runs in this process and cannot be queried", worker.0),
     )
 }

@@ -139,7 +139,7 @@ pub fn render(cluster: &ClusterNumbers, process: &ProcessNumbers, own: Own, task
         set("flott_coordinator_leader", "1 if this coordinator leads its group", u64::from(own.leads));
         set(
             "flott_coordinator_callers_refused",
-            "callers that were turned away at the control port",
+            "callers that were rejected at the control port",
             own.callers_refused,
         );
         set(

@@ -58,7 +58,7 @@ fn launcher_of(configuration: &Configuration) -> Result<Option<Box<dyn Launcher>
         WorkerLauncher::None => Ok(None),
         WorkerLauncher::Local if configuration.get(&options::COORDINATOR_MEMBERS)?.len() > 1 => {
             Err(Error::configuration(
-                "LOCAL is for a coordinator that is alone: in a group its workers would run on the host of whoever leads; start them with \
+                "LOCAL is for a single coordinator: in a group its workers would run on the current leader's host; start them with \
                  scripts/start-cluster.sh",
             )
             .at(options::COORDINATOR_LAUNCHER.key()))
@@ -472,6 +472,6 @@ mod tests {
         let data = format!("coordinator.data-dir={}", directory.path().display());
         let error = start(&[members, &data]).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Configuration);
-        assert!(error.to_string().contains("which is none of them"), "{error}");
+        assert!(error.to_string().contains("which is not one of them"), "{error}");
     }
 }

@@ -127,7 +127,7 @@ impl StateBackend for Noted {
     }
 
     fn set_list(&self, _name: &str, _mode: ListMode, _item_type: &str, _items: Vec<Vec<u8>>) -> Result<()> {
-        Err(Error::internal("no snapshot is taken of an operator whose states are looked at"))
+        Err(Error::internal("no snapshot is taken of an operator whose states are being inspected"))
     }
 
     fn list(&self, name: &str) -> Result<Vec<Vec<u8>>> {

@@ -36,5 +36,5 @@ pub fn panic_message(payload: &(dyn std::any::Any + Send)) -> String {
         .downcast_ref::<&str>()
         .map(|message| message.to_string())
         .or_else(|| payload.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "panic with a payload that is no text".to_string())
+        .unwrap_or_else(|| "panic with a payload that is not text".to_string())
 }

@@ -41,7 +41,7 @@ pub trait NodeFactory: Send + Sync {
     }
     /// For sources: the split enumerator.
     fn enumerator(&self, _parallelism: u32) -> Result<Box<dyn ErasedEnumerator>> {
-        Err(Error::internal("an operator that is no source has no split enumerator"))
+        Err(Error::internal("an operator that is not a source has no split enumerator"))
     }
     /// Validates the operator before the job runs.
     fn check(&self) -> Result<()> {

@@ -36,11 +36,11 @@ pub trait Task {
     fn close(&mut self) -> Result<()>;
     /// For a source: reads at most one batch and pushes it through the chain.
     fn read(&mut self, _cx: &mut Context<'_>) -> Result<Poll<Read>> {
-        Err(Error::internal("a task that is no source was asked to read"))
+        Err(Error::internal("a task that is not a source was asked to read"))
     }
     /// Passes an encoded split to a source, or `None` when there are no more.
     fn add_split(&mut self, _split: Option<&[u8]>) -> Result<()> {
-        Err(Error::internal("a task that is no source was given a split"))
+        Err(Error::internal("a task that is not a source was given a split"))
     }
     /// The split request to send after [`Read::NeedsSplit`].
     #[doc(hidden)]

@@ -58,11 +58,11 @@ impl Plan {
     /// Parses more words into the plan. An error names the invalid word.
     pub(crate) fn take(&mut self, text: &str) -> Result<(), String> {
         for word in text.split([',', ' ', '\n']).filter(|word| !word.is_empty()) {
-            let wrong = |why: &str| format!("'{word}' in the plan of faults: {why}");
+            let wrong = |why: &str| format!("'{word}' in the fault plan: {why}");
             let (name, value) = word
                 .split_once('=')
-                .ok_or_else(|| wrong("NAME=VALUE is wanted, such as upload.begin=kill@1"))?;
-            let number = || value.parse().map_err(|_| wrong("a number is wanted"));
+                .ok_or_else(|| wrong("NAME=VALUE is expected, such as upload.begin=kill@1"))?;
+            let number = || value.parse().map_err(|_| wrong("a number is expected"));
             match name {
                 "seed" => self.seed = number()?,
                 "life" => self.life = number()?,
@@ -111,13 +111,13 @@ fn rule(name: &str, value: &str) -> Result<Rule, String> {
     let (action, when) = match (value.split_once('@'), value.split_once(':')) {
         (Some((action, passage)), None) => {
             let passage = passage.parse().ok().filter(|passage| *passage > 0);
-            (action, When::Once(passage.ok_or("the number of a passage is wanted behind '@', from 1")?))
+            (action, When::Once(passage.ok_or("the number of a passage is expected after '@', from 1")?))
         }
         (None, Some((action, chance))) => {
             let chance = chance.parse().ok().filter(|chance| (0.0..=1.0).contains(chance));
-            (action, When::Chance(chance.ok_or("a probability from 0 to 1 is wanted behind ':'")?))
+            (action, When::Chance(chance.ok_or("a probability from 0 to 1 is expected after ':'")?))
         }
-        _ => return Err("ACTION@PASSAGE or ACTION:PROBABILITY is wanted".into()),
+        _ => return Err("ACTION@PASSAGE or ACTION:PROBABILITY is expected".into()),
     };
     let action = match action {
         "kill" => Action::Kill,

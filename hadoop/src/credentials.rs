@@ -77,7 +77,7 @@ impl Credentials {
     /// Reads a file.
     pub fn read(file: &[u8]) -> Result<Self> {
         let broken =
-            || Error::bad_input("the file of tokens cannot be read: it is cut off or of another version");
+            || Error::bad_input("the token file cannot be read: it is truncated or of another version");
         let mut rest = file.strip_prefix(HEAD).ok_or_else(broken)?;
         parse(&mut rest).ok_or_else(broken)
     }

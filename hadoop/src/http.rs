@@ -259,7 +259,7 @@ impl Answer {
             None if self.status == 401 => {
                 "it asks for Kerberos; set hadoop.security.authentication in core-site.xml".into()
             }
-            None => format!("it answered with HTTP status {}", self.status),
+            None => format!("it returned HTTP status {}", self.status),
         }
     }
 }
@@ -273,6 +273,6 @@ mod tests {
         let answer = |text: &str| Answer { status: 400, location: None, text: text.into() };
         let text = r#"{"RemoteException":{"exception":"BadRequestException","message":"java.lang.Exception: no such\n\tat","javaClassName":"x"}}"#;
         assert_eq!(answer(text).complaint(), "no such");
-        assert_eq!(answer("<html>").complaint(), "it answered with HTTP status 400");
+        assert_eq!(answer("<html>").complaint(), "it returned HTTP status 400");
     }
 }

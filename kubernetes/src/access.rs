@@ -23,8 +23,8 @@ impl Access {
     ) -> Result<Self> {
         let outside = || {
             Error::configuration(
-                "KUBERNETES_SERVICE_HOST is not set: this process runs in no pod of Kubernetes, and cannot ask for others; \
-                 deploy/kubernetes/session.yaml starts a cluster there",
+                "KUBERNETES_SERVICE_HOST is not set: this process is not running in a Kubernetes pod, and cannot request \
+                 pods; deploy/kubernetes/session.yaml starts a cluster there",
             )
         };
         let host = variable("KUBERNETES_SERVICE_HOST").ok_or_else(outside)?;

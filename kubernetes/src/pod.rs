@@ -123,7 +123,7 @@ impl Pod {
             |condition: &&Condition| condition.kind == "PodScheduled" && condition.reason == "Unschedulable";
         let condition = self.status.conditions.iter().find(is_meant)?;
         Some(format!(
-            "no node takes its pod: {}; worker.memory, worker.slots and kubernetes.taskmanager.cpu.amount say what it asks for",
+            "no node accepts its pod: {}; worker.memory, worker.slots and kubernetes.taskmanager.cpu.amount set its requests",
             condition.message.trim_end_matches('.')
         ))
     }
@@ -158,7 +158,7 @@ fn held_up(image: &str, waiting: &Waiting) -> Stage {
     let message = message.trim_end_matches('.');
     let image = || {
         format!(
-            "its image '{image}' cannot be had: {message}; the PodTemplate of the workers names it, and may name imagePullSecrets"
+            "its image '{image}' cannot be pulled: {message}; the PodTemplate of the workers names it, and may name imagePullSecrets"
         )
     };
     match reason.as_str() {

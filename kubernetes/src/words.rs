@@ -19,20 +19,20 @@ pub fn judge(fault: &Fault, namespace: &str) -> Verdict {
     match code {
         403 if reason.starts_with("exceeded quota") || reason.starts_with("status unknown for quota") => {
             Verdict::Later(format!(
-                "the namespace '{namespace}' has no room for its pod: {reason}; free some, or have the quota raised"
+                "the namespace '{namespace}' has no quota left for its pod: {reason}; free some, or have the quota raised"
             ))
         }
         403 if reason.contains("cannot ") => Verdict::ForGood(format!(
-            "the service account of the coordinator lacks a right: {reason}; give it the Role in deploy/kubernetes/session.yaml"
+            "the service account of the coordinator lacks a permission: {reason}; give it the Role in deploy/kubernetes/session.yaml"
         )),
         401 => Verdict::Later(format!(
             "the API server does not accept the token of the coordinator's service account ({message}); it reads the next one \
              from its file"
         )),
         400 | 403 | 404 | 422 => {
-            Verdict::ForGood(format!("the API server does not take its pod: {reason}; see its PodTemplate"))
+            Verdict::ForGood(format!("the API server does not accept its pod: {reason}; see its PodTemplate"))
         }
-        _ => Verdict::Later(format!("the API server does not take its pod now: {fault}")),
+        _ => Verdict::Later(format!("the API server does not accept its pod now: {fault}")),
     }
 }
 

@@ -216,7 +216,7 @@ impl JobGraph {
         ];
         if let Some((count, what, most)) = counts.into_iter().find(|(count, _, most)| count > most) {
             return Err(Error::graph(format!(
-                "job '{}' has {count} {what}; it may have {most}, so split it into several jobs",
+                "job '{}' has {count} {what}; the limit is {most}, so split it into several jobs",
                 self.name
             )));
         }
@@ -288,7 +288,7 @@ fn check_name(what: &str, name: &str, bytes_max: usize) -> Result<()> {
     }
     let start = &name[..name.floor_char_boundary(40)];
     Err(Error::graph(format!(
-        "the name of {what}, '{start}...', has {} bytes; it may have {bytes_max}, so give it a shorter one",
+        "the name of {what}, '{start}...', has {} bytes; the limit is {bytes_max}, so give it a shorter one",
         name.len()
     )))
 }

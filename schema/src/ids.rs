@@ -32,11 +32,11 @@ macro_rules! hex_id {
             fn from_str(text: &str) -> Result<Self> {
                 if text.len() != 32 {
                     return Err(Error::bad_input(format!(
-                        "'{text}' is no {}: 32 hex digits wanted", stringify!($name)
+                        "'{text}' is not a valid {}: 32 hex digits expected", stringify!($name)
                     )));
                 }
                 u128::from_str_radix(text, 16).map($name).map_err(|_| {
-                    Error::bad_input(format!("'{text}' is no {}: 32 hex digits wanted", stringify!($name)))
+                    Error::bad_input(format!("'{text}' is not a valid {}: 32 hex digits expected", stringify!($name)))
                 })
             }
         }

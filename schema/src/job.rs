@@ -40,7 +40,7 @@ impl FromStr for ProgramDigest {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let wrong = || Error::bad_input(format!("'{text}' is no SHA-256: 64 hex digits wanted"));
+        let wrong = || Error::bad_input(format!("'{text}' is not a SHA-256: 64 hex digits expected"));
         if text.len() != 64 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(wrong());
         }

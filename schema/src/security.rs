@@ -33,13 +33,13 @@ impl Token {
         let secret = secret.trim();
         if !(LENGTH_MIN..=LENGTH_MAX).contains(&secret.len()) {
             return Err(Error::configuration(format!(
-                "the security token has {} bytes; {LENGTH_MIN} to {LENGTH_MAX} are wanted",
+                "the security token has {} bytes; {LENGTH_MIN} to {LENGTH_MAX} are required",
                 secret.len()
             )));
         }
         if !secret.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(Error::configuration(
-                "the security token holds a blank or a sign that is not ASCII; letters, digits and signs are wanted",
+                "the security token contains whitespace or a non-ASCII character; use letters, digits and punctuation",
             ));
         }
         Ok(Token(secret.into()))

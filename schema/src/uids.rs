@@ -200,8 +200,8 @@ pub fn doubts(
         let now = operators.iter().filter(|new| like(&new.name, &new.uid).as_ref() == Some(&group)).count();
         if before != now {
             reasons.push(format!(
-                "of the operators called '{}' there were {before} without a uid, and there are {now}: which of them goes on with the \
-                 state of {:?}? Give that one this uid, as in .uid({:?})",
+                "of the operators called '{}' there were {before} without a uid, and there are {now}: which of them inherits the state \
+                 of {:?}? Give that one this uid, as in .uid({:?})",
                 operator.name, operator.uid, operator.uid
             ));
         }

@@ -28,7 +28,7 @@ wrong() { printf 'flott: %s; see %s --help\n' "$1" "$0" >&2; exit 2; }
 find_flott() {
   local target=${CARGO_TARGET_DIR:-${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}/target} candidate
   if [ -n "${FLOTT_BIN:-}" ]; then
-    [ -x "$FLOTT_BIN" ] || fail "FLOTT_BIN is $FLOTT_BIN, which is no program"
+    [ -x "$FLOTT_BIN" ] || fail "FLOTT_BIN is $FLOTT_BIN, which is not executable"
     return
   fi
   # Prefer a build inside this clone; the quickstart's binary is slower.
@@ -81,7 +81,7 @@ launch() {
   pid_file=$FLOTT_PID_DIR/flott-$role-$instance.pid
   logs=$FLOTT_LOG_DIR/$role-$instance
   if pid=$(living "$role" "$instance"); then
-    say "$role $instance runs already (process $pid)"
+    say "$role $instance is already running (process $pid)"
     return
   fi
   mkdir -p "$logs" "$FLOTT_PID_DIR"
@@ -110,7 +110,7 @@ end() {
   local role=$1 instance=$2 pid_file pid deadline
   pid_file=$FLOTT_PID_DIR/flott-$role-$instance.pid
   if ! pid=$(living "$role" "$instance"); then
-    say "$role $instance does not run"
+    say "$role $instance is not running"
     rm -f "$pid_file"
     return
   fi
@@ -118,7 +118,7 @@ end() {
   deadline=$((SECONDS + END_SECONDS))
   while exists "$pid"; do
     if [ "$SECONDS" -ge "$deadline" ]; then
-      say "$role $instance (process $pid) does not end after $END_SECONDS s and is killed"
+      say "$role $instance (process $pid) did not exit within $END_SECONDS s; killing it"
       kill -KILL "$pid" 2>/dev/null || true
       break
     fi

@@ -172,7 +172,7 @@ has_node() { [[ " ${PARTS[*]} " != *" nodemanager "* ]] || "${CURL[@]}" "$SCHEME
 start() {
   local dir=$1 part deadline=$((SECONDS + START_SECONDS))
   [[ $dir != *[[:space:]]* ]] || fail "Hadoop can't work in a folder with a space in its name: $dir"
-  for part in "${PARTS[@]}"; do ! is_up "$dir" "$part" || fail "a $part runs in $dir already"; done
+  for part in "${PARTS[@]}"; do ! is_up "$dir" "$part" || fail "a $part is already running in $dir"; done
   fetch
   if [ -n "${HADOOP_SECURE:-}" ]; then
     # shellcheck source=hadoop-secure.sh
@@ -181,14 +181,14 @@ start() {
   fi
   configure "$dir"
   [ -d "$dir/data/dfs/name" ] || tool "$dir" org.apache.hadoop.hdfs.server.namenode.NameNode -format -nonInteractive >"$dir/format.log" 2>&1 \
-    || fail "the folder of the NameNode cannot be made: $(tail -n 3 "$dir/format.log")"
+    || fail "cannot format the NameNode's folder: $(tail -n 3 "$dir/format.log")"
   for part in "${PARTS[@]}"; do launch "$dir" "$part"; done
   until takes_files 2>/dev/null && has_node 2>/dev/null; do
     for part in "${PARTS[@]}"; do
       if [ "$SECONDS" -ge "$deadline" ] || ! kill -0 "$(cat "$dir/$part.pid")" 2>/dev/null; then
         tail -n 20 "$dir/$part.log" >&2
         stop "$dir"
-        fail "the $part does not come up; see $dir/$part.log"
+        fail "the $part did not start; see $dir/$part.log"
       fi
     done
     sleep 0.1

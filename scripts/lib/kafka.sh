@@ -100,12 +100,12 @@ is_up() { [ -s "$1/pid" ] && grep -qzxF "$1/server.properties" "/proc/$(cat "$1/
 
 start() {
   local dir=$1 deadline=$((SECONDS + START_SECONDS))
-  ! is_up "$dir" || fail "a broker runs in $dir already"
+  ! is_up "$dir" || fail "a broker is already running in $dir"
   fetch
   settings "$dir" >"$dir/server.properties"
   [ -e "$dir/data/meta.properties" ] \
     || tool kafka.tools.StorageTool format -t flottLocalKafka00001A -c "$dir/server.properties" >"$dir/log" 2>&1 \
-    || fail "the folder of the broker cannot be made: $(tail -n 3 "$dir/log")"
+    || fail "cannot format the broker's folder: $(tail -n 3 "$dir/log")"
   setsid "${JAVA[@]}" -cp "$JARS/*" kafka.Kafka "$dir/server.properties" >"$dir/log" 2>&1 </dev/null &
   echo $! >"$dir/pid"
   # Suppress the shell's kill message.
@@ -114,7 +114,7 @@ start() {
     if [ "$SECONDS" -ge "$deadline" ] || ! kill -0 "$(cat "$dir/pid")" 2>/dev/null; then
       tail -n 20 "$dir/log" >&2
       stop "$dir"
-      fail "the broker does not come up; see $dir/log"
+      fail "the broker did not start; see $dir/log"
     fi
     sleep 0.05
   done

@@ -150,7 +150,7 @@ if [ "${1:-}" != --inside ]; then
   exit
 fi
 
-[ $$ = 1 ] || { echo "kubernetes.sh: --inside is for its own use" >&2; exit 2; }
+[ $$ = 1 ] || { echo "kubernetes.sh: --inside is for internal use" >&2; exit 2; }
 shift
 unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
 export KUBECONFIG=$NODE/kubeconfig KUBECACHEDIR=$NODE/cache

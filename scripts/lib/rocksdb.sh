@@ -70,7 +70,7 @@ build() {
   export UNITS
   # shellcheck disable=SC2016  # for the inner shell
   printf '%s\0' "$work"/unit-*.cc | xargs -0 -P "$(nproc)" -I{} bash -euc 'compile "$@"' _ {} "${flags[@]}" 9>&- \
-    || fail "RocksDB cannot be compiled, for the reason above; it takes g++ 11 or later"
+    || fail "RocksDB cannot be compiled (see above); it requires g++ 11 or later"
   ar crs "$work/librocksdb.a" "$work"/unit-*.o
   mkdir -p "$2"
   mv "$work/librocksdb.a" "$2/librocksdb.a"
@@ -81,7 +81,7 @@ configure() {
   local file=.cargo/config.toml folder=${1//\\/\\\\}
   if [ -e "$file" ] && ! grep -qF "$MARK" "$file"; then
     grep -qF "$1" "$file" && return
-    fail "$PWD/$file is there already; add these lines to it:
+    fail "$PWD/$file already exists; add these lines to it:
 [env]
 ROCKSDB_LIB_DIR = \"${folder//\"/\\\"}\"
 ROCKSDB_STATIC = \"1\""
@@ -93,8 +93,8 @@ ROCKSDB_STATIC = \"1\""
 configure=
 if [ "${1:-}" = --configure ]; then configure=yes; shift; fi
 cd "${1:-.}"
-command -v cargo >/dev/null || fail "cargo is not in PATH; install Rust as https://rustup.rs says"
-[ -n "$(locked_version)" ] || cargo metadata --format-version 1 >/dev/null || fail "cargo cannot read $PWD, for the reason above"
+command -v cargo >/dev/null || fail "cargo is not in PATH; install Rust from https://rustup.rs"
+[ -n "$(locked_version)" ] || cargo metadata --format-version 1 >/dev/null || fail "cargo cannot read $PWD (see above)"
 version=$(locked_version)
 [ -n "$version" ] || fail "$PWD does not depend on Flott"
 library=$CACHE/rocksdb-$version-$(uname -m)

@@ -79,7 +79,7 @@ install_browser() {
 # The Kafka client builds against the system OpenSSL. Only the `kafka` feature needs it.
 install_openssl_headers() {
   [ -e /usr/include/openssl/ssl.h ] && command -v make >/dev/null && return
-  command -v apt-get >/dev/null || fail "missing: the headers of OpenSSL, or make; install them with the package manager of this system"
+  command -v apt-get >/dev/null || fail "missing: the OpenSSL headers, or make; install them with the package manager of this system"
   say "installing libssl-dev, make and pkg-config"
   as_root apt-get update -qq >&2 || true
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends libssl-dev make pkg-config >&2 \
@@ -107,7 +107,7 @@ check_rust() {
   local wanted found
   wanted=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' "$FLOTT_ROOT/Cargo.toml" | head -n 1)
   command -v cargo >/dev/null \
-    || fail "Rust is missing; install version $wanted or later as https://rustup.rs says, then run this again"
+    || fail "Rust is missing; install version $wanted or later from https://rustup.rs, then run this again"
   found=$(cd "$FLOTT_ROOT" && rustc --version | cut -d ' ' -f 2)
   version_at_least "$wanted" "$found" \
     || fail "Rust $wanted or later is needed, this is $found; run: rustup update stable"

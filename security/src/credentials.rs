@@ -81,11 +81,11 @@ impl Credentials {
             state.stamps = now;
             match load(&self.files, &self.provider) {
                 Ok(held) => {
-                    tracing::info!(section = self.files.section, "certificates were read again");
+                    tracing::info!(section = self.files.section, "certificates were reloaded");
                     state.held = Arc::new(held);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "new certificates are not taken; the ones of before stay")
+                    tracing::warn!(%error, "new certificates were rejected; keeping the previous ones")
                 }
             }
         }
@@ -129,7 +129,7 @@ fn own(files: &Files, provider: &Arc<CryptoProvider>) -> Result<CertifiedKey> {
     let own = CertifiedKey::from_der(chain, private, provider);
     let own = own.map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => Error::configuration(
-            "the private key does not fit the certificate: they are of different pairs; name the key with which it was asked for",
+            "the private key does not match the certificate: specify the key used to request it",
         ),
         error => unusable(error),
     });
@@ -138,8 +138,7 @@ fn own(files: &Files, provider: &Arc<CryptoProvider>) -> Result<CertifiedKey> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
         let (date, days_left) = (date(expires), (expires as i64 - now as i64).div_euclid(DAY_SECS as i64));
         if expires < now {
-            let text =
-                format!("the certificate expired on {date}; replace it, which needs no restart of what runs");
+            let text = format!("the certificate expired on {date}; replace it (no restart is needed)");
             return Err(Error::configuration(text).at(place()));
         }
         if days_left < DAYS_LEFT_MIN {

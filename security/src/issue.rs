@@ -81,7 +81,7 @@ impl Authority {
 pub fn new_secret() -> Result<String> {
     let mut bytes = [0; 32];
     let filled = ring::default_provider().secure_random.fill(&mut bytes);
-    filled.map_err(|_| Error::internal("the system gives no random numbers"))?;
+    filled.map_err(|_| Error::internal("the system random number generator failed"))?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 

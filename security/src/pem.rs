@@ -43,7 +43,7 @@ pub fn private_key(key: &str, paths: &[String]) -> Result<PrivateKeyDer<'static>
         }
         if text.windows(9).any(|word| word == b"ENCRYPTED") {
             let how = format!("openssl pkey -in {path} -out KEY.pem");
-            return Err(wrong(format!("its private key has a password; take that away: {how}")).at(place()));
+            return Err(wrong(format!("its private key has a password; remove it: {how}")).at(place()));
         }
     }
     Err(wrong("there is no private key in it; name the certificate's file and the key's, or one with both")
@@ -67,16 +67,16 @@ fn read(path: &str, wanted: Wanted) -> Result<Vec<u8>> {
     }
     if JKS.iter().any(|start| bytes.starts_with(start)) {
         return Err(wrong(format!(
-            "it is a keystore of Java (JKS), but PEM is read here; convert it: {}",
+            "it is a Java keystore (JKS), but PEM is required; convert it: {}",
             from_jks(path)
         )));
     }
     if bytes.first() == Some(&0x30) {
         let what = match wanted {
-            Wanted::Certificates => "PKCS12, or a certificate in the form DER",
-            Wanted::Key => "PKCS12, or a key in the form DER",
+            Wanted::Certificates => "PKCS12, or a certificate in DER format",
+            Wanted::Key => "PKCS12, or a key in DER format",
         };
-        return Err(wrong(format!("it is {what}, but PEM is read here; convert it: {}", from_pkcs12(path))));
+        return Err(wrong(format!("it is {what}, but PEM is required; convert it: {}", from_pkcs12(path))));
     }
     Ok(bytes)
 }

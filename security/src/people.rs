@@ -54,7 +54,9 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Self> {
         let found = Role::ALL.into_iter().find(|role| role.to_string() == text);
-        found.ok_or_else(|| Error::configuration(format!("'{text}' is no role: see, operate or administer")))
+        found.ok_or_else(|| {
+            Error::configuration(format!("'{text}' is not a role: see, operate or administer"))
+        })
     }
 }
 
@@ -122,7 +124,7 @@ impl People {
                 match read(&self.0.path) {
                     Ok(entries) => state.entries = entries.into(),
                     Err(error) => {
-                        tracing::warn!(%error, "the file of people is not taken; those of before stay")
+                        tracing::warn!(%error, "the users file was rejected; keeping the previous users")
                     }
                 }
             }
@@ -137,13 +139,11 @@ pub fn add(text: &str, name: &str, role: Role) -> Result<(String, String)> {
     let is_good = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
     if name.is_empty() || !name.chars().all(is_good) {
         return Err(Error::configuration(format!(
-            "'{name}' is no name: letters, digits and -_.@ are wanted"
+            "'{name}' is not a valid name: use letters, digits and -_.@"
         )));
     }
     if parse(text)?.iter().any(|entry| entry.person.name == name) {
-        return Err(Error::configuration(format!(
-            "{name} has a token already; take it away first (--remove)"
-        )));
+        return Err(Error::configuration(format!("{name} already has a token; remove it first (--remove)")));
     }
     let token = format!("{PREFIX}{}", new_secret()?);
     let gap = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
@@ -156,7 +156,7 @@ pub fn remove(text: &str, name: &str) -> Result<String> {
     let is_other = |line: &&str| line.split_whitespace().next() != Some(name);
     let left: String = text.lines().filter(is_other).map(|line| format!("{line}\n")).collect();
     match left.lines().count() == text.lines().count() {
-        true => Err(Error::configuration(format!("nobody is called '{name}' there"))),
+        true => Err(Error::configuration(format!("there is no user '{name}'"))),
         false => Ok(left),
     }
 }
@@ -180,7 +180,7 @@ fn parse(text: &str) -> Result<Vec<Entry>> {
         };
         let digits = hash.strip_prefix(HASH).unwrap_or_default();
         if digits.len() != 64 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err(Error::configuration(format!("line {number} has no hash behind the role")));
+            return Err(Error::configuration(format!("line {number} has no hash after the role")));
         }
         let role = role.parse().map_err(|error: Error| error.at(format!("line {number}")))?;
         Ok(Entry { person: Person { name: name.into(), role }, hash: hash.to_lowercase() })

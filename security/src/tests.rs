@@ -107,14 +107,11 @@ async fn a_certificate_of_another_authority_is_refused_on_both_sides_with_what_t
     let guest = Tls::internal(guest).unwrap();
     let (called, served) = attempt(&guest, "a", &own).await;
     let (called, served) = (called.unwrap_err(), served.unwrap_err());
-    assert!(
-        called.contains("refuses the certificate of this one (security.ssl.internal.keystore)"),
-        "{called}"
-    );
+    assert!(called.contains("refuses the local certificate (security.ssl.internal.keystore)"), "{called}");
     assert_eq!(served.blame, Blame::Other);
     assert!(served.text.contains("security.ssl.internal.truststore"), "{served}");
     let (called, served) = attempt(&own, "b", &guest).await;
-    assert!(called.unwrap_err().contains("authority that is not known here"));
+    assert!(called.unwrap_err().contains("unknown authority"));
     assert_eq!(served.unwrap_err().blame, Blame::Own);
 }
 
@@ -125,7 +122,7 @@ async fn a_client_without_a_certificate_is_refused_where_one_is_wanted() {
     let nobody = Tls::rest(Files { keystore: Vec::new(), ..files.clone() }, false).unwrap();
     let (called, served) = attempt(&nobody, "a", &Tls::rest(files.clone(), true).unwrap()).await;
     assert!(called.unwrap_err().contains("there is none"));
-    assert!(served.unwrap_err().text.contains("shows no certificate"));
+    assert!(served.unwrap_err().text.contains("did not present the required certificate"));
     let (called, served) = attempt(&nobody, "a", &Tls::rest(files, false).unwrap()).await;
     assert_eq!((called, served), (Ok(()), Ok(())));
 }
@@ -209,7 +206,7 @@ fn files_that_are_no_use_are_refused_with_what_to_do() {
     let java = place.write("java.jks", [0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2]);
     let pkcs12 = place.write("store.p12", [0x30, 0x82, 1, 2]);
     for (path, wanted) in [
-        (mixed, "does not fit"),
+        (mixed, "does not match"),
         (lonely, "no private key"),
         (locked, "openssl pkey -in"),
         (java, "keytool -importkeystore -srckeystore"),

@@ -132,7 +132,7 @@ impl Tls {
     pub async fn connect(&self, stream: TcpStream, name: &str) -> std::result::Result<Stream, Failure> {
         let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
         let Ok(name) = ServerName::try_from(bare.to_string()) else {
-            return Err(Failure::new(Blame::Unclear, format!("'{bare}' is no name of a host")));
+            return Err(Failure::new(Blame::Unclear, format!("'{bare}' is not a valid host name")));
         };
         let stream = BufReader::with_capacity(READ_BYTES, stream);
         let work = TlsConnector::from(self.client.clone()).connect(name, stream);

@@ -49,9 +49,7 @@ pub fn explain(error: &io::Error, section: &str) -> Failure {
             Blame::Unclear,
             match error.kind() {
                 io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
-                    format!(
-                        "the other side hung up instead of speaking TLS; is {section}.enabled true there too?"
-                    )
+                    format!("the peer hung up instead of speaking TLS; is {section}.enabled true there too?")
                 }
                 _ => error.to_string(),
             },
@@ -61,14 +59,14 @@ pub fn explain(error: &io::Error, section: &str) -> Failure {
         Error::InvalidCertificate(reason) => Failure::new(Blame::Other, certificate(reason, section)),
         Error::NoCertificatesPresented => Failure::new(
             Blame::Other,
-            format!("the other side shows no certificate, and has to: set {section}.keystore there"),
+            format!("the peer did not present the required certificate: set {section}.keystore there"),
         ),
         Error::AlertReceived(alert) => alert_received(*alert, section),
         Error::InvalidMessage(
             InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
         ) => Failure::new(
             Blame::Unclear,
-            format!("the other side does not speak TLS; is {section}.enabled true there too?"),
+            format!("the peer does not speak TLS; is {section}.enabled true there too?"),
         ),
         other => Failure::new(Blame::Unclear, format!("no TLS connection: {other}")),
     }
@@ -78,31 +76,30 @@ fn certificate(reason: &CertificateError, section: &str) -> String {
     match reason {
         CertificateError::ExpiredContext { not_after, .. } => {
             format!(
-                "the certificate of the other side expired on {}; replace it there, no restart is needed",
+                "the peer's certificate expired on {}; replace it there, no restart is needed",
                 date(not_after.as_secs())
             )
         }
         CertificateError::NotValidYetContext { not_before, .. } => format!(
-            "the certificate of the other side is good from {} on; are the clocks of both hosts right?",
+            "the peer's certificate is not valid before {}; are the clocks of both hosts right?",
             date(not_before.as_secs())
         ),
         CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
-            "the certificate of the other side is of an authority that is not known here; {section}.truststore names those that are"
+            "the peer's certificate is from an unknown authority; {section}.truststore lists the trusted ones"
         ),
         CertificateError::NotValidForNameContext { expected, presented } => {
             let names: Vec<String> = presented.iter().map(|name| bare(name)).collect();
             format!(
-                "the certificate of the other side is for {}, and not for '{}'; call it by one of these names, or give it a certificate with \
-                 that one",
+                "the peer's certificate is for {}, and not for '{}'; call it by one of these names, or give it a certificate with that one",
                 names.join(", "),
                 expected.to_str()
             )
         }
         CertificateError::InvalidPurposeContext { required, .. } => format!(
-            "the certificate of the other side may not be used for this ({required:?} is missing); one that is for servers and clients is \
-             needed, as `flott cluster certificates` makes them"
+            "the peer's certificate may not be used for this ({required:?} is missing); it must be valid for both servers and clients, like \
+             those from `flott cluster certificates`"
         ),
-        other => format!("the certificate of the other side is not accepted: {other}"),
+        other => format!("the peer's certificate is not accepted: {other}"),
     }
 }
 
@@ -125,16 +122,13 @@ fn alert_received(alert: AlertDescription, section: &str) -> Failure {
         | AlertDescription::CertificateRevoked
         | AlertDescription::CertificateUnknown
         | AlertDescription::DecryptError
-        | AlertDescription::AccessDenied => format!("{alert:?}; its log says more"),
+        | AlertDescription::AccessDenied => format!("{alert:?}; see its log"),
         other => {
-            return Failure::new(
-                Blame::Unclear,
-                format!("the other side ended the TLS connection: {other:?}"),
-            );
+            return Failure::new(Blame::Unclear, format!("the peer ended the TLS connection: {other:?}"));
         }
     };
     Failure::new(
         Blame::Own,
-        format!("the other side refuses the certificate of this one ({section}.keystore): {refused}"),
+        format!("the peer refuses the local certificate ({section}.keystore): {refused}"),
     )
 }

@@ -44,7 +44,9 @@ impl FromStr for Addresses {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let addresses: Vec<String> = parts.map(address).collect::<Result<_>>()?;
         if addresses.is_empty() {
-            return Err(Error::configuration("no coordinator is named; expected HOST:PORT[,HOST:PORT..]"));
+            return Err(Error::configuration(
+                "no coordinator is specified; expected HOST:PORT[,HOST:PORT..]",
+            ));
         }
         Ok(Addresses(addresses))
     }
@@ -54,7 +56,7 @@ impl FromStr for Addresses {
 fn address(text: &str) -> Result<String> {
     let wrong = |reason: &str| {
         Error::configuration(format!(
-            "'{text}' names no coordinator: {reason}; expected HOST:PORT, such as localhost:{REST_PORT}"
+            "'{text}' is not a coordinator address: {reason}; expected HOST:PORT, such as localhost:{REST_PORT}"
         ))
     };
     let (scheme, plain) = match text.strip_prefix(ENCRYPTED) {
@@ -63,7 +65,7 @@ fn address(text: &str) -> Result<String> {
     };
     let plain = plain.trim_end_matches('/');
     if plain.contains(['/', '@', ' ', '?', '#']) {
-        return Err(wrong("there is more in it than host and port"));
+        return Err(wrong("it contains more than host and port"));
     }
     // Colons inside a bracketed IPv6 address do not separate a port.
     let (host, port) = match plain.rsplit_once(':') {
@@ -72,7 +74,7 @@ fn address(text: &str) -> Result<String> {
     };
     let host_is_bare_v6 = host.contains(':') && !(host.starts_with('[') && host.ends_with(']'));
     if host_is_bare_v6 {
-        return Err(wrong("an IPv6 address stands in brackets"));
+        return Err(wrong("an IPv6 address must be in brackets"));
     }
     if host.is_empty() {
         return Err(wrong("the host is missing"));
@@ -81,7 +83,7 @@ fn address(text: &str) -> Result<String> {
         Some(port) => port.parse().ok().filter(|port: &u16| *port != 0),
         None => Some(REST_PORT),
     };
-    let port = port.ok_or_else(|| wrong("the port is no number from 1 to 65535"))?;
+    let port = port.ok_or_else(|| wrong("the port is not a number from 1 to 65535"))?;
     Ok(format!("{scheme}{host}:{port}"))
 }
 
@@ -111,14 +113,14 @@ mod tests {
     #[test]
     fn what_is_no_address_is_refused_with_the_reason() {
         for (text, reason) in [
-            ("", "no coordinator is named"),
-            (",", "no coordinator is named"),
+            ("", "no coordinator is specified"),
+            (",", "no coordinator is specified"),
             (":8081", "the host is missing"),
-            ("a:0", "the port is no number"),
-            ("a:x", "the port is no number"),
+            ("a:0", "the port is not a number"),
+            ("a:x", "the port is not a number"),
             ("https://", "the host is missing"),
-            ("a:1/jobs", "more in it than host and port"),
-            ("::1", "stands in brackets"),
+            ("a:1/jobs", "more than host and port"),
+            ("::1", "must be in brackets"),
         ] {
             let error = parse(text).unwrap_err();
             assert!(error.contains(reason), "{text}: {error}");

@@ -34,7 +34,7 @@ pub enum ClientError {
         message: String,
     },
     /// The response does not match this API.
-    #[error("{address} gives no answer of a Flott coordinator to {path}: {reason}")]
+    #[error("{address} did not respond like a Flott coordinator to {path}: {reason}")]
     Strange {
         /// The responding server.
         address: String,
@@ -51,7 +51,7 @@ fn advice(status: u16) -> &'static str {
             "; the cluster asks for a token: set security.token or security.token-file with -D, or in the environment \
              (FLOTT_CONF_SECURITY_TOKEN_FILE)"
         }
-        413 => "; rest.server.max-content-length of the coordinator says how much it takes",
+        413 => "; rest.server.max-content-length of the coordinator sets the limit",
         _ => "",
     }
 }

@@ -62,7 +62,7 @@ fn described(job: &JobOverview) -> String {
 /// Suggests the job that the user may have meant.
 fn advice(wanted: &str, text: &str, jobs: &[JobOverview]) -> String {
     if let Some(job) = jobs.iter().rev().find(|job| job.name == text) {
-        return format!("; by that name there is {}: say its id", described(job));
+        return format!("; by that name there is {}: use its id", described(job));
     }
     // Compare prefixes of equal length; ids are ASCII.
     let beginnings = jobs.iter().filter_map(|job| job.jid.get(..wanted.len().min(job.jid.len())));

@@ -103,7 +103,7 @@ fn what_the_coordinator_says_is_the_error() {
     assert!(error.is_not_found());
     assert_eq!(error.to_string(), "Job 77 not found");
     let error = client.get_text("/jobs").unwrap_err().to_string();
-    assert_eq!(error, "the coordinator answered with HTTP status 500");
+    assert_eq!(error, "the coordinator returned HTTP status 500");
 }
 
 #[test]

@@ -267,7 +267,7 @@ impl Client {
                 Tried::Next(error) | Tried::Failed(error) => return Err(error),
             }
         }
-        Err(ClientError::Unavailable { address, message: "the coordinators point to one another".into() })
+        Err(ClientError::Unavailable { address, message: "the coordinators redirect to one another".into() })
     }
 
     fn attempt(
@@ -350,6 +350,6 @@ fn message(text: &str, status: u16) -> String {
     let said = serde_json::from_str::<Errors>(text).map(|errors| errors.errors.join("; "));
     match said {
         Ok(message) if !message.trim().is_empty() => message.trim().to_string(),
-        _ => format!("the coordinator answered with HTTP status {status}"),
+        _ => format!("the coordinator returned HTTP status {status}"),
     }
 }

@@ -45,10 +45,10 @@ impl fmt::Display for WorkersOnDemand {
         let WorkersOnDemand { pending, obstacle } = self;
         match (pending, obstacle) {
             (0, Some(obstacle)) => write!(f, "{obstacle}"),
-            (1, None) => write!(f, "1 worker was asked for"),
-            (1, Some(obstacle)) => write!(f, "1 worker was asked for; {obstacle}"),
-            (_, None) => write!(f, "{pending} workers were asked for"),
-            (_, Some(obstacle)) => write!(f, "{pending} workers were asked for; {obstacle}"),
+            (1, None) => write!(f, "1 worker was requested"),
+            (1, Some(obstacle)) => write!(f, "1 worker was requested; {obstacle}"),
+            (_, None) => write!(f, "{pending} workers were requested"),
+            (_, Some(obstacle)) => write!(f, "{pending} workers were requested; {obstacle}"),
         }
     }
 }

@@ -48,7 +48,7 @@ impl Arguments {
         let job = client.find_job(&self.job)?;
         if has_ended(&job.state) {
             return Err(Error::bad_input(format!(
-                "job {} ('{}') has ended already: {}",
+                "job {} ('{}') has already ended: {}",
                 job.jid, job.name, job.state
             )));
         }

@@ -59,11 +59,11 @@ impl Arguments {
         };
         for (name, _) in &wanted {
             if name.contains('/') || [AUTHORITY, TOKEN].contains(&name.as_str()) {
-                return Err(Error::configuration(format!("'{name}' is no name for the file of a host")));
+                return Err(Error::configuration(format!("'{name}' is not a valid file name for a host")));
             }
             if !self.renew && folder.join(name).exists() {
                 return Err(Error::configuration(format!(
-                    "{} is there already, and nothing was changed; --renew replaces it with a new certificate",
+                    "{} already exists, and nothing was changed; --renew replaces it with a new certificate",
                     folder.join(name).display()
                 )));
             }
@@ -75,7 +75,7 @@ impl Arguments {
             let Issued { certificate, key } = authority.issue(hosts, self.days)?;
             private_file::write(&folder.join(name), &(certificate + &key), self.renew)?;
             eprintln!(
-                "{}: certificate and key for {}, good for {} days",
+                "{}: certificate and key for {}, valid for {} days",
                 folder.join(name).display(),
                 hosts.join(", "),
                 self.days
@@ -94,7 +94,7 @@ impl Arguments {
         if certificate.exists() {
             let text = std::fs::read_to_string(&key).map_err(|error| {
                 let what = format!(
-                    "{} is there, and its key is needed to sign with: {}",
+                    "{} exists, and its key is needed to sign: {}",
                     certificate.display(),
                     key.display()
                 );
@@ -106,7 +106,7 @@ impl Arguments {
         private_file::write(&key, &kept.key, false)?;
         private_file::write(&certificate, &kept.certificate, false)?;
         eprintln!(
-            "{}: a new authority; its key, {AUTHORITY_KEY}, signs certificates and belongs on no host of the cluster",
+            "{}: a new authority; its key, {AUTHORITY_KEY}, signs certificates and should not be kept on any cluster host",
             certificate.display()
         );
         Ok(authority)

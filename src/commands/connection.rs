@@ -58,8 +58,8 @@ impl Connection {
     pub fn client(&self) -> Result<Client> {
         self.named_client()?.ok_or_else(|| {
             Error::configuration(format!(
-                "no cluster is named: say -m HOST:PORT, or set {COORDINATOR_VARIABLE} (scripts/start-cluster.sh starts one and \
-                 prints its address)"
+                "no cluster is specified: use -m HOST:PORT, or set {COORDINATOR_VARIABLE} (scripts/start-cluster.sh starts one \
+                 and prints its address)"
             ))
         })
     }

@@ -53,7 +53,8 @@ impl Arguments {
     pub fn run(self) -> Result<ExitCode> {
         let configuration = self.settings.start("coordinator")?;
         // The log is a file that may go unwatched.
-        self.serve(&configuration).inspect_err(|error| tracing::error!(%error, "the coordinator ends"))?;
+        self.serve(&configuration)
+            .inspect_err(|error| tracing::error!(%error, "the coordinator is shutting down"))?;
         Ok(ExitCode::SUCCESS)
     }
 
@@ -65,7 +66,7 @@ impl Arguments {
         rest.people = People::from_configuration(configuration)?;
         if rest.people.is_some() && token.is_none() {
             return Err(Error::configuration(format!(
-                "{} is set, and the processes of the cluster need a secret of their own beside it: {}",
+                "{} is set, and the processes of the cluster need a secret of their own as well: {}",
                 options::COORDINATOR_USERS_FILE.key(),
                 options::SECURITY_TOKEN_FILE.key()
             )));
@@ -149,17 +150,17 @@ impl Arguments {
             };
             server.stop().await;
             if process.group().is_dismissed() {
-                eprintln!("the group has removed this coordinator: it ends, and its data directory is of no more use");
+                eprintln!("the group has removed this coordinator: shutting down, and its data directory is no longer usable");
                 process.stop().await;
                 return Ok(());
             }
             let Some(ending) = told else {
                 return Err(Error::new(
                     ErrorKind::Io,
-                    "the coordinator has ended by itself; the lines before say why",
+                    "the coordinator stopped unexpectedly; see the preceding log lines",
                 ));
             };
-            tracing::info!("told to end");
+            tracing::info!("shutdown requested");
             match ending {
                 Ending::Coordinator => process.stop().await,
                 Ending::Cluster => {
@@ -197,7 +198,7 @@ fn audit(configuration: &Configuration) -> Result<Option<Audit>> {
     let log = SharedLog::new(file);
     Ok(Some(Audit::new(move |line| {
         if let Err(error) = log.clone().write_all(format!("{line}\n").as_bytes()) {
-            tracing::error!(%error, line, "a change could not be noted in {}", path.display());
+            tracing::error!(%error, line, "a change could not be recorded in {}", path.display());
         }
     })))
 }
@@ -208,7 +209,7 @@ fn shelf(configuration: &Configuration) -> Result<Option<Shelf>> {
     match Shelf::open(place) {
         Err(error) if !configuration.is_set(&options::JOBMANAGER_ARCHIVE_FS_DIR) => {
             let key = options::JOBMANAGER_ARCHIVE_FS_DIR.key();
-            tracing::warn!(%error, "jobs that have ended are not kept; {key} names another place");
+            tracing::warn!(%error, "completed jobs are not kept; {key} names another place");
             Ok(None)
         }
         opened => opened.map(Some),

@@ -42,7 +42,8 @@ impl Arguments {
     /// Runs until shutdown.
     pub fn run(self) -> Result<ExitCode> {
         let configuration = self.settings.start("history-server")?;
-        self.serve(&configuration).inspect_err(|error| tracing::error!(%error, "the history server ends"))?;
+        self.serve(&configuration)
+            .inspect_err(|error| tracing::error!(%error, "the history server is shutting down"))?;
         Ok(ExitCode::SUCCESS)
     }
 

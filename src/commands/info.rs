@@ -139,11 +139,11 @@ fn retained(job: &JobDetails, failures: &[ExceptionEntry], snapshots: &[Retained
     if job.state == "FAILED" && !is_damaged {
         match snapshots.iter().find(|one| one.exists != Some(false)) {
             Some(newest) => text.push_str(&format!(
-                "\nto go on from its newest snapshot: flott run -s {} PROGRAM [ARGUMENTS]\n",
+                "\nto resume from its newest snapshot: flott run -s {} PROGRAM [ARGUMENTS]\n",
                 newest.external_path
             )),
             None => text.push_str(
-                "\nno snapshot of it is left; execution.checkpointing.externalized-checkpoint-retention says which stay\n",
+                "\nno snapshot of it is left; execution.checkpointing.externalized-checkpoint-retention controls which are kept\n",
             ),
         }
     }

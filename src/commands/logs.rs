@@ -38,7 +38,7 @@ impl Arguments {
         let files = client.logs_of(&job.jid, stream).map_err(ClientError::into_error)?;
         if files.is_empty() {
             return Err(Error::bad_input(format!(
-                "no worker that is there has logs of job {} ('{}'); worker.log.jobs says of how many jobs they are kept",
+                "no registered worker has logs of job {} ('{}'); worker.log.jobs sets how many jobs' logs are kept",
                 job.jid, job.name
             )));
         }

@@ -49,7 +49,7 @@ impl Wait {
             return Err(Error::new(
                 ErrorKind::Resources,
                 format!(
-                    "{} is not done after {:?} (--timeout); it goes on without this command",
+                    "{} is not done after {:?} (--timeout); it continues without this command",
                     self.what, self.timeout
                 ),
             ));
@@ -98,8 +98,8 @@ pub fn result_of(
                 return Err(Error::new(
                     ErrorKind::Io,
                     format!(
-                        "{what} is not known any more ({error}): another coordinator leads now, and it may have been given up; try \
-                         again"
+                        "{what} is no longer known ({error}): another coordinator is now the leader, and it may have been abandoned; \
+                         try again"
                     ),
                 ));
             }
@@ -163,7 +163,7 @@ fn refuse_file(folder: &str) -> Result<()> {
     let path = Path::new(folder.strip_prefix("file://").unwrap_or(folder));
     match path.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir()) {
         Some(file) => Err(Error::configuration(format!(
-            "no savepoint can be written to '{folder}': '{}' is a file; name a folder",
+            "no savepoint can be written to '{folder}': '{}' is a file; specify a folder",
             file.display()
         ))),
         None => Ok(()),
@@ -180,7 +180,7 @@ mod tests {
         let path = file.path().to_str().unwrap();
         for folder in [path.to_string(), format!("{path}/below"), format!("file://{path}")] {
             let refused = refuse_file(&folder).unwrap_err().to_string();
-            assert!(refused.contains(path) && refused.contains("name a folder"), "{refused}");
+            assert!(refused.contains(path) && refused.contains("specify a folder"), "{refused}");
         }
         refuse_file("/tmp").unwrap();
         refuse_file("s3://bucket/savepoints").unwrap();

@@ -43,12 +43,12 @@ impl Settings {
         let raised = open_files::raise_limit();
         match (open_files::complaint(&raised), raised) {
             (Some(complaint), _) => tracing::warn!("{complaint}"),
-            (None, Ok(limit)) => tracing::info!(limit, "files and connections that may be open"),
+            (None, Ok(limit)) => tracing::info!(limit, "open file limit"),
             (None, Err(_)) => {}
         }
         flott::internal::storage::configure(&flott::internal::storage::keys_of(&configuration))?;
         for key in configuration.ineffective_keys().filter(|key| !flott::internal::storage::is_key(key)) {
-            tracing::warn!("{key} is set, but Flott does not act on it");
+            tracing::warn!("{key} is set, but Flott ignores it");
         }
         for (key, reason) in configuration.keys_without_effect() {
             tracing::warn!("{key} is set, but has no effect: {reason}");
@@ -56,7 +56,7 @@ impl Settings {
         for (key, replacement) in configuration.deprecated_keys() {
             match replacement {
                 Some(replacement) => tracing::warn!("{key} is an old name; the new one is {replacement}"),
-                None => tracing::warn!("{key} has no meaning any more"),
+                None => tracing::warn!("{key} is obsolete"),
             }
         }
         Ok(configuration)

@@ -37,7 +37,7 @@ pub fn find_program(program: &Path) -> Result<PathBuf> {
     if !flott_host::is_executable(&metadata) {
         let advice = match found.extension() {
             Some(extension) if extension == "rs" => format!("it is source code: {}", how_to_build(&found)),
-            _ => format!("if it is a program, say `chmod +x {}`", found.display()),
+            _ => format!("if it is a program, use `chmod +x {}`", found.display()),
         };
         return Err(Error::configuration(format!("{} is not executable; {advice}", found.display())));
     }

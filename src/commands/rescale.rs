@@ -63,7 +63,7 @@ impl Arguments {
         let found = client.find_job(&self.job)?;
         if has_ended(&found.state) {
             return Err(Error::bad_input(format!(
-                "job {} ('{}') has ended already: {}",
+                "job {} ('{}') has already ended: {}",
                 found.jid, found.name, found.state
             )));
         }
@@ -144,18 +144,18 @@ impl Arguments {
         loop {
             let how_far = match client.job(&before.jid) {
                 Ok(job) if has_ended(&job.state) => {
-                    let text = format!("{what} has no end: the job ended {}", job.state);
+                    let text = format!("{what} did not complete: the job ended {}", job.state);
                     return Err(Error::new(ErrorKind::UserCode, text));
                 }
                 Ok(job) if runs_with(&job, wanted) => return Ok(()),
-                Ok(job) => format!("{} of {} tasks run", job.tasks_in("RUNNING"), job.task_count()),
-                Err(error) if wait.goes_on_after(&error) => "the coordinators change places".into(),
+                Ok(job) => format!("{} of {} tasks running", job.tasks_in("RUNNING"), job.task_count()),
+                Err(error) if wait.goes_on_after(&error) => "the leader is changing".into(),
                 Err(error) => return Err(error.into_error()),
             };
             // The coordinator reports the target parallelism, or the current one if it aborted the rescale.
             if client.requirements(&before.jid).is_ok_and(|now| now != *requirements) {
                 let reason = begun.map_or_else(String::new, |operation| reason_of(client, operation));
-                let text = format!("{what} was given up, and the job goes on as it was{reason}");
+                let text = format!("{what} was abandoned, and the job continues unchanged{reason}");
                 return Err(Error::new(ErrorKind::Io, text));
             }
             wait.step(&how_far)?;
@@ -183,7 +183,7 @@ fn named(given: &[String], vertices: &[VertexDetails]) -> Result<BTreeMap<String
 /// `UID=N`
 fn parsed(given: &str) -> Result<(&str, u32)> {
     let wrong = || {
-        let text = "is no vertex and number of tasks: write UID=N, such as --vertex count=4";
+        let text = "is not a vertex and number of tasks: use UID=N, such as --vertex count=4";
         Error::configuration(format!("'{given}' {text}"))
     };
     let (name, number) = given.rsplit_once('=').ok_or_else(wrong)?;
@@ -264,7 +264,7 @@ mod tests {
     fn a_number_stands_behind_the_last_sign() {
         assert_eq!(parsed("a=b=3").unwrap(), ("a=b", 3));
         for wrong in ["a", "a=", "a=0", "a=x", "a=40000"] {
-            assert!(parsed(wrong).unwrap_err().to_string().contains("write UID=N"), "{wrong}");
+            assert!(parsed(wrong).unwrap_err().to_string().contains("use UID=N"), "{wrong}");
         }
     }
 

@@ -108,7 +108,7 @@ impl Arguments {
         let addresses = self.addresses(&properties)?;
         if self.detached && addresses.is_none() && self.place.is_none() {
             return Err(Error::configuration(
-                "-d submits a job to a cluster, but none is named: say -m HOST:PORT, or set FLOTT_COORDINATOR",
+                "-d submits a job to a cluster, but none is specified: use -m HOST:PORT, or set FLOTT_COORDINATOR",
             ));
         }
         // Reject invalid settings before starting anything.
@@ -120,8 +120,8 @@ impl Arguments {
         if let Some(flag) = own_flag(&self.arguments).filter(|_| std::env::args_os().all(|word| word != "--"))
         {
             eprintln!(
-                "{flag} goes to the program, like all behind its first argument; if it is meant for flott run, write it in front of {}, else \
-                 write -- in front of the arguments",
+                "{flag} goes to the program, like everything after its first argument; if it is meant for flott run, put it before {}, \
+                 otherwise put -- before the arguments",
                 self.program.display()
             );
         }
@@ -151,7 +151,7 @@ impl Arguments {
             let status = supervise(command, &program)?;
             // A non-Flott program, such as a shell, may have started a job.
             if status.success() && notes.are_empty() && is_foreign(&program) {
-                eprintln!("no job was run: {} is no Flott job", program.display());
+                eprintln!("no job was run: {} is not a Flott job", program.display());
             }
             return Ok(ended(&program, status));
         };
@@ -161,8 +161,8 @@ impl Arguments {
         let status = supervise(command, &program)?;
         if status.success() && notes.are_empty() {
             return Err(Error::user(format!(
-                "{} ended without submitting a job: it is no Flott job, or built with a Flott that knows no clusters, or does not \
-                 come to `execute`",
+                "{} ended without submitting a job: it is not a Flott job, or built with a Flott version that does not support \
+                 clusters, or never calls `execute`",
                 program.display()
             )));
         }
@@ -214,7 +214,7 @@ impl Arguments {
         let planned = notes.read()?;
         if planned.is_empty() && status.success() {
             return Err(Error::user(format!(
-                "{} ended without a plan: it is no Flott job, or built with a Flott that knows no plans, or does not come to `execute`",
+                "{} ended without a plan: it is not a Flott job, or built with a Flott version that does not support plans, or never calls `execute`",
                 program.display()
             )));
         }
@@ -312,7 +312,7 @@ fn ended(program: &Path, status: ExitStatus) -> ExitCode {
             let name = program.display();
             match signal {
                 Some(SIGKILL) => {
-                    eprintln!("flott: {name} was killed; if nobody did, memory has run out (see `dmesg`)")
+                    eprintln!("flott: {name} was killed; it may have run out of memory (see `dmesg`)")
                 }
                 Some(signal) => eprintln!("flott: {name} was ended by signal {signal}"),
                 None => eprintln!("flott: {name} ended without an exit code"),

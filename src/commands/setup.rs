@@ -39,7 +39,7 @@ impl Arguments {
 pub fn prepare(project: &Path) -> Result<()> {
     if !project.join("Cargo.toml").is_file() {
         return Err(Error::configuration(format!(
-            "{} has no Cargo.toml: it is no project",
+            "{} has no Cargo.toml: it is not a project",
             project.display()
         )));
     }
@@ -51,7 +51,7 @@ pub fn prepare(project: &Path) -> Result<()> {
         .status()
         .at(|| "cannot start bash".to_string())?;
     if !status.success() {
-        return Err(Error::user("RocksDB could not be made ready, for the reason above"));
+        return Err(Error::user("RocksDB could not be set up; see the error above"));
     }
     Ok(())
 }

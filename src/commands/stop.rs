@@ -58,7 +58,7 @@ impl Arguments {
         let job = client.find_job(&self.job)?;
         if has_ended(&job.state) {
             return Err(Error::bad_input(format!(
-                "job {} ('{}') has ended already: {}",
+                "job {} ('{}') has already ended: {}",
                 job.jid, job.name, job.state
             )));
         }
@@ -83,7 +83,7 @@ impl Arguments {
         let state = loop {
             let state = match client.job(&job.jid) {
                 Ok(job) => job.state,
-                Err(error) if wait.goes_on_after(&error) => "the coordinators change places".into(),
+                Err(error) if wait.goes_on_after(&error) => "the leader is changing".into(),
                 Err(error) => return Err(error.into_error()),
             };
             if has_ended(&state) {

@@ -53,7 +53,7 @@ impl Arguments {
         };
         if self.remove {
             private_file::write(path, &remove(&text, &self.name)?, true)?;
-            eprintln!("{} has no token any more", self.name);
+            eprintln!("{} no longer has a token", self.name);
             return Ok(ExitCode::SUCCESS);
         }
         let (text, token) = add(&text, &self.name, self.role)?;

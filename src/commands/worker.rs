@@ -33,7 +33,7 @@ impl Arguments {
         if let Some(container) = self.settings.container()? {
             process.session.directory = Some(Arc::new(container.meeting()?));
         }
-        run(process).inspect_err(|error| tracing::error!(%error, "the worker ends"))?;
+        run(process).inspect_err(|error| tracing::error!(%error, "the worker is shutting down"))?;
         Ok(ExitCode::SUCCESS)
     }
 }

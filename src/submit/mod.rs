@@ -163,7 +163,7 @@ pub fn parallelism_of(graph: &JobGraph, configuration: &Configuration) -> Result
     let option = &options::PIPELINE_PARALLELISM_OVERRIDES;
     for name in configuration.get(option)?.into_keys().filter(|name| name.parse::<VertexId>().is_err()) {
         eprintln!(
-            "'{name}' in {} has no effect: a vertex is named by its id, 32 hex digits, which `/jobs/JOB` of the REST API tells",
+            "'{name}' in {} has no effect: a vertex is named by its id, 32 hex digits, which `/jobs/JOB` of the REST API shows",
             option.key()
         );
     }

@@ -103,7 +103,7 @@ impl Watch<'_> {
         match self.client.job(&self.job) {
             Ok(details) => {
                 if self.silent.take().is_some() {
-                    self.progress.say("the cluster answers again");
+                    self.progress.say("the cluster is reachable again");
                 }
                 self.say_what_it_waits_for(&details);
                 self.say_what_went_wrong(&details);
@@ -193,7 +193,7 @@ impl Watch<'_> {
 
     fn cancel(&self) -> Result<()> {
         let name = &self.graph.name;
-        self.progress.say(&format!("cancelling job '{name}'; a second Ctrl-C leaves it alone"));
+        self.progress.say(&format!("cancelling job '{name}'; a second Ctrl-C stops waiting"));
         match self.client.cancel(&self.job) {
             Ok(()) => Ok(()),
             Err(error) => {
@@ -202,7 +202,7 @@ impl Watch<'_> {
                     Ok(details) if has_ended(&details.state) => Ok(()),
                     _ => Err(error
                         .into_error()
-                        .at(format!("job {} could not be cancelled and may run on", self.job))),
+                        .at(format!("job {} could not be cancelled and may still be running", self.job))),
                 }
             }
         }

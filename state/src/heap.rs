@@ -117,7 +117,7 @@ fn delete(stored: &Mutex<BTreeMap<u64, Stored>>, checkpoint: u64) {
     let Some(Stored { folder, names, .. }) = removed else { return };
     for name in names {
         if let Err(error) = files::delete(&folder, &name) {
-            tracing::warn!("a file of a snapshot that was given up stays behind: {error}");
+            tracing::warn!("cannot delete a file of an abandoned snapshot: {error}");
         }
     }
 }

@@ -58,7 +58,7 @@ impl Manifests {
                 Some(Stand::Failed(..)) | None => match read.take_if(|_| !has_waited) {
                     Some(read) => self.begin(&mut state, from, read)?,
                     None => {
-                        let what = "the manifest of another snapshot is asked for by now";
+                        let what = "the manifest of another snapshot has since been requested";
                         return Err(Error::new(ErrorKind::Io, what).at(from.to_string()));
                     }
                 },
@@ -66,7 +66,7 @@ impl Manifests {
             has_waited = true;
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                let what = format!("the manifest has not come within {} ms", wait.as_millis());
+                let what = format!("the manifest has not arrived within {} ms", wait.as_millis());
                 return Err(unanswered(from, &what));
             }
             (state, _) = self.read.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner);
@@ -80,7 +80,7 @@ impl Manifests {
         read: impl FnOnce() -> Result<Manifest> + Send + 'static,
     ) -> Result<()> {
         if state.readers >= READERS_MAX {
-            let what = format!("{READERS_MAX} manifests of other snapshots have yet to come");
+            let what = format!("{READERS_MAX} manifests of other snapshots are still pending");
             return Err(unanswered(from, &what));
         }
         let number = state.number + 1;
@@ -127,8 +127,8 @@ impl Drop for Reading {
 
 fn unanswered(from: &RestoreFrom, what: &str) -> Error {
     let text = format!(
-        "{what}; the storage of {MANIFEST_FILE} does not answer: see that this host can read the folder; the job's restart \
-         strategy says whether it is tried again"
+        "{what}; the storage of {MANIFEST_FILE} does not answer: check that this host can read the folder; the job's restart \
+         strategy decides whether to retry"
     );
     Error::new(ErrorKind::Io, text).at(from.to_string())
 }

@@ -261,7 +261,7 @@ impl OperatorState {
                 let hint = known.map_or(String::new(), |name| format!(" (it has a '{name}')"));
                 return Err(Error::configuration(format!(
                     "{} has a table '{}' of this operator, which does not register one of that name{hint}; \
-                     register it, or allow that its rows are dropped (--allow-non-restored-state)",
+                     register it, or allow its rows to be dropped (--allow-non-restored-state)",
                     restored.from, table.name
                 ))
                 .at(self.place()));
@@ -353,9 +353,8 @@ impl StateBackend for OperatorState {
                 // table's rows.
                 let stored = self.restored.tables.values().map(|table| table.number);
                 let last = stored.chain(tables.values().map(|table| table.number)).max();
-                last.map_or(Some(0), |last| last.checked_add(1)).ok_or_else(|| {
-                    Error::user("an operator has no numbers left for more tables").at(self.place())
-                })?
+                last.map_or(Some(0), |last| last.checked_add(1))
+                    .ok_or_else(|| Error::user("an operator has run out of table numbers").at(self.place()))?
             }
         };
         let TableSpec { name, holds, key_type, value_type } = spec;
@@ -517,7 +516,7 @@ struct Nowhere {
 impl FrozenSink for Nowhere {
     fn rows(&mut self, _: Box<dyn FrozenRows>) {
         let error =
-            Error::internal("rows of a table were handed in outside of a snapshot").at(self.place.clone());
+            Error::internal("rows of a table were submitted outside of a snapshot").at(self.place.clone());
         tracing::error!("{error}");
         if let Some(pipeline) = &self.pipeline {
             pipeline.refuse(&error);

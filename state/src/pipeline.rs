@@ -246,7 +246,7 @@ impl Pipeline {
 
     fn check(&self, state: &MutexGuard<'_, State>) -> Result<()> {
         match &state.broken {
-            Some(why) => Err(Error::internal(format!("its state is not usable since an error: {why}"))
+            Some(why) => Err(Error::internal(format!("its state is unusable after an error: {why}"))
                 .with_kind(state.broken_kind.unwrap_or(ErrorKind::Internal))
                 .at(self.name.clone())),
             None => Ok(()),
@@ -369,7 +369,7 @@ impl Pipeline {
     fn store(&self, layer: &Layer, is_broken: bool) {
         let lost = layer.is_lost.load(Ordering::Acquire);
         let result = if is_broken || lost {
-            Err(Error::internal("not all of its rows were handed in"))
+            Err(Error::internal("not all of its rows were submitted"))
         } else {
             guarded(|| self.store.apply(layer))
         };

@@ -96,7 +96,7 @@ impl Pool {
             return Err(Error::new(
                 ErrorKind::Resources,
                 format!(
-                    "{QUEUE_MAX} pieces of work on state wait already; the storage of snapshots is too slow"
+                    "{QUEUE_MAX} state operations are already queued; the storage of snapshots is too slow"
                 ),
             ));
         }
@@ -157,7 +157,7 @@ impl Shared {
             drop(queue);
             let _under_way = ending::begin();
             if let Err(panic) = catch_unwind(AssertUnwindSafe(job)) {
-                tracing::error!("work on state panicked: {}", panic_text(&*panic));
+                tracing::error!("a state operation panicked: {}", panic_text(&*panic));
             }
         }
     }
@@ -216,7 +216,7 @@ impl<T, R, W: Fn(&T) -> Result<R>> Spread<T, R, W> {
                 None => is_whole = false,
             }
         }
-        if is_whole { Ok(all) } else { Err(Error::internal("work on state has got lost")) }
+        if is_whole { Ok(all) } else { Err(Error::internal("a state operation was lost")) }
     }
 }
 

@@ -268,7 +268,7 @@ pub fn check_operators<'a>(
     };
     Err(Error::configuration(format!(
         "{from} has state of the operator with uid '{uid}' ({operator}), and the job has no such operator; {hint} \
-         allow that the state is dropped (--allow-non-restored-state)"
+         allow the state to be dropped (--allow-non-restored-state)"
     )))
 }
 

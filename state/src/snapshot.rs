@@ -225,7 +225,7 @@ impl Pending {
             return Some((done, Err(error)));
         }
         if state.is_given_up {
-            let why = format!("snapshot {} was given up", self.barrier.checkpoint);
+            let why = format!("snapshot {} was abandoned", self.barrier.checkpoint);
             return Some((done, Err(Error::new(ErrorKind::Cancelled, why))));
         }
         let mut operators = std::mem::take(&mut ended.operators);

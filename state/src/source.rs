@@ -58,7 +58,7 @@ impl RowSource {
             }
             other => {
                 return Err(Error::bad_input(format!(
-                    "{from}: keyed state of subtask {} has the form '{other}', and this Flott reads \
+                    "{from}: keyed state of subtask {} has the format '{other}', and this Flott reads \
                      '{ROWS_FORMAT}' and '{ROCKSDB_FORMAT}'; use a newer one",
                     part.task.subtask
                 )));

@@ -196,7 +196,7 @@ impl TaskBackend {
             pending.finish();
         } else if let Some((operator, (_, open))) = layers.iter().find(|(_, (_, open))| !open.is_empty()) {
             pending.fail(Error::internal(format!(
-                "operator {operator} did not hand in its table with number {} for snapshot {checkpoint}",
+                "operator {operator} did not submit its table with number {} for snapshot {checkpoint}",
                 open.first().copied().unwrap_or_default(),
             )));
         }
@@ -371,7 +371,7 @@ impl TaskBackend {
 }
 
 fn given_up(checkpoint: u64) -> Error {
-    Error::new(ErrorKind::Cancelled, format!("snapshot {checkpoint} was given up"))
+    Error::new(ErrorKind::Cancelled, format!("snapshot {checkpoint} was abandoned"))
 }
 
 impl TaskState for TaskBackend {

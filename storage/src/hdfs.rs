@@ -35,7 +35,7 @@ impl HdfsPath {
         };
         let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || b"-._:[]".contains(&letter);
         if !authority.bytes().all(is_letter) {
-            return Err(format!("'{authority}' is no name of a NameNode; write hdfs://HOST:PORT/PATH"));
+            return Err(format!("'{authority}' is not a valid NameNode name; write hdfs://HOST:PORT/PATH"));
         }
         let is_web = scheme == "webhdfs";
         if is_web && authority.is_empty() {
@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(uri("hdfs://main").unwrap(), "hdfs://main/");
         assert_eq!(uri("webhdfs://nn:9870/a").unwrap(), "webhdfs://nn:9870/a");
         assert!(uri("hdfs://nn/../a").unwrap_err().contains("out of the file system"));
-        assert!(uri("hdfs://ann@nn/a").unwrap_err().contains("no name of a NameNode"));
+        assert!(uri("hdfs://ann@nn/a").unwrap_err().contains("not a valid NameNode name"));
         let checkpoint = HdfsPath::parse("hdfs", "//nn/job/chk-1").unwrap();
         assert_eq!(checkpoint.at("../shared/x").unwrap().uri(), "hdfs://nn/job/shared/x");
         assert!(checkpoint.above().above().is_root());

@@ -39,19 +39,19 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<Vec<u8>>> {
         |reason: &str| Error::new(ErrorKind::BadInput, format!("the file of a list state {reason}"));
     let mut rest = bytes;
     let mut take = |count: usize| {
-        let (taken, left) = rest.split_at_checked(count).ok_or_else(|| damaged("is cut short"))?;
+        let (taken, left) = rest.split_at_checked(count).ok_or_else(|| damaged("is truncated"))?;
         rest = left;
         Ok::<&[u8], Error>(taken)
     };
     let number = |bytes: &[u8]| u32::from_le_bytes(bytes.try_into().expect("four bytes"));
     if take(8)? != MAGIC {
-        return Err(damaged("does not begin as one does"));
+        return Err(damaged("has an invalid header"));
     }
     match number(take(4)?) {
         VERSION => {}
         version => {
             let text =
-                format!("is of version {version}, and this Flott reads version {VERSION}: use a newer Flott");
+                format!("has version {version}, and this Flott reads version {VERSION}: use a newer Flott");
             return Err(damaged(&text));
         }
     }
@@ -62,7 +62,7 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<Vec<u8>>> {
         let length = number(take(4)?) as usize;
         items.push(take(length)?.to_vec());
     }
-    if rest.is_empty() { Ok(items) } else { Err(damaged("goes on behind its last item")) }
+    if rest.is_empty() { Ok(items) } else { Err(damaged("has data after its last item")) }
 }
 
 /// The items of a list state of the snapshot in `folder`, inline or from a file.
@@ -112,17 +112,17 @@ mod tests {
     fn whatever_is_wrong_with_a_file_is_said() {
         let whole = encode(&some()).unwrap();
         for cut in 0..whole.len() {
-            assert!(decode(&whole[..cut]).unwrap_err().to_string().contains("cut short"), "{cut}");
+            assert!(decode(&whole[..cut]).unwrap_err().to_string().contains("truncated"), "{cut}");
         }
         let refused = |change: &dyn Fn(&mut Vec<u8>)| {
             let mut bytes = whole.clone();
             change(&mut bytes);
             decode(&bytes).unwrap_err().to_string()
         };
-        assert!(refused(&|bytes| bytes.push(0)).contains("goes on behind"));
-        assert!(refused(&|bytes| bytes[0] = 0).contains("does not begin"));
+        assert!(refused(&|bytes| bytes.push(0)).contains("has data after"));
+        assert!(refused(&|bytes| bytes[0] = 0).contains("has an invalid header"));
         assert!(refused(&|bytes| bytes[8] = 2).contains("version 2, and this Flott reads version 1"));
-        assert!(refused(&|bytes| bytes[12..16].fill(255)).contains("cut short"));
+        assert!(refused(&|bytes| bytes[12..16].fill(255)).contains("truncated"));
     }
 
     #[test]

@@ -183,7 +183,7 @@ impl Read for Watched<'_> {
 }
 
 fn unwanted() -> io::Error {
-    io::Error::other("nobody waits for it any more")
+    io::Error::other("the operation was abandoned")
 }
 
 fn copy_file(
@@ -216,7 +216,7 @@ pub(crate) fn open(path: &Path) -> io::Result<File> {
     match fs::metadata(path)? {
         metadata if metadata.is_file() => File::open(path),
         metadata if metadata.is_dir() => Err(ErrorKind::IsADirectory.into()),
-        _ => Err(io::Error::new(ErrorKind::InvalidInput, "it is no regular file, and is not read")),
+        _ => Err(io::Error::new(ErrorKind::InvalidInput, "it is not a regular file, and is not read")),
     }
 }
 

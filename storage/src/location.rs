@@ -30,7 +30,7 @@ pub(crate) enum Location {
 /// Parses a path (`/data`, `data`) or URI (`file:///data`, `file:/data`, `hdfs://namenode:8020/data`,
 /// `s3://bucket/data`). Relative paths resolve against the working directory.
 pub(crate) fn parse(uri: &str) -> Result<Location> {
-    let wrong = |reason: &str| Err(Error::configuration(format!("'{uri}' names no folder: {reason}")));
+    let wrong = |reason: &str| Err(Error::configuration(format!("'{uri}' is not a valid folder: {reason}")));
     if uri.trim().is_empty() {
         return wrong("it is empty");
     }
@@ -43,7 +43,7 @@ pub(crate) fn parse(uri: &str) -> Result<Location> {
                     local(uri, &Path::new("/").join(path.trim_start_matches('/')))
                 }
                 Some((host, _)) => wrong(&format!(
-                    "'{host}' would be a host, and files of other hosts cannot be reached; write file:///{rest} if it is a folder"
+                    "'{host}' would be a host, and files of other hosts cannot be reached; use file:///{rest} if it is a folder"
                 )),
                 None => wrong("write file:///PATH with three slashes"),
             },
@@ -139,7 +139,7 @@ mod tests {
         assert!(refusal("abfs://bucket/a").contains("scheme 'abfs' is not built in; there"));
         assert!(refusal("webhdfs:/a").contains("write webhdfs://HOST:PORT/PATH"));
         assert!(refusal("s3:/bucket/a").contains("write s3://BUCKET/PATH"));
-        assert!(refusal("s3:///a").contains("no name of a bucket"));
+        assert!(refusal("s3:///a").contains("not a valid bucket name"));
         assert!(refusal("fiel:///data").contains("the nearest is 'file'"), "{}", refusal("fiel:///data"));
         assert!(refusal(" ").contains("it is empty"));
     }

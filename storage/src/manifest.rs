@@ -49,13 +49,13 @@ pub fn dispose(folder: &Storage) -> Result<()> {
     let own = |name: &str| match folder.is_own(name)? {
         true => Ok(()),
         false => Err(Error::bad_input(format!(
-            "'{name}' in '{folder}' is a link or lies behind one: what it leads to may be another's; nothing was deleted"
+            "'{name}' in '{folder}' is a link or is under one: its target may belong to someone else; nothing was deleted"
         ))),
     };
     own(MANIFEST_FILE)?;
     if !manifest.kind.is_savepoint() {
         return Err(Error::bad_input(format!(
-            "'{folder}' is a checkpoint of job {}, not a savepoint; it is the job's to delete",
+            "'{folder}' is a checkpoint of job {}, not a savepoint; only the job may delete it",
             manifest.job
         )));
     }
@@ -94,20 +94,20 @@ pub fn encode(manifest: &Manifest) -> Result<Vec<u8>> {
 /// Decodes a manifest file. The error says what is wrong.
 pub fn decode(bytes: &[u8]) -> Result<Manifest> {
     if bytes.starts_with(&FLINK_MAGIC) {
-        return Err(damaged("it is one of Flink, whose snapshots Flott does not read"));
+        return Err(damaged("it is from Flink, whose snapshots Flott does not read"));
     }
     let Some((header, body)) = bytes.split_at_checked(HEADER_BYTES) else {
         return Err(damaged(&format!("it has {} bytes, less than any manifest", bytes.len())));
     };
     if header[..8] != MAGIC {
-        return Err(damaged("it does not begin as a manifest of Flott does"));
+        return Err(damaged("it does not have a Flott manifest header"));
     }
     let number = |at: usize| u32::from_le_bytes(header[at..at + 4].try_into().expect("four bytes"));
     match number(8) {
         VERSION_INLINE..=VERSION => {}
         version => {
             return Err(damaged(&format!(
-                "it is of version {version}, and this Flott reads versions {VERSION_INLINE} to {VERSION}: use a newer Flott"
+                "it has version {version}, and this Flott reads versions {VERSION_INLINE} to {VERSION}: use a newer Flott"
             )));
         }
     }
@@ -116,7 +116,7 @@ pub fn decode(bytes: &[u8]) -> Result<Manifest> {
         return Err(damaged(&format!("it holds {} bytes where {length} were written", body.len())));
     }
     if crc32c::crc32c(body) != number(12) {
-        return Err(damaged("its checksum is not that of what was written"));
+        return Err(damaged("its checksum does not match what was written"));
     }
     from_bytes(body)
 }

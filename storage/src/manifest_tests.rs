@@ -117,8 +117,8 @@ fn a_manifest_of_another_kind_or_version_is_refused_with_the_reason() {
     };
     let whole = encode(&manifest()).unwrap();
     assert!(refusal(b"").contains("it has 0 bytes"));
-    assert!(refusal(&[b'x'; 100]).contains("does not begin as a manifest of Flott"));
-    assert!(refusal(&[&[0x49, 0x60, 0x67, 0x2d][..], &[0; 100]].concat()).contains("it is one of Flink"));
+    assert!(refusal(&[b'x'; 100]).contains("does not have a Flott manifest header"));
+    assert!(refusal(&[&[0x49, 0x60, 0x67, 0x2d][..], &[0; 100]].concat()).contains("it is from Flink"));
     let mut newer = whole.clone();
     newer[8] = 3;
     assert!(refusal(&newer).contains("version 3, and this Flott reads versions 1 to 2"));
@@ -193,11 +193,11 @@ fn a_manifest_that_is_no_regular_file_is_refused_at_once() {
     let made = std::process::Command::new("mkfifo").arg(&path).status().unwrap();
     assert!(made.success());
     let error = read(&storage).unwrap_err().to_string();
-    assert!(error.contains("no regular file") && error.contains(MANIFEST_FILE), "{error}");
+    assert!(error.contains("not a regular file") && error.contains(MANIFEST_FILE), "{error}");
     std::fs::remove_file(&path).unwrap();
     // An endless device.
     std::os::unix::fs::symlink("/dev/zero", &path).unwrap();
-    assert!(read(&storage).unwrap_err().to_string().contains("no regular file"));
+    assert!(read(&storage).unwrap_err().to_string().contains("not a regular file"));
 }
 
 #[test]

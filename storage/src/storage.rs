@@ -290,7 +290,7 @@ impl Storage {
 
     /// Resolves a name, which may contain `..`: shared files are stored next to the snapshot directories.
     fn place(&self, name: &str) -> Result<Location> {
-        let wrong = || Error::bad_input(format!("'{name}' is no path from the folder '{self}'"));
+        let wrong = || Error::bad_input(format!("'{name}' is not a path from the folder '{self}'"));
         let relative = Path::new(name);
         if relative.is_absolute() {
             return Err(wrong());
@@ -306,7 +306,9 @@ impl Storage {
     fn below(&self, name: &str) -> Result<Location> {
         let is_plain = |component| matches!(component, Component::Normal(_));
         if name.is_empty() || !Path::new(name).components().all(is_plain) {
-            return Err(Error::bad_input(format!("'{name}' is no name of a file below the folder '{self}'")));
+            return Err(Error::bad_input(format!(
+                "'{name}' is not a valid file name below the folder '{self}'"
+            )));
         }
         self.place(name)
     }
@@ -315,7 +317,7 @@ impl Storage {
         let reason = if sum.size != file.size {
             format!("it has {} bytes where {} were written", sum.size, file.size)
         } else if sum.crc32c != file.crc32c {
-            "its checksum is not that of what was written".to_string()
+            "its checksum does not match what was written".to_string()
         } else {
             return Ok(());
         };

@@ -129,7 +129,7 @@ fn damage_is_named_with_the_file() {
         errors.map(|error| error.to_string()).join("\n")
     };
     fs::write(&path, b"0123456x89").unwrap();
-    assert!(refusals(&file).contains("its checksum is not that of what was written"));
+    assert!(refusals(&file).contains("its checksum does not match what was written"));
     fs::write(&path, b"01234").unwrap();
     assert!(refusals(&file).contains("it has 5 bytes where 10 were written"));
     let short = storage.read_at(&file, 0, 10).unwrap_err().to_string();

@@ -99,7 +99,7 @@ fn large_files_are_checked_on_their_way_back() {
     storage.get_file(&file, &target, &AtomicBool::new(false)).unwrap();
     assert!(fs::read(&target).unwrap() == large);
     let cancelled = storage.get_file(&file, &target, &AtomicBool::new(true)).unwrap_err();
-    assert!(cancelled.to_string().contains("nobody waits"), "{cancelled}");
+    assert!(cancelled.to_string().contains("the operation was abandoned"), "{cancelled}");
     let missing = SnapshotFile { path: "lost".into(), ..file };
     let error = storage.read(&missing).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::BadInput);

@@ -44,7 +44,7 @@ pub fn send(socket: BorrowedFd<'_>, message: &[u8], descriptor: BorrowedFd<'_>) 
     match usize::try_from(sent) {
         Err(_) => Err(Error::last_os_error()),
         Ok(sent) if sent == length.len() + message.len() => Ok(()),
-        Ok(_) => Err(Error::new(ErrorKind::WriteZero, "a descriptor's message went out in part")),
+        Ok(_) => Err(Error::new(ErrorKind::WriteZero, "a descriptor's message was only partly sent")),
     }
 }
 

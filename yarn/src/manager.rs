@@ -238,7 +238,7 @@ impl ResourceManager {
         Err(Error::new(
             ErrorKind::Io,
             format!(
-                "no ResourceManager of YARN answers ({}); is it started, and does yarn-site.xml name it \
+                "no YARN ResourceManager answers ({}); is it started, and does yarn-site.xml name it \
                  (yarn.resourcemanager.hostname, yarn.resourcemanager.webapp.address)?",
                 reasons.join("; ")
             ),

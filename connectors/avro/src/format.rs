@@ -89,7 +89,7 @@ impl<T: Record> MessageFormat for AvroMessages<T> {
             Schemas::Given(_) => Ok(()),
             Schemas::Registry(registry) => registry.check(),
             Schemas::SingleObject(schemas) if schemas.is_empty() => Err(Error::configuration(
-                "Avro: single objects are read by the schemas that they may have; give one at least",
+                "Avro: reading single objects requires their possible schemas; provide at least one",
             )),
             Schemas::SingleObject(_) => Ok(()),
         }
@@ -167,7 +167,7 @@ impl<T: Record> Prepared<T> {
 fn as_record<T: 'static>(value: Value) -> Result<T, Fault> {
     let mut value = Some(value);
     let record = (&mut value as &mut dyn Any).downcast_mut::<Option<T>>().and_then(Option::take);
-    record.ok_or_else(|| Fault::new("a value is wanted as another type"))
+    record.ok_or_else(|| Fault::new("a value is requested as another type"))
 }
 
 /// Decodes Avro messages in one task.
@@ -192,7 +192,7 @@ impl<T: Record> AvroDecoder<T> {
     ) -> Result<Taken, Undecodable> {
         match &mut self.state {
             State::Registry(decoder) => decoder.decode_with_id(id, message, records),
-            _ => Err(Undecodable(format!("it has the id {id} of a schema, and no registry is given"))),
+            _ => Err(Undecodable(format!("it has schema id {id}, but no registry is configured"))),
         }
     }
 }
@@ -230,7 +230,7 @@ fn find<'a, T>(
     let parts = message.strip_prefix(&SINGLE_OBJECT).and_then(|rest| rest.split_first_chunk::<8>());
     let Some((fingerprint, body)) = parts else {
         return Err(Undecodable(
-            "byte 0: no single object of Avro, which begins with 0xc3 0x01 and a fingerprint".into(),
+            "byte 0: not an Avro single object, which begins with 0xc3 0x01 and a fingerprint".into(),
         ));
     };
     match schemas.iter().find(|(own, _)| own == fingerprint) {

@@ -120,9 +120,9 @@ fn few_bytes_cannot_claim_much_memory() {
             r#"{"type":"array","items":{"type":"record","name":"E","fields":[]}}"#,
             "more than 10000 items without content",
         ),
-        (r#"{"type":"array","items":"long"}"#, "items are announced"),
-        ("\"bytes\"", "bytes are announced"),
-        ("\"string\"", "bytes are announced"),
+        (r#"{"type":"array","items":"long"}"#, "items are declared"),
+        ("\"bytes\"", "bytes are declared"),
+        ("\"string\"", "bytes are declared"),
     ];
     // A varint of about a billion.
     let message = [0x80, 0x80, 0x80, 0x80, 0x08, 0, 0, 0];
@@ -148,7 +148,7 @@ fn a_message_is_not_followed_without_end() {
         decode::<List>(&AvroMessages::with_schema(schema.clone()), &deep).map(drop),
         decode::<Value>(&AvroMessages::with_schema(schema.clone()), &deep).map(drop),
     ] {
-        assert!(why.unwrap_err().contains("more than 64 values within one another"));
+        assert!(why.unwrap_err().contains("more than 64 values nested in one another"));
     }
     assert!(decode::<List>(&AvroMessages::with_schema(schema), &[2, 2, 2, 0]).is_ok());
 }
@@ -177,7 +177,7 @@ fn a_refusal_names_field_and_byte() {
         .unwrap_err();
     assert!(why.starts_with("field 'id' (byte 1): invalid type: integer `7`, expected a string"), "{why}");
     let why = decode::<Value>(&AvroMessages::with_schema("\"int\"".parse().unwrap()), &[2, 2]).unwrap_err();
-    assert!(why.contains("byte 1: 1 bytes are left behind the record"), "{why}");
+    assert!(why.contains("byte 1: 1 bytes remain after the record"), "{why}");
 }
 
 #[test]
@@ -195,7 +195,9 @@ fn a_record_that_does_not_fit_its_schema_names_the_field() {
         b: i32,
     }
     let typed = |record: &More| encode(&AvroEncoder::new(schema.clone()), record).unwrap_err().to_string();
-    assert!(typed(&More { a: vec![1, 1 << 40], b: 1 }).contains("field 'a[1]': 1099511627776 is no int"));
+    assert!(
+        typed(&More { a: vec![1, 1 << 40], b: 1 }).contains("field 'a[1]': 1099511627776 is not a valid int")
+    );
     assert!(typed(&More { a: vec![], b: 1 }).contains("no field 'b' in a.R; it would be lost"));
 }
 
@@ -290,7 +292,8 @@ fn decimals_are_exact_whatever_they_are_written_from() {
         encode(&AvroEncoder::new(schema), &Money { text: "0.001".parse().unwrap(), whole: 0, float: 0.0 })
             .unwrap_err();
     assert!(
-        why.to_string().contains("field 'text': 0.001 does not fit 38 digits, 2 of them behind the point"),
+        why.to_string()
+            .contains("field 'text': 0.001 does not fit 38 digits, 2 of them after the decimal point"),
         "{why}"
     );
 }
@@ -396,7 +399,7 @@ fn a_single_object_of_another_schema_is_refused() {
     assert!(
         decode::<Value>(&AvroMessages::single_object([schema.clone()]), &[6])
             .unwrap_err()
-            .contains("no single object")
+            .contains("not an Avro single object")
     );
     assert!(AvroMessages::<Value>::single_object([]).check().is_err());
 }

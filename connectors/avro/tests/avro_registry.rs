@@ -102,5 +102,5 @@ fn messages_find_their_schemas() {
     let mut strict = strict.without_registering();
     assert_eq!(strict.encode(&7, &mut Vec::new()).unwrap(), Taken::NotYet);
     let error = until_ready(|cx| MessageEncoder::<i32>::poll_ready(&mut strict, cx)).unwrap_err().to_string();
-    assert!(error.contains("subject 'none-value'") && error.contains("no such thing"), "{error}");
+    assert!(error.contains("subject 'none-value'") && error.contains("not found"), "{error}");
 }

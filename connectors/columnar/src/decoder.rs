@@ -183,7 +183,7 @@ fn kept(rows: &RecordBatch, filters: &[BoundFilter]) -> Result<Option<BooleanArr
 }
 
 fn no_file() -> Error {
-    Error::internal("a block is read before it was gone to")
+    Error::internal("a block is read before seeking to it")
 }
 
 #[cold]

@@ -75,7 +75,7 @@ impl Pieces {
     pub fn read(&self, offset: u64, length: u64) -> io::Result<Vec<u8>> {
         let end = offset.checked_add(length).filter(|end| *end <= self.length);
         let (Some(_), Ok(length)) = (end, usize::try_from(length)) else {
-            let text = format!("{length} bytes at byte {offset} would lie behind the end of the file");
+            let text = format!("{length} bytes at byte {offset} extend past the end of the file");
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
         };
         let mut bytes = vec![0; length];
@@ -134,8 +134,8 @@ pub fn not_a(wanted: &str, head: &[u8]) -> Error {
         (b"ORC", "an ORC file"),
         (b"Obj\x01", "an Avro file"),
         (b"ARROW1", "an Arrow (Feather) file"),
-        (b"\x1f\x8b", "compressed with gzip; unpack it, since such files are compressed inside"),
-        (b"\x28\xb5\x2f\xfd", "compressed with zstd; unpack it, since such files are compressed inside"),
+        (b"\x1f\x8b", "compressed with gzip; unpack it, since such files are compressed internally"),
+        (b"\x28\xb5\x2f\xfd", "compressed with zstd; unpack it, since such files are compressed internally"),
         (b"PK\x03\x04", "a zip archive or a workbook"),
         (b"SQLite", "an SQLite database"),
     ];
@@ -149,8 +149,8 @@ pub fn not_a(wanted: &str, head: &[u8]) -> Error {
                     excerpt(&line[..line.len().min(60)])
                 )
             }
-            false => "it begins like no file that is known here".to_string(),
+            false => "its format is not recognized".to_string(),
         },
     };
-    Error::bad_input(format!("this is no {wanted} file: {what}"))
+    Error::bad_input(format!("this is not a valid {wanted} file: {what}"))
 }

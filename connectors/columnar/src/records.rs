@@ -180,7 +180,7 @@ impl Records for InColumns {
         _rejects: &mut Rejects<'_>,
     ) -> Result<()> {
         let failed =
-            |error: arrow_schema::ArrowError| Error::internal(format!("rows cannot be chosen: {error}"));
+            |error: arrow_schema::ArrowError| Error::internal(format!("rows cannot be selected: {error}"));
         let wanted = match rows.binding {
             Binding::Fields { found, .. } => {
                 let columns: Vec<usize> = found.iter().map(|bound| bound.column).collect();

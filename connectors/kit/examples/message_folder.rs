@@ -157,7 +157,7 @@ fn read(folder: &Path, name: String) -> Result<Option<Message>> {
     if !is_bad {
         return Err(error).at(|| format!("message '{}'", path.display()));
     }
-    notices::say(&format!("message '{}' is left out: {error}", path.display()));
+    notices::say(&format!("message '{}' is skipped: {error}", path.display()));
     Ok(None)
 }
 

@@ -211,7 +211,7 @@ impl Job {
             if has_ended {
                 return false;
             }
-            assert!(began.elapsed() < STEP, "waited {STEP:?} in vain until {what}");
+            assert!(began.elapsed() < STEP, "timed out after {STEP:?} waiting until {what}");
             std::thread::sleep(LOOK);
         }
     }

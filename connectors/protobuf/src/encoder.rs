@@ -30,7 +30,7 @@ impl Front {
         let (draft, trouble) = match schema.draft() {
             Ok(draft) if is_hidden => {
                 let why = format!(
-                    "{}: readers with Apicurio's long ids do not find a message within another one",
+                    "{}: readers with Apicurio's long ids cannot resolve a nested message",
                     schema.name()
                 );
                 (draft, Some(why))

@@ -185,7 +185,7 @@ fn a_refusal_names_field_and_byte() {
     );
     assert!(
         refused(&[0x12, 0xff, 0xff, 0xff, 0xff, 0x0f])
-            .contains("field 'user' (byte 6): 4294967295 bytes are announced, and 0 are left")
+            .contains("field 'user' (byte 6): 4294967295 bytes are declared, but only 0 are left")
     );
     assert!(refused(&[0x0d, 0, 0, 0, 0]).contains("another schema"));
     let typed = decode(&ProtobufMessages::<Plain<Order>>::new(), &[0x12, 5, 0]).unwrap_err();
@@ -193,7 +193,7 @@ fn a_refusal_names_field_and_byte() {
     let why = encode(&Value::record([("lines", vec![Value::record([("count", "x".into())])].into())]))
         .unwrap_err()
         .to_string();
-    assert!(why.contains("field 'lines[0].count': \"x\" is no whole number"), "{why}");
+    assert!(why.contains("field 'lines[0].count': \"x\" is not a valid whole number"), "{why}");
     assert!(
         encode(&Value::record([("nope", 1.into())])).unwrap_err().to_string().contains("no field 'nope'")
     );
@@ -211,7 +211,7 @@ fn a_message_is_neither_followed_without_end_nor_given_endless_room() {
         outer.extend(deep);
         deep = outer;
     }
-    assert!(decode(&format, &deep).unwrap_err().contains("more than 64 messages within one another"));
+    assert!(decode(&format, &deep).unwrap_err().contains("more than 64 messages nested in one another"));
     let groups = vec![0x2b; 100_000];
     assert!(decode(&format, &groups).unwrap_err().contains("too many groups"));
     let many = [0x12, 0].repeat(1_000_001);

@@ -83,7 +83,7 @@ impl ValuesDecoder {
         match &mut self.0 {
             State::Registry(decoder) => decoder.decode_with_id(id, message, records),
             State::One(_) => {
-                Err(Undecodable(format!("it has the id {id} of a schema, and no registry is given")))
+                Err(Undecodable(format!("it has schema id {id}, but no registry is configured")))
             }
         }
     }

@@ -67,7 +67,7 @@ fn round_trips(registry: &Registry) {
     let encoder = ProtobufEncoder::new().to_registry(registry, Subject::topic("lines"), &schema);
     if registry.frame_of_messages() == flott_registry::Frame::Long {
         let refused = MessageEncoder::<Line>::check(&encoder).unwrap_err().to_string();
-        assert!(refused.contains("within another one"), "{refused}");
+        assert!(refused.contains("a nested message"), "{refused}");
         return;
     }
     let message = encode(encoder, &line);

@@ -42,7 +42,9 @@ impl<'a> Input<'a> {
                 self.rest = rest;
                 Ok(taken)
             }
-            None => Err(self.fault(format!("{len} bytes are announced, and {} are left", self.rest.len()))),
+            None => {
+                Err(self.fault(format!("{len} bytes are declared, but only {} are left", self.rest.len())))
+            }
         }
     }
 
@@ -132,7 +134,7 @@ mod tests {
         let mut input = Input::new(&[1, 3, 7, 8]);
         assert_eq!((input.varint().unwrap(), input.at()), (1, 1));
         let why = input.part().err().unwrap().to_string();
-        assert_eq!(why, "byte 2: 3 bytes are announced, and 2 are left");
+        assert_eq!(why, "byte 2: 3 bytes are declared, but only 2 are left");
         assert_eq!(input.array::<4>().unwrap_err().to_string(), "byte 2: 4 bytes are needed, and 2 are left");
         assert_eq!(input.take(2).unwrap(), [7, 8]);
         let why = input.varint().unwrap_err().to_string();

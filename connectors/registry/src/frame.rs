@@ -64,10 +64,10 @@ fn no_frame(frame: Frame, message: &[u8]) -> Undecodable {
             frame.size()
         ),
         Some(b'{' | b'[') => {
-            "byte 0: no id of a schema in front; this looks like JSON, which the JSON format reads".into()
+            "byte 0: no schema id prefix; this looks like JSON, which the JSON format reads".into()
         }
         Some(other) => format!(
-            "byte 0: no id of a schema in front (it begins with {other:#04x} in place of 0x00); was it written without a registry? Then give the schema"
+            "byte 0: no schema id prefix (it begins with {other:#04x} instead of 0x00); was it written without a registry? If so, provide the schema"
         ),
     })
 }

@@ -72,5 +72,5 @@ fn says_what_is_missing(registry: &Registry) {
     let Ok(Lookup::Unknown(why)) = registry.schema(4711).wait() else { panic!("schema 4711 is there") };
     assert!(why.starts_with("schema id 4711 is unknown to the registry http://127.0.0.1"), "{why}");
     let error = registry.latest("none").wait().unwrap_err().to_string();
-    assert!(error.contains("subject 'none'") && error.contains("no such thing"), "{error}");
+    assert!(error.contains("subject 'none'") && error.contains("not found"), "{error}");
 }

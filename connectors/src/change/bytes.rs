@@ -11,7 +11,7 @@ const SCALE_MAX: u32 = 1000;
 /// Formats a decimal from its big-endian unscaled bytes and `scale`.
 pub fn decimal_text(base64: &str, scale: i32) -> Result<String, Error> {
     let bytes = from_base64(base64)
-        .ok_or_else(|| Error::custom(format!("{} is no decimal in base64", excerpt(base64.as_bytes()))))?;
+        .ok_or_else(|| Error::custom(format!("{} is not a decimal in base64", excerpt(base64.as_bytes()))))?;
     if bytes.is_empty() || bytes.len() > 16 || scale.unsigned_abs() > SCALE_MAX {
         return Err(Error::custom(
             "a decimal with more than 38 digits; set Debezium's decimal.handling.mode to string",

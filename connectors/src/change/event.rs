@@ -61,6 +61,6 @@ pub fn time(raw: Option<&str>) -> Option<i64> {
 pub fn unknown(field: &str, word: &str, tool: &str) -> Undecodable {
     Undecodable(match word {
         "" => format!("there is no field '{field}'; is this a change as {tool} writes it?"),
-        _ => format!("field '{field}': {word:?} is no change that {tool} writes"),
+        _ => format!("field '{field}': {word:?} is not a change that {tool} writes"),
     })
 }

@@ -106,7 +106,7 @@ pub fn fields<'a, const N: usize>(
 
 #[cold]
 fn cut_short() -> Undecodable {
-    Undecodable("it is no JSON, or is cut off".into())
+    Undecodable("it is not JSON, or is truncated".into())
 }
 
 /// The length of the value at the start of `text`.

@@ -187,7 +187,7 @@ fn read_rows<T: DeserializeOwned>(
                 add(Some(row(text, None).map_err(key_alone)?), None);
                 count += 1;
             }
-            expect_rows(count, "the row that is gone")?;
+            expect_rows(count, "the deleted row")?;
         }
         Operation::Update => {
             let mut count = 0;
@@ -205,7 +205,7 @@ fn read_rows<T: DeserializeOwned>(
                 add(old, Some(new));
                 count += 1;
             }
-            expect_rows(count, "the row behind an update")?;
+            expect_rows(count, "the row after an update")?;
         }
     }
     Ok(())

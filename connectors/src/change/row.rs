@@ -114,7 +114,7 @@ impl<'a> Cells<'a> {
     #[inline]
     fn value<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, Error> {
         let Some((name, raw)) = &self.current else {
-            return Err(Error::custom("a value was asked for behind the last"));
+            return Err(Error::custom("a value was requested after the last"));
         };
         let kind = match self.row.columns.is_empty() {
             true => Kind::Plain,

@@ -187,17 +187,17 @@ fn an_error_names_the_column_and_the_way_out() {
         (
             Format::canal(),
             r#"{"type":"MERGE","data":[{"id":1}]}"#,
-            &["field 'type': \"MERGE\" is no change that Canal writes"],
+            &["field 'type': \"MERGE\" is not a change that Canal writes"],
         ),
         (Format::debezium(), key_alone, &["column 'weight'", "REPLICA IDENTITY FULL"]),
         (
             Format::debezium(),
             r#"{"before":null,"after":null,"op":"d"}"#,
-            &["row that is gone is missing", "REPLICA IDENTITY FULL"],
+            &["deleted row is missing", "REPLICA IDENTITY FULL"],
         ),
         (Format::debezium(), r#"{"id":7}"#, &["no field 'op'", "Debezium"]),
         (Format::debezium(), "[]", &["\"[]\" where an object of JSON begins"]),
-        (Format::dms(), r#"{"data":{"#, &["cut off"]),
+        (Format::dms(), r#"{"data":{"#, &["truncated"]),
     ] {
         let error = read(&format, message).unwrap_err();
         assert!(parts.iter().all(|part| error.contains(part)), "{error}");

@@ -62,7 +62,7 @@ macro_rules! units {
             {
                 T::deserialize(deserializer)?
                     .try_map($from)
-                    .ok_or_else(|| D::Error::custom("a time beyond what milliseconds can say"))
+                    .ok_or_else(|| D::Error::custom("a time beyond what milliseconds can represent"))
             }
 
             /// Serializes epoch milliseconds in this unit.

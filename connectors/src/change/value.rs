@@ -70,7 +70,7 @@ impl<'a> Value<'a> {
     fn refused(self, wanted: &str) -> Error {
         let hint = match self.kind {
             Kind::Plain if self.raw.ends_with("=\"") => {
-                "; if it is a decimal as bytes, say decimal() with its name and its digits behind the point"
+                "; if it is a decimal as bytes, use decimal() with its name and its scale"
             }
             _ => "",
         };
@@ -319,7 +319,7 @@ mod tests {
         assert_eq!(read::<u8>("\"256\"", Kind::Plain), Err("\"256\" is no u8".into()));
         assert_eq!(read::<u8>("null", Kind::Plain), Err("\"null\" is no u8".into()));
         assert_eq!(read::<String>("null", Kind::Plain), Err("\"null\" is no text".into()));
-        assert!(read::<f64>("\"AfQ=\"", Kind::Plain).unwrap_err().contains("say decimal()"));
+        assert!(read::<f64>("\"AfQ=\"", Kind::Plain).unwrap_err().contains("use decimal()"));
         assert!(read::<f64>("\"AfQ=\"", Kind::Decimal(i32::MIN)).is_err());
     }
 

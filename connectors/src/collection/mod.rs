@@ -125,8 +125,8 @@ impl<T: Send + 'static> SplitEnumerator for CollectionEnumerator<T> {
         let count = self.records.len();
         if handed_out > count as u64 {
             return Err(Error::user(format!(
-                "a collection of {count} values cannot go on behind value {handed_out}, to which it was read before; was \
-                 the program given other values?"
+                "a collection of {count} values cannot resume after value {handed_out}, its saved position; was the \
+                 program given other values?"
             )));
         }
         self.records.drain(..handed_out as usize);
@@ -221,6 +221,6 @@ mod tests {
         let state = enumerator.snapshot().unwrap();
         let mut shorter = Collection::new(vec![1, 2]).enumerator(1).unwrap();
         let error = shorter.restore(&state).unwrap_err().to_string();
-        assert!(error.contains("2 values cannot go on behind value 6"), "{error}");
+        assert!(error.contains("2 values cannot resume after value 6"), "{error}");
     }
 }

@@ -25,7 +25,7 @@ pub fn check_text(lines: &[Line<'_>], begin: usize) -> Result<(), Misfit> {
         }
     }
     if let Some(what) = no_text(&head) {
-        return Err((0, Undecodable(format!("the file is no text: it is {what}"))));
+        return Err((0, Undecodable(format!("the file is not text: it is {what}"))));
     }
     let Some(index) = (begin..lines.len()).find(|index| !lines[*index].bytes.is_empty()) else {
         return Ok(());
@@ -42,7 +42,7 @@ fn compare(header: &StringRecord, fields: &[&str]) -> String {
     if header.len() > NAMES_MAX {
         names.push(format!("and {} more", header.len() - NAMES_MAX));
     }
-    format!("the header names {}, the records want {}", names.join(", "), fields.join(", "))
+    format!("the header names {}, the records expect {}", names.join(", "), fields.join(", "))
 }
 
 /// Formats text from a file for display.
@@ -58,25 +58,25 @@ pub fn no_header<T: Record>(rows: &[Row], fields: &[&str], is_all: bool) -> Unde
     };
     if first.iter().any(|name| name.contains('\0')) {
         return Undecodable(
-            "no field is named, and the file is no text; save it as CSV, or take it out of what is read"
+            "no field is named, and the file is not text; save it as CSV, or exclude it from the input"
                 .into(),
         );
     }
     let is_table = rows.iter().any(|row| row.record.len() > 1);
     if fields.len() > 1 && !is_table {
-        let further = if is_all { "" } else { ", if the table begins further down, say skip_lines(COUNT)" };
+        let further = if is_all { "" } else { ", if the table begins further down, use skip_lines(COUNT)" };
         return Undecodable(format!(
-            "no field is named, and there is no table of {}: the file begins with '{}'; if it is no CSV, take it out of what is read{further}",
+            "no field is named, and there is no table of {}: the file begins with '{}'; if it is not CSV, exclude it from the input{further}",
             fields.join(", "),
             shown(first.get(0).unwrap_or_default()),
         ));
     }
     let advice = match is_record::<T>(first, None) {
-        true => "if there is no header, say has_header(false)".to_string(),
+        true => "if there is no header, use has_header(false)".to_string(),
         false if is_all => renaming(first, fields, fields),
         false => {
             format!(
-                "{}; if the header stands further down, say skip_lines(COUNT)",
+                "{}; if the header is further down, use skip_lines(COUNT)",
                 renaming(first, fields, fields)
             )
         }
@@ -99,7 +99,7 @@ pub fn check_units<T: Record>(records: &[Row], header: &StringRecord) -> Result<
     Err((
         units.line,
         Undecodable(format!(
-            "the row below the header is no record: {}; if these are units, take it out",
+            "the row below the header is not a record: {}; if these are units, remove it",
             filled.collect::<Vec<_>>().join(", "),
         )),
     ))
@@ -131,7 +131,7 @@ fn renaming<'a>(header: &'a StringRecord, fields: &[&str], missing: &[&'a str]) 
         .find_map(alike)
         .unwrap_or((missing.first().copied().unwrap_or_default(), "NAME IN THE FILE"));
     format!(
-        "if a column has another name, say so at its field: #[serde(alias = \"{}\")] {field}",
+        "if a column has another name, declare it on its field: #[serde(alias = \"{}\")] {field}",
         shown(name)
     )
 }

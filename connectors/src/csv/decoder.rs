@@ -136,10 +136,10 @@ impl<T: Record> CsvDecoder<T> {
             why = missing_field(&why, header, fields);
         }
         if column.is_some() && text.is_empty() || why.ends_with("from empty string") {
-            why.push_str("; if it may be missing, let its type be an Option");
+            why.push_str("; if it may be missing, make its type an Option");
         }
         if text.starts_with('#') && text.ends_with(['!', '?']) {
-            why.push_str("; that is an error of a spreadsheet: mend it there");
+            why.push_str("; that is a spreadsheet error: fix it there");
         }
         if let (Some(column), Some(date)) = (column, counted_date(text))
             && self.would_take(&written, column, &date)
@@ -155,7 +155,7 @@ impl<T: Record> CsvDecoder<T> {
             _ => false,
         };
         if let (true, Some(other)) = (settings.is_empty(), written.iter().find(is_other)) {
-            why.push_str(&format!("; its decimal mark is another than that of '{}'", shown(other)));
+            why.push_str(&format!("; its decimal mark differs from that of '{}'", shown(other)));
         }
         if !settings.is_empty() {
             why = format!("{why}; say {}", settings.join(", "));
@@ -249,7 +249,7 @@ impl<T: Record> LineDecoder for CsvDecoder<T> {
         if self.layout.is_header_assumed && !std::mem::replace(&mut self.has_warned, true) {
             let names: Vec<&str> = self.layout.header.iter().flatten().collect();
             tracing::warn!(
-                "the first row of a CSV file is taken for its header: {names:?}; say has_header(true) or has_header(false)"
+                "the first row of a CSV file is treated as its header: {names:?}; use has_header(true) or has_header(false)"
             );
         }
         Ok(Examined { lines_before, is_whole: is_multiline })

@@ -74,7 +74,7 @@ pub fn decide<T: Record>(format: &CsvFormat<T>, head: Head<'_>) -> Result<Layout
     let mut begin = format.skipped_lines.min(head.lines.len());
     if begin == head.lines.len() && !head.is_all {
         let why = format!(
-            "skip_lines({}) leaves out all that is looked at of a file; cut it before",
+            "skip_lines({}) skips the entire sampled part of a file; trim the file first",
             format.skipped_lines
         );
         return Err((0, Undecodable(why)));
@@ -368,7 +368,7 @@ pub fn number_columns<T: Record>(model: &StringRecord, header: Option<&StringRec
 /// The error for an ambiguous number like `1.234`.
 pub fn unclear_point(text: &str) -> Undecodable {
     Undecodable(format!(
-        "'{text}' may have a decimal point, or a point between thousands; say decimal_comma(false) or decimal_comma(true)"
+        "'{text}' may have a decimal point, or a point between thousands; use decimal_comma(false) or decimal_comma(true)"
     ))
 }
 
@@ -426,9 +426,7 @@ fn decide_marks<T: Record>(
             // A reader that skips bad records would go on to records with numbers.
             Some(row) if !is_strict && (is_doubtful || layout.spelling.marks == Marks::Comma) => Err((
                 row.line,
-                Undecodable(
-                    "no record in the first lines, so it cannot be told which columns have numbers".into(),
-                ),
+                Undecodable("no record in the first lines, so numeric columns cannot be detected".into()),
             )),
             _ => Ok(()),
         };

@@ -141,7 +141,7 @@ impl<T: Record> LineFormat for CsvFormat<T> {
         for (setting, byte) in [("delimiter", delimiter), ("quote", self.quote)] {
             if !byte.is_ascii() || byte == b'\n' || byte == b'\r' {
                 return Err(Error::configuration(format!(
-                    "CSV {setting} is byte {byte:#04x}; it must be an ASCII character that ends no line"
+                    "CSV {setting} is byte {byte:#04x}; it must be an ASCII character other than a line break"
                 )));
             }
         }

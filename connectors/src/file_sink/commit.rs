@@ -47,7 +47,7 @@ impl FileCommittable {
                 return Ok(Committed::AlreadyDone);
             }
             return Err(never(format!(
-                "'{}' is there already and is not written over; do two jobs write to one folder? The new file is '{}'",
+                "'{}' already exists and will not be overwritten; do two jobs write to one folder? The new file is '{}'",
                 finished.display(),
                 in_progress.display()
             )));
@@ -82,11 +82,11 @@ impl FileCommittable {
         let is_elsewhere = folder.map_or(Ok(false), |folder| exists(folder).map(|there| !there))?;
         if may_be_gone && !is_elsewhere {
             tracing::warn!(file = %finished.display(), "a file of the snapshot is neither pending nor finished; \
-                taken to be committed and moved since");
+                assuming it was committed and moved since");
             return Ok(superseded.iter().try_for_each(|path| remove_if_there(path))?);
         }
         Err(never(format!(
-            "'{}' is lost: '{}', which was to get that name, is not there any more; do all workers see that folder, and who else \
+            "'{}' is lost: '{}', which was to get that name, no longer exists; do all workers see that folder, and who else \
              removes files there?",
             finished.display(),
             in_progress.display()
@@ -150,7 +150,7 @@ pub fn check_writable(folder: &Path) -> Result<()> {
     let Some(nearest) = ancestors.find(|path| path.exists()) else { return Ok(()) };
     if !nearest.is_dir() {
         return Err(Error::configuration(format!(
-            "cannot write to folder '{}': '{}' is no folder",
+            "cannot write to folder '{}': '{}' is not a folder",
             folder.display(),
             nearest.display()
         )));

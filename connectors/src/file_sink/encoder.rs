@@ -47,8 +47,7 @@ pub struct LineEncoder;
 impl<T: Display> Encoder<T> for LineEncoder {
     fn encode(&mut self, records: &[T], _first_of_file: bool, bytes: &mut Vec<u8>) -> Result<()> {
         for record in records {
-            writeln!(bytes, "{record}")
-                .map_err(|_| Error::user("a record's Display answered with an error"))?;
+            writeln!(bytes, "{record}").map_err(|_| Error::user("a record's Display returned an error"))?;
         }
         Ok(())
     }

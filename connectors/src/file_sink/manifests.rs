@@ -58,7 +58,7 @@ impl Manifest {
             .and_then(|mut file| file.read_to_end(&mut bytes))
             .map_err(|error| Error::io(format!("cannot read '{}'", path.display()), error))?;
         serde_json::from_slice(&bytes)
-            .map_err(|error| Error::bad_input(format!("'{}' is no manifest: {error}", path.display())))
+            .map_err(|error| Error::bad_input(format!("'{}' is not a manifest: {error}", path.display())))
     }
 
     fn to_json(&self) -> Result<Vec<u8>> {

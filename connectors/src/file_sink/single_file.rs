@@ -95,7 +95,7 @@ impl<E> SingleFile<E> {
     fn check_no_folder(&self) -> Result<()> {
         match self.path.file_name().is_none() || self.path.is_dir() {
             true => Err(Error::configuration(format!(
-                "output file '{}' is a folder; name a file in it",
+                "output file '{}' is a folder; specify a file in it",
                 self.path.display()
             ))),
             false => Ok(()),
@@ -134,12 +134,12 @@ impl<E> SingleFile<E> {
         if !self.replace && crate::fs::local(&self.path)?.is_none() && super::commit::exists(&self.path)? {
             let path = self.path.display();
             return Err(Error::configuration(format!(
-                "output file '{path}' is there already; remove it first"
+                "output file '{path}' already exists; remove it first"
             )));
         }
         if self.encoder.has_footer() && ctx.state.is_some() {
             return Err(Error::graph(format!(
-                "'{}' is one file of a format that ends in a footer, which cannot be written on after a checkpoint; write part files \
+                "'{}' is one file of a format that ends in a footer, which cannot be appended to after a checkpoint; write part files \
                  (FileSink), or run the job without checkpoints",
                 self.path.display()
             )));
@@ -177,7 +177,7 @@ impl<T: Record, E: Encoder<T>> Sink<T> for SingleFile<E> {
         let path = self.path.display();
         if self.encoder.has_footer() && Compression::of_path(&self.path) != Compression::None {
             return Err(Error::configuration(format!(
-                "the name of '{path}' asks for a compressed file, and this format compresses inside; set the compression of its encoder"
+                "the name of '{path}' asks for a compressed file, and this format compresses internally; set the compression of its encoder"
             )));
         }
         // The rename would replace it: right for a file, wrong for a device, a pipe or a link.
@@ -185,12 +185,12 @@ impl<T: Record, E: Encoder<T>> Sink<T> for SingleFile<E> {
             && !there.is_file()
         {
             return Err(Error::configuration(format!(
-                "output file '{path}' is no regular file; name another"
+                "output file '{path}' is not a regular file; specify another"
             )));
         }
         if !self.replace && self.path.exists() {
             return Err(Error::configuration(format!(
-                "output file '{path}' is there already; remove it first"
+                "output file '{path}' already exists; remove it first"
             )));
         }
         check_writable(self.path.parent().unwrap_or(Path::new("")))

@@ -208,7 +208,7 @@ fn two_jobs_that_meet_in_one_folder_get_an_error_and_lose_nothing() {
     }
     fs::remove_dir(away).unwrap();
     let error = one.prepare_commit(true).unwrap_err().to_string();
-    assert!(error.contains("part-0-0' is there already and is not written over"), "{error}");
+    assert!(error.contains("part-0-0' already exists and will not be overwritten"), "{error}");
     assert_eq!(files(folder.path(), false)["part-0-0"], "2\n");
 }
 
@@ -307,7 +307,7 @@ fn a_folder_that_cannot_be_written_is_refused_beforehand() {
     fs::write(&file, "").unwrap();
     for path in [file.clone(), file.join("below")] {
         let error = Sink::<u8>::check(&FileSink::lines(&path)).unwrap_err().to_string();
-        assert!(error.contains("file' is no folder"), "{error}");
+        assert!(error.contains("file' is not a folder"), "{error}");
     }
     Sink::<u8>::check(&FileSink::lines(folder.path().join("a/b"))).unwrap();
     assert_eq!(files(folder.path(), true).len(), 1, "the check leaves nothing behind");
@@ -326,7 +326,7 @@ fn a_file_in_the_place_of_a_folder_fails_for_good_also_when_it_came_later() {
     for writer in &mut writers {
         let error = writer.write(Batch::of(vec!["out".to_string()])).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Configuration, "{error}");
-        assert!(error.to_string().contains("out' is a file; name another folder"), "{error}");
+        assert!(error.to_string().contains("out' is a file; specify another folder"), "{error}");
     }
     let error = Sink::<String>::writer(&single, &context(0, 1)).err().expect("it cannot be written");
     assert_eq!(error.kind(), ErrorKind::Configuration, "{error}");
@@ -347,7 +347,7 @@ fn a_single_file_appears_as_a_whole_and_replaces_the_old_one() {
     expect(folder.path(), &[("result.txt", "b\na\n")]);
 
     let error = Sink::<String>::check(&SingleFile::lines(&path).keep_existing()).unwrap_err().to_string();
-    assert!(error.contains("is there already"), "{error}");
+    assert!(error.contains("already exists"), "{error}");
 }
 
 #[test]

@@ -76,7 +76,7 @@ impl Waiting {
         match &self.failed {
             None => Ok(()),
             Some(reason) => {
-                Err(Error::new(ErrorKind::Io, format!("a file could not be brought to the disk: {reason}")))
+                Err(Error::new(ErrorKind::Io, format!("a file could not be synced to disk: {reason}")))
             }
         }
     }

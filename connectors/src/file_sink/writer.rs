@@ -192,7 +192,7 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
         part.end_block::<T>()?;
         if part.held_bytes >= held_before {
             return Err(Error::user(
-                "the encoder of a file holds as much memory behind the end of a block as before",
+                "the encoder of a file holds as much memory after the end of a block as before",
             ));
         }
         self.held_bytes = self.held_bytes - held_before + part.held_bytes;
@@ -237,7 +237,7 @@ pub fn check_folder(folder: &Path) -> Result<()> {
     let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     match folder.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir()) {
         Some(file) => Err(Error::configuration(format!(
-            "cannot write to folder '{}': '{}' is a file; name another folder, or move the file",
+            "cannot write to folder '{}': '{}' is a file; specify another folder, or move the file",
             folder.display(),
             file.display()
         ))),

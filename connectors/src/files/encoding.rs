@@ -14,7 +14,7 @@ const SAMPLE_BYTES: usize = 256;
 pub fn encoding_named(name: &str) -> Result<&'static Encoding> {
     Encoding::for_label(name.as_bytes()).ok_or_else(|| {
         Error::configuration(format!(
-            "there is no encoding '{name}'; name one as web pages do, like windows-1252, utf-16le or shift_jis"
+            "there is no encoding '{name}'; specify one by its web label, like windows-1252, utf-16le or shift_jis"
         ))
     })
 }
@@ -34,18 +34,18 @@ pub const MAGIC_BYTES: usize = 512;
 /// Identifies a binary file by its magic bytes, and says how to convert it; `None` if it may be text.
 pub fn no_text(head: &[u8]) -> Option<&'static str> {
     const KINDS: [(&[u8], &str); 15] = [
-        (
-            b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1",
-            "a workbook of Excel (.xls); open it and save the sheet as CSV",
-        ),
+        (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "an Excel workbook (.xls); open it and save the sheet as CSV"),
         (b"%PDF-", "a PDF document; export the table from where it was made, as CSV"),
         (b"PAR1", "a Parquet file; write it as CSV or JSON lines, or read it with a source for Parquet"),
         (b"Obj\x01", "an Avro file; write it as CSV or JSON lines, or read it with a source for Avro"),
-        (b"SQLite format 3\0", "a database of SQLite; export the table as CSV"),
-        (b"\x1f\x8b", "compressed with gzip; let its name end in .gz, or say compression(Compression::Gzip)"),
+        (b"SQLite format 3\0", "an SQLite database; export the table as CSV"),
+        (
+            b"\x1f\x8b",
+            "compressed with gzip; give it the extension .gz, or use compression(Compression::Gzip)",
+        ),
         (
             b"\x28\xb5\x2f\xfd",
-            "compressed with zstd; let its name end in .zst, or say compression(Compression::Zstd)",
+            "compressed with zstd; give it the extension .zst, or use compression(Compression::Zstd)",
         ),
         (b"BZh91AY&SY", "compressed with bzip2; unpack it"),
         (b"\xfd7zXZ\0", "compressed with xz; unpack it"),
@@ -61,7 +61,7 @@ pub fn no_text(head: &[u8]) -> Option<&'static str> {
         let of_office: [&[u8]; 6] =
             [b"[Content_Types].xml", b"_rels/", b"docProps/", b"xl/", b"opendocument", b"Index/"];
         return Some(match of_office.into_iter().any(has) {
-            true => "a workbook of Excel or another office program; open it and save the sheet as CSV",
+            true => "a workbook from Excel or another office program; open it and save the sheet as CSV",
             false => "a zip archive; unpack it",
         });
     }

@@ -68,7 +68,7 @@ impl fmt::Display for LineTooLong {
         let LineTooLong { offset, max_bytes } = self;
         write!(
             f,
-            "the line at byte {offset} is longer than {max_bytes} bytes; raise max_line_bytes if that is meant"
+            "the line at byte {offset} is longer than {max_bytes} bytes; raise max_line_bytes if that is intended"
         )
     }
 }

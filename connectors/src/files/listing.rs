@@ -118,7 +118,7 @@ pub fn open_listed(path: &Path, length: u64) -> Result<(InputFile, u64)> {
     let now = file.length().map_err(|error| unreadable(path, error))?;
     if now < length {
         return Err(Error::bad_input(format!(
-            "'{}' has {now} bytes and had {length} when it was listed; a file must not be cut while it is read",
+            "'{}' has {now} bytes and had {length} when it was listed; a file must not be truncated while it is read",
             path.display()
         )));
     }
@@ -128,7 +128,7 @@ pub fn open_listed(path: &Path, length: u64) -> Result<(InputFile, u64)> {
 fn list_folder(folder: &Path, depth: usize, listing: &mut Listing) -> Result<()> {
     if depth > DEPTH_MAX {
         return Err(Error::bad_input(format!(
-            "'{}' lies more than {DEPTH_MAX} folders deep; does a symbolic link lead back?",
+            "'{}' is more than {DEPTH_MAX} folders deep; does a symbolic link form a loop?",
             folder.display()
         )));
     }

@@ -266,7 +266,7 @@ impl OpenSplit {
             self.line_count += 1;
             if self.lines.next_span()?.is_none() {
                 return Err(Error::bad_input(format!(
-                    "'{}' ends before byte {}, to which it was read before; has it been replaced?",
+                    "'{}' ends before byte {}, its saved read position; has it been replaced?",
                     self.lines.name(),
                     self.skip_to
                 )));

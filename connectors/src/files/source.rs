@@ -95,7 +95,7 @@ impl<F: LineFormat> Files<F> {
         let read = File::open(path).and_then(|file| file.take(MAGIC_BYTES as u64).read_to_end(&mut head));
         read.map_err(|error| unreadable(path, error))?;
         no_text(&head).map_or(Ok(()), |what| {
-            Err(Error::bad_input(format!("'{}' is no text: it is {what}", path.display())))
+            Err(Error::bad_input(format!("'{}' is not text: it is {what}", path.display())))
         })
     }
 

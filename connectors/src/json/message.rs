@@ -200,9 +200,9 @@ fn describe_single<T: DeserializeOwned>(error: &serde_json::Error, text: &[u8]) 
     let Undecodable(what) = describe::<T>(error, text);
     let mut marks = text.iter().filter(|byte| !byte.is_ascii_whitespace());
     let hint = if what.contains(": trailing characters") {
-        "; if messages hold several values, say JsonMessages::sequences()"
+        "; if messages hold several values, use JsonMessages::sequences()"
     } else if (marks.next(), marks.next()) == (Some(&b'['), Some(&b'{')) {
-        "; if messages hold arrays of records, say JsonMessages::arrays()"
+        "; if messages hold arrays of records, use JsonMessages::arrays()"
     } else {
         ""
     };
@@ -231,7 +231,7 @@ pub fn describe<T: DeserializeOwned>(error: &serde_json::Error, text: &[u8]) -> 
         (false, false) => format!("field '{field}': "),
     };
     let hint = match why.starts_with("invalid type: null") {
-        true => "; if it may be missing, let its type be an Option",
+        true => "; if it may be missing, make its type an Option",
         false => "",
     };
     Undecodable(format!("{place}{}{hint}", refused_text(&text.unwrap_or_default(), &why)))

@@ -30,7 +30,7 @@ pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Undecodable> {
 fn describe<T: DeserializeOwned>(error: &serde_json::Error, bytes: &[u8]) -> Undecodable {
     let Undecodable(what) = message::describe::<T>(error, bytes);
     let hint = if is_spread(bytes) {
-        "; each record must be a JSON value on a line of its own, as `jq -c '.[]'` makes them of an array"
+        "; each record must be a JSON value on a line of its own, as `jq -c '.[]'` produces from an array"
     } else {
         ""
     };

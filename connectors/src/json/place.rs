@@ -248,7 +248,7 @@ impl<'a> MapAccess<'a> for Fields<'a> {
 
     fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, Error> {
         let Some((name, value)) = self.current else {
-            return Err(serde::de::Error::custom("a value was asked for before its name"));
+            return Err(serde::de::Error::custom("a value was requested before its name"));
         };
         let read = seed.deserialize(self.whole.at(value));
         read.inspect_err(|_| self.whole.way.borrow_mut().note(Step::Name(name.clone()), value))

@@ -160,7 +160,7 @@ pub enum NexmarkError {
     NoEvents,
     #[error(
         "nexmark: out_of_order_group_size is {size}, a multiple of 953, by which events are shuffled within a group: \
-         events would repeat; take {} instead", size + 1
+         events would repeat; use {} instead", size + 1
     )]
     GroupRepeats { size: u64 },
     #[error("nexmark: the step between events of a reader is 0; give the number of readers")]

@@ -109,13 +109,13 @@ impl<T: 'static> SinkWriter<T> for PrintWriter<T> {
         for record in &batch.records {
             self.text.push_str(&self.line_start);
             (self.format)(record, &mut self.text)
-                .map_err(|_| Error::user("a record's Display or Debug answered with an error"))?;
+                .map_err(|_| Error::user("a record's Display or Debug returned an error"))?;
             self.text.push('\n');
         }
         let written = self.output.write_all(self.text.as_bytes()).and_then(|()| self.output.flush());
         written.map_err(|error| match error.kind() {
             io::ErrorKind::BrokenPipe => {
-                Error::io(self.name, error).at("nobody reads the printed records any more")
+                Error::io(self.name, error).at("the reader of the printed records has closed the output")
             }
             _ => Error::io(self.name, error),
         })
@@ -176,6 +176,9 @@ mod tests {
         let mut writer = Print::display().writer(&context(0, 1)).unwrap();
         writer.output = Box::new(pipe);
         let error = writer.write(Batch::of(vec![1])).unwrap_err().to_string();
-        assert!(error.starts_with("nobody reads the printed records any more: standard output:"), "{error}");
+        assert!(
+            error.starts_with("the reader of the printed records has closed the output: standard output:"),
+            "{error}"
+        );
     }
 }

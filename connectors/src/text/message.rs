@@ -50,7 +50,7 @@ impl TextMessages {
     fn check_name(&self) -> Result<()> {
         self.unknown.as_ref().map_or(Ok(()), |name| {
             Err(Error::configuration(format!(
-                "there is no encoding '{name}'; name one as web pages do, like windows-1252, utf-16le or shift_jis"
+                "there is no encoding '{name}'; specify one by its web label, like windows-1252, utf-16le or shift_jis"
             )))
         })
     }
@@ -111,8 +111,7 @@ impl<T: Display> MessageEncoder<T> for TextMessages {
 
     fn encode(&mut self, record: &T, message: &mut Vec<u8>) -> Result<Taken> {
         self.text.clear();
-        write!(self.text, "{record}")
-            .map_err(|_| Error::user("a record's Display answered with an error"))?;
+        write!(self.text, "{record}").map_err(|_| Error::user("a record's Display returned an error"))?;
         if self.encoding == UTF_8 {
             message.extend_from_slice(self.text.as_bytes());
         } else if self.encoding == UTF_16LE {
@@ -144,7 +143,7 @@ fn from_utf8(text: &str, encoding: &'static Encoding, message: &mut Vec<u8>) -> 
                 message.truncate(before);
                 let at = text[..read].chars().count();
                 return Err(Error::user(format!(
-                    "column {at}: {character:?} does not exist in {}; write utf-8, or leave it out",
+                    "column {at}: {character:?} does not exist in {}; use utf-8, or leave it out",
                     encoding.name()
                 )));
             }

@@ -29,7 +29,7 @@ pub fn write(parts: &[Part]) -> Vec<u8> {
 /// Parses an archive into responses by path.
 pub fn read(bytes: &[u8]) -> Result<BTreeMap<String, String>> {
     let Archive::<Vec<Part>> { archive } = serde_json::from_slice(bytes)
-        .map_err(|error| Error::bad_input(format!("it is no archive of a job: {error}")))?;
+        .map_err(|error| Error::bad_input(format!("it is not an archive of a job: {error}")))?;
     Ok(archive.into_iter().map(|Part { path, json }| (path, json)).collect())
 }
 

@@ -181,7 +181,7 @@ impl Shelf {
     /// Archives an ended job's responses. The first is `/jobs/overview` with only this job.
     pub(crate) fn put(&self, job: JobId, parts: &[Part]) -> Result<()> {
         let listed = parts.first().and_then(|part| Listed::of(&part.json));
-        let listed = listed.ok_or_else(|| Error::internal("an archive without the job's place in a list"))?;
+        let listed = listed.ok_or_else(|| Error::internal("an archive has no job list entry"))?;
         let Some(folder) = self.0.folders.first() else { return Ok(()) };
         folder.create()?;
         folder.put_atomic(&job.to_string(), &format::write(parts))?;
@@ -217,7 +217,7 @@ impl Shelf {
                         tracing::debug!(%job, %error, "an archive cannot be read now");
                     }
                     Err(error) => {
-                        tracing::debug!(%job, %error, "no archive of a job");
+                        tracing::debug!(%job, %error, "not a job archive");
                         known.others.insert((number, job), file.size);
                     }
                 }
@@ -265,13 +265,13 @@ impl Shelf {
                 answers.remove(format::OVERVIEW).unwrap_or_default()
             }
         };
-        Listed::of(&json).ok_or_else(|| Error::bad_input("it does not say how the job stands in a list"))
+        Listed::of(&json).ok_or_else(|| Error::bad_input("it has no job list entry"))
     }
 
     fn read(&self, folder: &Storage, size: u64, name: &str) -> Result<Vec<u8>> {
         if size > ARCHIVE_BYTES_MAX {
             return Err(Error::bad_input(format!(
-                "the archive {name} has {size} bytes; more than {ARCHIVE_BYTES_MAX} are not read"
+                "the archive {name} has {size} bytes; the limit is {ARCHIVE_BYTES_MAX}"
             )));
         }
         folder.get(name)

@@ -83,7 +83,7 @@ impl Fence {
         shared.seen.notify_one();
         if timeout(patience, copied.wait_for(|copied| *copied >= entries)).await.is_err() {
             tracing::warn!(
-                "the coordinator ends, and its last changes may not be in the copy of its metadata"
+                "the coordinator is shutting down, and its last changes may not be in the copy of its metadata"
             );
         }
     }

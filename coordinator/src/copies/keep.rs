@@ -67,7 +67,7 @@ impl Copies {
             let ControlFlow::Continue(pause) = turn else {
                 tracing::error!(
                     folder = self.folder,
-                    "this coordinator ends: another one has gone on from the copy of its metadata"
+                    "this coordinator is shutting down: another one has taken over from the copy of its metadata"
                 );
                 let _ = handle.stop().await;
                 return;
@@ -132,7 +132,7 @@ impl Copies {
             Ok(Written::WithoutProgram) => return ControlFlow::Continue(WATCH.max(pause)),
             Err(error) => {
                 if !std::mem::replace(&mut kept.is_failing, true) {
-                    tracing::error!(%error, "the metadata cannot be copied to the storage; it is tried again");
+                    tracing::error!(%error, "the metadata cannot be copied to the storage; retrying");
                 }
                 return ControlFlow::Continue(WATCH.max(pause));
             }
@@ -196,7 +196,7 @@ impl Copies {
         for (folder, names) in [(&folder, older), (&shelf, unneeded)] {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             if let Some((_, error)) = folder.delete_all(&names) {
-                tracing::debug!(%error, "old copies are still there");
+                tracing::debug!(%error, "old copies were not deleted");
             }
         }
         Ok(written)

@@ -42,7 +42,7 @@ impl Copies {
         if self.list()?.iter().any(is_of_another) {
             return Err(Error::new(
                 ErrorKind::Io,
-                "another coordinator goes on from it at this moment; start this one again",
+                "another coordinator is recovering from it; start this one again",
             ));
         }
         let places = Places { checkpoints: self.checkpoints() };
@@ -52,7 +52,7 @@ impl Copies {
         }
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         state.start_again(&found, since_epoch.as_millis() as u64);
-        tracing::warn!(%place, term, folder = self.folder, "the cluster goes on from a copy of its metadata");
+        tracing::warn!(%place, term, folder = self.folder, "the cluster is recovering from a copy of its metadata");
         Ok(Some(Recovered { term, state }))
     }
 

@@ -114,7 +114,7 @@ async fn a_cluster_without_its_disks_goes_on_from_the_copy_and_the_old_one_ends(
     timeout(DEADLINE, first.ended()).await.expect("the old one ends");
     first.stop().await;
     let error = try_start(&folder, "first").await.unwrap_err().to_string();
-    assert!(error.contains("another coordinator has gone on"), "{error}");
+    assert!(error.contains("another coordinator has taken over"), "{error}");
 
     // The successor has its own log on disk now.
     second.handle().cancel(JOB).await.unwrap();

@@ -12,9 +12,7 @@ pub enum ProgramError {
     #[error("there is no program {0}; upload it first")]
     Unknown(ProgramDigest),
     /// The program exceeds the size limit.
-    #[error(
-        "the program is larger than {max_bytes} bytes, the most that is stored (coordinator.programs.max-size)"
-    )]
+    #[error("the program is larger than {max_bytes} bytes, the limit (coordinator.programs.max-size)")]
     TooLarge { max_bytes: u64 },
     /// The file was truncated or altered in transit.
     #[error("the program's SHA-256 is {found}, not {expected}; upload it again")]
@@ -25,7 +23,7 @@ pub enum ProgramError {
         found: ProgramDigest,
     },
     /// Parts arrived out of order.
-    #[error("a part of program {digest} begins at {offset}, where {expected} bytes have come")]
+    #[error("a part of program {digest} begins at {offset}, but {expected} bytes were received")]
     OutOfOrder {
         digest: ProgramDigest,
         /// Where the part begins.

@@ -56,7 +56,7 @@ impl ReadProgram for Programs {
         let programs = self.clone();
         Box::pin(async move {
             if let Err(error) = Programs::fetch(&programs, digest).await {
-                tracing::warn!(%digest, %error, "a program that is wanted is not here");
+                tracing::warn!(%digest, %error, "a required program is missing");
             }
         })
     }

@@ -154,7 +154,7 @@ impl Programs {
             let (part, size) = match read.await {
                 Ok(read) => read,
                 Err(reason) => {
-                    tracing::debug!(reason, "no program from there");
+                    tracing::debug!(reason, "cannot fetch the program from that coordinator");
                     return Ok(false);
                 }
             };
@@ -198,7 +198,7 @@ async fn send(
             Ok(is_stored) => is_stored,
             // The connection broke, or the member dropped the partial upload.
             Err(reason) if offset > 0 && !has_begun_again => {
-                tracing::debug!(address, %digest, reason, "a program is sent again");
+                tracing::debug!(address, %digest, reason, "resending a program");
                 (offset, has_begun_again) = (0, true);
                 continue;
             }
@@ -208,7 +208,7 @@ async fn send(
             return Ok(());
         }
         if is_last {
-            return Err(format!("coordinator {address} has got all of it and does not have it"));
+            return Err(format!("coordinator {address} received the whole program but did not store it"));
         }
         offset = next;
     }

@@ -30,7 +30,7 @@ pub(crate) async fn shed(
         .await?;
     for digest in unused {
         match handle.remove_program(digest).await {
-            Ok(()) => tracing::info!(%digest, total_max_bytes, "program removed: longest unused"),
+            Ok(()) => tracing::info!(%digest, total_max_bytes, "program removed: least recently used"),
             // The program was used by a new job or removed meanwhile.
             Err(CoordinatorError::ProgramInUse { .. } | CoordinatorError::UnknownProgram(_)) => {}
             Err(error) => return Err(error),

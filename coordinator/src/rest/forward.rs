@@ -58,7 +58,8 @@ pub(super) async fn forward(
 
     stream.write_all(head_of(request)?.as_bytes()).await.map_err(gone)?;
     while let Some(piece) = timeout(silence, payload.next()).await.map_err(late)? {
-        let piece = piece.map_err(|error| ApiError::bad_request(format!("The body broke off: {error}")))?;
+        let piece =
+            piece.map_err(|error| ApiError::bad_request(format!("The body was interrupted: {error}")))?;
         stream.write_all(&piece).await.map_err(gone)?;
     }
     stream.flush().await.map_err(gone)?;

@@ -229,8 +229,7 @@ fn recognise(request: &HttpRequest, options: &Options) -> Result<Person, ApiErro
     let offered = match shown.and_then(|shown| shown.split_at_checked(7)) {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("bearer ") => rest.trim(),
         _ => {
-            let how =
-                "this cluster has a token: send it as 'Authorization: Bearer <token>' (`security.token`)";
+            let how = "this cluster requires a token: send it as 'Authorization: Bearer <token>' (`security.token`)";
             return Err(ApiError::new(StatusCode::UNAUTHORIZED, how));
         }
     };
@@ -238,7 +237,7 @@ fn recognise(request: &HttpRequest, options: &Options) -> Result<Person, ApiErro
         return Ok(nobody_special("cluster"));
     }
     let known = options.people.as_ref().and_then(|people| people.who(offered));
-    known.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "the token is not that of this cluster"))
+    known.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "the token is not valid for this cluster"))
 }
 
 /// Refuses requests that the caller's role does not permit.
@@ -249,7 +248,7 @@ fn check_role(method: &Method, route: &Route, person: &Person) -> Result<(), Api
     }
     let Person { name, role } = person;
     let message = format!(
-        "{name} has the role '{role}', and this needs '{needed}'; who keeps the cluster can give a token with it"
+        "{name} has the role '{role}', and this needs '{needed}'; ask the cluster's administrator for a token with that role"
     );
     Err(ApiError::new(StatusCode::FORBIDDEN, message))
 }

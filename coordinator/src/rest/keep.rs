@@ -53,7 +53,7 @@ pub(super) async fn run(api: Data<Api>, shelf: Shelf) {
             Err(error) => {
                 let text = error.to_string();
                 if text != last {
-                    tracing::warn!(%error, "jobs that have ended are not kept or listed as they should be");
+                    tracing::warn!(%error, "completed jobs are not kept or listed as they should be");
                     last = text;
                 }
                 // Back off: failures tend to persist.
@@ -71,8 +71,8 @@ pub(super) async fn finish(api: &Api) {
         return;
     }
     match timeout(LAST_LOOK, keep_ended(api, shelf, &mut BTreeSet::new())).await {
-        Ok(Err(error)) => tracing::warn!(%error, "jobs that have ended are not kept"),
-        Err(_) => tracing::warn!("jobs that have ended are not kept: the storage does not answer"),
+        Ok(Err(error)) => tracing::warn!(%error, "completed jobs are not kept"),
+        Err(_) => tracing::warn!("completed jobs are not kept: the storage does not answer"),
         Ok(Ok(())) => {}
     }
 }
@@ -96,7 +96,7 @@ async fn at_the_shelf<T: Send + 'static>(
 ) -> Result<T> {
     let shelf = shelf.clone();
     let worked = spawn_blocking(move || work(&shelf)).await;
-    worked.map_err(|error| Error::internal(format!("the work with archives ended: {error}")))?
+    worked.map_err(|error| Error::internal(format!("the archive task ended: {error}")))?
 }
 
 /// Archives jobs that ended since the last poll. `done` holds those already archived here, which may since
@@ -191,7 +191,7 @@ pub(super) async fn again(
     let path = format!("/{}", segments(path, &api.options.url_prefix).ok()??.join("/"));
     Some(match answers.get(&path) {
         Some(json) => Ok(super::answer::body(Body(json.clone().into_bytes()))),
-        None => Err(ApiError::not_found(format!("Job {job} has ended, and {path} was not kept of it."))),
+        None => Err(ApiError::not_found(format!("Job {job} has ended, and {path} was not archived."))),
     })
 }
 

@@ -34,7 +34,7 @@ pub(super) fn check_origin(headers: &HeaderMap, options: &Options) -> Result<(),
     let hosts = text(&header::HOST);
     if let Some(host) = hosts.iter().find(|host| !is_own_host(host, options)) {
         return Err(refused(format!(
-            "'{host}' is no name that this coordinator knows as its own: call it by the name in `rest.address`, or as localhost"
+            "'{host}' is not a known name of this coordinator: call it by the name in `rest.address`, or as localhost"
         )));
     }
     let named = |origin: &str| options.allow_origin != "*" && origin == options.allow_origin;
@@ -42,14 +42,14 @@ pub(super) fn check_origin(headers: &HeaderMap, options: &Options) -> Result<(),
     let origins = text(&header::ORIGIN);
     if let Some(origin) = origins.iter().find(|origin| !named(origin) && !own(origin)) {
         return Err(refused(format!(
-            "a page of '{origin}' may change nothing here: name it in `web.access-control-allow-origin` ('*' counts for reading only)"
+            "a page from '{origin}' may not make changes here: add it to `web.access-control-allow-origin` ('*' allows reading only)"
         )));
     }
     let foreign = |site: &&&str| !["same-origin", "none"].contains(*site);
     if origins.is_empty()
         && let Some(site) = text(&SEC_FETCH_SITE).iter().find(foreign)
     {
-        return Err(refused(format!("a page of another origin ({site}) may change nothing here")));
+        return Err(refused(format!("a page from another origin ({site}) may not make changes here")));
     }
     Ok(())
 }

@@ -28,7 +28,7 @@ pub(super) async fn probe(
         READY => match services.handle.role() {
             Role::Leader { .. } => Ok(()),
             Role::Follower { leader: Some(leader) } if !leader.rest.is_empty() => Ok(()),
-            Role::Follower { .. } => Err(ApiError::unavailable("no coordinator leads now")),
+            Role::Follower { .. } => Err(ApiError::unavailable("there is currently no leader")),
         },
         _ => return None,
     };

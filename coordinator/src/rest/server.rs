@@ -161,7 +161,7 @@ impl ServerHandle {
                 let _ = ended.send(thread.join());
             });
             if let Ok(Err(_)) = end.await {
-                tracing::error!("the thread of the REST API panicked");
+                tracing::error!("the REST API thread panicked");
             }
         }
     }

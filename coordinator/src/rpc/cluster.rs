@@ -48,7 +48,7 @@ impl coordinator::Server for Bootstrap {
         } else if !self.server.options.token.admits(&offered) {
             Some(match offered.is_empty() {
                 true => "it gave no token; set security.token as on the coordinators".to_string(),
-                false => "its token is another one; set security.token as on the coordinators".to_string(),
+                false => "its token does not match; set security.token as on the coordinators".to_string(),
             })
         } else {
             None
@@ -87,7 +87,7 @@ impl cluster::Server for Member {
             }
         };
         if self.caller.registered.replace(true) {
-            return Err(capnp::Error::failed("this connection has a worker already".into()));
+            return Err(capnp::Error::failed("this connection already has a worker".into()));
         }
         // Keeps running if the caller disconnects, so that partial work is rolled back.
         let admission = spawn_local(admit(self.server.clone(), self.caller.clone(), application)).await;

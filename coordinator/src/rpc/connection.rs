@@ -149,7 +149,7 @@ async fn converse(server: &Rc<Server>, stream: Stream, caller: &Rc<Caller>) -> S
                     Err(error) => error.to_string(),
                 };
                 if !caller.admitted.get() && *caller.state.borrow() == State::Open {
-                    server.refuse(caller, "it hung up, or sent what is no call, before it was let in");
+                    server.refuse(caller, "it disconnected or sent an invalid call before authenticating");
                 }
                 return reason;
             }

@@ -78,7 +78,7 @@ impl Frames {
     fn watch(&mut self, mut bytes: &[u8]) -> Result<(), &'static str> {
         self.bytes += bytes.len() as u64;
         if self.bytes > BYTES_MAX {
-            return Err("a caller sent too much before it was let in");
+            return Err("a caller sent too much before authenticating");
         }
         while let Some((first, rest)) = bytes.split_first() {
             if let Part::Segments { bytes: left } = &mut self.part {
@@ -121,7 +121,7 @@ impl Frames {
                 let is_padding = left == 1 && padded;
                 let words = words + if is_padding { 0 } else { u64::from(number) };
                 if words * 8 > MESSAGE_BYTES_MAX {
-                    return Err("a caller sent too large a message before it was let in");
+                    return Err("a caller sent too large a message before authenticating");
                 }
                 match left - 1 {
                     0 if words == 0 => Part::Count,

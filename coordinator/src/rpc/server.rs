@@ -158,7 +158,7 @@ impl Server {
     pub(super) fn refuse(&self, caller: &Caller, reason: &str) {
         self.refused.fetch_add(1, Ordering::Relaxed);
         if self.refusals.borrow_mut().note(caller.peer.ip(), reason) {
-            tracing::warn!(peer = %caller.peer, reason, "turned away at the control port");
+            tracing::warn!(peer = %caller.peer, reason, "connection rejected at the control port");
         }
     }
 }
@@ -220,7 +220,7 @@ pub fn start(options: Options, parts: Parts) -> Result<RpcHandle> {
     std::thread::Builder::new()
         .name("flott-control".into())
         .spawn(body)
-        .map_err(|error| Error::io("the thread of the control port", error))?;
+        .map_err(|error| Error::io("the control port thread", error))?;
     tracing::info!(%address, "control port");
     Ok(handle)
 }

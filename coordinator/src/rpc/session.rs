@@ -179,7 +179,7 @@ async fn give_up(server: &Server, worker: WorkerId, term: u64) {
         match server.handle.worker_lost(worker).await {
             Ok(()) | Err(CoordinatorError::Stopped) => return,
             Err(error) => {
-                tracing::warn!(worker = worker.0, %error, "the loss of a worker could not be told yet")
+                tracing::warn!(worker = worker.0, %error, "the loss of a worker could not be reported yet")
             }
         }
         sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
@@ -252,8 +252,8 @@ impl Session {
                 tracing::debug!(worker = self.worker.0, %error, "it does not make ready for what is to come");
                 Ok(())
             }
-            Ok(Err(error)) => Err(format!("it did not take an order: {error}")),
-            Err(_) => Err(format!("it took no order for {} ms", deadline.as_millis())),
+            Ok(Err(error)) => Err(format!("it did not accept an order: {error}")),
+            Err(_) => Err(format!("it accepted no order for {} ms", deadline.as_millis())),
         }
     }
 
@@ -290,8 +290,7 @@ impl Session {
             let session = self.clone();
             spawn_local(async move {
                 let step = session.server.handle.drain_worker(session.worker).await;
-                let step =
-                    step.inspect_err(|error| tracing::debug!(%error, "a step of draining is repeated"));
+                let step = step.inspect_err(|error| tracing::debug!(%error, "retrying a drain step"));
                 session.drained.set(Some(step.unwrap_or(false)));
             });
         }

@@ -173,7 +173,7 @@ impl JoinKind for FullOuter {
 }
 
 /// A join of two keyed streams that still needs its join function.
-#[must_use = "say the results with `with`"]
+#[must_use = "specify the results with `with`"]
 pub struct JoinedByKey<L, R, SL, SR, Kind> {
     left: DataStream<L>,
     right: DataStream<R>,

@@ -94,7 +94,7 @@ impl ChangeStream {
         let mut upstreams = self.0.upstreams().to_vec();
         if inputs > INPUTS_MAX {
             env.add_error(Error::graph(format!(
-                "operator '{name}' has {inputs} inputs, and may have {INPUTS_MAX}"
+                "operator '{name}' has {inputs} inputs, but the limit is {INPUTS_MAX}"
             )));
         } else if others.iter().any(|other| !env.is_same(other.0.env())) {
             env.add_error(Error::graph(format!("operator '{name}' reads streams of different environments")));

@@ -202,6 +202,6 @@ impl StreamEnv {
 
 fn stream_is_gone(what: &str) -> Error {
     Error::graph(format!(
-        "{what} is put behind a stream of a job that was executed already; name its operators again for the next job"
+        "{what} is added to a stream of a job that was already executed; define its operators again for the next job"
     ))
 }

@@ -10,7 +10,7 @@ use crate::operator::OutputTag;
 use crate::operators::interval_join::{Interval, IntervalJoin, JoinOptions, JoinWith, ProcessJoinFunction};
 
 /// Two keyed streams to be joined; the bounds are still missing.
-#[must_use = "say the bounds with `between`"]
+#[must_use = "specify the bounds with `between`"]
 pub struct IntervalJoinStreams<L, SL, R, SR> {
     inputs: KeyedConnectedStreams<L, SL, R, SR>,
 }

@@ -246,7 +246,7 @@ fn bounds_that_leave_no_room_are_refused() {
     joined().join(|n, _| *n);
     assert!(env.compile("test").is_ok());
     joined().upper_bound_exclusive().join(|n, _| *n);
-    assert!(refused(&env).contains("lower bound of 6 ms lies above its upper bound of 5 ms"));
+    assert!(refused(&env).contains("lower bound of 6 ms is above its upper bound of 5 ms"));
 }
 
 #[test]

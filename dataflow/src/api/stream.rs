@@ -68,7 +68,7 @@ impl<T: Record> DataStream<T> {
         match self.upstreams.as_slice() {
             [upstream] if matches!(upstream.port, Port::Main) => self.env.with_node(upstream.node, change),
             _ => self.env.add_error(Error::graph(format!(
-                "{setting}() is called on a union or side output, which is no operator; call it on the operator before"
+                "{setting}() is called on a union or side output, which is not an operator; call it on the operator before"
             ))),
         }
         self

@@ -81,7 +81,7 @@ pub type JoinedStreams<L, R> = Paired<L, R, Join>;
 pub type CoGroupedStreams<L, R> = Paired<L, R, CoGroup>;
 
 /// Two streams, before their keys are known. `M` is [`Join`] or [`CoGroup`].
-#[must_use = "say the key with `where_key`"]
+#[must_use = "specify the key with `where_key`"]
 pub struct Paired<L, R, M> {
     left: DataStream<L>,
     right: DataStream<R>,
@@ -105,7 +105,7 @@ impl<L: Record, R: Record, M> Paired<L, R, M> {
 }
 
 /// Two streams and the first one's key. Set the second one's with `equal_to`.
-#[must_use = "say the other key with `equal_to`"]
+#[must_use = "specify the other key with `equal_to`"]
 pub struct WhereKey<L, R, SL, M> {
     streams: Paired<L, R, M>,
     left: SL,
@@ -137,7 +137,7 @@ impl<L: Record, R: Record, SL: KeySelector<L>, M> WhereKey<L, R, SL, M> {
 }
 
 /// Two streams with their keys. Choose the windows with `window`.
-#[must_use = "say the windows with `window`"]
+#[must_use = "specify the windows with `window`"]
 pub struct EqualTo<L, R, SL, SR, M> {
     keyed: KeyedStream<Side<L, R>, SideSelector<SL, SR>>,
     mode: PhantomData<M>,

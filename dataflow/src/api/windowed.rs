@@ -88,7 +88,7 @@ impl<T, A: WindowAssigner<T>, Tr: Trigger<T, A::Window>> TriggerChoice<T, A> for
 /// methods.
 ///
 /// Results carry the window's max timestamp.
-#[must_use = "say what the windows give: `reduce`, `aggregate`, `apply`, .."]
+#[must_use = "specify the window function: `reduce`, `aggregate`, `apply`, .."]
 pub struct WindowedStream<T, S, A, Tr = ByAssigner, Ev = NoEvictor> {
     stream: DataStream<T>,
     selector: S,

@@ -18,7 +18,7 @@ use crate::window::WindowAssigner;
     message = "this call works on the records of each key, and the stream has no key",
     label = "call `key_by` or `key_by_ref` on the stream first",
     note = "`stream.key_by(|record| record.user.clone()).sum(|record| &mut record.amount)`",
-    note = "on the whole stream work `sum_all`, `min_by_all`, `max_by_all`, `reduce_all`, `aggregate_all` and `window_all`"
+    note = "for the whole stream, use `sum_all`, `min_by_all`, `max_by_all`, `reduce_all`, `aggregate_all` and `window_all`"
 )]
 pub trait HasKey {}
 

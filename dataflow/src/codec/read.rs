@@ -40,7 +40,7 @@ fn out_of_range(lane: u64) -> Unreadable {
 
 #[cold]
 fn not_described() -> Unreadable {
-    Error::custom("the form does not describe itself: a type must ask for what it has written")
+    Error::custom("the format is not self-describing: a type must ask for what it has written")
 }
 
 impl<'de> RowReader<'_, 'de> {

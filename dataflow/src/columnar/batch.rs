@@ -62,7 +62,9 @@ impl ChangeBatch {
     /// Inserted rows without timestamps. Every column has `rows` values; there may be no column.
     pub fn new(rows: usize, columns: Vec<ArrayRef>) -> Result<Self> {
         if rows > ROWS_MAX {
-            return Err(Error::user(format!("a batch has {rows} rows, and may have {ROWS_MAX}; split it")));
+            return Err(Error::user(format!(
+                "a batch has {rows} rows, but the limit is {ROWS_MAX}; split it"
+            )));
         }
         let batch = ChangeBatch {
             rows,

@@ -274,7 +274,7 @@ impl Shared {
             let rows = part.tables.remove(&number);
             let rows = rows.ok_or_else(|| Error::internal(format!("table '{name}' was not frozen")))?;
             if part.open.contains(&number) {
-                return Err(Error::internal(format!("table '{name}' has not handed in all of its rows")));
+                return Err(Error::internal(format!("table '{name}' has not submitted all of its rows")));
             }
             tables.insert(name.clone(), MemoryTable { spec: live.spec.clone(), rows });
         }
@@ -327,12 +327,12 @@ impl Shared {
             let live = &mut tables[usize::from(table.0)];
             if live.written.contains(&key) {
                 return Err(Error::internal(format!(
-                    "a row of table '{}' was handed in for a snapshot behind a newer one that was written",
+                    "a row of table '{}' was submitted for a snapshot after a newer one was written",
                     live.spec.name
                 )));
             }
             if !self.wants_changes() && value.is_none() {
-                return Err(Error::internal("all rows were asked for, not those that are gone"));
+                return Err(Error::internal("all rows were requested, not those that are gone"));
             }
             let frozen = part.tables.entry(table.0).or_default();
             for rows in [frozen, Rc::make_mut(&mut live.rows)] {
@@ -515,7 +515,7 @@ impl FrozenSink for MemorySink {
 impl Drop for MemorySink {
     fn drop(&mut self) {
         if !self.done {
-            let error = Error::internal("the rows of a snapshot were given up");
+            let error = Error::internal("the rows of a snapshot were abandoned");
             self.part.borrow_mut().failure.get_or_insert(error);
         }
     }

@@ -207,7 +207,7 @@ impl<T: Record, S: Sink<T>> GlobalCommitterFactory<T, S> {
 impl<T: Record, S: Sink<T>> NodeFactory for GlobalCommitterFactory<T, S> {
     fn build(&self, ctx: &OperatorContext, _outputs: NodeOutputs) -> Result<Built> {
         let committer = self.sink.get().global_committer().ok_or_else(|| {
-            Error::user("a sink that has named a global committer does not name one any more")
+            Error::user("a sink that has declared a global committer no longer declares one")
         })?;
         let stage = GlobalCommitStage::new(committer, ctx.clone());
         Ok(Built::Stage(StageBox::new::<Batch<Prepared>>(Box::new(stage))))

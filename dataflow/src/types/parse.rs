@@ -34,7 +34,7 @@ impl<'a> Parser<'a> {
 
     fn wrong(&self, wanted: &str) -> Error {
         Error::bad_input(format!(
-            "'{}' is no text of a type: {wanted} is wanted at byte {}",
+            "'{}' is not a valid type description: {wanted} is expected at byte {}",
             self.text, self.at
         ))
     }
@@ -298,7 +298,7 @@ mod tests {
         for text in ["", "u65", "[u8", "[u8; 70000]", "(u8", "A{b u8}", "enum A{", "\"a\"", "u8 ", "map[u8]"]
         {
             let error = Shape::parse(text).unwrap_err().to_string();
-            assert!(error.contains(&format!("'{text}' is no text of a type")), "{error}");
+            assert!(error.contains(&format!("'{text}' is not a valid type")), "{error}");
         }
         assert!(Shape::parse(&"[".repeat(100_000)).is_err());
     }

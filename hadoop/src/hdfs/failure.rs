@@ -18,8 +18,8 @@ pub(super) fn no_name_node(authority: &str, reasons: &[String]) -> io::Error {
     io::Error::other(match reasons {
         [] => "no NameNode is named in hdfs-site.xml".to_string(),
         _ => format!(
-            "HDFS does not answer ({}); does the NameNode of {authority} run, and is that its web address? HADOOP_CONF_DIR names the folder \
-             with hdfs-site.xml, where dfs.namenode.http-address says it",
+            "HDFS does not answer ({}); is the NameNode of {authority} running, and is that its web address? HADOOP_CONF_DIR names the folder \
+             with hdfs-site.xml, where dfs.namenode.http-address sets it",
             reasons.join("; ")
         ),
     })
@@ -36,8 +36,8 @@ pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
     let class = answer.exception().map(|exception| exception.class).unwrap_or_default();
     if said.contains("safe mode") {
         return io::Error::other(format!(
-            "HDFS ({authority}) is in safe mode, and takes no files: it leaves it by itself some time after its start, else say \
-             `hdfs dfsadmin -safemode leave`"
+            "HDFS ({authority}) is in safe mode, and rejects writes: wait for it to finish starting, or run `hdfs dfsadmin \
+             -safemode leave`"
         ));
     }
     let (kind, remedy) = match class.as_str() {
@@ -51,7 +51,7 @@ pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
         "PathIsNotEmptyDirectoryException" => (ErrorKind::DirectoryNotEmpty, ""),
         "AccessControlException" => (
             ErrorKind::PermissionDenied,
-            "; have its owner allow it (`hdfs dfs -chmod`, `-chown`), or say who asks with HADOOP_USER_NAME",
+            "; have its owner allow it (`hdfs dfs -chmod`, `-chown`), or set the user with HADOOP_USER_NAME",
         ),
         "SecurityException" => (ErrorKind::PermissionDenied, ""),
         "DSQuotaExceededException" | "NSQuotaExceededException" | "QuotaExceededException" => (

@@ -194,7 +194,7 @@ impl Hdfs {
                 Ok(done) => return done,
                 Err(error) if excluded.len() + 1 == ATTEMPTS => return Err(first.unwrap_or(error)),
                 Err(error) => {
-                    tracing::debug!(%error, "another DataNode is asked");
+                    tracing::debug!(%error, "trying another DataNode");
                     excluded.push(host_of(node).to_string());
                     first.get_or_insert(error);
                 }

@@ -99,7 +99,7 @@ impl Hdfs {
             if error.kind() == io::ErrorKind::PermissionDenied || begun.elapsed() + pause > self.patience {
                 return Err(error);
             }
-            tracing::debug!(%error, "HDFS is asked again");
+            tracing::debug!(%error, "retrying the HDFS request");
             std::thread::sleep(pause);
             pause = (2 * pause).min(PAUSE_MAX);
         }

@@ -48,7 +48,7 @@ impl Read for Reader {
                 None => self.content.insert(Box::new(self.hdfs.open(&self.path, self.position, left)?)),
             };
             let error = match content.read(&mut buffer[..wanted]) {
-                Ok(0) => io::Error::new(io::ErrorKind::UnexpectedEof, "the file is cut short"),
+                Ok(0) => io::Error::new(io::ErrorKind::UnexpectedEof, "the file is truncated"),
                 Ok(count) => {
                     self.position += count as u64;
                     return Ok(count);

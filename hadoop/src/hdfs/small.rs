@@ -63,10 +63,7 @@ impl Hdfs {
         if !self.rename(&part, path)? {
             self.delete(path)?;
             if !self.rename(&part, path)? {
-                return Err(Error::new(
-                    ErrorKind::Io,
-                    format!("{}: it cannot be given its name", self.uri(path)),
-                ));
+                return Err(Error::new(ErrorKind::Io, format!("{}: it cannot be renamed", self.uri(path))));
             }
         }
         Ok(())

@@ -48,7 +48,7 @@ impl Site {
         let found = set("YARN_CONF_DIR").or_else(|| set("HADOOP_CONF_DIR")).or_else(of_home).or_else(usual);
         found.ok_or_else(|| {
             Error::configuration(
-                "no Hadoop cluster is named: set HADOOP_CONF_DIR to the folder with yarn-site.xml and core-site.xml",
+                "no Hadoop cluster is configured: set HADOOP_CONF_DIR to the folder with yarn-site.xml and core-site.xml",
             )
         })
     }
@@ -88,12 +88,12 @@ impl Site {
             let name = &value[start + 2..end];
             let Some(replaced) = self.value_of(name) else {
                 return Err(Error::configuration(format!(
-                    "{key} in the configuration of Hadoop refers to {name}, which is not set"
+                    "{key} in the Hadoop configuration refers to {name}, which is not set"
                 )));
             };
             value.replace_range(start..=end, &replaced);
         }
-        Err(Error::configuration(format!("{key} in the configuration of Hadoop refers to itself")))
+        Err(Error::configuration(format!("{key} in the Hadoop configuration refers to itself")))
     }
 
     /// Whether a property is `true`.
@@ -115,9 +115,7 @@ impl Site {
         };
         let ms = ms.and_then(|ms: u64| number.parse::<u64>().ok()?.checked_mul(ms));
         ms.map(|ms| Some(Duration::from_millis(ms))).ok_or_else(|| {
-            Error::configuration(format!(
-                "{key} in the configuration of Hadoop is '{text}'; write it like 30s"
-            ))
+            Error::configuration(format!("{key} in the Hadoop configuration is '{text}'; write it like 30s"))
         })
     }
 
@@ -191,7 +189,7 @@ mod tests {
             [seconds("a"), seconds("b"), seconds("c"), seconds("e")],
             [Some(30.), Some(0.5), Some(120.), None]
         );
-        assert!(site.duration("d").unwrap_err().to_string().contains("d in the configuration"));
+        assert!(site.duration("d").unwrap_err().to_string().contains("d in the Hadoop configuration"));
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub(super) fn read(
     let size = std::fs::metadata(file).map_err(unreadable)?.len();
     if size > FILE_BYTES_MAX {
         return Err(Error::configuration(format!(
-            "{}: it has {size} bytes, which is no configuration",
+            "{}: it has {size} bytes, too many for a configuration file",
             file.display()
         )));
     }
@@ -89,7 +89,7 @@ fn parse(text: &str, found: &mut Vec<Property>) -> Result<(), String> {
                 return Err("it includes another file; copy its properties here".into());
             }
             Event::Eof if path.is_empty() => return Ok(()),
-            Event::Eof => return Err("it is cut off".into()),
+            Event::Eof => return Err("it is truncated".into()),
             _ => {}
         }
     }

@@ -217,7 +217,7 @@ impl Running {
             Heard::Changed(pod) => name(&pod.metadata.name).and_then(|name| self.book.seen(&name, &pod)),
             Heard::Deleted(pod) => name(&pod).and_then(|name| self.book.gone(&name)),
             Heard::Lapse(reason) => {
-                tracing::debug!(reason, "pods are listed anew");
+                tracing::debug!(reason, "relisting pods");
                 self.listener = None;
                 None
             }
@@ -258,7 +258,7 @@ impl Running {
         let (Verdict::Later(reason) | Verdict::ForGood(reason)) = fault;
         let reports = self.book.held_up(&reason);
         if reports.is_empty() && self.complaint.as_ref() != Some(&reason) {
-            tracing::warn!(reason, "pods cannot be looked after");
+            tracing::warn!(reason, "pods cannot be managed");
         }
         self.complaint = Some(reason);
         self.say(reports);
@@ -288,8 +288,8 @@ impl Running {
             resource_version: String,
         }
         let list = self.api.call(Method::GET, &self.path(), None)?;
-        let List { metadata, items } =
-            serde_json::from_value(list).map_err(|error| Fault::Away(format!("no list of pods: {error}")))?;
+        let List { metadata, items } = serde_json::from_value(list)
+            .map_err(|error| Fault::Away(format!("cannot list pods: {error}")))?;
         let named = |pod: Pod| Some((self.options.mould.name(&pod.metadata.name)?.to_string(), pod));
         Ok((items.into_iter().filter_map(named).collect(), metadata.resource_version))
     }
@@ -309,7 +309,7 @@ impl Running {
         let tell = move |heard| permits.send(()).is_ok() && events.send(Event::Heard(number, heard)).is_ok();
         let body = move || listen(&api, &path, version, &stopped, tell);
         let thread = std::thread::Builder::new().name("flott-pods".into()).spawn(body);
-        thread.map_err(|error| Verdict::Later(format!("no thread that listens to pods: {error}")))?;
+        thread.map_err(|error| Verdict::Later(format!("cannot start the pod watcher thread: {error}")))?;
         self.listener = Some(stop);
         Ok(())
     }
@@ -324,7 +324,7 @@ impl Running {
             }
             Err(fault) => match self.judge(&fault) {
                 Verdict::ForGood(reason) => {
-                    tracing::warn!(name, reason, "a pod stays that may go");
+                    tracing::warn!(name, reason, "an unneeded pod could not be deleted");
                     self.book.deleted(name);
                 }
                 later => return Err(later),

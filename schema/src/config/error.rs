@@ -118,7 +118,7 @@ pub enum ConfigError {
         expected: String,
     },
     /// Several of the above, in the order in which they were found.
-    #[error("{} mistakes in the configuration:{}", .0.len(), .0.iter().map(|one| format!("\n  {one}")).collect::<String>())]
+    #[error("{} errors in the configuration:{}", .0.len(), .0.iter().map(|one| format!("\n  {one}")).collect::<String>())]
     Several(Vec<ConfigError>),
 }
 

@@ -68,7 +68,7 @@ impl ConfigValue for bool {
         } else if text.eq_ignore_ascii_case("false") {
             Ok(false)
         } else {
-            Err("not a truth value".into())
+            Err("not a boolean".into())
         }
     }
 

@@ -72,9 +72,7 @@ fn reason(info: &str) -> String {
     match info {
         // The parser only detects this on the next line.
         "simple key expect ':'" => "no `:` after a key, on this line or the one above".into(),
-        "while parsing node, found unknown anchor" => {
-            "this alias (`*`) repeats nothing that came before".into()
-        }
+        "while parsing node, found unknown anchor" => "this alias (`*`) refers to no earlier anchor".into(),
         _ if info.starts_with("tabs disallowed") => "a tab where only spaces may indent".into(),
         _ => info.into(),
     }
@@ -130,7 +128,7 @@ impl Builder {
                     self.nodes += size(&node);
                     self.add(node, 0, span)
                 }
-                None => Err(SyntaxError::new(span, "an alias may not stand inside what it repeats")),
+                None => Err(SyntaxError::new(span, "an alias may not appear inside the value it refers to")),
             },
             Event::SequenceStart(anchor, _) => self.start(line, anchor, Items::Sequence(Vec::new()), span),
             Event::MappingStart(anchor, _) => {

@@ -118,7 +118,7 @@ pub fn pieces(field: &'static str, list: capnp::Result<data_list::Reader<'_>>) -
 /// A fixed-size byte array.
 pub fn array<const N: usize>(field: &'static str, bytes: capnp::Result<data::Reader<'_>>) -> Result<[u8; N]> {
     let bytes = bytes.map_err(|error| broken(error).at(field))?;
-    let wrong = |_| unreadable(format!("{} bytes where {N} are wanted", bytes.len())).at(field);
+    let wrong = |_| unreadable(format!("{} bytes where {N} are expected", bytes.len())).at(field);
     bytes.try_into().map_err(wrong)
 }
 
@@ -134,6 +134,6 @@ pub fn known<F, T: From<F>>(field: &'static str, value: std::result::Result<F, N
 }
 
 fn too_long(field: &'static str, length: usize, unit: impl Display, length_max: usize) -> Error {
-    let message = format!("{length} {unit} are too many for a message; it takes up to {length_max}");
+    let message = format!("{length} {unit} are too many for a message; the limit is {length_max}");
     Error::new(ErrorKind::BadInput, message).at(field)
 }

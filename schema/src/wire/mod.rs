@@ -71,7 +71,7 @@ pub fn to_bytes<T: Wire>(value: &T) -> Result<Vec<u8>> {
 pub fn from_bytes<T: Wire>(bytes: &[u8]) -> Result<T> {
     let words = bytes.len() / size_of::<Word>();
     if words > MESSAGE_WORDS_MAX {
-        return Err(unreadable(format!("{} bytes are more than any message has", bytes.len())));
+        return Err(unreadable(format!("{} bytes exceed the message size limit", bytes.len())));
     }
     // Words are read once, a few twice. A message that amplifies reads much further, through overlapping
     // pointers or lists of zero-sized elements, is not ours.

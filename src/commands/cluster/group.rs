@@ -62,7 +62,7 @@ impl Remove {
         let name = self.member.replace('[', "%5B").replace(']', "%5D").replace(['/', '?', '#', ' '], "_");
         let answer: Value =
             client.delete_for(&format!("/coordinators/{name}")).map_err(ClientError::into_error)?;
-        println!("{} is no coordinator any more", answer["removed"].as_str().unwrap_or(&self.member));
+        println!("{} is no longer a coordinator", answer["removed"].as_str().unwrap_or(&self.member));
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -110,7 +110,7 @@ fn wait(client: &Client, workers: u32, timeout: Duration) -> Result<()> {
     loop {
         let found = match client.get::<Overview>("/overview") {
             Ok(overview) if overview.taskmanagers >= workers => return Ok(()),
-            Ok(overview) => format!("{} of {workers} workers are there", overview.taskmanagers),
+            Ok(overview) => format!("{} of {workers} workers are registered", overview.taskmanagers),
             Err(error) if error.is_transient() => error.to_string(),
             Err(error) => return Err(error.into_error()),
         };

@@ -49,7 +49,7 @@ impl Arguments {
         let name = project_name(&self.path)?;
         if fs::read_dir(&self.path).is_ok_and(|mut entries| entries.next().is_some()) {
             let path = self.path.display();
-            return Err(Error::configuration(format!("{path} is there already, and is not empty")));
+            return Err(Error::configuration(format!("{path} already exists, and is not empty")));
         }
         let source = match (self.flott, self.git) {
             (Some(folder), _) => Source::folder(&folder)?,
@@ -66,9 +66,10 @@ impl Arguments {
             write(&self.path.join("Cargo.lock"), &lock)?;
         }
         let path = self.path.display();
-        println!("made {path}: a job in src/main.rs, with its test and its data");
-        setup::prepare(&self.path)
-            .at(|| format!("{path} is there, but not ready; then run: flott setup {path}"))?;
+        println!("created {path}: a job in src/main.rs, with its test and its data");
+        setup::prepare(&self.path).at(|| {
+            format!("{path} was created but is not ready; fix the error and run: flott setup {path}")
+        })?;
         println!("next: cd {path} && cargo run");
         Ok(ExitCode::SUCCESS)
     }

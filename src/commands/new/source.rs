@@ -20,7 +20,7 @@ impl Source {
         let folder = fs::canonicalize(folder).at(|| format!("cannot find Flott in {}", folder.display()))?;
         match fs::read_to_string(folder.join("Cargo.toml")) {
             Ok(manifest) if manifest.contains("name = \"flott\"") => Ok(Source::Folder(folder)),
-            _ => Err(Error::configuration(format!("{} is no clone of Flott", folder.display()))),
+            _ => Err(Error::configuration(format!("{} is not a clone of Flott", folder.display()))),
         }
     }
 
@@ -47,7 +47,7 @@ impl Source {
         }
         Source::folder(Path::new(env!("CARGO_MANIFEST_DIR"))).map_err(|_| {
             Error::configuration(
-                "what this command was built from is no longer there; name Flott with --flott-path or --flott-git",
+                "the source this command was built from no longer exists; specify it with --flott-path or --flott-git",
             )
         })
     }

@@ -54,7 +54,7 @@ impl Entries {
                     let row = &mut |_, number, key: &[u8], value: &[u8]| {
                         let Some((keys, values, name)) = readers.get(&number) else {
                             return Err(Error::bad_input(format!(
-                                "{folder}: a row is of table {number}, which the manifest does not name"
+                                "{folder}: a row belongs to table {number}, which the manifest does not name"
                             )));
                         };
                         let entries = tables.entry((id, name.clone())).or_default();

@@ -64,7 +64,7 @@ impl Arguments {
         }
         if self.verify {
             let files = verify(&folder, &manifest)?;
-            eprintln!("{files} files are as they were written");
+            eprintln!("{files} files are intact");
         }
         Ok(ExitCode::SUCCESS)
     }

@@ -100,7 +100,7 @@ impl Arguments {
         let job = client.find_job(&self.job.unwrap_or_default())?;
         let folder = self.directory.as_deref().map(|folder| savepoint_folder(&client, folder)).transpose()?;
         let started = client.start_savepoint(&job.jid, folder.as_deref(), self.format.into());
-        let advice = format!("say flott savepoint {} DIR", job.jid);
+        let advice = format!("use flott savepoint {} DIR", job.jid);
         let advised = |error| with_folder(error, &advice);
         let operation = started.map_err(|error| advised(error.into_error()))?;
         if self.no_wait {

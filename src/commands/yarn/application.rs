@@ -47,7 +47,7 @@ pub fn run(
     let deployed = plan.deploy(&hadoop, &interrupt)?;
     let application = &deployed.application;
     println!("{}", deployed.whereabouts.rest);
-    eprintln!("{application} runs; its REST API is at {}", deployed.whereabouts.rest);
+    eprintln!("{application} is running; its REST API is at {}", deployed.whereabouts.rest);
     if detached {
         return Ok(ExitCode::SUCCESS);
     }
@@ -111,9 +111,10 @@ pub(super) fn run_job(job: &Job, rest: &str, configuration: &[(String, String)])
         .map_err(|error| Error::io("the program of the job", error))?;
     let said = std::fs::read_to_string(errors.path()).unwrap_or_default();
     eprint!("{said}");
-    let last = said.lines().rev().map(str::trim).find(|line| !line.is_empty()).unwrap_or("it said nothing");
+    let last =
+        said.lines().rev().map(str::trim).find(|line| !line.is_empty()).unwrap_or("it printed nothing");
     Ok(match status.success() {
-        true => Verdict { succeeded: true, diagnostics: "the program has come to its end".into() },
+        true => Verdict { succeeded: true, diagnostics: "the program has finished".into() },
         false => {
             Verdict { succeeded: false, diagnostics: format!("the program has failed ({status}): {last}") }
         }
@@ -136,7 +137,7 @@ fn watch(client: &Client) -> Result<Verdict> {
         if jobs.iter().all(|(_, state)| is_over(state)) {
             let failed = jobs.iter().find(|(_, state)| state != "FINISHED");
             return Ok(match failed {
-                None => Verdict { succeeded: true, diagnostics: "the job has come to its end".into() },
+                None => Verdict { succeeded: true, diagnostics: "the job has finished".into() },
                 Some((name, state)) => {
                     Verdict { succeeded: false, diagnostics: format!("job '{name}': {state}") }
                 }

@@ -87,7 +87,7 @@ impl Container {
         let credentials = Credentials::read(&credentials)?;
         let handed = credentials.secrets.get(HANDED);
         let handed = handed.ok_or_else(|| {
-            Error::configuration(format!("{file}: no client of Flott has started this container"))
+            Error::configuration(format!("{file}: this container was not started by a Flott client"))
         })?;
         let host = variable("NM_HOST")?;
         Ok(Container {

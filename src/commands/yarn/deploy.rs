@@ -73,7 +73,7 @@ impl Hadoop {
         };
         let staging = staging.trim_end_matches('/').to_string();
         if !staging.starts_with('/') {
-            return Err(Error::configuration("a folder with its whole path is wanted")
+            return Err(Error::configuration("expected an absolute folder path")
                 .at(options::YARN_STAGING_DIRECTORY.key()));
         }
         Ok(Hadoop {
@@ -106,7 +106,7 @@ impl Hadoop {
             .and_then(|file| Ok((file.metadata()?.len(), file)));
         let (length, file) = file.map_err(|error| Error::io(program.display(), error))?;
         eprintln!(
-            "puts {} into HDFS ({} MB), once for this version",
+            "uploading {} to HDFS ({} MB), once for this version",
             program.display(),
             length.div_ceil(1 << 20)
         );
@@ -118,7 +118,7 @@ impl Hadoop {
         }
         let status = self.hdfs.status(&path)?;
         let status =
-            status.ok_or_else(|| Error::new(ErrorKind::Io, format!("{path} has gone from HDFS again")))?;
+            status.ok_or_else(|| Error::new(ErrorKind::Io, format!("{path} has disappeared from HDFS")))?;
         Ok(Shipped::new(self.hdfs.uri(&path), status))
     }
 }
@@ -171,7 +171,7 @@ impl Plan {
     pub(super) fn deploy(self, hadoop: &Hadoop, interrupt: &Interrupt) -> Result<Deployed> {
         if !flott_host::RUNS_WORKERS {
             return Err(Error::configuration(
-                "YARN is sent this very program, so start the cluster from a Linux host",
+                "this executable is uploaded to YARN, so start the cluster from a Linux host",
             ));
         }
         let queue = self.configuration.get(&options::YARN_QUEUE)?;
@@ -213,8 +213,8 @@ impl Plan {
                 return Err(Error::new(
                     ErrorKind::Resources,
                     format!(
-                        "{who} is to have {wanted} MB ({flag}), and no container of this cluster may have more than {} MB \
-                         (its largest node, or yarn.scheduler.maximum-allocation-mb)",
+                        "{who} needs {wanted} MB ({flag}), and no container of this cluster may have more than {} MB (its \
+                         largest node, or yarn.scheduler.maximum-allocation-mb)",
                         maximum.memory_mb
                     ),
                 ));
@@ -228,7 +228,7 @@ impl Plan {
             return Err(Error::new(
                 ErrorKind::Resources,
                 format!(
-                    "the cluster has {} MB in all, and {wanted} MB are wanted: {coordinator} MB for the coordinator (-jm) and {workers} times \
+                    "the cluster has {} MB in total, but {wanted} MB are needed: {coordinator} MB for the coordinator (-jm) and {workers} times \
                      {worker} MB for workers (-n, -tm)",
                     cluster.total_mb
                 ),
@@ -348,7 +348,7 @@ fn wait(hadoop: &Hadoop, application: &str, meeting: &Meeting, interrupt: &Inter
         if turn.is_multiple_of(ASKS_A_REPORT) {
             let report = hadoop.manager.report(application)?;
             let report = report.ok_or_else(|| {
-                Error::new(ErrorKind::Resources, format!("YARN does not know {application} any more"))
+                Error::new(ErrorKind::Resources, format!("YARN no longer knows {application}"))
             })?;
             if report.has_ended() {
                 return Err(Error::new(
@@ -358,7 +358,7 @@ fn wait(hadoop: &Hadoop, application: &str, meeting: &Meeting, interrupt: &Inter
             }
             if !has_complained && begun.elapsed() > COMPLAINT_AFTER {
                 has_complained = true;
-                eprintln!("{application} waits for YARN ({}): {}", report.state, report.reason());
+                eprintln!("{application} is waiting for YARN ({}): {}", report.state, report.reason());
             }
         }
         std::thread::sleep(INTERVAL);

@@ -129,7 +129,7 @@ impl ApplicationMaster {
     /// Deletes the cluster's directory after shutdown.
     pub fn close(&self) {
         if let Err(error) = self.container.meeting().and_then(|meeting| meeting.close()) {
-            tracing::warn!(%error, "the application's folder in HDFS stays");
+            tracing::warn!(%error, "the application's folder in HDFS could not be deleted");
         }
     }
 }
@@ -150,7 +150,7 @@ fn drop_old_data(container: &Container, configuration: &Configuration) -> Result
     }
     let last = container.meeting()?.find()?;
     if last.is_some_and(|last| last.node == container.node) {
-        tracing::info!("goes on with the jobs of the coordinator before");
+        tracing::info!("resuming the previous coordinator's jobs");
         return Ok(());
     }
     std::fs::remove_dir_all(&data).map_err(|error| Error::io(data.display(), error))

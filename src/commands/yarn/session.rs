@@ -118,7 +118,7 @@ impl Arguments {
         };
         let Deployed { application, whereabouts } = &deployed;
         println!("{}", whereabouts.rest);
-        eprintln!("{application} runs; its REST API is at {}", whereabouts.rest);
+        eprintln!("{application} is running; its REST API is at {}", whereabouts.rest);
         eprintln!("submit jobs with: flott run -m {} PROGRAM", whereabouts.rest);
         if self.detached {
             eprintln!(
@@ -169,7 +169,7 @@ impl Arguments {
 pub fn find(configuration: &Configuration) -> Result<Addresses> {
     let application = configuration.get(&options::YARN_APPLICATION_ID)?;
     let application = application.ok_or_else(|| {
-        Error::configuration("--target yarn-session wants to know which: say -D yarn.application.id=application_..., or name its address with -m")
+        Error::configuration("--target yarn-session needs a session: use -D yarn.application.id=application_..., or specify its address with -m")
     })?;
     attach(&Hadoop::of(configuration)?, &application)?.whereabouts.rest.parse()
 }
@@ -192,7 +192,7 @@ fn attach(hadoop: &Hadoop, application: &str) -> Result<Deployed> {
     let whereabouts = hadoop.meeting(application)?.find()?;
     let whereabouts = whereabouts.ok_or_else(|| {
         Error::configuration(format!(
-            "{application} ('{}') is no cluster of Flott, or its coordinator is not up yet",
+            "{application} ('{}') is not a Flott cluster, or its coordinator is not up yet",
             report.name
         ))
     })?;
@@ -269,6 +269,6 @@ pub(super) fn client_of(deployed: &Deployed, configuration: &Configuration) -> R
 fn tidy(hadoop: &Hadoop, deployed: &Deployed) {
     known::forget(&deployed.whereabouts.rest);
     if let Err(error) = hadoop.meeting(&deployed.application).and_then(|meeting| meeting.close()) {
-        eprintln!("its folder in HDFS stays: {error}");
+        eprintln!("its folder in HDFS could not be deleted: {error}");
     }
 }

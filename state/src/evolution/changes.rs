@@ -98,7 +98,7 @@ impl Changes {
         to.retain(|name| from.contains(name));
         from.retain(|name| all_now.contains(name));
         if from != to {
-            self.note(format!("{what} in another order"));
+            self.note(format!("{what} in a different order"));
         }
     }
 }
@@ -130,7 +130,7 @@ mod tests {
                 "id: optional now",
                 "id: u32 -> u64",
                 "note: removed",
-                "fields in another order",
+                "fields in a different order",
             ]
         );
         assert_eq!(

@@ -181,7 +181,7 @@ fn named(from: &[(String, Shape)], to: &[(String, Shape)], path: &mut Vec<String
                 let mut bytes = Vec::new();
                 if !put_least(shape, &mut bytes) {
                     return Err(format!(
-                        "{} is new, and {shape} has no least value to begin with; make it optional",
+                        "{} is new, and {shape} has no default value; make it optional",
                         place(path)
                     ));
                 }
@@ -204,7 +204,7 @@ fn enumerated(
         // A variant with aliases matches any of them.
         let is_it = |now: &str| now.split('|').any(|now| name.split('|').any(|name| name == now));
         let Some(at) = to.iter().position(|(now, _)| is_it(now)) else {
-            return Err(format!("variant {} is gone, and values of it may be stored", place(path)));
+            return Err(format!("variant {} was removed, but values of it may be stored", place(path)));
         };
         let plan = match (content, &to[at].1) {
             (VariantShape::Unit, VariantShape::Unit) => Plan::Same(Shape::Unit),

@@ -173,7 +173,7 @@ fn texts_of_shapes_are_understood() {
     check::<BTreeMap<(u8, String), Vec<Option<bool>>>>();
     for wrong in ["", "u7", "[u8", "(u8, )", "A{a: u8", "A{a u8}", "u8 ", "enum A{B(}", "map[u8]", "\"a"] {
         let error = Shape::parse(wrong).unwrap_err().to_string();
-        assert!(error.contains("is no text of a type"), "{error}");
+        assert!(error.contains("is not a valid type"), "{error}");
     }
     assert!(Shape::parse(&"[".repeat(100_000)).is_err());
 }
@@ -224,7 +224,7 @@ fn what_has_no_rule_is_refused_with_its_place() {
     enum Fewer {
         Small,
     }
-    assert!(refusal::<Kind, Fewer>().contains("variant 'Named' is gone"));
+    assert!(refusal::<Kind, Fewer>().contains("variant 'Named' was removed"));
     #[derive(Serialize, Deserialize)]
     struct Tree {
         children: Vec<Tree>,

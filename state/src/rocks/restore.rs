@@ -187,7 +187,7 @@ fn check_name(from: &RestoreFrom, name: &str) -> Result<()> {
     if stem.is_some_and(|stem| !stem.is_empty() && stem.bytes().all(|byte| byte.is_ascii_digit())) {
         return Ok(());
     }
-    Err(Error::bad_input(format!("{from}: '{name}' is no file of RocksDB; the snapshot is damaged")))
+    Err(Error::bad_input(format!("{from}: '{name}' is not a RocksDB file; the snapshot is damaged")))
 }
 
 /// Writes this database's rows from a part to SST files for ingestion.

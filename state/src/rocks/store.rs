@@ -113,7 +113,7 @@ impl RocksStore {
 fn delete(stored: Stored) {
     for (folder, name) in &stored.written {
         if let Err(error) = files::delete(folder, name) {
-            tracing::warn!("a file of a snapshot that was given up stays behind: {error}");
+            tracing::warn!("cannot delete a file of an abandoned snapshot: {error}");
         }
     }
     if let Some(folder) = stored.local {
@@ -347,7 +347,7 @@ impl Writing {
         log: &Mutex<Vec<(String, String)>>,
     ) -> Result<SnapshotFile> {
         if self.held.pending.is_lost() || self.held.is_closed.load(Ordering::Acquire) {
-            return Err(Error::internal("the snapshot is not wanted any more")
+            return Err(Error::internal("the snapshot is no longer needed")
                 .with_kind(flott_schema::ErrorKind::Cancelled));
         }
         let local = self.held.folder.join(name);

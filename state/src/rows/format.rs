@@ -63,7 +63,7 @@ impl<'a> Fields<'a> {
 
 /// The error for a corrupt file.
 pub(super) fn damaged(what: impl std::fmt::Display) -> Error {
-    Error::bad_input(format!("the file of rows is damaged: {what}"))
+    Error::bad_input(format!("the row file is damaged: {what}"))
 }
 
 /// Calls `each` for the rows of a block's uncompressed payload.

@@ -46,23 +46,23 @@ impl RowsFile {
         flott_host::read_exact_at(&file, &mut header, 0)?;
         flott_host::read_exact_at(&file, &mut footer, footer_at)?;
         if header[..8] != *MAGIC {
-            return Err(damaged("it does not begin like one"));
+            return Err(damaged("its header is invalid"));
         }
         let version = u16::from_le_bytes([header[8], header[9]]);
         if version != VERSION {
             return Err(Error::bad_input(format!(
-                "the file of rows has version {version}, and this Flott reads version {VERSION}; use a newer one"
+                "the row file has version {version}, and this Flott reads version {VERSION}; use a newer one"
             )));
         }
         if footer[FOOTER_BYTES - 8..] != *END_MAGIC {
-            return Err(damaged("it does not end like one; was it cut?"));
+            return Err(damaged("its footer is invalid; was it truncated?"));
         }
         let (body, checksum) = footer[..FOOTER_BYTES - 8].split_at(FOOTER_BYTES - 12);
         if crc32c::crc32c(body).to_le_bytes() != *checksum {
-            return Err(damaged("the checksum of its end is wrong"));
+            return Err(damaged("the checksum of its footer is wrong"));
         }
         let mut fields = Fields(body);
-        let cut = || damaged("its end is too short");
+        let cut = || damaged("its footer is too short");
         let index_at = fields.u64().ok_or_else(cut)?;
         let count = fields.u32().ok_or_else(cut)?;
         let index_checksum = fields.u32().ok_or_else(cut)?;
@@ -85,7 +85,7 @@ impl RowsFile {
         }
         let least = BLOCK_HEAD_BYTES as u64;
         if blocks.iter().any(|block| block.end > index_at || block.end.saturating_sub(block.offset) < least) {
-            return Err(damaged("its index names places outside of it"));
+            return Err(damaged("its index points outside the data blocks"));
         }
         Ok(RowsFile { path: path.into(), file, blocks })
     }
@@ -115,7 +115,7 @@ impl RowsFile {
                     if found == rows {
                         Ok(())
                     } else {
-                        Err(damaged("a block holds another number of rows than it says"))
+                        Err(damaged("a block does not have its declared number of rows"))
                     }
                 })
                 .at(|| format!("{} at byte {}", self.path.display(), block.offset))?;
@@ -136,7 +136,7 @@ impl RowsFile {
         let compression = fields.take(1).ok_or_else(cut)?[0];
         let checksum = fields.u32().ok_or_else(cut)?;
         if payload_bytes as usize != payload.len() {
-            return Err(damaged("a block has another length than it says"));
+            return Err(damaged("a block does not have its declared length"));
         }
         if crc32c::crc32c_append(crc32c::crc32c(&head[..13]), payload) != checksum {
             return Err(damaged("the checksum of a block is wrong"));
@@ -154,12 +154,12 @@ impl RowsFile {
             }
             other => {
                 return Err(Error::bad_input(format!(
-                    "a block is compressed in way {other}, which this Flott does not know; use a newer one"
+                    "a block uses compression {other}, which this Flott does not know; use a newer one"
                 )));
             }
         }
         if raw.len() != raw_bytes as usize {
-            return Err(damaged("a block has another uncompressed length than it says"));
+            return Err(damaged("a block does not have its declared uncompressed length"));
         }
         Ok(rows)
     }

@@ -92,7 +92,7 @@ fn a_manifest_cannot_lead_out_of_the_working_folder() {
     }
     write_manifest(&taken.from.folder, &taken.manifest);
     let error = error_of(&mut cluster, 2, &taken);
-    assert!(error.contains("'../../../evil.sst' is no file of RocksDB"), "{error}");
+    assert!(error.contains("'../../../evil.sst' is not a RocksDB file"), "{error}");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn a_table_that_is_not_handed_in_fails_the_snapshot() {
         told,
     );
     let error = wait(&done).unwrap_err().to_string();
-    assert!(error.contains("did not hand in its table"), "{error}");
+    assert!(error.contains("did not submit its table"), "{error}");
 }
 
 #[test]

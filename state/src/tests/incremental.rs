@@ -115,7 +115,7 @@ fn run(backend: Backend, last_alone: bool, small: bool, steps: &[Step]) {
                 if *early {
                     abort(&tasks);
                     let error = cluster.end(&mut tasks, checkpoint, SnapshotKind::Checkpoint).err().unwrap();
-                    assert!(error.to_string().contains("given up"), "{error}");
+                    assert!(error.to_string().contains("abandoned"), "{error}");
                 } else {
                     cluster.end(&mut tasks, checkpoint, SnapshotKind::Checkpoint).unwrap();
                     abort(&tasks);

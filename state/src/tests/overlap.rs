@@ -165,7 +165,7 @@ fn given_up(backend: Backend, after: usize) {
     }
     tasks[0].backend.passed(checkpoint, false);
     let error = cluster.store(&tasks, checkpoint, CHECKPOINT).err().unwrap().to_string();
-    assert!(error.contains("given up"), "{error}");
+    assert!(error.contains("abandoned"), "{error}");
     assert!(!Path::new(&cluster.target(checkpoint, CHECKPOINT).folder).exists());
     let next = cluster.take(&mut tasks, CHECKPOINT);
     let expected = all_rows(&tasks);
@@ -255,7 +255,7 @@ fn a_complete_checkpoint_ends_older_ones_but_no_savepoint() {
         cluster.store(&tasks, passed[2].0, CHECKPOINT).unwrap();
         tasks[0].backend.completed(passed[2].0);
         let error = cluster.store(&tasks, passed[0].0, CHECKPOINT).err().unwrap().to_string();
-        assert!(error.contains("given up"), "{error}");
+        assert!(error.contains("abandoned"), "{error}");
         let savepoint = cluster.store(&tasks, passed[1].0, NATIVE).unwrap();
         assert_eq!(cluster.restored(1, &savepoint), passed[1].1);
         // And a savepoint does not supersede a checkpoint.

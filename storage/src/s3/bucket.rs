@@ -36,7 +36,7 @@ impl Bucket {
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
         let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || b"-._".contains(&letter);
         if !(3..=63).contains(&bucket.len()) || !bucket.bytes().all(is_letter) {
-            return Err(format!("'{bucket}' is no name of a bucket; write s3://BUCKET/PATH"));
+            return Err(format!("'{bucket}' is not a valid bucket name; write s3://BUCKET/PATH"));
         }
         let root = Bucket { bucket: bucket.to_string(), key: String::new() };
         root.folder(key).ok_or_else(|| "its path leads out of the bucket".to_string())
@@ -69,7 +69,7 @@ impl Bucket {
     /// The client and the object key.
     fn open(&self) -> Result<(Arc<AmazonS3>, Path)> {
         let key = Path::parse(&self.key).map_err(|error| {
-            Error::bad_input(format!("'{}' is no name of an object: {error}", self.uri()))
+            Error::bad_input(format!("'{}' is not a valid object name: {error}", self.uri()))
         })?;
         Ok((client(&self.bucket)?, key))
     }
@@ -298,7 +298,7 @@ mod tests {
         assert!(Bucket::parse("bucket/").unwrap().is_root());
         assert!(uri("bucket/../other").unwrap_err().contains("out of the bucket"));
         for rest in ["", "/a", "b/a", "name of it/a", "host:80/a"] {
-            assert!(uri(rest).unwrap_err().contains("no name of a bucket"), "{rest}");
+            assert!(uri(rest).unwrap_err().contains("not a valid bucket name"), "{rest}");
         }
         let chk = Bucket::parse("bucket/job/chk-1").unwrap();
         assert_eq!(chk.folder("../shared/x").unwrap().uri(), "s3://bucket/job/shared/x");

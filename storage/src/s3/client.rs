@@ -47,7 +47,7 @@ fn runtime() -> Result<&'static Handle> {
         thread.spawn(run).map(|_| handle).map_err(|error| error.to_string())
     });
     let unable = |error: &String| {
-        Error::new(ErrorKind::Resources, format!("the thread that speaks to S3 cannot be started: {error}"))
+        Error::new(ErrorKind::Resources, format!("the S3 client thread cannot be started: {error}"))
     };
     started.as_ref().map_err(unable)
 }

@@ -23,12 +23,12 @@ pub(super) fn failed(place: &str, cause: &Cause) -> Error {
             Error::io(place, io::Error::new(io::ErrorKind::NotFound, reason))
         }
         _ if is_denied(cause, &reason) => Error::configuration(format!(
-            "{place}: access is denied ({reason}); look at s3.access-key and s3.secret-key, or the AWS_* variables where these \
-             are not set, and at what the account may do"
+            "{place}: access is denied ({reason}); check s3.access-key and s3.secret-key, or the AWS_* variables where these are \
+             not set, and the account's permissions"
         )),
         // The requested range starts past the end of the object.
         _ if reason.contains("InvalidRange") || reason.contains("416 ") => {
-            Error::io(place, io::Error::new(io::ErrorKind::UnexpectedEof, "the object is cut short"))
+            Error::io(place, io::Error::new(io::ErrorKind::UnexpectedEof, "the object is truncated"))
         }
         _ => Error::io(place, io::Error::other(reason)),
     }

@@ -116,7 +116,7 @@ impl Settings {
                     Some(known) => drop(values.entry(*known).or_insert_with(|| value.trim().to_string())),
                     None => {
                         let near = nearest(&name, NAMES).map(|near| format!("s3.{near}")).unwrap_or_default();
-                        tracing::warn!(key, near, "this key of S3 has no effect");
+                        tracing::warn!(key, near, "this S3 key has no effect");
                     }
                 }
             }
@@ -124,8 +124,7 @@ impl Settings {
         let settings = Settings { values, patience: Patience::default() };
         settings.path_style()?;
         if settings.get(ACCESS_KEY).is_some() != settings.get(SECRET_KEY).is_some() {
-            let wrong =
-                "of s3.access-key and s3.secret-key one is set and the other is not; set both, or none";
+            let wrong = "only one of s3.access-key and s3.secret-key is set; set both or neither";
             return Err(Error::configuration(wrong));
         }
         if let Some(endpoint) = settings.get(ENDPOINT) {
@@ -144,7 +143,7 @@ impl Settings {
             Some("true") => Ok(Some(true)),
             Some("false") => Ok(Some(false)),
             Some(other) => {
-                Err(Error::configuration(format!("s3.path.style.access is '{other}'; write true or false")))
+                Err(Error::configuration(format!("s3.path.style.access is '{other}'; use true or false")))
             }
         }
     }
@@ -266,7 +265,7 @@ mod tests {
     #[test]
     fn values_that_cannot_be_meant_are_refused() {
         let refused = |pairs: &[(&str, &str)]| settings(pairs).unwrap_err().to_string();
-        assert!(refused(&[("s3.access-key", "secret-a")]).contains("the other is not"));
+        assert!(refused(&[("s3.access-key", "secret-a")]).contains("only one of"));
         assert!(!refused(&[("s3.access-key", "secret-a")]).contains("secret-a"));
         assert!(refused(&[("s3.path.style.access", "yes")]).contains("true or false"));
         for endpoint in ["ftp://host", "http://", "http://host/path", "http://user@host"] {

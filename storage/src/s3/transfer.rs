@@ -247,5 +247,5 @@ pub(super) fn get_piece(
 }
 
 fn cut_short(place: &str) -> Error {
-    Error::io(place, std::io::Error::new(std::io::ErrorKind::UnexpectedEof, "the object is cut short"))
+    Error::io(place, std::io::Error::new(std::io::ErrorKind::UnexpectedEof, "the object is truncated"))
 }

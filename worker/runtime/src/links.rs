@@ -119,7 +119,7 @@ impl Links {
         match &self.exchange {
             Some(exchange) => Ok(Some((worker, exchange.clone()))),
             None => Err(Error::internal(format!(
-                "subtask {} of vertex {} runs on worker {}, to which this process has no way",
+                "subtask {} of vertex {} runs on worker {}, to which this process has no route",
                 task.subtask, task.vertex, worker.0
             ))),
         }

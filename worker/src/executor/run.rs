@@ -75,7 +75,7 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
     actix::spawn(async move {
         let _ = closed.await;
         // Tasks must not outlive the worker, so exit without waiting or cleaning up.
-        eprintln!("the worker is gone; its executor ends");
+        eprintln!("the worker is gone; its executor is exiting");
         // SAFETY: _exit takes an integer and does not return.
         unsafe { libc::_exit(ORPHANED) }
     });
@@ -181,7 +181,7 @@ fn sendable(mut report: Box<SnapshotReport>) -> Box<SnapshotReport> {
     let bytes = report.result.as_ref().map_or(0, TaskSnapshot::inline_bytes);
     if bytes > bytes_max {
         let text = "bytes in its list states and its enumerator, which go into the manifest";
-        report.result = Err(format!("the task has {bytes} {text}; they may have {bytes_max} there"));
+        report.result = Err(format!("the task has {bytes} {text}; the limit is {bytes_max}"));
     }
     report
 }

@@ -72,7 +72,7 @@ impl Answers {
             return Ok(());
         }
         let text = format!(
-            "the order is of term {}, but term {seen} has begun: another coordinator leads",
+            "the order is from term {}, but term {seen} has begun: another coordinator is the leader",
             order.term
         );
         Err(Error::new(ErrorKind::Cancelled, text))

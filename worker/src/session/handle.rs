@@ -18,7 +18,7 @@ pub enum SessionEnd {
     #[error("the session was stopped")]
     Stopped,
     /// No coordinator accepted the worker in time.
-    #[error("no coordinator took this worker within {waited_ms} ms; the last reason: {reason}")]
+    #[error("no coordinator accepted this worker within {waited_ms} ms; the last reason: {reason}")]
     NoCoordinator {
         /// How long the worker waited.
         waited_ms: u64,

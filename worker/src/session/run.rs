@@ -166,7 +166,7 @@ impl Session {
                         if self.search.follow(&leader) {
                             continue;
                         }
-                        "it does not lead, and knows no leader".to_string()
+                        "it is not the leader, and knows no leader".to_string()
                     }
                     Err(Miss::Refused(reason)) if self.worker.is_none() => {
                         return SessionEnd::Refused { address, reason };
@@ -175,7 +175,7 @@ impl Session {
                 },
             };
             if self.search.is_news(&address, &reason) {
-                tracing::warn!(address, reason, "not registered; looking for the coordinator that leads");
+                tracing::warn!(address, reason, "not registered; looking for the leader");
             }
             let waited_ms = searching_since.elapsed().as_millis() as u64;
             if waited_ms >= self.options.registration_timeout_ms {
@@ -232,7 +232,7 @@ impl Session {
                 tracing::warn!(
                     former = former.0,
                     worker = worker.0,
-                    "the cluster had given this worker up; its tasks are ended"
+                    "the cluster had declared this worker lost; stopping its tasks"
                 );
             }
             self.worker = Some(worker);

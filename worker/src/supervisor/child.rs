@@ -118,8 +118,10 @@ pub async fn spawn(start: Start<'_>) -> Result<Running> {
         }
         Err(missing) => {
             let here = std::env::current_dir().unwrap_or_default();
-            let notice =
-                format!("relative paths count from {} here: there is no folder {missing}\n", here.display());
+            let notice = format!(
+                "relative paths are resolved against {} here: there is no folder {missing}\n",
+                here.display()
+            );
             tail.push(notice.as_bytes());
             // The job can run without the notice.
             let _ = log.write_all(notice.as_bytes());

@@ -155,7 +155,7 @@ fn outcome(notes: &str, plan_only: bool, status: ExitStatus, tail: &str) -> Resu
     if plan_only {
         return match lines.next() {
             Some(plan) => Ok(ProgramRun::Plan(plan.to_string())),
-            None => failed("without coming to a job"),
+            None => failed("without reaching a job"),
         };
     }
     let jobs: Result<Vec<JobId>> = lines.map(|line| line.trim().parse()).collect();

@@ -115,7 +115,7 @@ impl DataPort {
                 stream = plain;
                 handshake::read(&mut stream, HANDSHAKE_DEADLINE).await?;
                 let text = "it does not speak TLS, which this cluster does (security.ssl.internal.enabled): the other worker is configured \
-                            otherwise, or the program is built with a Flott that knows no TLS";
+                            differently, or the program is built with a Flott version that does not support TLS";
                 let reply = HandshakeReply::Refused(text.into());
                 handshake::write_reply(&mut stream, &reply, HANDSHAKE_DEADLINE).await?;
                 return Err(Error::new(ErrorKind::Io, text));
@@ -188,7 +188,9 @@ pub async fn serve_executors(listener: UnixListener, links: Rc<Links>) {
                 let process = stream.peer_cred().ok().and_then(|peer| peer.pid());
                 match links.process(process) {
                     Some(known) => links.connect_data(known, stream),
-                    None => tracing::warn!("a process that is no executor wanted connections: {process:?}"),
+                    None => {
+                        tracing::warn!("a process that is not an executor requested connections: {process:?}")
+                    }
                 }
             }
             Err(error) => pause(&error).await,

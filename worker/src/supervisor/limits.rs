@@ -128,7 +128,7 @@ impl ExecutorLimit {
         };
         let mib = self.bytes >> 20;
         exceeded.then(|| {
-            format!("it wanted more memory than the {mib} MiB that its slots give it (worker.slot.memory)")
+            format!("it needed more memory than the {mib} MiB that its slots give it (worker.slot.memory)")
         })
     }
 }

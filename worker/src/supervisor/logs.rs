@@ -58,7 +58,7 @@ impl LogFolder {
         // A regular file named without a separator cannot be outside the folder.
         let is_name = !name.is_empty() && name != "." && name != ".." && !name.contains(['/', '\0']);
         if !is_name {
-            return Err(Error::bad_input(format!("'{name}' is no name of a log file")));
+            return Err(Error::bad_input(format!("'{name}' is not a valid log file name")));
         }
         let opened = File::options()
             .read(true)

@@ -58,7 +58,7 @@ pub async fn bind(host: &str, ports: &PortRanges) -> Option<(TcpListener, u16)> 
     tracing::warn!(
         host,
         reason,
-        "no port for metrics (metrics.reporter.prom.port); the leader gives those of the tasks"
+        "no port for metrics (metrics.reporter.prom.port); the leader serves the task metrics"
     );
     None
 }
@@ -118,7 +118,7 @@ impl MetricsPort {
         let mut words = lines.next().unwrap_or_default().split(' ');
         let (method, target, version) = (words.next(), words.next(), words.next());
         if !version.is_some_and(|version| version.starts_with("HTTP/1.")) {
-            return Decision::Refused("400 Bad Request", "", "this is no HTTP request");
+            return Decision::Refused("400 Bad Request", "", "this is not an HTTP request");
         }
         let is_known = |shown: &str| {
             self.token.admits(shown) || self.people.as_ref().is_some_and(|people| people.who(shown).is_some())
@@ -134,7 +134,7 @@ impl MetricsPort {
         match (method, target.map(|target| target.split('?').next().unwrap_or_default())) {
             (Some("GET" | "HEAD"), Some("/metrics" | "/")) => Decision::Metrics,
             (Some("GET" | "HEAD"), _) => Decision::Refused("404 Not Found", "", "only /metrics is here"),
-            _ => Decision::Refused("405 Method Not Allowed", "allow: GET, HEAD\r\n", "only GET is answered"),
+            _ => Decision::Refused("405 Method Not Allowed", "allow: GET, HEAD\r\n", "only GET is supported"),
         }
     }
 

@@ -28,7 +28,7 @@ pub fn remove_old(folder: &Path, jobs_max: usize) {
             for file in &group.files {
                 // A failed removal is retried next time.
                 if let Err(error) = std::fs::remove_file(file) {
-                    tracing::debug!(file = %file.display(), %error, "an old log file stays");
+                    tracing::debug!(file = %file.display(), %error, "an old log file could not be deleted");
                 }
             }
         }

@@ -134,7 +134,7 @@ impl WorkerProcess {
         };
         // User tokens are needed only for metrics; the file may be available only to coordinators.
         let people = People::from_configuration(configuration).unwrap_or_else(|error| {
-            tracing::warn!(%error, "tokens of people are not known here");
+            tracing::warn!(%error, "user tokens are not known here");
             None
         });
         Ok(WorkerProcess {
@@ -230,9 +230,9 @@ async fn serve(process: WorkerProcess) -> Result<()> {
     let (stopper, links) = (handle.clone(), supervisor.links());
     spawn_local(async move {
         let signal = signals.next().await;
-        tracing::info!("told to end");
+        tracing::info!("shutdown requested");
         if signal == EndSignal::Terminate && !drain_timeout.is_zero() && !links.processes().is_empty() {
-            tracing::info!(?drain_timeout, "draining: waits for its jobs to move");
+            tracing::info!(?drain_timeout, "draining: waiting for its jobs to move");
             // The session ends once the jobs have moved.
             side.is_leaving.store(true, Ordering::Relaxed);
             if tokio::time::timeout(drain_timeout, signals.next()).await.is_err() {

@@ -146,7 +146,7 @@ impl ProgramCache {
         loop {
             let (part, size) = self.read_part(digest, source, offset).await?;
             if size > PROGRAM_BYTES_MAX {
-                let message = format!("it has {size} bytes, {PROGRAM_BYTES_MAX} at most are taken");
+                let message = format!("it has {size} bytes, but the limit is {PROGRAM_BYTES_MAX}");
                 return Err(Error::new(ErrorKind::Resources, message));
             }
             hash.update(&part);
@@ -157,13 +157,13 @@ impl ProgramCache {
                 break;
             }
             if part.is_empty() {
-                let message = format!("the coordinator gave {offset} of {size} bytes");
+                let message = format!("the coordinator sent {offset} of {size} bytes");
                 return Err(Error::new(ErrorKind::Io, message));
             }
         }
         let found = ProgramDigest(hash.finalize().into());
         if found != digest {
-            let message = format!("what the coordinator gave has another SHA-256: {found}");
+            let message = format!("what the coordinator sent has a different SHA-256: {found}");
             return Err(Error::new(ErrorKind::Io, message));
         }
         let path = path.to_path_buf();
@@ -185,7 +185,7 @@ impl ProgramCache {
         loop {
             match source.read(digest, offset, PART_BYTES).await {
                 Err(error) if error.kind() == ErrorKind::Io && Instant::now() + pause < deadline => {
-                    tracing::debug!(%digest, offset, "reading a program is tried again: {error}");
+                    tracing::debug!(%digest, offset, "retrying a program read: {error}");
                     sleep(pause).await;
                     pause = (pause * 2).min(RETRY_MAX);
                 }
@@ -378,7 +378,7 @@ mod tests {
         let cache = ProgramCache::open(folder.path(), 1 << 20, PATIENCE).unwrap();
         let programs = Programs::of(b"other", 100);
         let error = run(cache.acquire(digest_of(b"wanted"), &programs)).err().unwrap();
-        assert!(error.to_string().contains("another SHA-256"), "{error}");
+        assert!(error.to_string().contains("a different SHA-256"), "{error}");
         let programs = Programs { size: 10, ..Programs::of(b"wanted", 100) };
         let error = run(cache.acquire(digest_of(b"wanted"), &programs)).err().unwrap();
         assert!(error.to_string().contains("6 of 10 bytes"), "{error}");

@@ -40,7 +40,7 @@ fn worker_series(own: &[Label], slots: u32, snapshot: &Snapshot) {
     set("flink_taskmanager_Status_JVM_Memory_Heap_Committed", used, resident_bytes);
     set(
         "flink_taskmanager_Status_JVM_CPU_Time",
-        "processor time of the worker and its executors that live, nanoseconds",
+        "CPU time of the worker and its live executors, nanoseconds",
         usage.cpu_ms.saturating_mul(1_000_000),
     );
     set("flink_taskmanager_System_Memory_Available", "free memory of the host, bytes", usage.host_free_bytes);
@@ -49,7 +49,7 @@ fn worker_series(own: &[Label], slots: u32, snapshot: &Snapshot) {
     set("flott_worker_resident_bytes", "resident memory of the worker alone, bytes", usage.resident_bytes);
     set("flott_worker_executors", "executors of the worker", usage.executors.into());
     describe_gauge!("flott_executor_resident_bytes", "resident memory of an executor, bytes");
-    describe_gauge!("flott_executor_cpu_ms", "processor time of an executor, milliseconds");
+    describe_gauge!("flott_executor_cpu_ms", "CPU time of an executor, milliseconds");
     for executor in &snapshot.executors {
         let name = snapshot
             .jobs

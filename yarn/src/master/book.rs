@@ -147,8 +147,8 @@ impl Book {
     pub(super) fn want(&mut self, worker: Worker) -> Option<Effect> {
         if let Some(maximum) = self.maximum.filter(|maximum| !maximum.holds(&worker.resource)) {
             let reason = format!(
-                "a worker with {} MB is wanted, and no container of this cluster may have more than {} MB \
-                 (yarn.scheduler.maximum-allocation-mb)",
+                "a worker with {} MB was requested, but no container of this cluster may have more than {} \
+                 MB (yarn.scheduler.maximum-allocation-mb)",
                 worker.resource.memory(),
                 maximum.memory()
             );
@@ -319,7 +319,8 @@ impl Book {
     pub(super) fn complain(&self, room: Option<&Resource>) -> Vec<Effect> {
         let free = room.map_or(String::new(), |room| format!("; the queue has room for {}", Size(room)));
         let report = |worker: &Worker| {
-            let reason = format!("YARN has not given a container with {} yet{free}", Size(&worker.resource));
+            let reason =
+                format!("YARN has not allocated a container with {} yet{free}", Size(&worker.resource));
             Effect::Report(Report::Waiting { name: worker.name.clone(), reason })
         };
         self.waiting.iter().map(report).collect()

@@ -111,12 +111,12 @@ impl Master {
             };
             let end = thread.run(&queue);
             if let Ended::Cast(reason) = &end {
-                tracing::error!(reason, "YARN has done with this application master");
+                tracing::error!(reason, "YARN has shut down this application master");
             }
             ended(end);
         };
         let thread = std::thread::Builder::new().name("flott-yarn".into()).spawn(body);
-        let thread = thread.map_err(|error| Error::io("the thread of the application master", error))?;
+        let thread = thread.map_err(|error| Error::io("the application master thread", error))?;
         Ok(Master { events, thread: Some(thread) })
     }
 
@@ -191,7 +191,7 @@ impl Running {
                 Ok(room) => room,
                 Err(Gone::Later(reason)) => {
                     if self.connection.take().is_some() {
-                        tracing::warn!(reason, "the ResourceManager does not answer; workers run on");
+                        tracing::warn!(reason, "the ResourceManager does not answer; workers keep running");
                     }
                     if heard.elapsed() > self.options.silence_max {
                         return Ended::Cast(format!(
@@ -365,13 +365,15 @@ impl Running {
                 Ok(answer) if answer.is_unregistered() => return Ended::Told,
                 Ok(_) => std::thread::sleep(Duration::from_millis(50)),
                 Err(fault @ Fault::Refused { .. }) => {
-                    tracing::warn!(error = %fault, "the end of the application was not taken");
+                    tracing::warn!(error = %fault, "the end of the application was not acknowledged");
                     return Ended::Told;
                 }
                 Err(_) => self.connection = None,
             }
         }
-        tracing::warn!("no ResourceManager has taken the end of the application; it will find out by itself");
+        tracing::warn!(
+            "no ResourceManager has acknowledged the end of the application; it will find out by itself"
+        );
         Ended::Told
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn answer(challenge: &str, token: &Token, service: &str, nonce: &str)
     let (realm, theirs) = (field("realm")?, field("nonce")?);
     if field("qop")?.split(',').all(|offered| offered.trim() != "auth") {
         return Err(Fault::Garbled(
-            "the server wants its connections protected, which Flott cannot do; set hadoop.rpc.protection to authentication".into(),
+            "the server requires protected connections, which Flott does not support; set hadoop.rpc.protection to authentication".into(),
         ));
     }
     let (user, password) = (STANDARD.encode(&token.identifier), STANDARD.encode(&token.password));

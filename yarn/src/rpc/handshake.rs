@@ -61,7 +61,7 @@ impl<'a> Handshake<'a> {
     fn answer_offer(&mut self, said: Sasl) -> Result<Step, Fault> {
         let offered =
             said.auths.into_iter().find(|way| way.method == "TOKEN" && way.mechanism == "DIGEST-MD5");
-        let mut way = offered.ok_or_else(|| Fault::Garbled("the server takes no tokens".into()))?;
+        let mut way = offered.ok_or_else(|| Fault::Garbled("the server does not accept tokens".into()))?;
         let challenge = way.challenge.take().unwrap_or_default();
         let service = format!("{}/{}", way.protocol(), way.server_id());
         let digest::Answer { text, proof } =

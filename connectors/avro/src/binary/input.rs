@@ -47,9 +47,8 @@ impl<'a> Input<'a> {
     pub fn end(&self) -> Read<()> {
         match self.rest().len() {
             0 => Ok(()),
-            left => Err(self.fault(format!(
-                "{left} bytes are left behind the record; was it written with another schema?"
-            ))),
+            left => Err(self
+                .fault(format!("{left} bytes remain after the record; was it written with another schema?"))),
         }
     }
 
@@ -61,7 +60,7 @@ impl<'a> Input<'a> {
                 self.depth_left = left;
                 Ok(())
             }
-            None => Err(self.fault(format!("more than {DEPTH_MAX} values within one another"))),
+            None => Err(self.fault(format!("more than {DEPTH_MAX} values nested in one another"))),
         }
     }
 
@@ -125,8 +124,10 @@ impl<'a> Input<'a> {
                 Ok(Some(count))
             }
             _ if are_weightless => Err(self.fault(format!("more than {EMPTY_MAX} items without content"))),
-            _ => Err(self
-                .fault(format!("{} items are announced, and {most} bytes are left", count.unsigned_abs()))),
+            _ => Err(self.fault(format!(
+                "{} items are declared, but only {most} bytes are left",
+                count.unsigned_abs()
+            ))),
         }
     }
 }

@@ -82,7 +82,7 @@ pub fn to_bytes(
             let given = to_decimal(value)?;
             let number = given.rescale(scale).filter(|number| number.digits() <= precision);
             let number = number.ok_or_else(|| {
-                format!("{given} does not fit {precision} digits, {scale} of them behind the point")
+                format!("{given} does not fit {precision} digits, {scale} of them after the decimal point")
             })?;
             let fits = number.put_bytes(size, bytes);
             fits.ok_or_else(|| format!("{given} does not fit {} bytes", size.unwrap_or_default()))?;
@@ -112,7 +112,7 @@ pub fn to_bytes(
         (_, Value::Uuid(uuid)) => bytes.extend(uuid.0),
         (_, Value::Bytes(own)) => bytes.extend(own),
         (_, Value::Text(own)) => bytes.extend(own.as_bytes()),
-        _ => return Err("it is no bytes".into()),
+        _ => return Err("it is not bytes".into()),
     }
     match size {
         Some(size) if bytes.len() - begin != size => {
@@ -129,7 +129,7 @@ fn to_decimal(value: &Value) -> Result<Decimal, String> {
         // A float's shortest representation is the intended decimal.
         Value::Float(number) => number.to_string(),
         Value::Double(number) => number.to_string(),
-        _ => return value.as_decimal().ok_or_else(|| "it is no decimal number".into()),
+        _ => return value.as_decimal().ok_or_else(|| "it is not a decimal number".into()),
     };
     text.parse().map_err(|error: NoDecimal| error.to_string())
 }

@@ -31,10 +31,11 @@ pub fn types(path: impl AsRef<Path>) -> Result<()> {
     let path = path.as_ref();
     println!("cargo::rerun-if-changed={}", path.display());
     let folder = std::env::var_os("OUT_DIR").map(PathBuf::from);
-    let folder =
-        folder.ok_or_else(|| Error::configuration("OUT_DIR is not set; types are written from build.rs"))?;
-    let name =
-        path.file_stem().ok_or_else(|| Error::configuration(format!("'{}' is no file", path.display())))?;
+    let folder = folder
+        .ok_or_else(|| Error::configuration("OUT_DIR is not set; types must be generated from build.rs"))?;
+    let name = path
+        .file_stem()
+        .ok_or_else(|| Error::configuration(format!("'{}' is not a file", path.display())))?;
     let target = folder.join(name).with_extension("rs");
     std::fs::write(&target, code(&Schema::from_file(path)?))
         .map_err(|error| Error::io(target.display(), error))

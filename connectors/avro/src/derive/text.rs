@@ -84,7 +84,7 @@ impl<'a> Writer<'a> {
             Shape::Enum { name, variants } => self.choice(name, name, variants),
             Shape::Recursive(name) => match self.known.get(name.as_str()) {
                 Some((name, _)) => Ok(quoted(name)),
-                None => Err(format!("it holds itself as {name}")),
+                None => Err(format!("it contains itself as {name}")),
             },
             Shape::Unknown(why) => Err(format!("what it reads is not known beforehand: {why}")),
         }
@@ -139,11 +139,11 @@ impl<'a> Writer<'a> {
                     Ok(quoted(variant))
                 }
                 _ => Err(format!(
-                    "{own}::{variant} has to hold a struct called {variant} to be told from the others"
+                    "{own}::{variant} has to hold a struct called {variant} to be distinguished from the others"
                 )),
             },
             VariantShape::Unit if variant == "Null" => Ok(quoted("null")),
-            _ => Err(format!("{own}::{variant} has to be a struct to be told from the others")),
+            _ => Err(format!("{own}::{variant} has to be a struct to be distinguished from the others")),
         });
         let branches: Vec<String> = branches.collect::<Result<_, String>>()?;
         Ok(format!("[{}]", branches.join(",")))

@@ -46,7 +46,7 @@ impl AvroCodec {
         ALL.into_iter().find(|codec| codec.name().as_bytes() == name).ok_or_else(|| {
             let names = ALL.map(AvroCodec::name).join(", ");
             format!(
-                "its blocks are compressed with '{}', which is not read; these are: {names}",
+                "its blocks are compressed with '{}', which is not supported; supported codecs: {names}",
                 String::from_utf8_lossy(name)
             )
         })
@@ -72,7 +72,7 @@ impl AvroCodec {
                 content.resize(len, 0);
                 snap::raw::Decoder::new().decompress(block, content).map_err(|error| error.to_string())?;
                 if crc32fast::hash(content) != u32::from_be_bytes(*sum) {
-                    return Err("its checksum does not fit its content".into());
+                    return Err("its checksum does not match its content".into());
                 }
             }
         }

@@ -118,7 +118,7 @@ impl<T: Record> BlockDecoder for ContainerDecoder<T> {
         }
         match block.content.len() - block.read {
             0 => Ok(BlockProgress::Ended(block.next)),
-            left => Err(damaged(format!("a block has {left} bytes behind its last record"))),
+            left => Err(damaged(format!("a block has {left} bytes after its last record"))),
         }
     }
 }
@@ -159,21 +159,21 @@ impl<T: Record> Open<T> {
         let mut left = (&mut self.file).take(self.length - begin);
         let (rows, size) = (number(&mut left)?, number(&mut left)?);
         let (Ok(rows), Ok(size)) = (u64::try_from(rows), u64::try_from(size)) else {
-            return Err(damaged("its number of records or of bytes is below zero"));
+            return Err(damaged("its number of records or of bytes is negative"));
         };
         if size > BLOCK_BYTES_MAX as u64 {
-            return Err(damaged(format!("it has {size} bytes, and at most {BLOCK_BYTES_MAX} are read")));
+            return Err(damaged(format!("it has {size} bytes, but the limit is {BLOCK_BYTES_MAX}")));
         }
         let block = &mut self.block;
         block.packed.clear();
         if left.by_ref().take(size).read_to_end(&mut block.packed)? as u64 != size {
-            return Err(damaged("the file ends inside it; was it written to the end?"));
+            return Err(damaged("the file ends inside it; was it written completely?"));
         }
         let mut marker = Marker::default();
         left.read_exact(&mut marker)
-            .map_err(|_| damaged("the file ends inside it; was it written to the end?"))?;
+            .map_err(|_| damaged("the file ends inside it; was it written completely?"))?;
         if marker != self.header.marker {
-            return Err(damaged("the marker behind it is not that of the file"));
+            return Err(damaged("its sync marker does not match the file's"));
         }
         self.header.codec.unpack(&block.packed, &mut block.content).map_err(damaged)?;
         let next = self.length - left.limit();
@@ -207,7 +207,7 @@ fn number(reader: &mut impl Read) -> Result<i64> {
     for at in 0..bytes.len() {
         reader
             .read_exact(&mut bytes[at..=at])
-            .map_err(|_| damaged("the file ends inside it; was it written to the end?"))?;
+            .map_err(|_| damaged("the file ends inside it; was it written completely?"))?;
         if bytes[at] < 0x80 {
             return crate::binary::meaning::varint(&mut &bytes[..=at])
                 .ok_or_else(|| damaged("a number has more than 64 bits"));

@@ -51,12 +51,12 @@ impl<R: Read> Counted<R> {
                 return Ok((number >> 1) as i64 ^ -((number & 1) as i64));
             }
         }
-        Err("a number of its header has no end".into())
+        Err("its header contains an unterminated number".into())
     }
 
     fn delimited(&mut self) -> Result<Vec<u8>, String> {
         let len = self.number()?;
-        self.bytes(u64::try_from(len).map_err(|_| "a length of its header is below zero")?)
+        self.bytes(u64::try_from(len).map_err(|_| "its header contains a negative length")?)
     }
 }
 
@@ -65,7 +65,7 @@ impl Header {
         let mut input = Counted { reader, read: 0 };
         let magic = input.bytes(MAGIC.len() as u64).ok();
         if magic.as_deref() != Some(MAGIC) {
-            return Err("it is no Avro file, which begins with 'Obj' and a byte 1; messages without a header are read with AvroMessages".into());
+            return Err("it is not an Avro file, which begins with 'Obj' and a byte 1; messages without a header are read with AvroMessages".into());
         }
         let (mut schema, mut codec, mut entries) = (None, AvroCodec::Null, 0);
         loop {
@@ -93,7 +93,7 @@ impl Header {
         let schema = std::str::from_utf8(&schema).map_err(|_| "its schema is not UTF-8")?;
         let schema = schema.parse::<Schema>().map_err(|error| error.to_string())?;
         let marker = input.bytes(MARKER_BYTES as u64)?;
-        let marker = Marker::try_from(marker).map_err(|_| "its marker has another length")?;
+        let marker = Marker::try_from(marker).map_err(|_| "its marker has the wrong length")?;
         Ok(Header { schema, codec, marker, length: input.read as u64 })
     }
 

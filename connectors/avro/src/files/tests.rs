@@ -93,10 +93,10 @@ fn what_is_no_avro_file_says_so() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("clicks.avro");
     fs::write(&path, "{\"user\":\"a\"}\n").unwrap();
-    assert!(why(&path).contains("clicks.avro: it is no Avro file"), "{}", why(&path));
+    assert!(why(&path).contains("clicks.avro: it is not an Avro file"), "{}", why(&path));
     let whole = file(encoder(AvroCodec::Null), &clicks(100));
     fs::write(&path, &whole[..whole.len() - 20]).unwrap();
-    assert!(why(&path).contains("the file ends inside it; was it written to the end?"), "{}", why(&path));
+    assert!(why(&path).contains("the file ends inside it; was it written completely?"), "{}", why(&path));
     let other = memchr::memmem::find(&whole, b"null").unwrap();
     let unknown = [&whole[..other], b"lzma", &whole[other + 4..]].concat();
     fs::write(&path, unknown).unwrap();

@@ -26,7 +26,7 @@ fn value_within(
     left: &Cell<usize>,
 ) -> Result<Value, String> {
     if depth > DEPTH_MAX {
-        return Err(format!("defaults lie in one another more than {DEPTH_MAX} deep"));
+        return Err(format!("defaults are nested more than {DEPTH_MAX} deep"));
     }
     if left.replace(left.get().saturating_sub(1)) == 0 {
         return Err(format!("a default has more than {VALUES_MAX} values"));
@@ -74,5 +74,5 @@ fn value_within(
         }
         _ => None,
     };
-    value.ok_or_else(|| format!("the default {json} is no {}", node.shape.word()))
+    value.ok_or_else(|| format!("the default {json} is not a valid {}", node.shape.word()))
 }

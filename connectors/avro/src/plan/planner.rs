@@ -113,7 +113,7 @@ impl<'a> Planner<'a> {
             (_, Shape::Union(_)) => match best(from, reader, to) {
                 Some(wanted) => self.resolve(write, wanted),
                 None => Step::Refuse(format!(
-                    "{} is none of the types that the schema to read by has here",
+                    "{} matches none of the types that the reader schema has here",
                     from.word()
                 )),
             },
@@ -132,11 +132,11 @@ impl<'a> Planner<'a> {
             (Shape::Enum(symbols), Shape::Enum(wanted)) => Step::Enum(resolve_enum(symbols, wanted)),
             (Shape::Record(record), Shape::Record(wanted)) => self.resolve_record(record, wanted),
             (Shape::Fixed(own), Shape::Fixed(wanted)) if own.size != wanted.size => Step::Refuse(format!(
-                "{} has {} bytes, and {} in the schema to read by",
+                "{} has {} bytes, and {} in the reader schema",
                 own.name.full, own.size, wanted.size
             )),
             _ if likeness(from, to) > 0 => self.alone(writer, write, Task::Written),
-            _ => Step::Refuse(format!("{} where the schema to read by has {}", from.word(), to.word())),
+            _ => Step::Refuse(format!("{} where the reader schema has {}", from.word(), to.word())),
         }
     }
 
@@ -171,7 +171,7 @@ impl<'a> Planner<'a> {
     fn default(&mut self, place: usize, field: &Field) -> Result<Default, String> {
         let at = |why: &dyn std::fmt::Display| format!("field '{}': {why}", field.name);
         let Some(default) = &field.default else {
-            return Err(at(&"it is missing in the message, and the schema to read by has no default for it"));
+            return Err(at(&"it is missing in the message, and the reader schema has no default for it"));
         };
         let value = default_value(self.reader, field.node, default).map_err(|why| at(&why))?;
         let mut message = Vec::new();
@@ -191,10 +191,9 @@ fn resolve_enum(symbols: &Enum, wanted: &Enum) -> Vec<Result<String, String>> {
     let resolve = |symbol: &String| match (&wanted.default, wanted.symbols.contains(symbol)) {
         (_, true) => Ok(symbol.clone()),
         (Some(default), false) => Ok(default.clone()),
-        (None, false) => Err(format!(
-            "the schema to read by has no symbol '{symbol}' in {}, and no default",
-            wanted.name.full
-        )),
+        (None, false) => {
+            Err(format!("the reader schema has no symbol '{symbol}' in {}, and no default", wanted.name.full))
+        }
     };
     symbols.symbols.iter().map(resolve).collect()
 }

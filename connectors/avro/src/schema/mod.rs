@@ -115,7 +115,7 @@ fn read_json(text: &str) -> Result<Json, String> {
     if is_word {
         return Ok(Json::String(text.trim().into()));
     }
-    serde_json::from_str(text).map_err(|error| format!("it is no JSON: {error}"))
+    serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))
 }
 
 impl FromStr for Schema {

@@ -73,7 +73,7 @@ impl Parser {
                 self.push(Shape::Union(branches), None)
             }
             Json::Object(object) => self.object(object, space),
-            other => Err(format!("{other} is no type; a type is a name, a list or an object")),
+            other => Err(format!("{other} is not a type; a type is a name, a list or an object")),
         }
     }
 
@@ -141,7 +141,7 @@ impl Parser {
                 let names = Names::new(fields.iter().map(|field| field.name.as_str()));
                 if let Some(twice) = (1..fields.len()).find(|i| names.position(&fields[*i].name) != Some(*i))
                 {
-                    return Err(at(format!("field '{}' is there twice", fields[twice].name)));
+                    return Err(at(format!("field '{}' is defined twice", fields[twice].name)));
                 }
                 Shape::Record(Record { name, doc, fields, names })
             }
@@ -152,7 +152,7 @@ impl Parser {
     }
 
     fn field(&mut self, field: &Json, space: &str) -> Result<Field, String> {
-        let object = field.as_object().ok_or_else(|| format!("{field} is no field"))?;
+        let object = field.as_object().ok_or_else(|| format!("{field} is not a field"))?;
         let name = text(object, "name").ok_or("a field without \"name\"")?;
         let at = |error: String| format!("field '{name}': {error}");
         let schema = object.get("type").ok_or_else(|| at("without \"type\"".into()))?;
@@ -251,7 +251,7 @@ fn refuse_deep(graph: &Graph) -> Result<(), String> {
             }
         }
         if open.len() > DEPTH_MAX {
-            return Err(format!("more than {DEPTH_MAX} types within one another"));
+            return Err(format!("more than {DEPTH_MAX} types nested in one another"));
         }
     }
     Ok(())
@@ -282,7 +282,7 @@ fn refuse_endless(graph: &Graph) -> Result<(), String> {
                 Some(next) if seen[next] == Seen::Above => {
                     let name = graph.nodes[next].shape.word();
                     return Err(format!(
-                        "{name} holds itself, and no value of it would end; make the field optional"
+                        "{name} contains itself, so its values would be infinite; make the field optional"
                     ));
                 }
                 Some(next) if seen[next] == Seen::Not => open.push((next, fields(next))),

@@ -10,14 +10,18 @@ fn a_mistake_is_named_with_its_place() {
         format!(r#"{{"type":"record","name":"a.Order","fields":[{{"name":"price","type":{kind}}}]}}"#)
     };
     assert!(why(&field("\"dubble\"")).contains("unknown type 'a.dubble'; define it"));
-    assert!(why(&field("7")).contains("record a.Order: field 'price': 7 is no type"), "{}", why(&field("7")));
+    assert!(
+        why(&field("7")).contains("record a.Order: field 'price': 7 is not a type"),
+        "{}",
+        why(&field("7"))
+    );
     assert!(why(&field(r#"{"type":"array"}"#)).contains("without \"items\""));
-    assert!(why(&field("\"Order\"")).contains("holds itself"));
-    assert!(why("{").contains("no JSON"));
+    assert!(why(&field("\"Order\"")).contains("contains itself"));
+    assert!(why("{").contains("not JSON"));
     assert!(why(r#"{"type":"fixed","name":"f","size":99999999999}"#).contains("size"));
     let twice =
         r#"{"type":"record","name":"r","fields":[{"name":"a","type":"int"},{"name":"a","type":"int"}]}"#;
-    assert!(why(twice).contains("'a' is there twice"));
+    assert!(why(twice).contains("'a' is defined twice"));
 }
 
 #[test]

@@ -46,7 +46,7 @@ impl<'a> PutItems<'a> {
 fn check_len(announced: Option<usize>, written: usize) -> Result<(), Fault> {
     match announced {
         Some(len) if len != written => {
-            Err(Fault::new(format!("its type announces {len} items and gives {written}")))
+            Err(Fault::new(format!("its type declares {len} items but serializes {written}")))
         }
         _ => Ok(()),
     }

@@ -239,7 +239,7 @@ impl<'de> Deserializer<'de> for Take<'de, '_> {
             }
             _ => Err(self
                 .input
-                .fault("an enum is wanted, and the schema has neither a union nor symbols here")),
+                .fault("an enum is expected, but the schema has neither a union nor symbols here")),
         }
     }
 
@@ -307,7 +307,7 @@ impl<'de> RecordFields<'de, '_> {
     #[cold]
     fn default<V: DeserializeSeed<'de>>(&mut self, at: usize, seed: V) -> Result<V::Value, Fault> {
         let Some(default) = self.record.defaults.get(at - self.record.fields.len()) else {
-            return Err(self.input.fault("a field was asked for behind the last"));
+            return Err(self.input.fault("a field was requested after the last"));
         };
         let read = seed.deserialize(Take::new(self.plan, default.step, &mut Input::new(&default.message)));
         read.map_err(|fault| fault.in_field(self.record.names.get(default.place).unwrap_or_default()))

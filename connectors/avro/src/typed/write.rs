@@ -36,7 +36,7 @@ impl<'a> Put<'a> {
 
     #[cold]
     fn unfit(&self, given: impl Display) -> Fault {
-        Fault::new(format!("{given} is no {}", self.node().shape.word()))
+        Fault::new(format!("{given} is not a valid {}", self.node().shape.word()))
     }
 
     /// In a union, selects the branch that matches `given`.
@@ -48,7 +48,7 @@ impl<'a> Put<'a> {
                 None => {
                     let words: Vec<String> =
                         branches.iter().map(|branch| self.graph.shape(*branch).word()).collect();
-                    Err(Fault::new(format!("{given} is none of: {}", words.join(", "))))
+                    Err(Fault::new(format!("{given} is not one of: {}", words.join(", "))))
                 }
             },
             _ => Ok(self),
@@ -75,7 +75,7 @@ impl<'a> Put<'a> {
     fn deeper(self) -> Result<Put<'a>, Fault> {
         match self.depth.checked_sub(1) {
             Some(depth) => Ok(Put { depth, ..self }),
-            None => Err(Fault::new(format!("more than {DEPTH_MAX} values within one another"))),
+            None => Err(Fault::new(format!("more than {DEPTH_MAX} values nested in one another"))),
         }
     }
 
@@ -291,7 +291,7 @@ impl<'a> Serializer for Put<'a> {
         match put.node().shape {
             Shape::Array(items) => Ok(PutItems::new(put, items, len)),
             Shape::Bytes | Shape::Fixed(_) => Err(Fault::new(
-                "a list of numbers is no bytes; add #[serde(with = \"flott_avro::bytes\")] to the field",
+                "a list of numbers is not bytes; add #[serde(with = \"flott_avro::bytes\")] to the field",
             )),
             _ => Err(put.unfit("a list")),
         }

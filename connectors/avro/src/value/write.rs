@@ -17,7 +17,7 @@ pub fn put(graph: &Graph, id: Id, value: &Value, message: &mut Vec<u8>) -> Writt
 fn put_within(graph: &Graph, id: Id, value: &Value, message: &mut Vec<u8>, depth: usize) -> Written {
     let node = graph.node(id);
     let Some(within) = depth.checked_sub(1) else {
-        return Err(Fault::new(format!("more than {DEPTH_MAX} values within one another")));
+        return Err(Fault::new(format!("more than {DEPTH_MAX} values nested in one another")));
     };
     match (&node.shape, value) {
         (Shape::Null, Value::Null) => {}
@@ -50,7 +50,7 @@ fn put_within(graph: &Graph, id: Id, value: &Value, message: &mut Vec<u8>, depth
         (Shape::Enum(symbols), Value::Text(text)) => {
             match symbols.symbols.iter().position(|symbol| symbol == text) {
                 Some(at) => put_varint(at as i64, message),
-                None => return Err(Fault::new(format!("{text:?} is no symbol of {}", symbols.name.full))),
+                None => return Err(Fault::new(format!("{text:?} is not a symbol of {}", symbols.name.full))),
             }
         }
         (Shape::Array(items), Value::List(values)) => {
@@ -86,7 +86,7 @@ fn put_within(graph: &Graph, id: Id, value: &Value, message: &mut Vec<u8>, depth
                 None => {
                     let words: Vec<String> =
                         branches.iter().map(|branch| graph.shape(*branch).word()).collect();
-                    return Err(Fault::new(format!("{} is none of: {}", shown(value), words.join(", "))));
+                    return Err(Fault::new(format!("{} is not one of: {}", shown(value), words.join(", "))));
                 }
             }
         }
@@ -168,7 +168,7 @@ fn number(value: &Value, shape: &Shape) -> Result<f64, Fault> {
 
 #[cold]
 fn unfit(value: &Value, shape: &Shape) -> Fault {
-    Fault::new(format!("{} is no {}", shown(value), shape.word()))
+    Fault::new(format!("{} is not a valid {}", shown(value), shape.word()))
 }
 
 /// A value truncated for display.

@@ -60,7 +60,7 @@ struct Postscript {
 /// Validates the file tail and returns how its streams are chunked.
 pub fn look_over(pieces: &Pieces) -> Result<Option<Chunks>> {
     let failed = |error| Error::io("cannot read the end of the file", error);
-    let damaged = || Error::bad_input("the ORC file is damaged at its end; was it written to the end?");
+    let damaged = || Error::bad_input("the ORC file is damaged at its end; was it written completely?");
     let head = pieces.read_up_to(0, POSTSCRIPT_BYTES_MAX).map_err(failed)?;
     if !head.starts_with(MAGIC) {
         return Err(not_a("ORC", &head));
@@ -71,7 +71,7 @@ pub fn look_over(pieces: &Pieces) -> Result<Option<Chunks>> {
     let postscript = tail.len().checked_sub(usize::from(*last)).map(|start| &tail[start..]);
     let postscript = postscript.filter(|bytes| bytes.ends_with(MAGIC)).ok_or_else(|| {
         Error::bad_input(format!(
-            "the ORC file is cut off: it has {} bytes and no postscript at its end. Was it written to the end?",
+            "the ORC file is truncated: it has {} bytes and no postscript at its end. Was it written completely?",
             pieces.length
         ))
     })?;

@@ -119,7 +119,7 @@ fn micros(seconds: i64, fraction: i64) -> Result<i64, &'static str> {
     let unit = if zeros == 0 { 1 } else { 10_i64.pow(zeros + 1) };
     let nanos = (fraction >> 3).checked_mul(unit).ok_or(TOO_LARGE)?;
     if nanos % 1000 != 0 {
-        return Err("has a time with more than six digits behind the second");
+        return Err("has a time with more than six fractional digits");
     }
     let seconds = seconds.checked_add(BEGINNING).ok_or(TOO_LARGE)?;
     // Writers add a second to times before 1970, unless the fraction is below a millisecond (ORC-763).

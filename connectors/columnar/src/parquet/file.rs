@@ -80,7 +80,7 @@ fn read_footer(pieces: &Pieces) -> Result<Vec<u8>> {
     let length = length.try_into().ok().map(u32::from_le_bytes).map(u64::from).filter(|_| magic == MAGIC);
     let cut = || {
         Error::bad_input(format!(
-            "the Parquet file is cut off: it has {} bytes and no footer at its end. Was it written to the end?",
+            "the Parquet file is truncated: it has {} bytes and no footer at its end. Was it written completely?",
             pieces.length
         ))
     };
@@ -268,7 +268,7 @@ impl ChunkReader for Pages {
         match page_bytes(&head) {
             Some(bytes) if u64::try_from(bytes).is_ok_and(|bytes| bytes > self.page_bytes_max) => {
                 Err(ParquetError::General(format!(
-                    "the page at byte {start} would have {bytes} bytes, and may have {}; is the file damaged?",
+                    "the page at byte {start} would have {bytes} bytes, but the limit is {}; is the file damaged?",
                     self.page_bytes_max
                 )))
             }

@@ -86,7 +86,7 @@ impl serde::de::Error for ValueError {
     }
 
     fn invalid_type(found: serde::de::Unexpected<'_>, expected: &dyn serde::de::Expected) -> Self {
-        Self::column_type(format!("holds {found}, and the record wants {expected}"))
+        Self::column_type(format!("holds {found}, but the record expects {expected}"))
     }
 
     fn missing_field(field: &'static str) -> Self {

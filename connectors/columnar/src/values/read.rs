@@ -9,7 +9,7 @@ use super::error::ValueError;
 use super::text;
 
 /// The error for a time that cannot be formatted.
-const BEYOND: &str = "is a time that no calendar has";
+const BEYOND: &str = "is a time outside the calendar range";
 
 /// The value of a column in one row.
 #[derive(Clone, Copy)]
@@ -96,7 +96,7 @@ impl<'c, 'a> At<'c, 'a> {
             Values::Decimal(values, scale) => {
                 let value = text::decimal_integer(values[row], *scale).ok_or_else(|| {
                     let text = text::decimal_text(&values[row].to_string(), *scale);
-                    ValueError::record(format!("is {text}, and the record wants an integer"))
+                    ValueError::record(format!("is {text}, but the record expects an integer"))
                 })?;
                 match i64::try_from(value) {
                     Ok(value) => visitor.visit_i64(value),
@@ -126,7 +126,7 @@ impl<'c, 'a> At<'c, 'a> {
         match std::str::from_utf8(bytes) {
             Ok(text) => visitor.visit_str(text),
             Err(error) => {
-                Err(ValueError::record(format!("is no text: byte {} is not UTF-8", error.valid_up_to())))
+                Err(ValueError::record(format!("is not text: byte {} is not UTF-8", error.valid_up_to())))
             }
         }
     }
@@ -214,7 +214,7 @@ impl<'de> Deserializer<'de> for At<'_, '_> {
     fn deserialize_tuple<V: Visitor<'de>>(self, count: usize, visitor: V) -> Result<V::Value, ValueError> {
         match self.values()? {
             Values::Struct { fields, .. } if fields.len() < count => Err(ValueError::column_type(format!(
-                "there are {} columns, and the record wants {count}",
+                "there are {} columns, but the record expects {count}",
                 fields.len()
             ))),
             Values::Struct { fields, .. } => visitor.visit_seq(Fields { fields, row: self.row, next: 0 }),
@@ -304,7 +304,7 @@ impl<'de> MapAccess<'de> for Fields<'_, '_> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, ValueError> {
-        self.read(seed)?.ok_or_else(|| ValueError::record("a value was asked for without its key"))
+        self.read(seed)?.ok_or_else(|| ValueError::record("a value was requested without its key"))
     }
 }
 
@@ -357,7 +357,7 @@ impl<'de> MapAccess<'de> for Entries<'_, '_> {
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, ValueError> {
         let value = self.items.next_element_seed(seed)?;
-        value.ok_or_else(|| ValueError::record("a value was asked for without its key"))
+        value.ok_or_else(|| ValueError::record("a value was requested without its key"))
     }
 
     fn size_hint(&self) -> Option<usize> {

@@ -50,7 +50,7 @@ fn a_record_finds_its_fields_whatever_their_order_and_names() {
     let short = rows::<Row>(&batch(&[("id", ids())])).unwrap();
     assert_eq!(short, [Row { id: 1, name: None }, Row { id: 2, name: None }]);
     let error = rows::<Row>(&batch(&[("id", names()), ("name", names())])).unwrap_err();
-    assert_eq!(error.to_string(), "column 'id' (Utf8): holds string \"a\", and the record wants u64");
+    assert_eq!(error.to_string(), "column 'id' (Utf8): holds string \"a\", but the record expects u64");
     assert_eq!(*rows::<Row>(&batch(&[("name", names())])).unwrap_err().fault(), Fault::Missing("id"));
 }
 

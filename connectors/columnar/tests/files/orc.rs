@@ -82,10 +82,10 @@ fn what_cannot_be_read_is_an_error_that_names_file_and_column() {
     let path = folder.path().join("f.orc");
     let whole = fs::read(sample("zlib.orc")).unwrap();
     for (content, expected) in [
-        (b"{\"id\": 1}\n".to_vec(), "this is no ORC file: it is text, and begins with"),
+        (b"{\"id\": 1}\n".to_vec(), "this is not a valid ORC file: it is text, and begins with"),
         (fs::read(sample("spark.parquet")).unwrap(), "it is a Parquet file"),
-        (whole[..whole.len() - 5].to_vec(), "cut off"),
-        (whole[..whole.len() / 2].to_vec(), "cut off"),
+        (whole[..whole.len() - 5].to_vec(), "truncated"),
+        (whole[..whole.len() / 2].to_vec(), "truncated"),
     ] {
         fs::write(&path, content).unwrap();
         let text = read(&OrcFiles::<(i64,)>::new(&path), PLAIN).unwrap_err().to_string();
@@ -97,7 +97,7 @@ fn what_cannot_be_read_is_an_error_that_names_file_and_column() {
     }
     let text = read(&OrcFiles::<Wrong>::new(sample("zlib.orc")), PLAIN).unwrap_err().to_string();
     assert!(
-        text.contains("zlib.orc: column 'name' (Utf8): holds string \"Zoë\", and the record wants u64"),
+        text.contains("zlib.orc: column 'name' (Utf8): holds string \"Zoë\", but the record expects u64"),
         "{text}"
     );
 }

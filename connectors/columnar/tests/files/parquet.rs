@@ -387,7 +387,7 @@ fn what_does_not_fit_is_an_error_that_names_file_column_and_type() {
     assert!(text.contains("pyarrow.parquet: there is no column 'sum'; there are 'id', 'small', "), "{text}");
     let text = refusal::<Wrong>(&path);
     assert!(
-        text.contains("column 'address.city' (Utf8): holds string \"Ulm\", and the record wants u64"),
+        text.contains("column 'address.city' (Utf8): holds string \"Ulm\", but the record expects u64"),
         "{text}"
     );
     let text = refusal::<Null>(&path);
@@ -414,9 +414,9 @@ fn a_file_of_another_kind_is_named() {
         ),
         (b"ORC....".to_vec(), "it is an ORC file"),
         (b"\x1f\x8b\x08".to_vec(), "it is compressed with gzip; unpack it"),
-        (b"PAR1".to_vec(), "cut off"),
-        (whole[..whole.len() - 10].to_vec(), "cut off: it has "),
-        (whole[..whole.len() / 2].to_vec(), "Was it written to the end?"),
+        (b"PAR1".to_vec(), "truncated"),
+        (whole[..whole.len() - 10].to_vec(), "truncated: it has "),
+        (whole[..whole.len() / 2].to_vec(), "Was it written completely?"),
         (Vec::new(), "is empty"),
     ] {
         fs::write(&path, content).unwrap();

@@ -32,7 +32,7 @@ impl Complaints {
     /// Warns about a stall.
     pub fn say(&mut self, brokers: &str, error: &Error) {
         if self.said.is_none_or(|last| last.elapsed() >= PAUSE) {
-            warn!("{} Kafka at {brokers} is held up: {error}; it is tried again", self.what());
+            warn!("{} Kafka at {brokers} is stalled: {error}; retrying", self.what());
             self.said = Some(Instant::now());
         }
     }
@@ -40,7 +40,7 @@ impl Complaints {
     /// Logs the recovery, if a stall was reported.
     pub fn is_over(&mut self, brokers: &str) {
         if self.said.take().is_some() {
-            info!("{} Kafka at {brokers} goes on", self.what());
+            info!("{} Kafka at {brokers} has resumed", self.what());
         }
     }
 }

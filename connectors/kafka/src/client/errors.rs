@@ -79,26 +79,28 @@ pub fn remedy(doing: Doing, code: Code) -> Option<&'static str> {
             "check user and password (`sasl.jaas.config`, or `sasl.username` and `sasl.password`) and `sasl.mechanism`"
         }
         Code::UnsupportedSASLMechanism | Code::IllegalSASLState => {
-            "set `sasl.mechanism` to one that the brokers take"
+            "set `sasl.mechanism` to one that the brokers accept"
         }
         Code::SSL => {
-            "check `security.protocol`, and with `ssl.ca.location` the certificate of who signed those of the brokers"
+            "check `security.protocol`, and that `ssl.ca.location` holds the CA that signed the brokers' certificates"
         }
         Code::UnknownTopic | Code::UnknownTopicOrPartition | Code::UnknownTopicId => {
             "create the topic, or correct its name"
         }
-        Code::UnknownPartition => "correct the partition, or give the topic more",
+        Code::UnknownPartition => "correct the partition, or add partitions to the topic",
         Code::InvalidTopic => "correct the name of the topic",
         Code::TopicAuthorizationFailed => match doing {
-            Doing::Reading => "let its user read the topic: operations Describe and Read",
-            Doing::Writing => "let its user write the topic: operations Describe and Write",
+            Doing::Reading => "allow the user to read the topic: operations Describe and Read",
+            Doing::Writing => "allow the user to write the topic: operations Describe and Write",
         },
         Code::GroupAuthorizationFailed => {
-            "let its user use the group (operation Read), or choose another `group.id`"
+            "allow the user to use the group (operation Read), or choose another `group.id`"
         }
-        Code::ClusterAuthorizationFailed => "let its user do this: operation IdempotentWrite on the cluster",
+        Code::ClusterAuthorizationFailed => {
+            "allow the user to do this: operation IdempotentWrite on the cluster"
+        }
         Code::TransactionalIdAuthorizationFailed => {
-            "let its user write with this transactional id: operations Describe and Write"
+            "allow the user to write with this transactional id: operations Describe and Write"
         }
         Code::InvalidGroupId => "correct `group.id`",
         Code::MessageSizeTooLarge => {
@@ -108,7 +110,7 @@ pub fn remedy(doing: Doing, code: Code) -> Option<&'static str> {
             "lower `transaction.timeout.ms`, or raise `transaction.max.timeout.ms` of the brokers"
         }
         Code::NotEnoughReplicas | Code::NotEnoughReplicasAfterAppend => {
-            "too few brokers have the topic in step: see to those that are down, or to `min.insync.replicas` of the topic"
+            "too few in-sync replicas: restore the brokers that are down, or check the topic's `min.insync.replicas`"
         }
         _ => return None,
     })
@@ -123,7 +125,7 @@ mod tests {
         let error = explain(Doing::Reading, "cannot read topic 'orders'", Code::TopicAuthorizationFailed, "");
         assert_eq!(
             error.to_string(),
-            "cannot read topic 'orders': Topic authorization failed; let its user read the topic: operations Describe and Read"
+            "cannot read topic 'orders': Topic authorization failed; allow the user to read the topic: operations Describe and Read"
         );
         assert_eq!(error.kind(), ErrorKind::Configuration);
         assert_eq!(failed_connection("FAIL", "[thrd:a:1/boot]: a:1/boot: gone"), Some("a:1/boot: gone"));

@@ -83,7 +83,7 @@ const FATES: &[(&str, Fate)] = &[
     ("ssl.trustmanager.algorithm", Unused),
     ("ssl.secure.random.implementation", Unused),
     ("flink.partition-discovery.interval-millis", Refused("write `partition.discovery.interval.ms`")),
-    ("scan.topic-integrity-check.enabled", Refused("it is not there yet; leave it out")),
+    ("scan.topic-integrity-check.enabled", Refused("it is not supported yet; leave it out")),
     ("key.deserializer", Refused(FORMATS)),
     ("value.deserializer", Refused(FORMATS)),
     ("key.serializer", Refused(FORMATS)),
@@ -171,8 +171,8 @@ fn stores(given: &Settings, settings: &mut Settings, problems: &mut Vec<String>)
         match kind("truststore", path).as_str() {
             "PEM" => drop(settings.insert("ssl.ca.location".into(), path.clone())),
             kind => problems.push(format!(
-                "`ssl.truststore.location` names a store of Java's ({kind}), which the client cannot read; export its \
-                 certificates with `keytool -exportcert -rfc -keystore {path} -alias NAME -file ca.pem`, and write \
+                "`ssl.truststore.location` names a Java keystore ({kind}), which the client cannot read; export its \
+                 certificates with `keytool -exportcert -rfc -keystore {path} -alias NAME -file ca.pem`, and set \
                  `ssl.ca.location=ca.pem`"
             )),
         }
@@ -189,8 +189,8 @@ fn stores(given: &Settings, settings: &mut Settings, problems: &mut Vec<String>)
             settings.extend(password.map(|password| ("ssl.keystore.password".into(), password)));
         }
         kind => problems.push(format!(
-            "`ssl.keystore.location` names a store of Java's ({kind}), which the client cannot read; turn it into one that \
-             it can with `keytool -importkeystore -srckeystore {path} -destkeystore client.p12 -deststoretype PKCS12`"
+            "`ssl.keystore.location` names a Java keystore ({kind}), which the client cannot read; turn it into one that it \
+             can with `keytool -importkeystore -srckeystore {path} -destkeystore client.p12 -deststoretype PKCS12`"
         )),
     }
 }

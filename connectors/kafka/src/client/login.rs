@@ -18,7 +18,7 @@ pub(super) fn parse(text: &str) -> Result<(String, String), String> {
         }
         _ => {
             return Err(format!(
-                "`sasl.jaas.config` names the login module '{class}', which is not known here; write `sasl.username` and \
+                "`sasl.jaas.config` names the login module '{class}', which is unknown; set `sasl.username` and \
                  `sasl.password` instead"
             ));
         }

@@ -71,7 +71,7 @@ impl Properties {
             .is_none_or(|servers| servers.trim().is_empty())
         {
             return Err(Error::configuration(
-                "`bootstrap.servers` is missing; name one broker or several, as in 'kafka-1:9092,kafka-2:9092'",
+                "`bootstrap.servers` is missing; specify one broker or several, as in 'kafka-1:9092,kafka-2:9092'",
             ));
         }
         let protocol =
@@ -79,7 +79,7 @@ impl Properties {
         let mechanism = settings.get("sasl.mechanisms").map_or("GSSAPI", String::as_str);
         if protocol.starts_with("sasl") && mechanism == "GSSAPI" {
             return Err(Error::configuration(
-                "`sasl.mechanism` asks for Kerberos (GSSAPI, the default), which the client is built without; write PLAIN, \
+                "`sasl.mechanism` asks for Kerberos (GSSAPI, the default), which the client is built without; use PLAIN, \
                  SCRAM-SHA-256 or SCRAM-SHA-512",
             ));
         }
@@ -103,8 +103,8 @@ pub fn refused(error: &KafkaError) -> Error {
     };
     Error::configuration(match result {
         RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN => match nearest_name(key) {
-            Some(near) => format!("`{key}` is no setting of a Kafka client; the nearest is `{near}`"),
-            None => format!("`{key}` is no setting of a Kafka client"),
+            Some(near) => format!("`{key}` is not a Kafka client setting; the nearest is `{near}`"),
+            None => format!("`{key}` is not a Kafka client setting"),
         },
         _ if is_secret(key) => format!("the value of `{key}` is not valid"),
         _ => format!("`{key}` is '{value}', which is not valid: {description}"),

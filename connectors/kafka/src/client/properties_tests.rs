@@ -68,7 +68,10 @@ fn what_the_client_lacks_is_refused_with_what_to_write() {
     );
     check_refused("ssl.keystore.location=/a/key.jks", &["keytool -importkeystore", "PKCS12"]);
     check_refused("security.protocol=sasl_plaintext", &["`sasl.mechanism`", "Kerberos", "PLAIN"]);
-    check_refused("fetch.min.byte=1", &["`fetch.min.byte` is no setting", "`fetch.min.bytes`"]);
+    check_refused(
+        "fetch.min.byte=1",
+        &["`fetch.min.byte` is not a Kafka client setting", "`fetch.min.bytes`"],
+    );
     check_refused("fetch.min.bytes=many", &["`fetch.min.bytes` is 'many'"]);
     let error = Properties::new().check().unwrap_err().to_string();
     assert!(error.contains("`bootstrap.servers` is missing"), "{error}");

@@ -102,7 +102,7 @@ impl Chunk {
         let Some(batch) = &self.batch else { return Ok(None) };
         match batch.record(self.at) {
             Some((record, _, behind)) => Ok(Some((record, behind))),
-            None => Err(format!("the records behind offset {} are damaged", batch.base_offset)),
+            None => Err(format!("the records after offset {} are damaged", batch.base_offset)),
         }
     }
 
@@ -208,11 +208,11 @@ impl Head {
         match bytes.get(16) {
             Some(&MAGIC) => {}
             Some(0 | 1) => return old(bytes),
-            Some(magic) => return Err(format!("it has batches of a form that is not known, {magic}")),
-            None => return Err("a batch is cut off".into()),
+            Some(magic) => return Err(format!("it has batches in unknown format {magic}")),
+            None => return Err("a batch is truncated".into()),
         }
         let Some((head, _)) = bytes.split_first_chunk::<HEAD>() else {
-            return Err("a batch is cut off".into());
+            return Err("a batch is truncated".into());
         };
         let base_offset = i64::from_be_bytes(part(head, 0));
         if crc32c::crc32c(&bytes[21..]) != u32::from_be_bytes(part(head, 17)) {
@@ -251,8 +251,9 @@ impl Head {
     }
 
     fn unpack(self) -> Result<Batch, Damage> {
-        let records = compression::unpack(self.compression, self.records)
-            .map_err(|why| format!("the batch at offset {} cannot be unpacked: {why}", self.base_offset))?;
+        let records = compression::unpack(self.compression, self.records).map_err(|why| {
+            format!("the batch at offset {} cannot be decompressed: {why}", self.base_offset)
+        })?;
         Ok(Batch {
             records,
             count: self.count,

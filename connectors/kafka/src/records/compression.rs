@@ -124,11 +124,11 @@ fn snappy(bytes: &[u8]) -> io::Result<Vec<u8>> {
         return Ok(all);
     };
     // Two versions, then blocks behind their lengths.
-    let mut rest = blocks.get(8..).ok_or_else(|| invalid("it is cut off".into()))?;
+    let mut rest = blocks.get(8..).ok_or_else(|| invalid("it is truncated".into()))?;
     while let Some((length, behind)) = rest.split_first_chunk::<4>() {
         let length = u32::from_be_bytes(*length) as usize;
         let (block, behind) =
-            behind.split_at_checked(length).ok_or_else(|| invalid("it is cut off".into()))?;
+            behind.split_at_checked(length).ok_or_else(|| invalid("it is truncated".into()))?;
         unpack(block, &mut all)?;
         rest = behind;
     }

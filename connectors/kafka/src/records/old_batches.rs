@@ -40,11 +40,12 @@ pub fn rewrite(bytes: &[u8]) -> Result<Rewritten, Damage> {
         return Ok(written);
     }
     let packed = Bytes::copy_from_slice(message.value.unwrap_or_default());
-    let unpacked = compression::unpack(message.compression, packed)
-        .map_err(|why| format!("the messages up to offset {} cannot be unpacked: {why}", message.offset))?;
+    let unpacked = compression::unpack(message.compression, packed).map_err(|why| {
+        format!("the messages up to offset {} cannot be decompressed: {why}", message.offset)
+    })?;
     let (mut inner, mut rest) = (Vec::new(), &*unpacked);
     while !rest.is_empty() {
-        inner.push(self::message(&mut rest).ok_or("a packed message is damaged")?);
+        inner.push(self::message(&mut rest).ok_or("a compressed message is damaged")?);
     }
     // Since magic 1 they count from 0, and the outer offset is that of the last.
     let last = inner.last().map_or(0, |last| last.offset);

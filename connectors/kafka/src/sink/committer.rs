@@ -77,7 +77,7 @@ impl BlockingCommitter for KafkaCommitter {
                 let id = &committable.transactional_id;
                 tracing::warn!(
                     id,
-                    "neither the brokers nor the topic tell how a transaction ended; it is taken for committed"
+                    "neither the brokers nor the topic show how a transaction ended; assuming it was committed"
                 );
                 Committed::AlreadyDone
             }
@@ -112,8 +112,8 @@ impl KafkaCommitter {
             ErrorKind::Configuration,
             format!(
                 "the brokers have aborted it, {timeout} s after it began or for another job with the same \
-             `transactional_id_prefix`, and its records are lost: start from an earlier checkpoint, or go \
-             on without them (`accept_lost_transactions`). For the future, {LONGER}"
+             `transactional_id_prefix`, and its records are lost: start from an earlier checkpoint, or \
+             continue without them (`accept_lost_transactions`). To prevent this, {LONGER}"
             ),
         )
     }

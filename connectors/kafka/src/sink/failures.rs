@@ -60,7 +60,7 @@ pub fn refused(what: &str, code: Code, detail: &str) -> Error {
 
 /// A delivery timeout. `trouble` is the last error, with its remedy.
 pub fn overdue(what: &str, trouble: Option<&str>) -> Error {
-    let trouble = trouble.unwrap_or("see to the brokers, or allow more time");
+    let trouble = trouble.unwrap_or("check the brokers, or allow more time");
     let text = format!("{what}: no broker has confirmed it within `delivery.timeout.ms`: {trouble}");
     Error::new(ErrorKind::Io, text)
 }

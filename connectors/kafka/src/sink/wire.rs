@@ -128,7 +128,7 @@ impl Cluster {
         timeout: Duration,
         deadline: Instant,
     ) -> Result<Identity> {
-        let what = || format!("transactional id '{id}' cannot be had");
+        let what = || format!("transactional id '{id}' cannot be acquired");
         let taken =
             self.of_coordinator(&Coordinated::Transaction(id.into()), deadline, |connection, deadline| {
                 if !is_wanted() {
@@ -151,7 +151,7 @@ impl Cluster {
             let connection = cluster.any(deadline)?;
             identity(connection.ask(ApiKey::InitProducerId, INIT_PRODUCER_ID, &request, deadline)?)
         })?;
-        Ok(identified.map_err(|error| because("cannot write so that nothing is there twice", error)))
+        Ok(identified.map_err(|error| because("cannot enable idempotent writes", error)))
     }
 
     /// Adds partitions to a transaction, as required before writing to them. The inner error is a rejection

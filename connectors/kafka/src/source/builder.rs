@@ -102,8 +102,7 @@ impl<F> KafkaSourceBuilder<F> {
         match subscription {
             Err(error) => self.settings.problems.push(error.to_string()),
             Ok(_) if self.settings.subscription.is_some() => {
-                let problem =
-                    "what to read is said twice; use one of topics(), topic_pattern() and partitions(), once";
+                let problem = "the topics to read are specified twice; use one of topics(), topic_pattern() and partitions(), once";
                 self.settings.problems.push(problem.into());
             }
             Ok(subscription) => self.settings.subscription = Some(subscription),

@@ -53,7 +53,7 @@ impl Ends {
                     Ok(ends) => known.extend(partitions.into_iter().zip(ends.into_iter().map(Some))),
                     // The brokers were unreachable for the whole timeout.
                     Err(error) if error.kind() == ErrorKind::Resources => {
-                        warn!("{error}; they are asked again");
+                        warn!("{error}; retrying");
                         self.wanted.extend(partitions);
                     }
                     Err(error) => {

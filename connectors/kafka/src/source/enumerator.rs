@@ -66,7 +66,7 @@ impl SplitEnumerator for KafkaEnumerator {
         self.state.is_begun = true;
         for split in found {
             if self.state.seen.insert(split.partition.clone()) {
-                info!("{} is read from offset {} on", split.partition, split.next);
+                info!("{} is read from offset {}", split.partition, split.next);
                 self.state.waiting.push(split);
             }
         }
@@ -77,7 +77,7 @@ impl SplitEnumerator for KafkaEnumerator {
         for split in splits.into_iter().filter(|split| !split.is_read()) {
             match self.is_meant(&split.partition) {
                 true => self.state.waiting.push(split),
-                false => warn!("{} is read no more: the source does not name it any longer", split.partition),
+                false => warn!("{} is no longer read: the source no longer lists it", split.partition),
             }
         }
         Ok(())
@@ -104,7 +104,7 @@ impl SplitEnumerator for KafkaEnumerator {
     fn restore(&mut self, state: &[u8]) -> Result<()> {
         let Some((&VERSION, state)) = state.split_first() else {
             return Err(Error::configuration(
-                "the state of a Kafka source is of a later version of Flott; go on with that version, or start from an earlier checkpoint",
+                "the state of a Kafka source is from a later version of Flott; use that version, or start from an earlier checkpoint",
             ));
         };
         self.state = decode_value(state)?;

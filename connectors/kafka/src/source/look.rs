@@ -97,7 +97,7 @@ impl Look {
                 Err(error)
             }
             Err(error) => {
-                warn!(%error, "looking for new partitions failed; it is tried again next time");
+                warn!(%error, "looking for new partitions failed; retrying at the next interval");
                 Ok(Vec::new())
             }
         }
@@ -229,8 +229,8 @@ impl<'a> Asking<'a> {
             if let Ask::Committed(reset) = ask {
                 let Some(time) = reset.time() else {
                     return Err(Error::configuration(format!(
-                        "group '{group}' has committed no offset of {partition}; begin elsewhere, as with \
-                         OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest)"
+                        "group '{group}' has committed no offset for {partition}; choose another start, such \
+                         as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest)"
                     )));
                 };
                 *ask = Ask::At(time);
@@ -260,7 +260,7 @@ impl<'a> Asking<'a> {
             .zip(asks)
             .map(|(partition, ask)| match ask {
                 Ask::Known(offset) => Ok(offset),
-                _ => Err(Error::new(ErrorKind::Io, format!("the broker names no offset of {partition}"))),
+                _ => Err(Error::new(ErrorKind::Io, format!("the broker returned no offset for {partition}"))),
             })
             .collect()
     }

@@ -199,7 +199,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
             }
             News::Gone => gone(split, &self.settings)?,
             News::Failed(code, text) => {
-                let what = format!("cannot read {} from offset {} on", split.partition, split.next);
+                let what = format!("cannot read {} from offset {}", split.partition, split.next);
                 return Err(explain(Doing::Reading, &what, code, &text));
             }
         }
@@ -220,7 +220,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         let mut is_left = true;
         while batch.records.len() < max_records {
             let next = chunk.next().map_err(|damage| {
-                let what = format!("cannot read {} from offset {} on", split.partition, split.next);
+                let what = format!("cannot read {} from offset {}", split.partition, split.next);
                 Error::new(ErrorKind::Io, format!("{what}: {damage}"))
             })?;
             let Some((record, behind)) = next else {
@@ -324,7 +324,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
                     self.progress.change(partition, |progress| progress.committed = Some(*offset));
                 }),
                 Err(error) => {
-                    warn!("{error}; the next checkpoint tries it again, and the job does not need them");
+                    warn!("{error}; retrying at the next checkpoint, and the job does not need them");
                 }
             }
         }

@@ -97,7 +97,7 @@ impl Settings {
         self.properties.check()?;
         if self.subscription.as_ref().is_none_or(Subscription::is_empty) {
             return Err(Error::configuration(
-                "no topic is named; use topics(), topic_pattern() or partitions()",
+                "no topic is specified; use topics(), topic_pattern() or partitions()",
             ));
         }
         let initializers = || std::iter::once(&self.starting).chain(&self.stopping);
@@ -108,13 +108,13 @@ impl Settings {
         let commits_itself: Option<bool> = self.properties.parse("enable.auto.commit", "true or false")?;
         let why = match () {
             () if initializers().any(OffsetsInitializer::needs_group) => {
-                "committed offsets are those of a group"
+                "committed offsets belong to a group"
             }
             () if commits == Some(true) || commits_itself == Some(true) => "offsets are committed to a group",
             () => "",
         };
         if self.group().is_none() && !why.is_empty() {
-            return Err(Error::configuration(format!("{why}; name it with group_id()")));
+            return Err(Error::configuration(format!("{why}; set it with group_id()")));
         }
         self.discovery_interval()?;
         self.auto_commit_ms()?;

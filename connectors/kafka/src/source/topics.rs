@@ -30,7 +30,7 @@ impl Subscription {
         whole.map(Subscription::Pattern).map_err(|error| {
             let text = error.to_string();
             let reason = text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_string();
-            Error::configuration(format!("the pattern of topics '{pattern}' is not valid: {reason}"))
+            Error::configuration(format!("the topic pattern '{pattern}' is not valid: {reason}"))
         })
     }
 
@@ -85,7 +85,7 @@ mod tests {
             .map(|topic| pattern.takes_topic(topic));
         assert_eq!(taken, [true, false, false, false]);
         let error = Subscription::pattern("orders-(").unwrap_err().to_string();
-        assert_eq!(error, "the pattern of topics 'orders-(' is not valid: unclosed group");
+        assert_eq!(error, "the topic pattern 'orders-(' is not valid: unclosed group");
     }
 
     #[test]

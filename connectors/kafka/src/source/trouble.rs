@@ -16,10 +16,10 @@ use crate::client::{Doing, explain};
 pub(super) fn gone(split: &KafkaSplit, settings: &Settings) -> Result<()> {
     let partition = &split.partition;
     if let Some(Subscription::Pattern(_)) = settings.subscription {
-        warn!("{partition} is gone; it is read again when there is one of this name");
+        warn!("{partition} is gone; reading resumes if it is recreated");
         return Ok(());
     }
-    let what = format!("cannot read {partition} from offset {} on", split.next);
+    let what = format!("cannot read {partition} from offset {}", split.next);
     Err(explain(Doing::Reading, &what, Code::UnknownTopicOrPartition, ""))
 }
 
@@ -28,23 +28,23 @@ pub(super) fn reset(split: &mut KafkaSplit, strategy: OffsetResetStrategy, lost:
     if let Lost::BehindLeader(end) = lost
         && strategy != OffsetResetStrategy::None
     {
-        warn!("{} has lost its records from offset {end} on; reading goes on there", split.partition);
+        warn!("{} has lost its records from offset {end}; reading resumes there", split.partition);
         split.next = split.next.min(end);
         return Ok(());
     }
-    let lost = format!("{} has no record at offset {} any more", split.partition, split.next);
-    let why = "it was deleted, by the topic's retention as a rule, or the topic was made anew";
+    let lost = format!("{} no longer has a record at offset {}", split.partition, split.next);
+    let why = "it was deleted, probably by the topic's retention, or the topic was recreated";
     let (next, goes_on) = match strategy {
-        OffsetResetStrategy::Earliest => (BEGINNING, "at the first that is there"),
-        OffsetResetStrategy::Latest => (END, "behind the last"),
+        OffsetResetStrategy::Earliest => (BEGINNING, "at the earliest offset"),
+        OffsetResetStrategy::Latest => (END, "at the latest offset"),
         OffsetResetStrategy::None => {
             return Err(Error::configuration(format!(
-                "{lost}: {why}; keep records for longer, and start the job without its checkpoint, or with starting offsets that say where to go \
-                 on, as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest)"
+                "{lost}: {why}; keep records for longer, and start the job without its checkpoint, or with starting offsets that say where to \
+                 resume, such as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest)"
             )));
         }
     };
-    warn!("{lost}: {why}; reading goes on {goes_on}");
+    warn!("{lost}: {why}; reading resumes {goes_on}");
     split.next = next;
     Ok(())
 }

@@ -47,7 +47,7 @@ fn topics_and_partitions_that_are_missing() {
     let topic = broker.topic("one", 1);
     let builder = flott_kafka::source::KafkaSource::builder().bootstrap_servers(&broker.address);
     let builder = builder.partitions([(topic.as_str(), 1)]).value_only(Text);
-    check(builder, SOON, &[&format!("topic '{topic}', partition 1"), "give the topic more"]);
+    check(builder, SOON, &[&format!("topic '{topic}', partition 1"), "add partitions to the topic"]);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn records_that_are_gone() {
     check(
         from(OffsetResetStrategy::None),
         SOON,
-        &["no record at offset 1 any more", "keep records for longer"],
+        &["no longer has a record at offset 1", "keep records for longer"],
     );
 }
 
@@ -115,7 +115,7 @@ fn a_group_that_may_not_be_used() {
     check(
         builder.clone().starting_offsets(committed),
         SOON,
-        &["group 'closed'", "let its user use the group"],
+        &["group 'closed'", "allow the user to use the group"],
     );
     // A failed offset commit does not stop the job.
     assert_eq!(read(builder.bounded(OffsetsInitializer::latest())).unwrap(), numbers(0..3));

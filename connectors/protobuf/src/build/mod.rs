@@ -35,14 +35,15 @@ pub fn types(path: impl AsRef<Path>) -> Result<()> {
 pub fn types_in<P: AsRef<Path>>(path: impl AsRef<Path>, folders: impl IntoIterator<Item = P>) -> Result<()> {
     let path = path.as_ref();
     let folder = std::env::var_os("OUT_DIR").map(PathBuf::from);
-    let folder =
-        folder.ok_or_else(|| Error::configuration("OUT_DIR is not set; types are written from build.rs"))?;
+    let folder = folder
+        .ok_or_else(|| Error::configuration("OUT_DIR is not set; types must be generated from build.rs"))?;
     write(path, folders, &folder)
 }
 
 fn write<P: AsRef<Path>>(path: &Path, folders: impl IntoIterator<Item = P>, target: &Path) -> Result<()> {
-    let name =
-        path.file_stem().ok_or_else(|| Error::configuration(format!("'{}' is no file", path.display())))?;
+    let name = path
+        .file_stem()
+        .ok_or_else(|| Error::configuration(format!("'{}' is not a file", path.display())))?;
     let folders: Vec<P> = folders.into_iter().collect();
     for read in folders.iter().map(AsRef::as_ref).chain([path]) {
         println!("cargo::rerun-if-changed={}", read.display());

@@ -104,7 +104,7 @@ impl Schema {
     pub(crate) fn draft(&self) -> Result<Draft> {
         let Some((own, imports)) = self.0.sources.split_last() else {
             return Err(Error::configuration(format!(
-                "{}: a registry wants the text of a .proto file, and this schema is from a descriptor set; use Schema::from_file",
+                "{}: a registry needs the text of a .proto file, and this schema is from a descriptor set; use Schema::from_file",
                 self.name()
             )));
         };

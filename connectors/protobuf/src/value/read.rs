@@ -35,7 +35,7 @@ impl<'p> Reader<'p> {
         let message: &'p Message = &self.plan.messages[at];
         let within = depth
             .checked_sub(1)
-            .ok_or_else(|| input.fault(format!("more than {DEPTH_MAX} messages within one another")))?;
+            .ok_or_else(|| input.fault(format!("more than {DEPTH_MAX} messages nested in one another")))?;
         let left = self.fields_left.checked_sub(message.fields.len());
         self.fields_left =
             left.ok_or_else(|| input.fault(format!("more than {FIELDS_MAX} fields, most of them empty")))?;

@@ -48,11 +48,11 @@ pub fn tag(input: &mut Input<'_>) -> Read<(u32, Wire)> {
         3 => Wire::Begin,
         4 => Wire::End,
         5 => Wire::Fixed32,
-        other => return Err(input.fault(format!("{other} is no way to write a field"))),
+        other => return Err(input.fault(format!("{other} is not a valid wire type"))),
     };
     match u32::try_from(tag >> 3) {
         Ok(number @ 1..=0x1fff_ffff) => Ok((number, wire)),
-        _ => Err(input.fault(format!("{} is no number of a field", tag >> 3))),
+        _ => Err(input.fault(format!("{} is not a valid field number", tag >> 3))),
     }
 }
 
@@ -63,10 +63,10 @@ pub fn skip(input: &mut Input<'_>, number: u32, wire: Wire, depth: usize) -> Rea
         Wire::Fixed64 => input.take(8).map(drop),
         Wire::Fixed32 => input.take(4).map(drop),
         Wire::Delimited => input.part().map(drop),
-        Wire::End => Err(input.fault(format!("a group {number} ends that has not begun"))),
+        Wire::End => Err(input.fault(format!("group {number} ends without a start"))),
         Wire::Begin => {
             let within =
-                depth.checked_sub(1).ok_or_else(|| input.fault("too many groups within one another"))?;
+                depth.checked_sub(1).ok_or_else(|| input.fault("too many groups nested in one another"))?;
             loop {
                 match tag(input)? {
                     (end, Wire::End) if end == number => return Ok(()),

@@ -20,7 +20,7 @@ impl Plan {
         let message = &self.messages[at];
         let within = depth
             .checked_sub(1)
-            .ok_or_else(|| Fault::new(format!("more than {DEPTH_MAX} messages within one another")))?;
+            .ok_or_else(|| Fault::new(format!("more than {DEPTH_MAX} messages nested in one another")))?;
         if let Some(special) = message.special {
             let fields = special.write(value, &message.names).ok_or_else(|| unfit(value, &message.name))?;
             return self.put_fields(message, &Value::Record(fields), bytes, within);
@@ -101,7 +101,7 @@ impl Plan {
             KeyKind::Signed(number) => (Kind::Signed(number), key.parse().ok().map(Value::Int)),
             KeyKind::Unsigned(number) => (Kind::Unsigned(number), key.parse().ok().map(Value::UInt)),
         };
-        let own = own.ok_or_else(|| Fault::new(format!("the key {key:?} is none of its map")))?;
+        let own = own.ok_or_else(|| Fault::new(format!("the key {key:?} is not valid for its map")))?;
         put_tag(1, kind.wire(), bytes);
         put_scalar(&kind, &own, bytes).map_err(|fault| fault.in_field(key))?;
         self.put_one(field, 2, value, bytes, depth).map_err(|fault| fault.in_field(key))?;
@@ -149,7 +149,7 @@ fn refuse_unknown(message: &Message, fields: &Fields) -> Written {
 #[cold]
 fn unfit(value: &Value, wanted: &str) -> Fault {
     let shown: String = value.to_string().chars().take(80).collect();
-    Fault::new(format!("{shown} is no {wanted}"))
+    Fault::new(format!("{shown} is not a valid {wanted}"))
 }
 
 fn put_scalar(kind: &Kind, value: &Value, bytes: &mut Vec<u8>) -> Written {
@@ -201,7 +201,7 @@ fn put_scalar(kind: &Kind, value: &Value, bytes: &mut Vec<u8>) -> Written {
         (Kind::Bytes, Value::Uuid(uuid)) => put_bytes(&uuid.0, bytes),
         (Kind::Enum(names), Value::Text(name)) => match names.iter().find(|(_, own)| own == name) {
             Some((number, _)) => put_varint(i64::from(*number) as u64, bytes),
-            None => return Err(Fault::new(format!("{name:?} is no value of its enum"))),
+            None => return Err(Fault::new(format!("{name:?} is not a value of its enum"))),
         },
         (Kind::Enum(_), value) => match value.as_i64().and_then(|number| i32::try_from(number).ok()) {
             Some(number) => put_varint(i64::from(number) as u64, bytes),

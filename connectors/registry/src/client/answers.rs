@@ -68,24 +68,23 @@ impl Answer {
         let (kind, remedy) = match self.status {
             401 => (
                 ErrorKind::Configuration,
-                "it does not know who asks; give basic_auth(user, password) or bearer_token(token)",
+                "authentication is required; use basic_auth(user, password) or bearer_token(token)",
             ),
-            403 => (
-                ErrorKind::Configuration,
-                "this user may not do that; let the registry's administrator allow it",
-            ),
+            403 => {
+                (ErrorKind::Configuration, "permission denied; ask the registry's administrator for access")
+            }
             300..=399 => {
-                (ErrorKind::Configuration, "it points to another address; give that one if it is meant")
+                (ErrorKind::Configuration, "it redirects to another address; use that one if it is correct")
             }
             404 => (
                 ErrorKind::Configuration,
-                "there is no such thing; compare the name, and whether the address ends with the path of its API",
+                "not found; check the name, and whether the address ends with the path of its API",
             ),
             _ if self.is_incompatible() => (
                 ErrorKind::Configuration,
-                "the schema does not fit the versions before it: give new fields a default, or change the compatibility of the subject",
+                "the schema is incompatible with earlier versions: give new fields a default, or change the compatibility of the subject",
             ),
-            422 => (ErrorKind::Configuration, "it takes the schema for invalid; correct it"),
+            422 => (ErrorKind::Configuration, "it rejects the schema as invalid; correct it"),
             _ => (ErrorKind::Io, "its log may say more"),
         };
         Error::new(kind, format!("schema registry {url}: {what}: {reason}; {remedy}"))
@@ -109,7 +108,7 @@ mod tests {
     #[test]
     fn a_refusal_says_what_to_do() {
         assert!(error(401, "").contains(
-            "http://r: subject 'orders-value': status 401; it does not know who asks; give basic_auth"
+            "http://r: subject 'orders-value': status 401; authentication is required; use basic_auth"
         ));
         let incompatible = r#"{"error_code":409,"message":"READER_FIELD_MISSING_DEFAULT_VALUE"}"#;
         let shown = error(409, incompatible);

@@ -110,7 +110,7 @@ fn complete(http: &mut Http, what: &str, id: Option<u64>, stored: Stored) -> Res
     let Some(kind) = Kind::from_word(stored.kind.as_deref()) else {
         let kind = stored.kind.unwrap_or_default();
         return Err(Error::configuration(format!(
-            "schema registry {}: {what}: it is of the type {kind}, which nothing here reads",
+            "schema registry {}: {what}: it is of the type {kind}, which is not supported",
             http.url()
         )));
     };

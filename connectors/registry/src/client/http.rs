@@ -96,14 +96,14 @@ impl Http {
                     ),
                 ));
             }
-            warn!("schema registry {url}: {what}: {reason}; asked again in {} ms", pause.as_millis());
+            warn!("schema registry {url}: {what}: {reason}; retrying in {} ms", pause.as_millis());
             if !self.line.pause(pause) {
                 break;
             }
         }
         Err(Error::new(
             ErrorKind::Cancelled,
-            format!("schema registry {url}: {what}: nobody waits for it any more"),
+            format!("schema registry {url}: {what}: the request was abandoned"),
         ))
     }
 
@@ -147,7 +147,7 @@ fn failed(error: &ureq::Error) -> Tried {
     };
     match error {
         _ if is_tls => Tried::Failed(format!(
-            "no secure connection: {error}; if the registry has a certificate of your own authority, name that with ca_certificates(file)"
+            "no secure connection: {error}; if the registry has a certificate from a private CA, specify the CA with ca_certificates(file)"
         )),
         ureq::Error::BadUri(_) | ureq::Error::Http(_) => Tried::Failed(error.to_string()),
         _ => Tried::Away(error.to_string()),
@@ -170,7 +170,7 @@ fn agent(settings: &Settings) -> Result<Agent> {
 /// The trusted root certificates.
 pub(crate) fn roots(settings: &Settings) -> Result<RootCerts> {
     let Some(path) = &settings.ca_certificates else { return Ok(RootCerts::WebPki) };
-    let name = format!("file of certificates '{}'", path.display());
+    let name = format!("certificate file '{}'", path.display());
     let text =
         std::fs::read(path).map_err(|error| Error::io(&name, error).with_kind(ErrorKind::Configuration))?;
     let certificates: Vec<Certificate<'static>> = parse_pem(&text)

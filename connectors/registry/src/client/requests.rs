@@ -122,8 +122,8 @@ pub(crate) fn read<T: DeserializeOwned>(http: &Http, what: &str, answer: &Answer
     }
     serde_json::from_str(&answer.text).map_err(|error| {
         Error::configuration(format!(
-            "schema registry {}: {what}: the answer is none of a schema registry ({error}); does the address end with the path of its API, \
-             as in /apis/ccompat/v7?",
+            "schema registry {}: {what}: the response is not from a schema registry ({error}); does the address end with the path of its \
+             API, as in /apis/ccompat/v7?",
             http.url()
         ))
     })

@@ -52,7 +52,7 @@ impl Service {
         if state.waiting.len() >= WAITING_MAX {
             answer.give(Err(Error::new(
                 ErrorKind::Resources,
-                format!("schema registry {}: {WAITING_MAX} requests wait for it already", self.settings.url),
+                format!("schema registry {}: {WAITING_MAX} requests are already waiting", self.settings.url),
             )));
             return call;
         }
@@ -181,7 +181,7 @@ impl<T> Future for Call<T> {
         }
         match std::mem::replace(&mut *waited, Waited::Taken) {
             Waited::Answered(answer) => Poll::Ready(answer),
-            _ => Poll::Ready(Err(Error::internal("an answer of the schema registry was asked for twice"))),
+            _ => Poll::Ready(Err(Error::internal("an answer of the schema registry was requested twice"))),
         }
     }
 }

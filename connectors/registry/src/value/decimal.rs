@@ -133,7 +133,7 @@ pub struct NoDecimal(String);
 
 impl fmt::Display for NoDecimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} is no decimal number of up to {DIGITS_MAX} digits, such as -12.50", self.0)
+        write!(f, "{:?} is not a decimal number of up to {DIGITS_MAX} digits, such as -12.50", self.0)
     }
 }
 

@@ -31,7 +31,7 @@ pub struct NoUuid;
 
 impl fmt::Display for NoUuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("no UUID, such as 67e55044-10b1-426f-9247-bb680e5fe0c8")
+        f.write_str("not a UUID, such as 67e55044-10b1-426f-9247-bb680e5fe0c8")
     }
 }
 

@@ -131,7 +131,7 @@ impl Rules {
             let Some(byte) = mark else { continue };
             if !byte.is_ascii() || matches!(byte, b'\n' | b'\r') {
                 return Err(Error::configuration(format!(
-                    "CSV {setting} is byte {byte:#04x}; it must be an ASCII character that ends no line"
+                    "CSV {setting} is byte {byte:#04x}; it must be an ASCII character other than a line break"
                 )));
             }
             if let Some((other, _)) = marks[..at].iter().find(|(_, other)| other == mark) {

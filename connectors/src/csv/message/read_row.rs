@@ -182,6 +182,6 @@ impl<'a> MapAccess<'a> for Fields<'a> {
 
     #[inline]
     fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, Refused> {
-        self.take(seed)?.ok_or_else(|| Refused("a value was asked for behind the last".into()))
+        self.take(seed)?.ok_or_else(|| Refused("a value was requested after the last".into()))
     }
 }

@@ -99,7 +99,7 @@ fn settings_that_contradict_each_other_are_refused() {
     for (format, expected) in [
         (format().delimiter(b'"'), "delimiter and quote are the same"),
         (format().escape(b','), "delimiter and escape are the same"),
-        (format().delimiter(b'\n'), "ends no line"),
+        (format().delimiter(b'\n'), "other than a line break"),
         (format().columns(["id", "id"]), "two CSV columns are named 'id'"),
     ] {
         let error = MessageFormat::check(&format).unwrap_err().to_string();

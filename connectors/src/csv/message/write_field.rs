@@ -93,7 +93,7 @@ impl<'a> Serializer for FieldWriter<'a> {
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Result<Kind, Refused> {
-        self.serialize_str(std::str::from_utf8(bytes).map_err(|_| Refused("bytes that are no text".into()))?)
+        self.serialize_str(std::str::from_utf8(bytes).map_err(|_| Refused("bytes that are not text".into()))?)
     }
 
     fn serialize_none(self) -> Result<Kind, Refused> {

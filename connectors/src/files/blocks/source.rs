@@ -93,7 +93,7 @@ impl<F: BlockFormat> Source for BlockFiles<F> {
         let files = if is_checked { list_files(&self.path)? } else { Vec::new() };
         match files.iter().find(|file| file.length == 0) {
             Some(file) => Err(Error::bad_input(format!(
-                "'{}' is empty; was it written to the end? Write it again, or remove it",
+                "'{}' is empty; was it written completely? Write it again, or remove it",
                 file.path.display()
             ))),
             None => Ok(()),

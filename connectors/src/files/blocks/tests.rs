@@ -179,7 +179,7 @@ fn an_empty_file_is_refused_before_the_job_runs() {
     source(folder.path()).check().unwrap();
     fs::write(folder.path().join("b"), "").unwrap();
     let error = source(folder.path()).check().unwrap_err().to_string();
-    assert!(error.contains("/b' is empty; was it written to the end?"), "{error}");
+    assert!(error.contains("/b' is empty; was it written completely?"), "{error}");
     source(folder.path()).monitor_continuously(Duration::from_secs(1)).check().unwrap();
 }
 

@@ -113,7 +113,7 @@ pub(super) async fn store_program(client: &form::raft_peer::Client, part: &Progr
     use form::program_reply::Which;
     Ok(match reply.get()?.get_reply()?.which()? {
         Which::Stored(is_complete) => Ok(is_complete),
-        Which::Part(_) => Err("it answered a question that was not asked".to_string()),
+        Which::Part(_) => Err("it sent an unexpected response".to_string()),
         Which::Failed(reason) => Err(words(reason?)),
     })
 }
@@ -133,7 +133,7 @@ pub(super) async fn read_program(
     use form::program_reply::Which;
     Ok(match reply.get()?.get_reply()?.which()? {
         Which::Part(part) => Ok((part.get_data()?.to_vec(), part.get_size())),
-        Which::Stored(_) => Err("it answered a question that was not asked".to_string()),
+        Which::Stored(_) => Err("it sent an unexpected response".to_string()),
         Which::Failed(reason) => Err(words(reason?)),
     })
 }

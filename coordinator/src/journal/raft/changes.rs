@@ -29,16 +29,16 @@ impl MemberView {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// Another coordinator leads.
-    #[error("this coordinator does not lead")]
+    #[error("this coordinator is not the leader")]
     NotLeader,
     /// One change at a time.
-    #[error("the group is being changed already ({0}); try again when that is done")]
+    #[error("the group is already being changed ({0}); try again when that is done")]
     UnderWay(String),
     /// The change is invalid or unsafe.
     #[error("{0}")]
     Refused(String),
     /// No member has that name.
-    #[error("'{name}' is no coordinator of this group: {members}")]
+    #[error("'{name}' is not a coordinator of this group: {members}")]
     Unknown {
         /// The requested name.
         name: String,
@@ -78,7 +78,7 @@ pub(super) fn addition(
                 "the coordinator at {address} belongs to another group; start it with an empty directory and --join"
             )),
             member if member.address != address => Ok(Addition::Moved),
-            member if member.is_voter => refused(format!("{address} is a coordinator of this group already")),
+            member if member.is_voter => refused(format!("{address} is already a coordinator of this group")),
             _ => Ok(Addition::GoOn),
         };
     }
@@ -103,7 +103,7 @@ pub(super) fn addition(
         ));
     }
     if members.len() >= MEMBERS_MAX {
-        return refused(format!("a group has {MEMBERS_MAX} coordinators at most, and this one has them"));
+        return refused(format!("a group has {MEMBERS_MAX} coordinators at most, and this one is full"));
     }
     Ok(Addition::New)
 }
@@ -140,8 +140,8 @@ pub(super) fn removal(members: &[MemberView], id: u64) -> Result<(), ChangeError
     let answering = rest.len() - silent.len();
     if answering * 2 <= rest.len() {
         return refused(format!(
-            "without {} the group would have no majority: {answering} of the other {} would be there; {} does not answer: \
-             start it again, or remove it first",
+            "without {} the group would have no majority: {answering} of the other {} would be available; {} does not \
+             answer: start it again, or remove it first",
             leaving.address,
             rest.len(),
             silent.join(", ")

@@ -149,7 +149,8 @@ pub(super) fn write_entry(entry: &Entry, mut form: form::entry::Builder<'_>) {
 
 pub(super) fn read_entry(form: form::entry::Reader<'_>) -> Result<Entry> {
     let log_id = read_log_id(form.get_log_id().map_err(broken)?);
-    let unknown = |_| Error::new(ErrorKind::Io, "an entry of the log is of a kind that this version lacks");
+    let unknown =
+        |_| Error::new(ErrorKind::Io, "an entry of the log is of a kind that this version does not support");
     let payload = match form.which().map_err(unknown)? {
         form::entry::Which::Blank(()) => EntryPayload::Blank,
         form::entry::Which::Proposal(proposal) => {

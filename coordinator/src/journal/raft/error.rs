@@ -52,14 +52,14 @@ pub enum JournalError {
     /// The metadata copy is unreadable. Starting without it could lose the jobs permanently, or create a
     /// second leader.
     #[error(
-        "the copy of the cluster's metadata cannot be read (high-availability.storageDir): {0}; to begin without it, name another \
+        "the copy of the cluster's metadata cannot be read (high-availability.storageDir): {0}; to begin without it, use another \
          high-availability.cluster-id"
     )]
     Copy(String),
     /// Another coordinator has recovered from the copy since this one last led.
     #[error(
-        "another coordinator has gone on from the copy of this cluster's metadata, so the log in '{}' is old: remove that directory; a \
-         coordinator that starts with an empty one takes over when the other one has ended", .directory.display()
+        "another coordinator has taken over from the copy of this cluster's metadata, so the log in '{}' is stale: remove that \
+         directory; a coordinator that starts with an empty one takes over when the other one has ended", .directory.display()
     )]
     Succeeded {
         /// The log directory.
@@ -67,7 +67,7 @@ pub enum JournalError {
     },
     /// The cluster that wrote the copy is still running.
     #[error(
-        "the coordinator at {address} leads the cluster whose metadata are in high-availability.storageDir: end it first, or name another \
+        "the coordinator at {address} leads the cluster whose metadata are in high-availability.storageDir: stop it first, or use another \
          high-availability.cluster-id"
     )]
     Led {

@@ -62,7 +62,7 @@ impl Flusher {
 
     /// Requests a sync of all writes, after which `done` is notified.
     pub(super) fn flush(&self, done: Done) {
-        let gone = || io::Error::other("the thread of the log has ended");
+        let gone = || io::Error::other("the log thread has ended");
         match &self.calls {
             Some(calls) => {
                 if let Err(refused) = calls.send(done) {

@@ -69,12 +69,12 @@ impl Joining {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Alone {
     #[error(
-        "the leader keeps its log in a temporary directory, and coordinators in a group need one that stays: set \
+        "the leader keeps its log in a temporary directory, and coordinators in a group need a persistent one: set \
          coordinator.data-dir and start it again"
     )]
     Temporary,
     #[error(
-        "the leader starts workers by itself, of which another leader would know nothing: in a group, workers are started by \
+        "the leader starts workers itself, and another leader could not take them over: in a group, workers are started by \
          scripts/start-cluster.sh, without coordinator.launcher"
     )]
     Launcher,
@@ -178,7 +178,7 @@ impl Group {
         }
         if let Some(own) = self.address.get().filter(|own| is_local(own) && !is_local(address)) {
             return Err(ChangeError::Refused(format!(
-                "{address} would call this coordinator at {own}, and find itself: set coordinator.host to a name that all \
+                "{address} would call this coordinator at {own}, and reach itself: set coordinator.host to a name that all \
                  coordinators reach, and start this one again"
             )));
         }
@@ -238,7 +238,7 @@ impl Group {
             }
             if since.elapsed() >= CATCH_UP_SILENCE {
                 return Err(ChangeError::Late(format!(
-                    "{address} has taken nothing of the log for {} s, and is not added; its log says more",
+                    "{address} has accepted no log entries for {} s, and is not added; see its log",
                     CATCH_UP_SILENCE.as_secs()
                 )));
             }
@@ -269,7 +269,7 @@ impl Group {
             && let Err(reason) = self.network.dismiss(&leaving.address, leaving.id).await
         {
             // It learns of its removal when it requests votes.
-            tracing::info!(reason, "the removed coordinator was not told");
+            tracing::info!(reason, "the removed coordinator was not notified");
         }
         Ok(leaving.address.clone())
     }

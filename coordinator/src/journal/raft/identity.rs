@@ -204,7 +204,7 @@ pub(super) async fn found(
     match ask(&network, id, &founders, patience).await {
         Found::Group { has_this: true } => {}
         Found::Group { has_this: false } => tracing::warn!(
-            "there is a group already: this coordinator waits to be added (flott cluster add-coordinator)"
+            "a group already exists: this coordinator is waiting to be added (flott cluster add-coordinator)"
         ),
         Found::Nobody => {
             if let Err(error) = form(&raft, founders).await {

@@ -201,7 +201,7 @@ impl RaftJournal {
             }
             Beginning::Waiting => tracing::warn!(
                 address = self.options.address,
-                "this coordinator waits to be added to a group: flott cluster add-coordinator"
+                "this coordinator is waiting to be added to a group: flott cluster add-coordinator"
             ),
         }
         let membership = self.raft.metrics().borrow().membership_config.clone();
@@ -399,7 +399,7 @@ impl Journal for RaftJournal {
                 tokio::spawn(async move {
                     let taken = raft.client_write(entry).await;
                     if let Err(error) = &taken {
-                        tracing::debug!(%error, proposal, "proposal not taken");
+                        tracing::debug!(%error, proposal, "proposal not accepted");
                     }
                     let _ = tell.send(taken.is_ok());
                 });

@@ -35,7 +35,7 @@ fn any(error: impl std::error::Error + 'static) -> AnyError {
 
 /// Waits until a write is durable.
 pub(super) async fn on_disk(saved: tokio::sync::oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
-    saved.await.unwrap_or_else(|_| Err(io::Error::other("the thread of the log has ended")))
+    saved.await.unwrap_or_else(|_| Err(io::Error::other("the log thread has ended")))
 }
 
 impl RaftLogReader<Types> for LogStore {

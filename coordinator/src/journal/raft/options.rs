@@ -109,8 +109,8 @@ impl RaftOptions {
         }
         if !members.contains(&self.address) {
             return Err(JournalError::Members(format!(
-                "this coordinator is '{}', which is none of them: {}; set coordinator.host and coordinator.port to the \
-                 address under which the others name it",
+                "this coordinator is '{}', which is not one of them: {}; set coordinator.host and coordinator.port to \
+                 the address under which the others name it",
                 self.address,
                 self.members.join(", ")
             )));

@@ -281,7 +281,7 @@ async fn carry_out(
                 // alive.
                 () = pulse.stops(began), if !is_slow => {
                     let silence_ms = began.elapsed().as_millis();
-                    tracing::warn!(address = peer.address, silence_ms, "a coordinator is silent: its connection is given up");
+                    tracing::warn!(address = peer.address, silence_ms, "closing the connection to an unresponsive coordinator");
                     Err(capnp::Error::disconnected(format!("it was silent for {silence_ms} ms")))
                 }
             };

@@ -240,7 +240,7 @@ impl form::raft_peer::Server for PeerServer {
         let member = params.get()?.get_member();
         self.member.check(member).map_err(refuse)?;
         if member == 0 {
-            return Err(refuse("it is not said which member the group has removed"));
+            return Err(refuse("the request does not specify which member the group has removed"));
         }
         self.member.group.dismiss();
         Ok(())

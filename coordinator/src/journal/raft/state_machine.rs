@@ -159,7 +159,7 @@ impl RaftStateMachine<Types> for StateMachine {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
         if meta.last_log_id < self.last_applied {
-            tracing::warn!(snapshot = meta.snapshot_id, "a snapshot older than the state is not taken");
+            tracing::warn!(snapshot = meta.snapshot_id, "ignoring a snapshot older than the state");
             return Ok(());
         }
         let installed = self.install(meta, snapshot.into_inner()).await;

@@ -390,7 +390,7 @@ impl Store {
             self.message::<form::snapshot_meta::Owned>(|form| codec::write_snapshot_meta(meta, form))?;
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(newer) = self.snapshot_meta()?.filter(|stored| stored.last_log_id > meta.last_log_id) {
-            tracing::info!(newer = newer.snapshot_id, older = meta.snapshot_id, "the newer snapshot stays");
+            tracing::info!(newer = newer.snapshot_id, older = meta.snapshot_id, "keeping the newer snapshot");
             return Ok(self.synced());
         }
         let mut batch = WriteBatch::default();

@@ -253,7 +253,7 @@ pub(super) fn remove_old_folders(logs: &Path, kept: usize) {
     let surplus = folders.len().saturating_sub(kept);
     for (_, folder) in folders.into_iter().take(surplus) {
         if let Err(error) = fs::remove_dir_all(&folder) {
-            tracing::warn!(folder = %folder.display(), %error, "an old log folder stays");
+            tracing::warn!(folder = %folder.display(), %error, "an old log folder could not be deleted");
         }
     }
 }

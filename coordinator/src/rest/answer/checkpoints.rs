@@ -88,7 +88,7 @@ pub(super) async fn told(api: &Api, job: JobId, part: SnapshotPart) -> Result<Bo
             };
             with_ledger(api, job, show).await?.ok_or_else(|| no_checkpoint(id))
         }
-        _ => Err(ApiError::not_found("This is no answer about checkpoints.")),
+        _ => Err(ApiError::not_found("This is not an answer about checkpoints.")),
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) async fn add(api: &Api, mut asked: Asked<'_>) -> Result<HttpResponse,
         .is_some_and(|(host, port)| !host.is_empty() && port.parse().is_ok_and(|it: u16| it > 0))
     {
         return Err(ApiError::bad_request(format!(
-            "'{address}' is no address of a coordinator: its control port is wanted, as HOST:PORT"
+            "'{address}' is not a coordinator address: specify its control port as HOST:PORT"
         )));
     }
     let (group, services) = (group(api)?.clone(), api.services.clone());
@@ -49,7 +49,7 @@ pub(super) async fn add(api: &Api, mut asked: Asked<'_>) -> Result<HttpResponse,
             for digest in listed(&services.handle).await {
                 if let Err(reason) = programs.send_to(joining.address(), digest).await {
                     // The new member fetches missing programs on demand.
-                    tracing::warn!(%digest, reason, "a program was not brought to the new coordinator");
+                    tracing::warn!(%digest, reason, "a program was not copied to the new coordinator");
                 }
             }
         }

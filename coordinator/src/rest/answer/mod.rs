@@ -63,7 +63,7 @@ pub(super) async fn kept_answer(api: &Api, route: &Route) -> Result<Body, ApiErr
         Route::Job(job, part) => jobs::told(api, *job, *part, &parameters).await,
         Route::Vertex(job, vertex, part) => vertices::told(api, *job, *vertex, *part, &parameters).await,
         Route::Snapshots(job, part) => checkpoints::told(api, *job, *part).await,
-        _ => Err(ApiError::not_found("This is no answer about a job.")),
+        _ => Err(ApiError::not_found("This is not an answer about a job.")),
     }
 }
 
@@ -163,7 +163,8 @@ async fn whole_body(api: &Api, payload: &mut Payload) -> Result<Bytes, ApiError>
     let silence = Duration::from_millis(api.options.idleness_timeout_ms);
     let mut read = Vec::new();
     while let Some(piece) = timeout(silence, payload.next()).await.map_err(|_| silent())? {
-        let piece = piece.map_err(|error| ApiError::bad_request(format!("The body broke off: {error}")))?;
+        let piece =
+            piece.map_err(|error| ApiError::bad_request(format!("The body was interrupted: {error}")))?;
         if (read.len() + piece.len()) as u64 > api.options.content_length_max_bytes {
             return Err(too_large(api));
         }
@@ -173,7 +174,7 @@ async fn whole_body(api: &Api, payload: &mut Payload) -> Result<Bytes, ApiError>
 }
 
 fn silent() -> ApiError {
-    ApiError::new(StatusCode::REQUEST_TIMEOUT, "The body stopped coming")
+    ApiError::new(StatusCode::REQUEST_TIMEOUT, "Timed out reading the body")
 }
 
 fn too_large(api: &Api) -> ApiError {

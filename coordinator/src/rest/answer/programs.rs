@@ -67,7 +67,9 @@ pub(super) async fn upload(api: &Api, asked: Asked<'_>) -> Result<HttpResponse, 
     };
     let Asked { request, payload, .. } = asked;
     let broken = |error: MultipartError| {
-        ApiError::bad_request(format!("The upload is no multipart/form-data with a field '{FIELD}': {error}"))
+        ApiError::bad_request(format!(
+            "The upload is not multipart/form-data with a field '{FIELD}': {error}"
+        ))
     };
     let silence = Duration::from_millis(api.options.idleness_timeout_ms);
     let mut parts = Multipart::new(request.headers(), payload);
@@ -99,7 +101,8 @@ pub(super) async fn upload(api: &Api, asked: Asked<'_>) -> Result<HttpResponse, 
 async fn receive(api: &Api, mut field: Field, mut upload: Upload) -> Result<Upload, ApiError> {
     let silence = Duration::from_millis(api.options.idleness_timeout_ms);
     while let Some(piece) = timeout(silence, field.next()).await.map_err(|_| silent())? {
-        let piece = piece.map_err(|error| ApiError::bad_request(format!("The upload broke off: {error}")))?;
+        let piece =
+            piece.map_err(|error| ApiError::bad_request(format!("The upload was interrupted: {error}")))?;
         upload.write(&piece)?;
     }
     Ok(upload)
@@ -115,7 +118,7 @@ fn safe_name(name: &str) -> Result<String, ApiError> {
     if safe {
         Ok(last.to_owned())
     } else {
-        Err(ApiError::bad_request(format!("'{name}' is no name of a file")))
+        Err(ApiError::bad_request(format!("'{name}' is not a valid file name")))
     }
 }
 
@@ -130,7 +133,7 @@ pub(super) async fn remove(api: &Api, digest: ProgramDigest) -> Result<HttpRespo
 }
 
 fn no_program(digest: ProgramDigest) -> ApiError {
-    ApiError::not_found(format!("File {digest} does not exist in the store of programs."))
+    ApiError::not_found(format!("File {digest} does not exist in the program store."))
 }
 
 /// Body of a request to run a program; query parameters are equivalent.
@@ -201,7 +204,7 @@ pub(super) async fn run(
         },
         ProgramRun::Plan(plan) => {
             let plan: Value = serde_json::from_str(&plan).map_err(|error| {
-                ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("The plan is no JSON: {error}"))
+                ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("The plan is not JSON: {error}"))
             })?;
             Ok(json(&json!({ "plan": plan })))
         }

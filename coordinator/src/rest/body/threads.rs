@@ -17,9 +17,8 @@ pub(in crate::rest) fn threads(threads: &[ThreadInfo]) -> Body {
             "T" | "t" => "is stopped",
             _ => "waits",
         };
-        let text = format!(
-            "\"{name}\" Id={id} {does}{place}, {cpu_ms} ms of processor time, process {process}{of}\n"
-        );
+        let text =
+            format!("\"{name}\" Id={id} {does}{place}, {cpu_ms} ms of CPU time, process {process}{of}\n");
         json!({ "threadName": name, "stringifiedThreadInfo": text })
     };
     Body::of(&json!({ "threadInfos": threads.iter().map(line).collect::<Vec<_>>() }))
@@ -44,7 +43,7 @@ mod tests {
         };
         let text = String::from_utf8(threads(&[thread]).0).unwrap();
         let wanted = format!(
-            r#"\"slot-0\" Id=9 waits in ep_poll, 12 ms of processor time, process 7 of the executor of job {}\n"#,
+            r#"\"slot-0\" Id=9 waits in ep_poll, 12 ms of CPU time, process 7 of the executor of job {}\n"#,
             JobId(1)
         );
         assert!(text.contains(&wanted), "{text}");

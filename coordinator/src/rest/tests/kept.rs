@@ -78,7 +78,7 @@ async fn a_job_that_has_ended_is_told_of_by_a_coordinator_that_never_knew_it() {
     assert_eq!(other.call("GET", "/overview").await.json()["jobs-failed"], 1);
     let missing = other.call("GET", &format!("{job}/metrics")).await;
     assert_eq!(missing.status, 404);
-    assert!(missing.error().contains("was not kept"), "{missing:?}");
+    assert!(missing.error().contains("was not archived"), "{missing:?}");
     assert_eq!(other.call("PATCH", &job).await.status, 404);
     assert_eq!(other.call("GET", &format!("/jobs/{}", JobId(2))).await.status, 404);
 }

@@ -20,7 +20,7 @@ fn who_has_not_the_token_is_turned_away_with_the_reason_and_counted() {
     run(async {
         let cluster = Cluster::start(guarded());
         for (token, reason) in
-            [("", "no token"), ("wrong-horse", "another one"), ("correct-horse-", "another one")]
+            [("", "no token"), ("wrong-horse", "does not match"), ("correct-horse-", "does not match")]
         {
             let (mut line, answer) =
                 connect(&cluster.address(), Greeting { token, ..Greeting::default() }).await;

@@ -243,8 +243,8 @@ impl BroadcastStates {
     #[cold]
     fn of_another_type<K, V>(&self, state: &BroadcastState<K, V>) -> Error {
         Error::user(format!(
-            "broadcast state '{}' of operator '{}' has other types than {} to {}; use one BroadcastState for the \
-             stream and the function",
+            "broadcast state '{}' of operator '{}' does not map {} to {}; use one BroadcastState for the stream \
+             and the function",
             state.name,
             self.operator,
             std::any::type_name::<K>(),

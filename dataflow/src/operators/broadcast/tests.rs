@@ -102,10 +102,7 @@ fn a_state_of_other_types_is_an_error_and_one_of_the_same_name_and_types_is_the_
     let states = BroadcastStates::new(&[BroadcastState::<u8, u32>::new("changes").declare()], &"op".into());
     assert!(states.get(&BroadcastState::<u8, u32>::new("changes")).is_ok());
     let error = states.get(&BroadcastState::<u8, i32>::new("changes")).err().unwrap();
-    assert!(
-        error.to_string().contains("'changes' of operator 'op' has other types than u8 to i32"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("'changes' of operator 'op' does not map u8 to i32"), "{error}");
 }
 
 /// Counts readings per kind above a broadcast limit; each broadcast emits all counts so far.

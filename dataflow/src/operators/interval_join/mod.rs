@@ -43,7 +43,7 @@ impl Interval {
     pub fn check(self) -> Result<()> {
         if self.lower_ms > self.upper_ms {
             return Err(Error::graph(format!(
-                "the interval join would never give a pair: its lower bound of {} ms lies above its upper bound of \
+                "the interval join would never produce a pair: its lower bound of {} ms is above its upper bound of \
                  {} ms; exclusive bounds are one millisecond tighter than they were given",
                 self.lower_ms, self.upper_ms
             )));

@@ -80,7 +80,7 @@ fn exclusive_bounds_leave_out_the_bounds() {
 fn an_interval_without_room_is_refused() {
     assert!(Interval::new(0, 0).check().is_ok());
     let error = Interval::new(5, 5).upper_exclusive().check().unwrap_err();
-    assert!(error.to_string().contains("lower bound of 5 ms lies above its upper bound of 4 ms"), "{error}");
+    assert!(error.to_string().contains("lower bound of 5 ms is above its upper bound of 4 ms"), "{error}");
 }
 
 #[test]

@@ -126,7 +126,7 @@ fn errors_name_the_field() {
     assert_eq!(missing, "attempt: task: vertex: broken message: the field is missing");
 
     let digest = refusal::<ProgramRef>(|mut form: job_capnp::program_ref::Builder| form.set_digest(&[1; 31]));
-    assert_eq!(digest, "digest: broken message: 31 bytes where 32 are wanted");
+    assert_eq!(digest, "digest: broken message: 31 bytes where 32 are expected");
 
     let text = refusal::<TaskReport>(|mut form: Report| {
         form.reborrow().init_job();

@@ -50,7 +50,7 @@ pub fn start(
                 }
                 Err(error) => match patience.failed(&error, began, Instant::now()) {
                     Next::Again(pause) => {
-                        warn!(%error, "looking for splits of a source failed; it is tried again in {} s", pause.as_secs());
+                        warn!(%error, "looking for splits of a source failed; retrying in {} s", pause.as_secs());
                         pause
                     }
                     Next::Told(pause, sentence) => {
@@ -108,7 +108,7 @@ impl Patience {
             return Next::Again(self.pause);
         }
         let sentence = format!(
-            "a source cannot find out what there is to read: {error}; it looks again for {} s, then the job fails",
+            "a source cannot discover its input: {error}; retrying for {} s, then the job fails",
             left.as_secs().max(1)
         );
         self.told = error;
@@ -118,7 +118,7 @@ impl Patience {
     /// Records a successful poll. Returns a message for the user, if any.
     fn succeeded(&mut self) -> Option<String> {
         let Patience { told, .. } = std::mem::take(self);
-        (!told.is_empty()).then(|| format!("a source has found what there is to read, after: {told}"))
+        (!told.is_empty()).then(|| format!("a source has discovered its input, after: {told}"))
     }
 }
 

@@ -137,8 +137,8 @@ impl Ledger {
             self.discovered(Err(Error::new(
                 ErrorKind::Io,
                 format!(
-                    "no look has succeeded for {minutes} minutes, and one is still under way: see whether the server answers, and give its \
-                     client a timeout"
+                    "no split discovery has succeeded for {minutes} minutes, and one is still under way: check whether the server answers, \
+                     and give its client a timeout"
                 ),
             )));
         }

@@ -50,7 +50,7 @@ impl Handshake {
     pub fn check(&self, token: &str) -> Result<()> {
         let refuse = |what: String| Err(Error::new(ErrorKind::Io, what));
         if self.protocol != PROTOCOL {
-            return refuse(format!("data protocol {} is not spoken here, but {PROTOCOL}", self.protocol));
+            return refuse(format!("data protocol {} is not supported; expected {PROTOCOL}", self.protocol));
         }
         // Compare every byte, so that timing reveals nothing about the token.
         let (mine, theirs) = (token.as_bytes(), self.token.as_bytes());
@@ -165,7 +165,7 @@ async fn read_message<T: Wire>(
         if length > MESSAGE_BYTES_MAX {
             return Err(Error::new(
                 ErrorKind::Io,
-                format!("{what} of {length} bytes: this is no executor of Flott"),
+                format!("{what} of {length} bytes: this is not a Flott executor"),
             ));
         }
         let mut bytes = vec![0; length];
@@ -196,7 +196,7 @@ async fn write_message<T: Wire>(
 }
 
 fn late(what: &str, deadline: Duration) -> Error {
-    Error::new(ErrorKind::Io, format!("{what} did not come through within {} ms", deadline.as_millis()))
+    Error::new(ErrorKind::Io, format!("{what} did not arrive within {} ms", deadline.as_millis()))
 }
 
 fn text(text: capnp::text::Reader<'_>) -> Result<String> {
@@ -274,7 +274,7 @@ mod tests {
         let (mut a, mut b) = tokio::io::duplex(4096);
         a.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
         let error = read(&mut b, DEADLINE).await.unwrap_err();
-        assert!(error.to_string().contains("no executor of Flott"), "{error}");
+        assert!(error.to_string().contains("not a Flott executor"), "{error}");
     }
 
     #[test]

@@ -130,7 +130,7 @@ impl FrameHeader {
             ))
         };
         let Some((header, body)) = frame.split_first_chunk_mut::<HEADER_BYTES>() else {
-            return Err(Error::internal("a frame without room for its header"));
+            return Err(Error::internal("a frame too short for its header"));
         };
         if body.len() > BODY_BYTES_MAX {
             return Err(too_long(body.len()));
@@ -159,7 +159,7 @@ impl FrameHeader {
         plain[10..12].fill(0);
         plain[28..32].fill(0);
         if crc32c::crc32c(&plain) as u16 != u16_at(bytes, 10) {
-            return Err(corrupt("its header does not have the checksum it names"));
+            return Err(corrupt("its header checksum does not match"));
         }
         // After the checksum, so that only an intact header is reported as another version.
         if bytes[2] != VERSION {

@@ -194,7 +194,7 @@ impl Handle {
     pub fn connect(&self, workers: impl IntoIterator<Item = WorkerId>) {
         for worker in workers.into_iter().filter(|worker| *worker != self.shared.options.worker) {
             if let Err(error) = self.shared.peer(worker) {
-                debug!(%error, "no connection is opened ahead");
+                debug!(%error, "cannot open a connection in advance");
             }
         }
     }
@@ -279,7 +279,7 @@ impl Shared {
         }
         let address = state.hosts.get(&worker).filter(|address| !address.is_empty());
         let Some(address) = address else {
-            return Err(Error::internal(format!("nobody has said where worker {} is reached", worker.0)));
+            return Err(Error::internal(format!("the address of worker {} is unknown", worker.0)));
         };
         let peer = Peer::new(worker, address.clone(), self.options.window_bytes);
         state.outgoing.insert(worker, peer.clone());
@@ -300,7 +300,7 @@ impl Shared {
                 Ok(())
             });
             if let Err(error) = told {
-                debug!(%error, group, "an alignment group is not told of");
+                debug!(%error, group, "cannot send an alignment group update");
             }
         }
     }
@@ -352,7 +352,7 @@ impl Shared {
                 let tried_ms = self.options.connect_deadline.as_millis();
                 return Err(error.at(format!("{} was not reached within {tried_ms} ms", peer.place())));
             }
-            debug!(%error, worker = peer.worker.0, address = peer.address, "connecting is tried again");
+            debug!(%error, worker = peer.worker.0, address = peer.address, "retrying the connection");
             sleep(pause).await;
             pause = (pause * 2).min(RETRY_MAX);
         }

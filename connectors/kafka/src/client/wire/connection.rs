@@ -158,7 +158,7 @@ impl Connection {
         let answer: ApiVersionsResponse = greeted.map_err(|error| {
             explain(
                 security.doing,
-                "cannot speak with the brokers",
+                "cannot communicate with the brokers",
                 Code::BrokerTransportFailure,
                 &error.to_string(),
             )
@@ -212,7 +212,7 @@ impl Connection {
 
     fn is_too_old(&self, key: ApiKey) -> Error {
         Error::configuration(format!(
-            "broker {} does not know the request {key:?}; exactly-once delivery needs Kafka 3.0 or later, all else 0.11",
+            "broker {} does not support the request {key:?}; exactly-once delivery needs Kafka 3.0 or later, everything else 0.11",
             self.broker
         ))
     }
@@ -273,14 +273,14 @@ impl Connection {
         line.flush()?;
         let mut length = [0; 4];
         line.read_exact(&mut length).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), "the broker has hung up"),
+            io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), "the broker closed the connection"),
             _ => error,
         })?;
         let length = usize::try_from(i32::from_be_bytes(length)).unwrap_or(usize::MAX);
         if length > ANSWER_MAX_BYTES {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "this is no Kafka broker, or it wants TLS",
+                "this is not a Kafka broker, or it requires TLS",
             ));
         }
         self.line.read_whole(length).map(Bytes::from)
@@ -299,12 +299,12 @@ fn host_and_port(broker: &str) -> Result<(String, u16)> {
     };
     let port = port
         .parse()
-        .map_err(|_| Error::configuration(format!("'{broker}' is no address of a broker (host:port)")))?;
+        .map_err(|_| Error::configuration(format!("'{broker}' is not a broker address (host:port)")))?;
     Ok((host.trim_start_matches('[').trim_end_matches(']').into(), port))
 }
 
 fn connect(host: &str, port: u16, deadline: Instant) -> io::Result<Timed> {
-    let mut failure = io::Error::new(io::ErrorKind::NotFound, "its name leads to no address");
+    let mut failure = io::Error::new(io::ErrorKind::NotFound, "its name does not resolve to an address");
     let addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
     for (tried, address) in addresses.iter().enumerate() {
         // An unresponsive address must leave time for the others.

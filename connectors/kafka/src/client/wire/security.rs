@@ -64,8 +64,8 @@ impl Security {
         let mechanism = get("sasl.mechanisms").to_ascii_uppercase();
         if !["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"].contains(&mechanism.as_str()) {
             return Err(Error::configuration(format!(
-                "`sasl.mechanism` is {mechanism}, by which jobs cannot log in yet; write PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or \
-                 use a certificate"
+                "`sasl.mechanism` is {mechanism}, which is not supported yet; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or use a \
+                 certificate"
             )));
         }
         let login =
@@ -98,7 +98,7 @@ impl Security {
         let answer: SaslHandshakeResponse = connection.ask(ApiKey::SaslHandshake, 1, &request, deadline)?;
         if answer.error_code != 0 {
             let offered: Vec<_> = answer.mechanisms.iter().map(|mechanism| mechanism.as_str()).collect();
-            let offered = format!("they take {}", offered.join(", "));
+            let offered = format!("they accept {}", offered.join(", "));
             return Err(explain(
                 self.doing,
                 "cannot log in to the brokers",
@@ -207,7 +207,7 @@ impl Login {
         let theirs = base64::decode_block(part(&verdict, "v=")?)?;
         if theirs.len() != signature.len() || !memcmp::eq(&theirs, &signature) {
             return Err(Error::configuration(
-                "the broker does not know the password itself; this is not the broker it should be",
+                "the broker could not prove that it knows the password; it may be an impostor",
             ));
         }
         Ok(())
@@ -222,7 +222,7 @@ impl Login {
         let (both, salt) = (part(challenge, "r=")?, base64::decode_block(part(challenge, "s=")?)?);
         let rounds: usize = part(challenge, "i=")?.parse()?;
         if !both.starts_with(nonce) || !(4096..=1_000_000).contains(&rounds) {
-            return Err(Error::configuration("the broker does not keep to SCRAM"));
+            return Err(Error::configuration("the broker does not follow SCRAM"));
         }
         let mut salted = vec![0; digest.size()];
         pbkdf2_hmac(self.password.as_bytes(), &salt, rounds, digest, &mut salted)?;
@@ -245,7 +245,7 @@ impl Login {
 
 fn part<'a>(text: &'a str, name: &str) -> Result<&'a str> {
     let part = text.split(',').find_map(|part| part.strip_prefix(name));
-    part.ok_or_else(|| Error::configuration("the broker does not keep to SCRAM"))
+    part.ok_or_else(|| Error::configuration("the broker does not follow SCRAM"))
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ impl Partitioner {
             "fnv1a" => (Some(native::rd_kafka_msg_partitioner_fnv1a), false),
             "fnv1a_random" => (Some(native::rd_kafka_msg_partitioner_fnv1a), true),
             other => {
-                return Err(Error::configuration(format!("`partitioner` is '{other}', which is not known")));
+                return Err(Error::configuration(format!("`partitioner` is '{other}', which is unknown")));
             }
         };
         Ok(Partitioner { hash, spreads_keyless, spreads_empty: name == "consistent_random" })

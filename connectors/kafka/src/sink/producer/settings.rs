@@ -40,7 +40,7 @@ impl Settings {
         };
         let (codec, level) = (text("compression.codec", "none"), number(config, "compression.level", -1)?);
         let compression = Compression::of(&codec, level).ok_or_else(|| {
-            Error::configuration(format!("`compression.type` is '{codec}', which is not known"))
+            Error::configuration(format!("`compression.type` is '{codec}', which is unknown"))
         })?;
         let timeout = millis("socket.timeout.ms", 60_000)?;
         // May be a fraction of a millisecond.

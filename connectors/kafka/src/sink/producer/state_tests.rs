@@ -225,7 +225,7 @@ fn what_is_missing_is_told_in_time() {
     assert!(matches!(state.errand(now), Errand::Find(..)));
     find(&mut state, 2, Some(BROKER), now + SECOND);
     let error = state.push(&message(Some(2), 0), 0, now + SECOND).unwrap_err().to_string();
-    assert!(error.contains("partition 2") && error.contains("give the topic more"), "{error}");
+    assert!(error.contains("partition 2") && error.contains("add partitions to the topic"), "{error}");
 
     // A missing leader.
     let mut state = self::state(limits(), 1, now);

@@ -353,7 +353,7 @@ impl Shared {
             let new = Connection::open(address, &self.security, deadline)?;
             let mut guarded = self.lock();
             if guarded.is_closed {
-                return Err(Error::new(ErrorKind::Cancelled, "nobody writes any more"));
+                return Err(Error::new(ErrorKind::Cancelled, "the writer has stopped"));
             }
             // Without the handle the thread just exits a little later.
             guarded.threads.insert(broker, new.handle().ok());

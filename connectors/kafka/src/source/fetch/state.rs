@@ -221,7 +221,7 @@ impl State {
                     partition.leader = leader.filter(|(broker, _)| self.brokers.contains_key(broker));
                     partition.unknown_since = None;
                     if partition.leader.is_none() {
-                        partition.rest(now, "no broker leads it");
+                        partition.rest(now, "it has no leader");
                     }
                     continue;
                 }

@@ -234,7 +234,7 @@ fn a_group_that_makes_no_sense_is_refused() {
     };
     assert!(with(&["a:1", "b:1"]).contains("one, three or five"), "{}", with(&["a:1", "b:1"]));
     assert!(with(&["a:1", "a:1", "c:1"]).contains("named twice"));
-    assert!(with(&["b:1", "c:1", "d:1"]).contains("this coordinator is 'a:1', which is none of them"));
+    assert!(with(&["b:1", "c:1", "d:1"]).contains("this coordinator is 'a:1', which is not one of them"));
 }
 
 #[tokio::test]

@@ -117,5 +117,5 @@ fn an_executor_that_is_not_named_is_an_error_and_starts_nothing() {
     cluster.place(&[sink], 0, |_| Some(WorkerId(2)));
     cluster.deploy(&sources);
     cluster.wait_for_end(&sources);
-    assert!(cluster.failures(&sources)[0].contains("where worker 2 is reached"));
+    assert!(cluster.failures(&sources)[0].contains("address of worker 2 is unknown"));
 }
