@@ -27,8 +27,8 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.kafka.common.TopicPartition;
 
 /**
- * Flink's side of {@code cargo bench --bench kafka}: the jobs of {@code job.rs}, in one JVM. The first part of the topic is read once before anything is
- * measured, so that the figures are those of compiled code.
+ * The Flink side of {@code cargo bench --bench kafka}: the jobs of {@code job.rs}, in one JVM. The start of
+ * the topic is read once before measuring, to warm up the JIT compiler.
  *
  * <p>Arguments: SERVERS FROM PARTITIONS WARM-UP-RECORDS CHECKPOINT-MS [TO]. Without TO records are dropped.
  */
@@ -58,7 +58,7 @@ public final class FlinkJob {
     for (int partition = 0; partition < partitions; partition++) {
       firstPart.put(new TopicPartition(from, partition), warmUp / partitions);
     }
-    // Its end is not waited for longer than needed: the last checkpoint is what a bounded job ends with.
+    // Do not wait longer than needed: a bounded job ends with its last checkpoint.
     run(servers, from, OffsetsInitializer.offsets(firstPart), Math.min(checkpointMs, 1000), to == null ? null : to + "-warm-up");
     DROPPED.set(0);
 
@@ -71,7 +71,7 @@ public final class FlinkJob {
     System.out.printf(
         "{\"records\":%d,\"cpu_seconds\":%.3f,\"wall_seconds\":%.3f,\"peak_bytes\":%d}%n",
         DROPPED.get(), cpuSeconds, wallSeconds, peakBytes());
-    // Threads of clients may linger.
+    // Client threads may linger.
     System.exit(0);
   }
 

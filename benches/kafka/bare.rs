@@ -1,4 +1,4 @@
-//! Loops around the client alone: what no engine can beat.
+//! Bare client loops: the baseline for the engines.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::broker::PARTITIONS;
 use crate::order::Order;
 use crate::work::Topic;
 
-/// As Flott's source has them; with its own defaults the client pauses whenever its queue was full.
+/// The same settings as Flott's source. With its defaults, the client pauses whenever its queue fills.
 const SETTINGS: [(&str, &str); 7] = [
     ("group.id", "bare"),
     ("enable.auto.commit", "false"),
@@ -38,7 +38,7 @@ pub fn consumer(from: &Topic) -> Result<BaseConsumer> {
     Ok(consumer)
 }
 
-/// Reads a topic to its end; gives the sum of what `take` makes of its messages.
+/// Reads a topic to its end; returns the sum of `take` over its messages.
 pub fn read(from: &Topic, take: impl Fn(&[u8]) -> Result<u64>) -> Result<u64> {
     let consumer = consumer(from)?;
     let (mut sum, mut ended) = (0u64, 0);
@@ -53,12 +53,12 @@ pub fn read(from: &Topic, take: impl Fn(&[u8]) -> Result<u64>) -> Result<u64> {
     Ok(sum)
 }
 
-/// How many messages a topic has.
+/// Counts a topic's messages.
 pub fn count(from: &Topic) -> Result<u64> {
     read(from, |message| Ok(u64::from(!message.is_empty())))
 }
 
-/// The same, of those that are orders.
+/// Counts the messages that parse as orders.
 pub fn count_orders(from: &Topic) -> Result<u64> {
     read(from, |message| {
         let order: Order = serde_json::from_slice(message)?;

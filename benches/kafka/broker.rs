@@ -1,4 +1,4 @@
-//! Brokers of the benchmark's own. Their processor time is not counted.
+//! Brokers started by the benchmark. Their CPU time is not counted.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -14,19 +14,19 @@ use crate::Result;
 
 pub const PARTITIONS: i32 = 4;
 
-/// The script's options make a broker that starts quickly; these, which win over them, one that bears load.
+/// Overrides the script's options, which favor fast startup, so that the broker can handle load.
 const JAVA: &str = "-XX:TieredStopAtLevel=4 -Xms1g -Xmx1g";
-/// Topics that were deleted leave the disk at once: each holds more than a gigabyte.
+/// Removes deleted topics from disk immediately: each holds over a gigabyte.
 const SETTINGS: &str = "log.segment.delete.delay.ms=100";
 
 pub struct Broker {
     pub address: String,
-    /// Ends when its input does, also where this process is killed.
+    /// Exits when its input closes, even if this process is killed.
     script: Child,
     folder: TempDir,
 }
 
-/// A script of the project.
+/// One of the project's scripts.
 pub fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/lib").join(name)
 }
@@ -53,14 +53,14 @@ impl Broker {
         Ok(broker)
     }
 
-    /// The settings of a client of it.
+    /// Client settings for this broker.
     pub fn client(&self) -> ClientConfig {
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", &self.address);
         config
     }
 
-    /// Makes topics.
+    /// Creates topics.
     pub fn create(&self, topics: &[&str]) -> Result<()> {
         let new: Vec<_> =
             topics.iter().map(|topic| NewTopic::new(topic, PARTITIONS, TopicReplication::Fixed(1))).collect();
@@ -78,11 +78,11 @@ impl Broker {
         Ok(())
     }
 
-    /// Has the broker stand still, or go on.
+    /// Suspends or resumes the broker.
     pub fn signal(&self, signal: libc::c_int) -> Result<()> {
         let files = fs::read_dir(self.folder.path())?.next().ok_or("the broker has no files")??.path();
         let pid: libc::pid_t = fs::read_to_string(files.join("pid"))?.trim().parse()?;
-        // SAFETY: touches no memory. The number is that of the broker which `start` has started.
+        // SAFETY: touches no memory. The pid is that of the broker started by `start`.
         match unsafe { libc::kill(pid, signal) } {
             0 => Ok(()),
             _ => Err(std::io::Error::last_os_error().into()),
@@ -92,7 +92,7 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        // One that stands still would not end.
+        // A suspended broker would not exit.
         let _ = self.signal(libc::SIGCONT);
         drop(self.script.stdin.take());
         let _ = self.script.wait();

@@ -14,10 +14,10 @@ use crate::Result;
 use crate::order::Order;
 use crate::work::Topic;
 
-/// How long checkpoints are apart.
+/// The checkpoint interval.
 pub const CHECKPOINTS: Duration = Duration::from_secs(10);
 
-/// Reads a topic to its present end, or on and on.
+/// Reads a topic to its current end, or indefinitely.
 fn source(from: &Topic, ends: bool) -> KafkaSource<ValueOnly<JsonMessages<Order>>> {
     let source = KafkaSource::builder()
         .bootstrap_servers(&from.servers)
@@ -32,7 +32,7 @@ fn execute(env: &StreamEnv) -> Result<()> {
     Ok(())
 }
 
-/// Reads a topic and drops what it holds; gives how much that was.
+/// Reads a topic and discards the records; returns their count.
 pub fn to_blackhole(from: &Topic) -> Result<u64> {
     let (env, blackhole) = (StreamEnv::new(), Blackhole::new());
     env.set_parallelism(1);
@@ -41,7 +41,7 @@ pub fn to_blackhole(from: &Topic) -> Result<u64> {
     Ok(blackhole.dropped())
 }
 
-/// Reads a topic and writes it to another one, of the same brokers or of others.
+/// Copies a topic to another, on the same or different brokers.
 pub fn to_topic(from: &Topic, to: &Topic, guarantee: DeliveryGuarantee, ends: bool) -> Result<()> {
     let env = StreamEnv::new();
     let folder = tempfile::tempdir()?;

@@ -1,4 +1,5 @@
-//! How long a record is under way from topic to topic: from when it is handed to the client that writes it to when a reader of the other topic has it.
+//! Topic-to-topic latency: from passing a record to the producer until a consumer of the output topic
+//! receives it.
 
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use crate::work::{Topic, Work};
 const EVENTS_PER_SECOND: u64 = 10_000;
 /// Events are written in groups, a millisecond apart.
 const TICK: Duration = Duration::from_millis(1);
-/// Until connections are made and programs are warm.
+/// Time to connect and warm up.
 const WARM_UP: Duration = Duration::from_secs(5);
 /// No record takes that long.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -27,7 +28,7 @@ pub struct Latency {
     pub worst_ms: f64,
 }
 
-/// Of a job between two topics; without one, of writing and reading a single topic.
+/// Measures a job between two topics or, without a job, writing and reading a single topic.
 pub fn measure(broker: &Broker, with_job: bool, time: Duration) -> Result<Latency> {
     let place = |topic: &str| Topic { servers: broker.address.clone(), topic: topic.into() };
     let (from, to) = (place("paced"), place("paced-copies"));
@@ -49,7 +50,7 @@ pub fn measure(broker: &Broker, with_job: bool, time: Duration) -> Result<Latenc
 }
 
 fn write(broker: &Broker, topic: &str, time: Duration) -> Result<()> {
-    // Those of a tick together: a request for each record is more than the broker takes.
+    // Batch the records of a tick: one request per record would overload the broker.
     let producer: BaseProducer = broker.client().set("linger.ms", "1").create()?;
     let (began, mut id) = (Instant::now(), 0);
     let count = EVENTS_PER_SECOND * (WARM_UP + time).as_secs();
@@ -67,7 +68,7 @@ fn write(broker: &Broker, topic: &str, time: Duration) -> Result<()> {
     Ok(())
 }
 
-/// The latencies of all records but those of the warm-up, in microseconds.
+/// Record latencies in microseconds, excluding the warm-up.
 fn read(from: &Topic, time: Duration) -> Result<Vec<u64>> {
     let consumer = consumer(from)?;
     let (first, count) = (EVENTS_PER_SECOND * WARM_UP.as_secs(), EVENTS_PER_SECOND * time.as_secs());

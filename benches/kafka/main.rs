@@ -1,10 +1,12 @@
-//! Kafka beside Flink on the same broker and topics, and beside the client alone.
+//! Compares the Kafka connector with Flink and with the bare client, on the same broker and topics.
 //!
-//! `cargo bench -p flott-benches --features kafka --bench kafka [-- read|write|latency|memory]... [--millions 10] [--rounds 3]` starts a broker, fills a
-//! topic with JSON of six fields, and prints the figures beside their targets. It needs a JDK 17 and Maven, which fetches Kafka and Flink; Flink's figures are
-//! left out where it cannot be had. Topics are in a temporary folder, 1.5 GB for ten million records and as much again for copies; nothing is left behind.
+//! `cargo bench -p flott-benches --features kafka --bench kafka [-- read|write|latency|memory]... [--millions
+//! 10] [--rounds 3]` starts a broker, fills a topic with six-field JSON records, and prints the results next
+//! to their targets. It needs JDK 17 and Maven, which fetches Kafka and Flink; Flink is skipped if
+//! unavailable. Topics go in a temporary folder that is removed afterwards: 1.5 GB for ten million records,
+//! and as much again for copies.
 //!
-//! The feature is there so that nobody else has to build Kafka's client.
+//! The feature keeps the Kafka client out of other builds.
 
 mod bare;
 mod broker;
@@ -23,7 +25,7 @@ use broker::Broker;
 use table::{Row, Table, met};
 use work::{Sample, Topic, Work};
 
-/// Of the whole process, so of the bare loops too.
+/// Applies to the whole process, including the bare loops.
 #[global_allocator]
 static ALLOCATOR: flott::MiMalloc = flott::MiMalloc;
 
@@ -35,24 +37,24 @@ const LIMIT: &str = "rdkafka and serde_json";
 
 #[derive(Parser)]
 struct Options {
-    /// read, write, latency, memory; all without
+    /// read, write, latency, memory; default: all
     what: Vec<String>,
-    /// Million records in the topic.
+    /// Records in the topic, in millions.
     #[arg(long, default_value_t = 10)]
     millions: u64,
-    /// How often each is done; the table has the medians.
+    /// Runs per measurement; the table shows medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// Seconds of latency, and seconds that the broker of the sink is stopped.
+    /// Duration in seconds of the latency run, and of the sink broker's suspension.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Leaves Flink out.
+    /// Skips Flink.
     #[arg(long)]
     without_flink: bool,
-    /// One piece of work, to be done in this process.
+    /// A single workload to run in this process.
     #[arg(long, hide = true)]
     work: Option<String>,
-    /// What cargo says to all benchmarks.
+    /// Passed by cargo to every benchmark.
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -110,7 +112,7 @@ impl Options {
         self.millions * 1_000_000
     }
 
-    /// Of Flink: enough for its compiler.
+    /// Enough to warm up Flink's JIT compiler.
     fn warm_up(&self) -> u64 {
         self.count() / 5
     }
@@ -119,7 +121,7 @@ impl Options {
         (!self.without_flink).then(|| Work::Flink { from: from.clone(), to, warm_up: self.warm_up() })
     }
 
-    /// Notes what a piece of work came to, with the records that there were.
+    /// Records a workload's result and its record count.
     fn note(&self, table: &mut Table, name: &'static str, work: &Work) -> Result<()> {
         let Some(sample) = work.measure()? else { return Ok(()) };
         if ![0, self.count()].contains(&sample.records) {

@@ -1,4 +1,4 @@
-//! The record that all topics hold: JSON of six fields, about 150 bytes.
+//! The record in all topics: JSON with six fields, about 150 bytes.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -11,7 +11,7 @@ use crate::broker::{Broker, PARTITIONS};
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Order {
     pub id: u64,
-    /// When it was made, epoch microseconds.
+    /// Creation time, in epoch microseconds.
     pub at_us: u64,
     pub customer: String,
     pub item: String,
@@ -38,7 +38,7 @@ pub fn now_us() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_micros() as u64)
 }
 
-/// Writes orders 0 to `count` into a topic, to its partitions in turn.
+/// Writes orders 0 to `count` to a topic, round-robin across partitions.
 pub fn fill(broker: &Broker, topic: &str, count: u64) -> Result<()> {
     let producer: BaseProducer = broker.client().set("queue.buffering.max.kbytes", "65536").create()?;
     let (began_us, mut text) = (now_us(), Vec::new());

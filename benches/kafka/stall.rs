@@ -1,4 +1,4 @@
-//! What a job has in memory while the broker of its sink stands still.
+//! A job's memory use while its sink's broker is suspended.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -8,9 +8,9 @@ use crate::bare;
 use crate::broker::Broker;
 use crate::work::{Topic, Work};
 
-/// The job runs undisturbed before.
+/// How long the job runs before the stall.
 const BEFORE: Duration = Duration::from_secs(3);
-/// Then all queues are full.
+/// Time for all queues to fill.
 const FILLING: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -20,9 +20,9 @@ pub struct Memory {
     pub before_bytes: u64,
     /// Five seconds later.
     pub full_bytes: u64,
-    /// The most from then on, until it went on.
+    /// The peak from then until the broker resumed.
     pub most_bytes: u64,
-    /// The most ever.
+    /// The overall peak.
     pub peak_bytes: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Figures as people read them.
+//! Formats results for display.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! What is measured, each in a process of its own: processor time and memory are then its own.
+//! The workloads. Each runs in its own process, to isolate its CPU time and memory.
 
 use std::fs;
 use std::io::Read;
@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use crate::broker::{PARTITIONS, script};
 use crate::{Result, bare, job};
 
-/// No piece of work takes half as long on a machine of 2026.
+/// More than twice what any workload takes on a 2026 machine.
 const LIMIT: Duration = Duration::from_secs(600);
 const LOOK: Duration = Duration::from_millis(20);
-/// What a script answers that lacks something on this machine.
+/// A script's exit code when a prerequisite is missing.
 const LEFT_OUT: i32 = 77;
 
 /// A topic.
@@ -36,16 +36,16 @@ pub enum Work {
     Read { from: Topic },
     /// Flott, from topic to topic, exactly once.
     Copy { from: Topic, to: Topic },
-    /// The same, at least once; it ends only where it is told to.
+    /// The same, at least once; ends only when told to.
     CopyAtLeastOnce { from: Topic, to: Topic, ends: bool },
     /// Flink, to a blackhole, or from topic to topic.
     Flink { from: Topic, to: Option<Topic>, warm_up: u64 },
 }
 
-/// What a piece of work came to; Flink's job prints the same.
+/// A workload's result; the Flink job prints the same format.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Sample {
-    /// Where the work itself counts them, and 0 elsewhere.
+    /// 0 unless the workload counts records itself.
     pub records: u64,
     pub cpu_seconds: f64,
     pub wall_seconds: f64,
@@ -53,7 +53,7 @@ pub struct Sample {
 }
 
 impl Work {
-    /// Does it in this process.
+    /// Runs the workload in this process.
     pub fn run(&self) -> Result<Sample> {
         let (began, cpu_before) = (Instant::now(), cpu_seconds());
         let records = match self {
@@ -89,10 +89,11 @@ impl Work {
         Ok(command)
     }
 
-    /// Begins it in a process of its own.
+    /// Starts the workload in a child process.
     pub fn start(&self) -> Result<Running> {
         let mut command = self.command()?;
-        // SAFETY: the call touches no memory. Whoever ends this process, with Ctrl-C for one, ends the other too.
+        // SAFETY: the call touches no memory. It makes the child exit with this process, for example on
+        // Ctrl-C.
         unsafe {
             command.pre_exec(|| match libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) {
                 0 => Ok(()),
@@ -103,20 +104,20 @@ impl Work {
         Ok(Running { process, work: self.clone() })
     }
 
-    /// Has it done in a process of its own. `None` where something is missing on this machine.
+    /// Runs the workload in a child process. `None` if a prerequisite is missing.
     pub fn measure(&self) -> Result<Option<Sample>> {
         self.start()?.end()
     }
 }
 
-/// A process that works. It ends with this.
+/// A workload process, killed on drop.
 pub struct Running {
     process: Child,
     work: Work,
 }
 
 impl Running {
-    /// What it has in memory.
+    /// Its memory use.
     pub fn resident_bytes(&self) -> u64 {
         status_bytes(&format!("/proc/{}/status", self.process.id()), "VmRSS:")
     }
@@ -131,7 +132,7 @@ impl Running {
             return Err(format!("{:?} ended with {status}", self.work).into());
         }
         let mut printed = String::new();
-        // It has ended, and a line fits into the pipe.
+        // The process has exited, and one line fits in the pipe.
         self.process.stdout.take().ok_or("nothing is printed")?.read_to_string(&mut printed)?;
         let line = printed.lines().last().unwrap_or_default();
         Ok(Some(
@@ -154,7 +155,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

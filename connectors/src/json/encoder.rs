@@ -7,12 +7,12 @@ use flott_schema::{Error, Result};
 use crate::file_sink::Encoder;
 use crate::leaves::{Changed, Leaves};
 
-/// One JSON value a line. JSON has no NaN and no infinities: they are the strings `"NaN"`, `"Infinity"` and `"-Infinity"`,
-/// which [`JsonLines`](super::JsonLines) reads as numbers again.
+/// One JSON value per line. JSON has no NaN or infinities, so they are written as the strings `"NaN"`,
+/// `"Infinity"` and `"-Infinity"`, which [`JsonLines`](super::JsonLines) reads back as numbers.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct JsonEncoder;
 
-/// Writes what is no JSON number as a string.
+/// Writes non-finite numbers as strings.
 #[derive(Clone, Copy)]
 struct AllNumbers;
 

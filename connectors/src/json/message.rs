@@ -1,4 +1,4 @@
-//! Messages of JSON.
+//! JSON messages.
 
 use std::marker::PhantomData;
 
@@ -17,9 +17,9 @@ use crate::file_sink::Encoder;
 use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 use crate::respelled::refused_text;
 
-/// A message is a JSON value; a blank one is no record. Numbers keep all digits that their types can hold, and may stand in quotes; a
-/// float may be `NaN`, `Infinity` or `-Infinity`. A date may be written in another way than its type reads: `2024-01-31 09:05`. Values
-/// may be nested 127 levels deep.
+/// Each message is a JSON value; a blank message yields no record. Numbers keep all digits that their types
+/// can hold, and may be quoted; a float may be `NaN`, `Infinity` or `-Infinity`. Dates may use a format other
+/// than their type's, such as `2024-01-31 09:05`. Values may be nested 127 levels deep.
 ///
 /// ```
 /// use flott_connectors::json::JsonMessages;
@@ -31,7 +31,7 @@ pub struct JsonMessages<T> {
     record: PhantomData<fn() -> T>,
 }
 
-/// What stands in a message.
+/// The layout of a message.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Holds {
     Value,
@@ -40,17 +40,17 @@ enum Holds {
 }
 
 impl<T> JsonMessages<T> {
-    /// One record a message.
+    /// One record per message.
     pub fn new() -> Self {
         Self::holding(Holds::Value)
     }
 
-    /// Any number of records a message, one behind the other, as lines for instance.
+    /// Any number of consecutive records per message, for example one per line.
     pub fn sequences() -> Self {
         Self::holding(Holds::Values)
     }
 
-    /// Any number of records a message, in an array. A single record may stand without one, unless it is a list itself.
+    /// An array of records per message. A single record needs no array, unless it is a list itself.
     pub fn arrays() -> Self {
         Self::holding(Holds::Array)
     }
@@ -122,7 +122,7 @@ impl<T: DeserializeOwned> JsonMessages<T> {
     }
 }
 
-/// A message without the byte order mark that some programs put in front.
+/// Strips the byte order mark that some programs prepend.
 #[inline]
 pub fn without_mark(message: &[u8]) -> &[u8] {
     message.strip_prefix(b"\xef\xbb\xbf").unwrap_or(message)
@@ -138,7 +138,7 @@ fn parse_plain<T: DeserializeOwned>(text: &[u8]) -> Result<T, serde_json::Error>
     quick::parse(text).map_or_else(|| serde_json::from_slice(text), Ok)
 }
 
-/// Reads values that stand one behind the other.
+/// Reads consecutive values.
 fn parse_sequence<T: DeserializeOwned>(text: &[u8], records: &mut Vec<T>) -> Result<(), Undecodable> {
     let (mut rest, mut count) = (text.trim_ascii_start(), 0);
     while !rest.is_empty() {
@@ -165,7 +165,7 @@ fn parse_sequence<T: DeserializeOwned>(text: &[u8], records: &mut Vec<T>) -> Res
     Ok(())
 }
 
-/// Reads the elements of an array each by itself, so that one in an unusual spelling costs no other.
+/// Reads array elements separately, so that one in an unusual format does not affect the others.
 #[cold]
 fn parse_elements<T: DeserializeOwned>(array: &[u8]) -> Option<Vec<T>> {
     let mut rest = array.trim_ascii().strip_prefix(b"[")?.strip_suffix(b"]")?.trim_ascii();
@@ -184,7 +184,7 @@ fn parse_elements<T: DeserializeOwned>(array: &[u8]) -> Option<Vec<T>> {
     Some(records)
 }
 
-/// Where the first value ends; of one that is no JSON, as `NaN` is none, the line.
+/// The end of the first value, or of its line if the value is not valid JSON (such as `NaN`).
 #[cold]
 fn end_of_value(text: &[u8]) -> usize {
     let mut values = serde_json::Deserializer::from_slice(text).into_iter::<IgnoredAny>();
@@ -194,7 +194,7 @@ fn end_of_value(text: &[u8]) -> usize {
     }
 }
 
-/// Says what is wrong with a message that is to be one record, and what would make it right.
+/// Explains what is wrong with a single-record message, and how to fix it.
 #[cold]
 fn describe_single<T: DeserializeOwned>(error: &serde_json::Error, text: &[u8]) -> Undecodable {
     let Undecodable(what) = describe::<T>(error, text);
@@ -209,13 +209,13 @@ fn describe_single<T: DeserializeOwned>(error: &serde_json::Error, text: &[u8]) 
     Undecodable(format!("{what}{hint}"))
 }
 
-/// Says which field is wrong, and why.
+/// Reports which field is invalid, and why.
 #[cold]
 pub fn describe<T: DeserializeOwned>(error: &serde_json::Error, text: &[u8]) -> Undecodable {
     if let Err(error) = std::str::from_utf8(text) {
         return Undecodable::not_utf8(error);
     }
-    // What has stopped the type may be a date that would have been read; then something behind it is wrong.
+    // Decoding may have stopped at a date that the fallback accepts; the real error is then further on.
     let value = match serde_json::from_slice(&quote_words(text)) {
         Ok(value) => value,
         Err(error) => return Undecodable(format!("{}: {}", column(&error), without_place(&error))),
@@ -251,7 +251,7 @@ impl<T: Serialize + 'static> MessageEncoder<T> for JsonMessages<T> {
     #[inline]
     fn encode(&mut self, record: &T, message: &mut Vec<u8>) -> Result<Taken> {
         if self.holds == Holds::Array {
-            // A list of one.
+            // A single-element list.
             write(&[record], message)?;
         } else {
             write(record, message)?;
@@ -260,7 +260,7 @@ impl<T: Serialize + 'static> MessageEncoder<T> for JsonMessages<T> {
     }
 }
 
-/// Appends a value; an error names the field, and appends nothing.
+/// Appends a value. On error, names the field and appends nothing.
 #[inline]
 pub fn write<T: Serialize>(value: &T, message: &mut Vec<u8>) -> Result<()> {
     if quick::write(value, message) {

@@ -93,7 +93,7 @@ fn the_depth_of_values_is_bounded() {
             let error = format.decode(deep.as_bytes(), &mut Vec::new()).unwrap_err().0;
             assert!(error.contains("recursion limit exceeded"), "{error}");
         }
-        // What no field wants is passed over, however deep it is.
+        // Unknown fields are skipped, however deeply nested.
         let message = format!("{{\"sensor\":\"a\",\"value\":1,\"other\":{deep}}}");
         assert_eq!(read(JsonMessages::new(), &message).unwrap(), [reading("a", 1.0)]);
     }

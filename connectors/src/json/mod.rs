@@ -1,6 +1,6 @@
-//! JSON: a record is a value on a line of its own (<https://jsonlines.org>), or in a message.
+//! JSON: each record is a value on its own line (<https://jsonlines.org>) or in a message.
 //!
-//! Callers: job authors. Not allowed here: anything that [`crate::files`] does for all formats.
+//! Used by job authors. Must not duplicate what [`crate::files`] does for all formats.
 
 use std::marker::PhantomData;
 
@@ -24,8 +24,9 @@ pub use message::JsonMessages;
 pub(crate) use message::{without_mark, write as write_json};
 pub use parse::{ParseJson, Rejected};
 
-/// Reads files of JSON lines. Blank lines are left out. Numbers keep all digits that their types can hold, and may stand in quotes; a
-/// float may be `NaN`, `Infinity` or `-Infinity`. A date may be written in another way than its type reads: `2024-01-31 09:05`.
+/// Reads JSON Lines files, skipping blank lines. Numbers keep all digits that their types can hold, and may
+/// be quoted; a float may be `NaN`, `Infinity` or `-Infinity`. Dates may use a format other than their
+/// type's, such as `2024-01-31 09:05`.
 ///
 /// ```
 /// use flott_connectors::OnBadRecord;
@@ -41,7 +42,7 @@ impl<T: Record> JsonLines<T> {
     }
 }
 
-/// One JSON value a line.
+/// One JSON value per line.
 pub struct JsonFormat<T>(PhantomData<fn() -> T>);
 
 impl<T> Clone for JsonFormat<T> {

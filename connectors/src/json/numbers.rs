@@ -1,7 +1,7 @@
-//! What JSON writes in another way than a type reads it: numbers in quotes, also those that are none to JSON (NaN and infinities, as words too),
-//! whole numbers with a fraction of zero, and dates.
+//! Lenient decoding: quoted numbers, NaN and infinities (quoted or bare), integers with a zero fraction, and
+//! dates in other formats.
 //!
-//! A value is decoded in this way when the plain one fails, so that it costs nothing where it is not needed.
+//! Used only when strict decoding fails, so ordinary input pays nothing.
 
 use std::fmt;
 
@@ -11,13 +11,13 @@ use serde::de::{
 
 use crate::respelled::{Texts, read_respelled};
 
-/// The words that other programs write for what is no number in JSON.
+/// The words that other programs write for non-finite numbers.
 const WORDS: [&str; 6] = ["-Infinity", "Infinity", "NaN", "-inf", "inf", "nan"];
 
-/// Decodes a value; `None` if it does not decode in this way either.
+/// Decodes a value; `None` if lenient decoding fails too.
 pub fn parse_numbers<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let quoted = quote_words(bytes);
-    // Where a type decides by the data, as a flattened struct does, it is not known beforehand what is to be a number.
+    // A data-driven type, such as a flattened struct, does not declare which values are numbers.
     [Rule::Typed, Rule::Any].into_iter().find_map(|rule| {
         read_respelled(|texts| {
             let mut json = serde_json::Deserializer::from_slice(&quoted);
@@ -27,7 +27,7 @@ pub fn parse_numbers<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     })
 }
 
-/// Puts words for numbers into quotes.
+/// Quotes bare non-finite numbers.
 pub fn quote_words(bytes: &[u8]) -> Vec<u8> {
     let mut quoted = Vec::with_capacity(bytes.len() + 16);
     let (mut rest, mut in_text) = (bytes, false);
@@ -54,17 +54,17 @@ pub fn quote_words(bytes: &[u8]) -> Vec<u8> {
     quoted
 }
 
-/// The number that a string stands for which is none to JSON.
+/// Parses a string as a non-finite number.
 fn not_finite(text: &str) -> Option<f64> {
     text.trim().parse().ok().filter(|number: &f64| !number.is_finite())
 }
 
-/// What a value is to be.
+/// The expected kind of value.
 #[derive(Clone, Copy, PartialEq)]
 enum Rule {
-    /// What its type asks for.
+    /// Whatever its type requests.
     Typed,
-    /// That, and a number where the type does not ask.
+    /// The same, but a number if the type requests nothing specific.
     Any,
     /// A float.
     Float,
@@ -73,13 +73,13 @@ enum Rule {
 }
 
 impl Rule {
-    /// For what lies within.
+    /// The expectation for nested values.
     fn within(self) -> Rule {
         if self == Rule::Any { Rule::Any } else { Rule::Typed }
     }
 }
 
-/// A deserialiser, or what belongs to one, that reads numbers as they are meant.
+/// Wraps a deserializer, or one of its helpers, to read numbers leniently.
 struct Meant<'t, D>(D, Rule, &'t Texts);
 
 macro_rules! forward {
@@ -131,7 +131,7 @@ macro_rules! visit {
     };
 }
 
-/// A string may stand for a number, or for a date in another spelling.
+/// A string may represent a number, or a date in another format.
 macro_rules! visit_text {
     ($($method:ident: $type:ty),*) => {
         $(fn $method<E: serde::de::Error>(self, text: $type) -> Result<V::Value, E> {
@@ -173,7 +173,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Meant<'_, V> {
     visit_text! { visit_str: &str, visit_borrowed_str: &'de str, visit_string: String }
 
     fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<V::Value, E> {
-        // From there on a float does not know its last digits.
+        // Beyond this, a float cannot represent every integer.
         let exact = (1u64 << f64::MANTISSA_DIGITS) as f64;
         if self.1 == Rule::Integer && value.fract() == 0.0 && value.abs() < exact {
             return self.0.visit_i64(value as i64);

@@ -1,4 +1,4 @@
-//! From text to values, in files and on streams of lines.
+//! Parses text into values, for files and streams of lines.
 
 use std::marker::PhantomData;
 
@@ -37,7 +37,7 @@ fn describe<T: DeserializeOwned>(error: &serde_json::Error, bytes: &[u8]) -> Und
     Undecodable(format!("{what}{hint}"))
 }
 
-/// Whether this is the beginning of a value that goes on in the next line, or an array of records.
+/// Whether this starts a multi-line value or an array of records.
 fn is_spread(bytes: &[u8]) -> bool {
     let mut marks = bytes.iter().filter(|byte| !byte.is_ascii_whitespace());
     match (marks.next(), marks.next()) {
@@ -49,7 +49,7 @@ fn is_spread(bytes: &[u8]) -> bool {
     }
 }
 
-/// A record that a stream's parser refused.
+/// A record that a stream's parser rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejected {
     /// The record.
@@ -68,7 +68,7 @@ pub struct ParseJson<T> {
 }
 
 impl<T> ParseJson<T> {
-    /// Bad records are dealt with by `policy`.
+    /// Handles bad records according to `policy`.
     pub fn new(policy: OnBadRecord, ctx: &OperatorContext) -> Self {
         let bad = BadRecords::new(policy, ctx.metrics.clone());
         ParseJson { bad, rejects: None, name: format!("operator '{}'", ctx.name), record: PhantomData }

@@ -1,4 +1,4 @@
-//! In which field of a JSON value something is wrong. Asked after an error only: it reads the value a second time.
+//! Finds the invalid field in a JSON value. Used only after an error, since it parses the value again.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -11,21 +11,21 @@ use serde_json::{Error, Value};
 use crate::alike::read_lists;
 use crate::dates::{DateOrder, iso_date};
 
-/// What a type refuses in a value.
+/// The part of a value that a type rejects.
 #[derive(Debug)]
 pub struct Refused {
     /// The field, as `items[2].price`; empty for the value as a whole.
     pub field: String,
-    /// What stands there, if that is a text.
+    /// The field's value, if it is a string.
     pub text: Option<String>,
     /// What is wrong.
     pub why: String,
 }
 
-/// Values that are looked at as what they mean, to find what is wrong behind them.
+/// Limit on the values that are normalized to find an error after them.
 const MEANT_MAX: usize = 100;
 
-/// What `T` refuses in a value, dates and numbers in another spelling excepted; `None` if nothing else.
+/// What `T` rejects in a value, ignoring dates and numbers in other formats; `None` if nothing.
 pub fn refused<T: DeserializeOwned>(mut value: Value) -> Option<Refused> {
     let mut last: Option<Refused> = None;
     for _ in 0..MEANT_MAX {
@@ -51,7 +51,7 @@ pub fn refused<T: DeserializeOwned>(mut value: Value) -> Option<Refused> {
     last
 }
 
-/// What a text or a number stands for that is written in another way than its type reads it.
+/// Normalizes a string or number that is not in its type's format.
 fn meant(value: &Value) -> Option<Value> {
     let number = match value {
         Value::String(text) => {
@@ -66,7 +66,7 @@ fn meant(value: &Value) -> Option<Value> {
         Value::Number(number) if number.is_f64() => number.as_f64().filter(|number| number.fract() == 0.0)?,
         _ => return None,
     };
-    // What is no number in JSON is stood for by any.
+    // Any number can stand in for a non-finite one.
     Some(if number.fract() == 0.0 {
         (number as i64).into()
     } else {
@@ -74,7 +74,7 @@ fn meant(value: &Value) -> Option<Value> {
     })
 }
 
-/// The way to an error, from the inside to the outside.
+/// The path to an error, innermost first.
 #[derive(Default)]
 struct Way {
     steps: Vec<Step>,
@@ -105,7 +105,7 @@ impl Way {
     }
 }
 
-/// The field that a serialiser was writing when it stopped: what is open at the end of `text`.
+/// The field that a serializer was writing when it stopped: the one still open at the end of `text`.
 pub fn open_field(text: &[u8]) -> Option<String> {
     /// An object with the name of its field, or a list with the index of its element.
     enum Open {
@@ -146,8 +146,8 @@ pub fn open_field(text: &[u8]) -> Option<String> {
     (!path.is_empty()).then(|| path.trim_start_matches('.').to_string())
 }
 
-/// A value that notes the way to an error within it. What decides by the data (maps, enums, flattened structs) is left to
-/// `serde_json`, and is refused as a whole.
+/// A value that records the path to an error inside it. Data-driven types (maps, enums, flattened structs)
+/// are left to `serde_json` and rejected as a whole.
 #[derive(Clone, Copy)]
 struct Traced<'a> {
     value: &'a Value,

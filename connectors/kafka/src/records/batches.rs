@@ -1,77 +1,77 @@
-//! Record batches as they are in logs and answers: their heads, and the records one by one, without a copy.
+//! Zero-copy reading of record batches in logs and responses: headers, then individual records.
 
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_response::AbortedTransaction;
 
 use super::{compression, old_batches};
 
-/// Bytes in front of a batch that its length does not count.
+/// Leading bytes of a batch that its length excludes.
 pub(super) const PREFIX: usize = 12;
-/// Where the first record is.
+/// The position of the first record.
 pub(super) const HEAD: usize = 61;
-/// The form of batches since Kafka 0.11.
+/// The batch format since Kafka 0.11.
 const MAGIC: u8 = 2;
 
-/// Why bytes are no batches, or no records.
+/// Why bytes are not valid batches or records.
 pub type Damage = String;
 
-/// A record; its bytes are those of the answer.
+/// A record that borrows from the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
     pub offset: i64,
-    /// Epoch milliseconds; nothing where it has none.
+    /// Epoch milliseconds, if present.
     pub timestamp_ms: Option<i64>,
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
-    /// How many there are, and they themselves: see [`headers`].
+    /// The header count, then the headers; see [`headers`].
     pub headers: &'a [u8],
 }
 
 /// The records of one batch.
 #[derive(Clone, Debug)]
 pub struct Batch {
-    /// Unpacked.
+    /// Decompressed.
     pub records: Bytes,
     pub count: u32,
     pub base_offset: i64,
     pub base_timestamp_ms: i64,
-    /// Where the broker has stamped all of them.
+    /// Set if the broker timestamped all records.
     pub appended_ms: Option<i64>,
 }
 
-/// What one answer holds of a partition.
+/// One partition's data from one response.
 #[derive(Debug, Default)]
 pub struct Chunk {
     batches: std::vec::IntoIter<Batch>,
-    /// Being read, from `at` on; `left` records.
+    /// The current batch, with `left` records remaining from `at`.
     batch: Option<Batch>,
     at: usize,
     left: u32,
-    /// The offset behind all of it, also behind what is no record.
+    /// The offset after the chunk, including entries that are not records.
     pub end: i64,
     /// Its share of memory.
     pub size: usize,
 }
 
-/// What there is to say of a chunk when it is made.
+/// A summary of a new chunk.
 #[derive(Debug)]
 pub struct Read {
     pub chunk: Chunk,
-    /// The leader's epoch of the last batch.
+    /// The leader epoch of the last batch.
     pub epoch: Option<i32>,
 }
 
 impl Chunk {
-    /// Nothing but a position.
+    /// An empty chunk with only a position.
     pub fn empty(end: i64) -> Self {
         Chunk { end, ..Chunk::default() }
     }
 
-    /// The batches of an answer that was asked for the records from `from` on. With `aborted`, what belongs to these transactions is left out.
+    /// Parses the response to a fetch from offset `from`. Skips the records of `aborted` transactions.
     pub fn of(mut bytes: Bytes, from: i64, aborted: Option<Vec<AbortedTransaction>>) -> Result<Read, Damage> {
         let (mut batches, mut end, mut epoch, mut size) = (Vec::new(), from, None, 0);
         let mut aborted = aborted.map(Aborted::new);
-        // The last one may be cut off.
+        // The last batch may be truncated.
         while let Some(length) = whole(&bytes)? {
             let head = Head::read(bytes.split_to(length))?;
             end = end.max(head.last_offset + 1);
@@ -96,7 +96,7 @@ impl Chunk {
         self.left = self.batch.as_ref().map_or(0, |batch| batch.count);
     }
 
-    /// The next record, and what to say to [`Chunk::advance`] once it is taken.
+    /// The next record, and the value to pass to [`Chunk::advance`] once it is consumed.
     #[inline]
     pub fn next(&self) -> Result<Option<(Record<'_>, usize)>, Damage> {
         let Some(batch) = &self.batch else { return Ok(None) };
@@ -106,7 +106,7 @@ impl Chunk {
         }
     }
 
-    /// Goes on behind a record.
+    /// Advances past a record.
     #[inline]
     pub fn advance(&mut self, at: usize) {
         self.at = at;
@@ -118,14 +118,14 @@ impl Chunk {
 }
 
 impl Batch {
-    /// The record at `at`, how many milliseconds it is behind the first, and where the next one begins.
+    /// The record at `at`, its timestamp delta in milliseconds, and the position of the next record.
     #[inline(always)]
     pub(super) fn record(&self, at: usize) -> Option<(Record<'_>, i64, usize)> {
         let mut rest = self.records.get(at..)?;
         let length = usize::try_from(varint(&mut rest)?).ok()?;
         let behind = self.records.len() - rest.len() + length;
         let mut rest = rest.get(..length)?;
-        // Attributes, of which there are none.
+        // Attributes, unused.
         rest = rest.get(1..)?;
         let since_first = varint(&mut rest)?;
         let offset = varint(&mut rest)?;
@@ -144,7 +144,7 @@ impl Batch {
     }
 }
 
-/// The headers of a record, in their order; a name may come more than once.
+/// A record's headers, in order; names may repeat.
 pub fn headers(mut bytes: &[u8]) -> impl Iterator<Item = (&str, Option<&[u8]>)> {
     let count = varint(&mut bytes).unwrap_or(0);
     (0..count).map_while(move |_| {
@@ -153,7 +153,7 @@ pub fn headers(mut bytes: &[u8]) -> impl Iterator<Item = (&str, Option<&[u8]>)> 
     })
 }
 
-/// The length of the batch in front, if it is there as a whole.
+/// The length of the first batch, if it is complete.
 fn whole(bytes: &[u8]) -> Result<Option<usize>, Damage> {
     let Some(length) = bytes.get(8..PREFIX) else { return Ok(None) };
     let length = i32::from_be_bytes(length.try_into().expect("there are four"));
@@ -177,7 +177,7 @@ pub struct Outline {
     pub marker: Option<Marker>,
 }
 
-/// The whole batches in an answer, markers included.
+/// The complete batches in a response, including markers.
 pub fn outlines(mut bytes: Bytes) -> Result<Vec<Outline>, Damage> {
     let mut outlines = Vec::new();
     while let Some(length) = whole(&bytes)? {
@@ -188,7 +188,7 @@ pub fn outlines(mut bytes: Bytes) -> Result<Vec<Outline>, Damage> {
     Ok(outlines)
 }
 
-/// The head of a batch, and its records as they were sent.
+/// A batch's header and raw records.
 struct Head {
     base_offset: i64,
     last_offset: i64,
@@ -264,7 +264,7 @@ impl Head {
     }
 }
 
-/// A message as brokers before Kafka 0.11 have stored it, or several that were packed together.
+/// A message, or a compressed message set, in the format before Kafka 0.11.
 fn old(bytes: Bytes) -> Result<Head, Damage> {
     let old_batches::Rewritten { records, count, base_offset, last_offset } = old_batches::rewrite(&bytes)?;
     Ok(Head {
@@ -286,9 +286,9 @@ fn part<const N: usize>(bytes: &[u8; HEAD], at: usize) -> [u8; N] {
     bytes[at..at + N].try_into().expect("it is as long")
 }
 
-/// Leaves out what was aborted, as the broker's list says. It names transactions by their producer and first offset; each ends with a mark.
+/// Skips aborted transactions. The broker lists them by producer and first offset; each ends with a marker.
 struct Aborted {
-    /// The next one last.
+    /// In reverse order: the next one is last.
     coming: Vec<AbortedTransaction>,
     open: Vec<i64>,
 }
@@ -305,14 +305,14 @@ impl Aborted {
         }
         let is_aborted = batch.is_transactional && self.open.contains(&batch.producer_id);
         if is_aborted && batch.is_control {
-            // Its mark: what the producer writes behind it is of another transaction.
+            // The marker: the producer's later records belong to another transaction.
             self.open.retain(|producer| *producer != batch.producer_id);
         }
         is_aborted
     }
 }
 
-/// A number of up to ten bytes, zigzag.
+/// A zigzag varint of up to ten bytes.
 #[inline(always)]
 pub fn varint(bytes: &mut &[u8]) -> Option<i64> {
     let (value, rest) = match *bytes {
@@ -330,7 +330,7 @@ fn long_varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
     Some((number.iter().rfold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)), rest))
 }
 
-/// Bytes behind their length; a length of -1 stands for nothing.
+/// Length-prefixed bytes; a length of -1 means null.
 #[inline(always)]
 fn sized<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let length = varint(bytes)?;

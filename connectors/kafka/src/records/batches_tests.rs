@@ -28,7 +28,7 @@ fn given(offset: i64, value: Option<&str>) -> Given {
     }
 }
 
-/// By another library.
+/// Encodes with an independent library.
 fn encoded(records: &[Given]) -> Bytes {
     let mut bytes = BytesMut::new();
     let options = RecordEncodeOptions { version: 2, compression: Compression::None };
@@ -46,7 +46,7 @@ fn read(chunk: &mut Chunk) -> Result<Vec<(i64, Option<String>)>, Damage> {
     Ok(found)
 }
 
-/// Exchanges the records of a batch, which are then of this compression.
+/// Replaces a batch's records and sets its compression.
 fn packed(batch: &[u8], how: i16, records: &[u8]) -> Bytes {
     let mut bytes = batch[..HEAD].to_vec();
     bytes.extend_from_slice(records);
@@ -61,7 +61,7 @@ fn packed(batch: &[u8], how: i16, records: &[u8]) -> Bytes {
 #[test]
 fn records_are_found_with_all_that_they_have() {
     let batches = [encoded(&[given(5, Some("a")), given(6, None)]), encoded(&[given(9, Some("b"))])].concat();
-    // The last batch is cut off, as it may be.
+    // The last batch is truncated, which is allowed.
     let bytes = Bytes::from([&batches[..], &batches[..70]].concat());
     let Read { mut chunk, epoch } = Chunk::of(bytes, 5, None).unwrap();
     assert_eq!((chunk.end, epoch), (10, Some(3)));
@@ -83,7 +83,7 @@ fn packed_batches_are_unpacked() {
     let mut lz4 = lz4_flex::frame::FrameEncoder::new(Vec::new());
     lz4.write_all(records).unwrap();
     let snappy = snap::raw::Encoder::new().compress_vec(records).unwrap();
-    // As Java's clients do it: in blocks.
+    // In blocks, like the Java clients.
     let mut blocks = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".to_vec();
     for half in [&records[..10], &records[10..]] {
         let block = snap::raw::Encoder::new().compress_vec(half).unwrap();
@@ -110,7 +110,7 @@ fn aborted_transactions_and_marks_are_left_out() {
     let of = |offset, producer_id, control| {
         encoded(&[Given { producer_id, transactional: true, control, ..given(offset, Some("x")) }])
     };
-    // Two producers write in turns; the first one aborts, and begins another transaction.
+    // Two producers alternate; the first aborts and begins another transaction.
     let log = [(0, 1, false), (1, 2, false), (2, 1, true), (3, 1, false), (4, 2, true), (5, 1, true)];
     let bytes: Bytes = log.map(|(offset, producer, control)| of(offset, producer, control)).concat().into();
     let aborted = AbortedTransaction::default().with_producer_id(ProducerId(1)).with_first_offset(0);
@@ -123,7 +123,7 @@ fn aborted_transactions_and_marks_are_left_out() {
     assert_eq!(offsets(None), [0, 1, 3]);
 }
 
-/// A message of magic 0 or 1, by the words of Kafka's documentation.
+/// A message with magic 0 or 1, following Kafka's documentation.
 fn old(offset: i64, magic: u8, attributes: u8, value: &[u8]) -> Vec<u8> {
     let mut message = vec![magic, attributes];
     if magic == 1 {
@@ -158,7 +158,7 @@ fn messages_from_before_kafka_0_11_are_read() {
 }
 
 proptest! {
-    /// Whatever comes, it is read or refused, and never more than once round.
+    /// Any input is either read or rejected, without looping.
     #[test]
     fn damage_is_an_error_and_no_panic(
         values in prop::collection::vec(prop::option::of(".{0,20}"), 1..8),

@@ -1,17 +1,17 @@
-//! Packs and unpacks the records of a batch.
+//! Compresses and decompresses the records of a batch.
 
 use std::io::{self, Read, Write};
 
 use bytes::Bytes;
 
-/// What a batch may hold unpacked. Brokers take batches of 1 MiB by default, packed.
+/// The maximum decompressed batch size. By default, brokers accept 1 MiB compressed.
 const UNPACKED_MAX_BYTES: u64 = 1 << 30;
-/// What Java's library for Snappy writes in front of its blocks.
+/// The header that Java's Snappy library writes before its blocks.
 const SNAPPY_BLOCKS: &[u8] = &[0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
-/// As long as Java's library makes them.
+/// The block size of the Java library.
 const SNAPPY_BLOCK_BYTES: usize = 32 << 10;
 
-/// How batches are packed.
+/// The compression of batches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
     #[default]
@@ -23,7 +23,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// By the client's names for them; a level below 0 stands for the usual one.
+    /// Parses the client's codec name; a negative level means the default.
     pub fn of(name: &str, level: i32) -> Option<Self> {
         Some(match name {
             "none" | "inherit" => Compression::None,
@@ -35,7 +35,7 @@ impl Compression {
         })
     }
 
-    /// As the protocol counts them.
+    /// The codec's number in the protocol.
     pub fn number(&self) -> u8 {
         match self {
             Compression::None => 0,
@@ -46,7 +46,7 @@ impl Compression {
         }
     }
 
-    /// The bytes packed, behind `room` bytes for something else; `None` if they are to stay as they are.
+    /// The compressed bytes, after `room` reserved bytes; `None` if they stay uncompressed.
     pub fn pack(&self, bytes: &[u8], room: usize) -> io::Result<Option<Vec<u8>>> {
         let mut packed = vec![0; room];
         match self {
@@ -58,7 +58,7 @@ impl Compression {
             }
             Compression::Snappy => {
                 packed.extend_from_slice(SNAPPY_BLOCKS);
-                // Its version, and the oldest that can read it.
+                // The version, and the oldest compatible version.
                 packed.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 1]);
                 let mut encoder = snap::raw::Encoder::new();
                 for block in bytes.chunks(SNAPPY_BLOCK_BYTES) {
@@ -82,7 +82,7 @@ impl Compression {
     }
 }
 
-/// `how` is the number that the protocol has for it.
+/// `how` is the codec's number in the protocol.
 pub fn unpack(how: u8, bytes: Bytes) -> io::Result<Bytes> {
     match how {
         0 => Ok(bytes),
@@ -123,7 +123,7 @@ fn snappy(bytes: &[u8]) -> io::Result<Vec<u8>> {
         unpack(bytes, &mut all)?;
         return Ok(all);
     };
-    // Two versions, then blocks behind their lengths.
+    // Two versions, then length-prefixed blocks.
     let mut rest = blocks.get(8..).ok_or_else(|| invalid("it is truncated".into()))?;
     while let Some((length, behind)) = rest.split_first_chunk::<4>() {
         let length = u32::from_be_bytes(*length) as usize;

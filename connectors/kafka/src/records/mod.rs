@@ -1,7 +1,7 @@
-//! Record batches as brokers keep them: read in place (`batches`, and `old_batches` for logs from before Kafka 0.11), filled record by record (`pack`),
-//! compressed either way (`compression`).
+//! Record batches in the brokers' format: reading in place (`batches`, and `old_batches` for logs from before
+//! Kafka 0.11), building (`pack`), and codecs (`compression`).
 //!
-//! Callers: source and sink. Not allowed here: an allocation for a record.
+//! Used by the source and sink. Must not allocate per record.
 
 mod batches;
 mod compression;

@@ -1,4 +1,4 @@
-//! Messages as Kafka stored them before version 0.11. Logs may still have them: they are rewritten as records of today.
+//! The message format before Kafka 0.11. Logs may still contain it; it is converted to the current format.
 
 use bytes::Bytes;
 
@@ -6,7 +6,7 @@ use super::batches::Damage;
 use super::compression;
 use super::pack::{put_number, put_sized};
 
-/// Records of today's form, with offsets from `base_offset` and time stamps from 0 on.
+/// Records in the current format, with offsets relative to `base_offset` and timestamps relative to 0.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rewritten {
     pub records: Vec<u8>,
@@ -19,14 +19,14 @@ struct Message<'a> {
     offset: i64,
     magic: u8,
     compression: u8,
-    /// -1 where there is none.
+    /// -1 if absent.
     timestamp_ms: i64,
     is_appended: bool,
     key: Option<&'a [u8]>,
     value: Option<&'a [u8]>,
 }
 
-/// Rewrites one message, or those that are packed in it.
+/// Converts one message, or the messages compressed inside it.
 pub fn rewrite(bytes: &[u8]) -> Result<Rewritten, Damage> {
     let message = message(&mut &*bytes).ok_or("a message is damaged")?;
     if message.compression == 0 {
@@ -47,7 +47,7 @@ pub fn rewrite(bytes: &[u8]) -> Result<Rewritten, Damage> {
     while !rest.is_empty() {
         inner.push(self::message(&mut rest).ok_or("a compressed message is damaged")?);
     }
-    // Since magic 1 they count from 0, and the outer offset is that of the last.
+    // Since magic 1, inner offsets start at 0, and the outer offset is that of the last message.
     let last = inner.last().map_or(0, |last| last.offset);
     let shift = if message.magic == 0 { 0 } else { message.offset - last };
     let base_offset = inner.first().map_or(message.offset, |first| first.offset + shift);
@@ -59,7 +59,7 @@ pub fn rewrite(bytes: &[u8]) -> Result<Rewritten, Damage> {
     Ok(written)
 }
 
-/// Takes the message in front.
+/// Consumes the first message.
 fn message<'a>(bytes: &mut &'a [u8]) -> Option<Message<'a>> {
     let (offset, rest) = bytes.split_first_chunk::<8>()?;
     let (length, rest) = rest.split_first_chunk::<4>()?;

@@ -7,27 +7,27 @@ use bytes::Bytes;
 use super::batches::{Batch, HEAD, PREFIX};
 use super::compression::Compression;
 
-/// Of a record that has none.
+/// The encoded headers of a record without any.
 pub const NO_HEADERS: &[u8] = &[0];
-/// Three numbers of ten bytes at most, and a byte of attributes, are in front of the parts of a record.
+/// A record's prefix: three varints of up to ten bytes, and an attribute byte.
 const FRAME_MAX: usize = 31;
 
-/// Who writes: brokers tell by it, and by the sequence, what comes a second time.
+/// The producer's identity. Brokers use it and the sequence number to detect duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     pub producer_id: i64,
     pub epoch: i16,
 }
 
-/// What brokers want to know of a batch beside its records.
+/// The batch metadata that brokers need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// With the number of the first record in its partition.
+    /// Includes the first record's sequence number in its partition.
     pub identity: Option<(Identity, i32)>,
     pub is_transactional: bool,
 }
 
-/// Records of one partition, behind room for their head.
+/// Records of one partition, after space reserved for the batch header.
 #[derive(Debug, Default)]
 pub struct Pack {
     bytes: Vec<u8>,
@@ -36,7 +36,7 @@ pub struct Pack {
     newest_ms: i64,
 }
 
-/// Appends a header; the number of all of them stands in front of the first.
+/// Appends a header. The header count precedes the first one.
 pub fn put_header(name: &[u8], value: Option<&[u8]>, headers: &mut Vec<u8>) {
     put_sized(Some(name), headers);
     put_sized(value, headers);
@@ -59,7 +59,7 @@ fn number_len(number: i64) -> usize {
     bits.div_ceil(7)
 }
 
-/// Appends bytes behind their length; -1 stands for nothing.
+/// Appends length-prefixed bytes; -1 means null.
 #[inline]
 pub fn put_sized(part: Option<&[u8]>, bytes: &mut Vec<u8>) {
     put_number(part.map_or(-1, |part| part.len() as i64), bytes);
@@ -74,19 +74,19 @@ fn sized_len(part: Option<&[u8]>) -> usize {
 }
 
 impl Pack {
-    /// An empty one, in memory that another has left.
+    /// An empty pack that reuses a buffer.
     pub fn new(mut room: Vec<u8>) -> Self {
         room.clear();
         room.resize(HEAD, 0);
         Pack { bytes: room, ..Pack::default() }
     }
 
-    /// Its memory, for another one.
+    /// Releases the buffer for reuse.
     pub fn into_room(self) -> Vec<u8> {
         self.bytes
     }
 
-    /// Appends a record. `headers` begin with their number: see [`NO_HEADERS`].
+    /// Appends a record. `headers` starts with the header count; see [`NO_HEADERS`].
     #[inline]
     pub fn push(&mut self, timestamp_ms: i64, key: Option<&[u8]>, value: Option<&[u8]>, headers: &[u8]) {
         if self.count == 0 {
@@ -98,7 +98,7 @@ impl Pack {
         let bytes = &mut self.bytes;
         bytes.reserve(parts + FRAME_MAX);
         put_number((1 + number_len(since_first) + number_len(number) + parts) as i64, bytes);
-        // Attributes, of which there are none.
+        // Attributes, unused.
         bytes.push(0);
         put_number(since_first, bytes);
         put_number(number, bytes);
@@ -111,19 +111,19 @@ impl Pack {
         self.count += 1;
     }
 
-    /// Bytes of the batch, uncompressed.
+    /// The uncompressed size in bytes.
     #[inline]
     pub fn len_bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// How many records it has.
+    /// The number of records.
     #[inline]
     pub fn count(&self) -> u32 {
         self.count
     }
 
-    /// The batch as it is sent. Until [`Self::take_back`] the pack may lack its records.
+    /// The batch in wire format. The pack may lack its records until [`Self::take_back`].
     pub fn seal(&mut self, compression: &Compression, stamp: &Stamp) -> io::Result<Bytes> {
         let mut bytes = match compression.pack(&self.bytes[HEAD..], HEAD)? {
             Some(packed) => packed,
@@ -135,7 +135,7 @@ impl Pack {
         let mut put = |at: usize, part: &[u8]| bytes[at..at + part.len()].copy_from_slice(part);
         put(0, &0i64.to_be_bytes());
         put(8, &length.to_be_bytes());
-        // Brokers fill in the epoch of the leader.
+        // Brokers fill in the leader epoch.
         put(PREFIX, &(-1i32).to_be_bytes());
         put(16, &[2]);
         put(21, &attributes.to_be_bytes());
@@ -151,15 +151,15 @@ impl Pack {
         Ok(bytes.into())
     }
 
-    /// Gives a batch back that [`Self::seal`] has made.
+    /// Takes back a batch created by [`Self::seal`].
     pub fn take_back(&mut self, sealed: Bytes) {
         if self.bytes.is_empty() {
-            // Without a copy, since nobody else has it any more.
+            // No copy, since this is the only reference.
             self.bytes = sealed.into();
         }
     }
 
-    /// Time stamp, key, value and headers of each record, in their order.
+    /// The timestamp, key, value and headers of each record, in order.
     pub fn each(&self, mut take: impl FnMut(i64, Option<&[u8]>, Option<&[u8]>, &[u8])) {
         let batch = Batch {
             records: Bytes::copy_from_slice(&self.bytes[HEAD..]),
@@ -169,14 +169,14 @@ impl Pack {
             appended_ms: None,
         };
         let mut at = 0;
-        // Time stamps are read as time since the first, which may be negative.
+        // Timestamps are deltas from the first, and may be negative.
         while let Some((record, since_first, behind)) = batch.record(at) {
             take(self.first_ms.wrapping_add(since_first), record.key, record.value, record.headers);
             at = behind;
         }
     }
 
-    /// Two packs with half of the records each, where brokers take no larger ones.
+    /// Splits the pack in half, for when brokers reject it as too large.
     pub fn halves(&self) -> [Pack; 2] {
         let (half, mut number) = (self.count / 2, 0);
         let mut halves = [(); 2].map(|()| Pack::new(Vec::new()));
@@ -187,7 +187,7 @@ impl Pack {
         halves
     }
 
-    /// Key and length of a record, for people.
+    /// A record's key and length, for error messages.
     pub fn describe(&self, wanted: u32) -> (Option<Vec<u8>>, usize) {
         let (mut found, mut number) = ((None, 0), 0);
         self.each(|_, key, value, _| {

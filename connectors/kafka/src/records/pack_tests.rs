@@ -16,7 +16,7 @@ fn pack(rows: &[Row]) -> Pack {
     pack
 }
 
-/// As a source reads them.
+/// Reads the records as the source does.
 fn read(batch: Bytes) -> Vec<Row> {
     let mut chunk = Chunk::of(batch, 0, None).unwrap().chunk;
     let mut rows = Vec::new();
@@ -64,7 +64,7 @@ fn the_head_says_who_has_written_and_what() {
     let sealed = pack
         .seal(&Compression::None, &Stamp { identity: Some((identity, 40)), is_transactional: true })
         .unwrap();
-    // By another library.
+    // Decode with an independent library.
     let batch = kafka_protocol::records::RecordBatchDecoder::decode(&mut sealed.clone()).unwrap();
     let records = &batch.records;
     let told = records

@@ -1,14 +1,14 @@
-//! A message on its way into the client.
+//! An outgoing message.
 
-/// A message to be written. One object serves all of a task, so that its parts keep their room.
+/// A message to be written. Each task reuses one instance, to keep its buffers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerRecord {
     topic: String,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
-    /// Room of a key or value that is none.
+    /// The spare buffer of an absent key or value.
     spare: [Vec<u8>; 2],
-    /// Names and values, one behind the other.
+    /// Names and values, concatenated.
     header_bytes: Vec<u8>,
     /// Where each name and each value ends; `None`: there is no value.
     headers: Vec<(usize, Option<usize>)>,
@@ -17,12 +17,12 @@ pub struct ProducerRecord {
 }
 
 impl ProducerRecord {
-    /// An empty one.
+    /// An empty message.
     pub fn new() -> Self {
         ProducerRecord::default()
     }
 
-    /// Makes it an empty one again; the topic stays.
+    /// Clears everything but the topic.
     pub fn clear(&mut self) {
         for (part, spare) in [&mut self.key, &mut self.value].into_iter().zip(&mut self.spare) {
             if let Some(mut bytes) = part.take() {
@@ -36,12 +36,12 @@ impl ProducerRecord {
         self.timestamp_ms = None;
     }
 
-    /// Where it goes.
+    /// The destination topic.
     pub fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// Says where it goes.
+    /// Sets the destination topic.
     #[inline]
     pub fn set_topic(&mut self, topic: &str) {
         if self.topic != topic {
@@ -55,24 +55,24 @@ impl ProducerRecord {
         self.key.as_deref()
     }
 
-    /// Gives it a key, to be appended to.
+    /// Gives the message a key, and returns the buffer to append to.
     #[inline]
     pub fn key_mut(&mut self) -> &mut Vec<u8> {
         self.key.get_or_insert_with(|| std::mem::take(&mut self.spare[0]))
     }
 
-    /// The value; none deletes the key from a compacted topic.
+    /// The value; `None` deletes the key from a compacted topic.
     pub fn value(&self) -> Option<&[u8]> {
         self.value.as_deref()
     }
 
-    /// Gives it a value, to be appended to.
+    /// Gives the message a value, and returns the buffer to append to.
     #[inline]
     pub fn value_mut(&mut self) -> &mut Vec<u8> {
         self.value.get_or_insert_with(|| std::mem::take(&mut self.spare[1]))
     }
 
-    /// Takes the value away: a compacted topic forgets the key.
+    /// Removes the value, making the message a tombstone.
     pub fn set_tombstone(&mut self) {
         if let Some(mut bytes) = self.value.take() {
             bytes.clear();
@@ -80,7 +80,7 @@ impl ProducerRecord {
         }
     }
 
-    /// Adds a header. Names may come several times.
+    /// Adds a header. Names may repeat.
     pub fn add_header(&mut self, name: &str, value: Option<&[u8]>) {
         self.header_bytes.extend_from_slice(name.as_bytes());
         let name_end = self.header_bytes.len();
@@ -91,7 +91,7 @@ impl ProducerRecord {
         self.headers.push((name_end, value_end));
     }
 
-    /// The headers in their order.
+    /// The headers, in order.
     pub fn headers(&self) -> impl ExactSizeIterator<Item = (&[u8], Option<&[u8]>)> {
         let mut at = 0;
         self.headers.iter().map(move |(name_end, value_end)| {
@@ -102,7 +102,7 @@ impl ProducerRecord {
         })
     }
 
-    /// The partition, if the record chooses it; else the client does, by the key.
+    /// The partition, if set; otherwise the client partitions by key.
     pub fn partition(&self) -> Option<i32> {
         self.partition
     }
@@ -112,17 +112,17 @@ impl ProducerRecord {
         self.partition = partition;
     }
 
-    /// The time of the message, epoch milliseconds; none: that of the record in the stream, or else of writing.
+    /// The timestamp in epoch milliseconds; `None` means the record's timestamp, or else the time of writing.
     pub fn timestamp_ms(&self) -> Option<i64> {
         self.timestamp_ms
     }
 
-    /// Sets the time of the message.
+    /// Sets the timestamp.
     pub fn set_timestamp_ms(&mut self, timestamp_ms: Option<i64>) {
         self.timestamp_ms = timestamp_ms;
     }
 
-    /// Bytes of key and value.
+    /// The size of key and value, in bytes.
     pub fn len_bytes(&self) -> usize {
         self.key.as_ref().map_or(0, Vec::len) + self.value.as_ref().map_or(0, Vec::len)
     }

@@ -7,21 +7,22 @@ use flott_schema::{Error, Result};
 
 use super::record::ProducerRecord;
 
-/// Turns records into messages for topics. [`RecordSerializer`] does for most. Each task has a clone.
+/// Turns records into Kafka messages. [`RecordSerializer`] covers most cases. Each task has a clone.
 pub trait KafkaRecordSerializer<T>: Clone + Send + 'static {
-    /// Refuses settings that make no sense, before the job starts.
+    /// Validates the settings before the job starts.
     fn check(&self) -> Result<()> {
         Ok(())
     }
-    /// Fills in `message`, which is empty but for a topic. With [`Taken::NotYet`] it is called again for this record once `poll_ready` is ready.
+    /// Fills in `message`, which is empty except for a topic. After [`Taken::NotYet`], it is called again for
+    /// the same record once `poll_ready` is ready.
     fn serialize(&mut self, record: &T, message: &mut ProducerRecord) -> Result<Taken>;
-    /// Waits for what is missing, a schema as a rule.
+    /// Waits for what is missing, usually a schema.
     fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<Result<()>> {
         Poll::Ready(Ok(()))
     }
 }
 
-/// Messages for one topic with values in a format, and with what else the record chooses.
+/// Builds messages for a topic from a value format; other parts can be derived from the record.
 ///
 /// ```
 /// use flott_connectors::message::{MessageEncoder, Taken};
@@ -62,7 +63,8 @@ impl<V, C> RecordSerializer<V, C> {
         RecordSerializer { topic: self.topic, value: self.value, choices: (self.choices, choice) }
     }
 
-    /// Changes messages by their record: headers, another topic, any part. Called behind the value's encoder.
+    /// Modifies any part of a message, such as headers or topic, based on its record. Runs after the value
+    /// encoder.
     pub fn with<T, F: FnMut(&T, &mut ProducerRecord) + Clone + Send + 'static>(
         self,
         change: F,
@@ -78,12 +80,12 @@ impl<V, C> RecordSerializer<V, C> {
         self.and(With(move |record: &T, message: &mut ProducerRecord| key(record, message.key_mut())))
     }
 
-    /// Has keys encoded in a format.
+    /// Encodes keys with a format.
     pub fn key_encoder<K>(self, key: K) -> RecordSerializer<V, (C, KeyIn<K>)> {
         self.and(KeyIn(key))
     }
 
-    /// Chooses the topic by the record, in place of the one that was named.
+    /// Chooses the topic per record, overriding the default.
     pub fn topic_selector<T, S: AsRef<str>, F: FnMut(&T) -> S + Clone + Send + 'static>(
         self,
         mut topic: F,
@@ -93,7 +95,7 @@ impl<V, C> RecordSerializer<V, C> {
         }))
     }
 
-    /// Chooses the partition by the record; with `None` the client does, by the key.
+    /// Chooses the partition per record; with `None`, the client partitions by key.
     pub fn partitioner<T, F: FnMut(&T) -> Option<i32> + Clone + Send + 'static>(
         self,
         mut partition: F,
@@ -103,7 +105,7 @@ impl<V, C> RecordSerializer<V, C> {
         }))
     }
 
-    /// Sets the time of the message, epoch milliseconds. Default: that of the record in the stream.
+    /// Sets the message timestamp, in epoch milliseconds. Default: the record's timestamp.
     pub fn timestamp<T, F: FnMut(&T) -> Option<i64> + Clone + Send + 'static>(
         self,
         mut timestamp_ms: F,
@@ -138,7 +140,7 @@ impl<T, V: MessageEncoder<T>, C: Choice<T>> KafkaRecordSerializer<T> for RecordS
     }
 }
 
-/// What a record chooses of its message.
+/// Derives part of a message from its record.
 pub trait Choice<T>: Clone + Send + 'static {
     /// See [`KafkaRecordSerializer::check`].
     fn check(&self) -> Result<()> {
@@ -191,7 +193,7 @@ impl<T, F: FnMut(&T, &mut ProducerRecord) + Clone + Send + 'static> Choice<T> fo
     }
 }
 
-/// A format of keys.
+/// A key format.
 #[derive(Clone, Debug)]
 pub struct KeyIn<K>(K);
 

@@ -22,22 +22,22 @@ use super::serializer::KafkaRecordSerializer;
 use super::transactions::{KafkaCommittable, Open, Transactions};
 use crate::client::Call;
 
-/// How long a writer waits before it looks whether a full queue has room again.
+/// How long a writer waits before checking a full queue again.
 const FULL_MS: i64 = 2;
-/// How often a writer with messages under way asks what became of them, if no records come.
+/// How often an idle writer polls the status of messages in flight.
 const LOOK_MS: i64 = 500;
 
 /// Writes records to topics.
 pub struct KafkaWriter<T, S> {
     ctx: OperatorContext,
     serializer: S,
-    /// The message at hand.
+    /// The current message.
     message: ProducerRecord,
-    /// Whether it is that of the next record.
+    /// Whether the message holds the next record.
     is_serialized: bool,
-    /// What the client has not taken yet.
+    /// Batches that the client has not accepted yet.
     waiting: VecDeque<Batch<T>>,
-    /// The next record of the first of them.
+    /// The next record in the first batch.
     next: usize,
     output: Output,
     look_at_ms: i64,
@@ -50,18 +50,18 @@ enum Output {
     Transactions(InTransactions),
 }
 
-/// Whoever waits for confirmations has the client meanwhile.
+/// The thread that waits for acknowledgements holds the client.
 enum Plain {
     Here(Producer),
     Flushing(Call<Producer>),
-    /// Only while it is handed over, and when that has failed.
+    /// Only during a handover, or after a failed one.
     Gone,
 }
 
 struct InTransactions {
     all: Arc<Transactions>,
     now: Now,
-    /// What the checkpoint at hand is to hold.
+    /// What the current checkpoint will hold.
     prepared: Option<(Open, KafkaCommittable)>,
 }
 
@@ -81,13 +81,13 @@ enum Progress {
     Client,
 }
 
-/// State of a writer in checkpoints. Frozen, with all that is in it: a new form is a new variant.
+/// A writer's checkpointed state. Frozen, including nested types: a new format needs a new variant.
 #[derive(Serialize, Deserialize)]
 enum State {
     Left(Left),
 }
 
-/// What is known of a record that cannot become a message.
+/// Describes a record that cannot be serialized.
 fn unserialised(error: Error, message: &ProducerRecord) -> Error {
     let key = message.key().map_or_else(String::new, |key| format!(" with key {}", shown(key)));
     error.at(format!("a record{key} for topic '{}' cannot be encoded", message.topic()))
@@ -99,7 +99,7 @@ fn stored(left: Left) -> Result<Vec<u8>> {
     Ok(state)
 }
 
-/// What writers have left in a checkpoint.
+/// The state that writers stored in a checkpoint.
 pub fn restored(state: &[Vec<u8>]) -> Result<Start> {
     let left = state.iter().map(|item| decode_value(item).map(|State::Left(left)| left));
     Ok(Start::Restored(left.collect::<Result<_>>().at(|| "state of the Kafka sink".into())?))
@@ -116,7 +116,7 @@ impl<T, S: KafkaRecordSerializer<T>> KafkaWriter<T, S> {
         Self::to(ctx, serializer, Output::Plain { producer: Plain::Here(producer), guarantee })
     }
 
-    /// In transactions; begins the first one.
+    /// With transactions; begins the first one.
     pub fn in_transactions(
         ctx: &OperatorContext,
         serializer: S,
@@ -141,10 +141,10 @@ impl<T, S: KafkaRecordSerializer<T>> KafkaWriter<T, S> {
         }
     }
 
-    /// Hands to the client what it takes.
+    /// Passes the client as many records as it accepts.
     fn write_waiting(&mut self) -> Result<Progress> {
         let Some(producer) = self.output.producer() else { return Ok(Progress::Client) };
-        // It also tells of messages that were lost since.
+        // This also reports messages lost since the last call.
         let mut queue = producer.queue()?;
         while let Some(batch) = self.waiting.front() {
             while let Some(record) = batch.records.get(self.next) {
@@ -158,7 +158,7 @@ impl<T, S: KafkaRecordSerializer<T>> KafkaWriter<T, S> {
                     self.is_serialized = true;
                 }
                 let timestamp_ms = batch.timestamps.get(self.next);
-                // Kafka has none before 1970.
+                // Kafka has no timestamps before 1970.
                 let timestamp_ms =
                     (timestamp_ms != NO_TIMESTAMP && timestamp_ms >= 0).then_some(timestamp_ms);
                 if queue.push(&self.message, timestamp_ms)? == Sent::Full {
@@ -191,7 +191,7 @@ impl Output {
         matches!(self, Output::Transactions(InTransactions { now: Now::Beginning(_), .. }))
     }
 
-    /// Waits for the client, where another thread has it.
+    /// Waits for the client if another thread holds it.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
         match self {
             Output::Plain { producer, .. } => {
@@ -211,7 +211,7 @@ impl Output {
         Poll::Ready(Ok(()))
     }
 
-    /// Begins to wait for confirmations, if there are any to wait for.
+    /// Starts waiting for outstanding acknowledgements, if any.
     fn begin_prepare(&mut self, end_of_input: bool) -> Result<()> {
         match self {
             Output::Plain { producer, guarantee } => {
@@ -245,7 +245,7 @@ impl<T: 'static, S: KafkaRecordSerializer<T>> SinkWriter<T> for KafkaWriter<T, S
 
     fn write(&mut self, batch: Batch<T>) -> Result<()> {
         self.waiting.push_back(batch);
-        // What it waits for is looked at in `poll_ready`, which follows.
+        // The following `poll_ready` checks what it is waiting for.
         self.write_waiting()?;
         self.look_in(LOOK_MS);
         Ok(())
@@ -291,7 +291,8 @@ impl<T: 'static, S: KafkaRecordSerializer<T>> SinkWriter<T> for KafkaWriter<T, S
         self.output.begin_prepare(end_of_input)?;
         match self.output.poll(cx) {
             Poll::Ready(result) => result.map(Poll::Ready),
-            // Nothing is written yet that could be prepared. At the end it waits, so that leftovers are aborted.
+            // There is nothing to prepare yet. At the end of input, wait so that leftover transactions are
+            // aborted.
             Poll::Pending if self.output.is_beginning() && !end_of_input => Ok(Poll::Ready(())),
             Poll::Pending => Ok(Poll::Pending),
         }
@@ -324,7 +325,7 @@ impl<T: 'static, S: KafkaRecordSerializer<T>> SinkWriter<T> for KafkaWriter<T, S
             && open.producer.has_written()
         {
             let all = output.all.clone();
-            // Nobody waits for it.
+            // The result is not awaited.
             drop(Call::begin(move |_| {
                 all.abort(open);
                 Ok(())

@@ -17,20 +17,20 @@ pub struct Message<'a> {
     pub topic: &'a str,
     /// The partition's number.
     pub partition: i32,
-    /// Its place in the partition.
+    /// Its offset in the partition.
     pub offset: i64,
-    /// Epoch milliseconds, where it has one: when it was made, or appended, as the topic is configured.
+    /// Epoch milliseconds, if present: create time or append time, depending on the topic's configuration.
     pub timestamp_ms: Option<i64>,
     /// Its key.
     pub key: Option<&'a [u8]>,
-    /// Its value; none in a message that deletes a key.
+    /// Its value; `None` for a tombstone.
     pub value: Option<&'a [u8]>,
     /// Its headers.
     pub headers: Headers<'a>,
 }
 
 impl<'a> Message<'a> {
-    /// A message of no topic in particular, for tests of formats.
+    /// A message without a particular topic, for testing formats.
     pub fn of(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> Self {
         Message {
             topic: "",
@@ -44,69 +44,69 @@ impl<'a> Message<'a> {
     }
 }
 
-/// The headers of a message, which are read when they are asked for.
+/// A message's headers, parsed lazily.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Headers<'a>(&'a [u8]);
 
 impl<'a> Headers<'a> {
-    /// As they are in a record.
+    /// Wraps a record's encoded headers.
     #[inline]
     pub(super) fn new(bytes: &'a [u8]) -> Self {
         Headers(bytes)
     }
 
-    /// All, in their order; a name may come more than once.
+    /// All headers, in order; names may repeat.
     pub fn iter(&self) -> impl Iterator<Item = (&'a str, Option<&'a [u8]>)> + use<'a> {
         records::headers(self.0)
     }
 
-    /// The value of the last one with this name, which is the one that counts.
+    /// The value of the last header with this name.
     pub fn get(&self, name: &str) -> Option<&'a [u8]> {
         self.iter().filter(|(found, _)| *found == name).last()?.1
     }
 }
 
-/// How whole messages become records: for those that need more than the value. Formats of values alone are those of
-/// [`flott_connectors::message`], and become one by [`ValueOnly`].
+/// Decodes whole messages, for formats that need more than the value. [`ValueOnly`] adapts the value formats
+/// of [`flott_connectors::message`].
 pub trait KafkaFormat: Clone + Send + 'static {
-    /// What is read.
+    /// The record type.
     type Record: Record;
-    /// Decodes in one task.
+    /// The per-task decoder.
     type Decoder: KafkaDecoder<Record = Self::Record>;
 
-    /// Refuses settings that make no sense, before the job starts.
+    /// Validates the settings before the job starts.
     fn check(&self) -> Result<()> {
         Ok(())
     }
 
-    /// A decoder.
+    /// Creates a decoder.
     fn decoder(&self) -> Result<Self::Decoder>;
 }
 
 /// Decodes whole messages. The methods are those of [`MessageDecoder`].
 pub trait KafkaDecoder: 'static {
-    /// What comes out.
+    /// The record type.
     type Record;
 
-    /// Appends what a message holds. After an error nothing is appended.
+    /// Appends a message's records. Appends nothing on error.
     fn decode(
         &mut self,
         message: &Message<'_>,
         records: &mut Vec<Self::Record>,
     ) -> Result<Taken, Undecodable>;
 
-    /// Waits for what a decoder lacks that answered [`Taken::NotYet`].
+    /// Waits until the decoder can continue after [`Taken::NotYet`].
     fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<Result<()>> {
         Poll::Ready(Ok(()))
     }
 
-    /// The end of a batch.
+    /// Called at the end of a batch.
     fn end_batch(&mut self, _records: &mut Vec<Self::Record>) -> Result<(), Undecodable> {
         Ok(())
     }
 }
 
-/// A format of values alone. Messages without a value, which delete a key, give no record.
+/// A format that decodes only values. Tombstones yield no record.
 #[derive(Clone, Debug)]
 pub struct ValueOnly<F>(pub F);
 
@@ -143,7 +143,7 @@ impl<D: MessageDecoder> KafkaDecoder for ValueOnlyDecoder<D> {
     }
 }
 
-/// A function as a format: of each message it makes a record, none, or says why it cannot.
+/// Uses a function as a format: for each message it returns a record, none, or an error.
 ///
 /// ```
 /// use flott_kafka::source::{Message, from_fn};

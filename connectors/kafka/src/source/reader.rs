@@ -1,4 +1,4 @@
-//! Messages to batches.
+//! Turns messages into batches.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,21 +26,21 @@ use super::trouble::{gone, reject, reset};
 use crate::client::{Doing, explain};
 use crate::records::Chunk;
 
-/// How long the last commit may take when a reader ends, and how often it is looked for.
+/// The timeout and polling interval for a reader's final commit.
 const LAST_COMMIT: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(2);
-/// News that give no record, in one call: the task has other things to do.
+/// Limit on fetcher updates without records per call, so that the task can do other work.
 const NEWS_PER_CALL: usize = 64;
-/// How often a reader that never has to wait says how far it is.
+/// How often a reader that never waits reports its progress.
 const REPORT_MS: i64 = 200;
 
 /// A partition that is being read.
 struct Open {
     split: KafkaSplit,
     is_paused: bool,
-    /// The fetcher has it.
+    /// Whether the fetcher has it.
     is_fetched: bool,
-    /// It has been read from since it was last said how far it is.
+    /// Whether it was read since the last progress report.
     is_ahead: bool,
 }
 
@@ -49,29 +49,29 @@ pub struct KafkaReader<D> {
     settings: Arc<Settings>,
     ctx: OperatorContext,
     decoder: D,
-    /// It answered that something is missing.
+    /// The decoder reported that it is waiting for something.
     decoder_waits: bool,
     bad: BadRecords,
-    /// From the first split on.
+    /// Created with the first split.
     fetcher: Option<Fetcher>,
-    /// Being read.
+    /// The chunk being read.
     chunk: Option<(SplitId, Chunk)>,
     splits: HashMap<SplitId, Open>,
-    /// Those that the fetcher has yet to hear of.
+    /// Partitions not yet passed to the fetcher.
     added: Vec<SplitId>,
-    /// Where those begin that begin behind their last record.
+    /// Start offsets of partitions that start at their end.
     ends: Ends,
-    /// Read to the end, and not said yet.
+    /// Finished, but not yet reported.
     ended: Vec<SplitId>,
-    /// The same, until a checkpoint holds their last offsets, which are then committed.
+    /// Finished, and kept until a checkpoint holds their last offsets, which are then committed.
     finished: Vec<KafkaSplit>,
-    /// Where offsets are committed: with checkpoints, or every so often.
+    /// Where offsets are committed, on checkpoints or periodically.
     commits: Option<(Commits, Group)>,
     with_checkpoints: bool,
     every_ms: Option<i64>,
     committed_ms: i64,
     progress: Progress,
-    /// Those that are ahead of what `progress` says.
+    /// Partitions that are ahead of `progress`.
     ahead: Vec<SplitId>,
     reported_ms: i64,
 }
@@ -122,7 +122,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         self.fetcher.as_ref().ok_or_else(|| Error::internal("a fetcher that was just made is gone"))
     }
 
-    /// Has the fetcher fetch what was added, in one call: there may be thousands.
+    /// Passes new partitions to the fetcher in one call: there may be thousands.
     fn begin_added(&mut self) -> Result<()> {
         let mut begun = Vec::with_capacity(self.added.len());
         for id in self.added.drain(..) {
@@ -148,7 +148,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         Ok(())
     }
 
-    /// Fetches a partition no longer; all that was fetched of it is dropped.
+    /// Stops fetching a partition and drops its fetched data.
     fn stop_fetching(&mut self, id: SplitId) {
         if let Some(fetcher) = &self.fetcher {
             fetcher.unassign(id);
@@ -156,7 +156,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         self.chunk.take_if(|(of, _)| *of == id);
     }
 
-    /// Takes in where partitions begin that had to be asked about.
+    /// Applies the start offsets that had to be looked up.
     fn take_ends(&mut self, cx: &mut Context<'_>) -> Result<()> {
         let mut begun = Vec::new();
         for (partition, end) in self.ends.poll(&self.settings, cx)? {
@@ -176,7 +176,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         self.begin(begun)
     }
 
-    /// Takes the next news. Gives whether there are any; if not, the waker is woken when there are.
+    /// Takes the next fetcher update. Returns whether there was one; if not, registers the waker.
     fn hear_news(&mut self, cx: &mut Context<'_>) -> Result<bool> {
         let news = self.fetcher()?.take(cx.waker());
         let now_ms = self.ctx.task.now_ms();
@@ -206,7 +206,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         Ok(true)
     }
 
-    /// The next records of the chunk that is being read; nothing where it gives none.
+    /// The next records of the current chunk, if any.
     fn read_chunk(&mut self, max_records: usize) -> Result<Option<(SplitId, Batch<D::Record>)>> {
         let Some((id, mut chunk)) = self.chunk.take() else { return Ok(None) };
         let Some(open) = self.splits.get_mut(&id) else { return Ok(None) };
@@ -224,7 +224,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
                 Error::new(ErrorKind::Io, format!("{what}: {damage}"))
             })?;
             let Some((record, behind)) = next else {
-                // Marks of transactions, and what was compacted away, have offsets too.
+                // Transaction markers and compacted records also occupy offsets.
                 split.next = split.next.max(chunk.end);
                 is_left = false;
                 break;
@@ -234,7 +234,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
                 split.next = split.next.max(offset);
                 break;
             }
-            // A batch comes as a whole, also with what is in front of the position.
+            // A batch arrives whole, including records before the position.
             if offset >= split.next {
                 let message = Message {
                     topic: &topic,
@@ -279,7 +279,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         Ok((!batch.is_empty()).then_some((id, batch)))
     }
 
-    /// A partition is read to its end.
+    /// Marks a partition as finished.
     fn end(&mut self, id: SplitId) {
         self.report();
         let Some(Open { split, .. }) = self.splits.remove(&id) else { return };
@@ -290,7 +290,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         }
     }
 
-    /// Begins to commit what waits for it, unless a commit is under way.
+    /// Starts committing pending offsets, unless a commit is in progress.
     fn commit(&mut self) -> Result<()> {
         let Some((commits, group)) = &mut self.commits else { return Ok(()) };
         let Some(offsets) = commits.begin() else { return Ok(()) };
@@ -299,7 +299,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         group.commit(offsets)
     }
 
-    /// Without checkpoints, what was given out is committed every so often.
+    /// Without checkpoints, emitted offsets are committed periodically.
     fn commit_by_time(&mut self, now_ms: i64) {
         if self.every_ms.is_none_or(|every| now_ms - self.committed_ms < every) {
             return;
@@ -311,7 +311,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         self.finished.clear();
     }
 
-    /// Takes in the answer to a commit, and begins the next.
+    /// Handles a commit response, and starts the next commit.
     fn hear_of_commits(&mut self, cx: &mut Context<'_>) -> Result<()> {
         let Some((commits, group)) = &mut self.commits else { return Ok(()) };
         while let Poll::Ready(Some(result)) = group.poll(cx) {
@@ -331,7 +331,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
         self.commit()
     }
 
-    /// Says how far the partitions are that were read from.
+    /// Reports the progress of the partitions that were read.
     fn report(&mut self) {
         let Some(fetcher) = &self.fetcher else { return };
         for id in self.ahead.drain(..) {
@@ -400,7 +400,7 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
         Ok(Poll::Pending)
     }
 
-    /// What was fetched of a partition that is paused is dropped, and fetched again from its position on.
+    /// A paused partition's fetched data is dropped, and later refetched from its position.
     fn pause_splits(&mut self, pause: &[SplitId], resume: &[SplitId]) -> Result<()> {
         for id in pause {
             let Some(open) = self.splits.get_mut(id) else { continue };
@@ -428,7 +428,7 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
             let end = split.stop.map_or(end, |stop| stop.min(end));
             (split.next >= 0).then(|| end.saturating_sub(split.next).max(0).unsigned_abs())
         };
-        // A part of the whole would look like less of it.
+        // A partial sum would understate the total.
         self.splits.values().map(left).try_fold(0, |sum: u64, left| Some(sum.saturating_add(left?)))
     }
 
@@ -438,7 +438,7 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
         };
         commits.completed(splits);
         self.finished.retain(|split| !splits.contains(split));
-        // A reader that waits for records is not woken by answers.
+        // Responses do not wake a reader that is waiting for records.
         self.hear_of_commits(&mut Context::from_waker(Waker::noop()))
     }
 

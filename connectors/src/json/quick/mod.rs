@@ -58,13 +58,13 @@ impl de::Error for Unusual {
         Unusual
     }
 
-    // The texts of these are not worth their making.
+    // These messages are never shown, so skip formatting them.
     fn invalid_type(_found: de::Unexpected<'_>, _expected: &dyn de::Expected) -> Self {
         Unusual
     }
 }
 
-/// Whether the program has `serde_json` keep numbers as they are written (its feature `arbitrary_precision`).
+/// Whether `serde_json`'s `arbitrary_precision` feature is enabled, which keeps numbers as written.
 static KEEPS_DIGITS: LazyLock<bool> = LazyLock::new(|| {
     serde_json::from_str::<serde_json::Value>("1.50").is_ok_and(|value| value.to_string().len() == 4)
 });
@@ -104,7 +104,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
             b'[' => self.deserialize_seq(visitor),
             b't' | b'f' => self.deserialize_bool(visitor),
             b'n' => self.deserialize_unit(visitor),
-            // Whoever asked for that gets the digits themselves.
+            // With that feature, the caller expects the original digits.
             _ if *KEEPS_DIGITS => Err(Unusual),
             _ => self.deserialize_f64(visitor),
         }
@@ -121,7 +121,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         match self.text_of(Reader::number)? {
             (_, Number::Positive(value)) => visitor.visit_u64(value),
             (_, Number::Negative(value)) => visitor.visit_i64(value),
-            // By way of the nearest f64 it could be another.
+            // Rounding through f64 could give a different value.
             (text, Number::Float(_)) => {
                 let value: f32 = text.parse().map_err(|_| Unusual)?;
                 if value.is_finite() { visitor.visit_f64(value.into()) } else { Err(Unusual) }

@@ -60,7 +60,7 @@ macro_rules! numeric_keys {
             self.0.take(b'"')?;
             let (b'-' | b'0'..=b'9') = self.0.peek().ok_or(Unusual)? else { return Err(Unusual) };
             let key = self.0.$method(visitor)?;
-            // No blank may stand there.
+            // Whitespace is not allowed here.
             if self.0.peek() != Some(b'"') {
                 return Err(Unusual);
             }

@@ -1,4 +1,4 @@
-//! What is read in one pass is what `serde_json` reads.
+//! The fast path must agree with `serde_json`.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -30,7 +30,7 @@ enum Kind {
     Named { a: i64 },
 }
 
-/// Reads a text; if it is left to `serde_json`, it must be one of those that may.
+/// Reads a text, and checks that it falls back to `serde_json` only if allowed to.
 #[track_caller]
 fn check<T: DeserializeOwned + PartialEq + Debug>(text: &[u8], may_be_left: bool) {
     let expected = serde_json::from_slice::<T>(text).ok();
@@ -99,7 +99,7 @@ fn numbers_are_the_nearest_to_their_text() {
         check::<u64>(text.as_bytes(), true);
         check::<i64>(text.as_bytes(), true);
     }
-    // By way of an f64 it would be another one.
+    // Rounding through f64 would give a different value.
     check::<f32>(b"1.00000017881393432617187499", false);
 }
 
