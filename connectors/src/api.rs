@@ -1,6 +1,7 @@
 //! Shorthands: the connectors as methods of environments and streams.
 //!
-//! Used by job authors, who import the two traits. Every connector must also be available without them.
+//! Used by job authors, who import [`Connectors`], [`SinkConnectors`] and [`LineParsers`]. Every connector
+//! must also be available without these traits.
 
 use std::fmt::{Debug, Display};
 use std::path::PathBuf;

@@ -26,13 +26,13 @@ pub struct StateSettings {
     pub local_directories: Vec<String>,
     /// Whether a worker keeps its part of the last checkpoint on its own disk.
     pub local_backup: bool,
-    /// Folders for the local backup. Empty: as for working state.
+    /// Has no effect: the local backup is kept next to the working state.
     pub local_backup_directories: Vec<String>,
     /// Whether a task that restarts on the same worker restores from the local backup.
     pub recover_from_local: bool,
-    /// Share of RocksDB's memory for write buffers.
+    /// Has no effect. In Flink, the share of RocksDB's memory for write buffers.
     pub write_buffer_milli: u32,
-    /// Share of RocksDB's memory for indexes and filters.
+    /// Has no effect. In Flink, the share of RocksDB's memory for indexes and filters.
     pub high_priority_milli: u32,
     /// RocksDB's threads for flushes and compactions; at least 1.
     pub threads: u32,

@@ -26,8 +26,8 @@ pub use encoder::AvroFileEncoder;
 use crate::schema::Schema;
 
 /// Reads one Avro file, or all under a directory. Each file embeds its schema; records are of type `T`, or
-/// [`Value`](crate::Value)s. Blocks may be compressed with deflate, snappy or zstandard. Large files are
-/// split across tasks.
+/// [`Value`](crate::Value)s. Blocks may be compressed with deflate, snappy, zstandard or bzip2. Large files
+/// are split across tasks.
 ///
 /// ```
 /// use flott_avro::{AvroFiles, Value, avro_files};
