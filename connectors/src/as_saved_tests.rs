@@ -267,7 +267,7 @@ fn what_a_file_leaves_open_is_an_error_that_names_the_method_that_settles_it() {
             "missing field `region`: the header names id, area, amount, the records expect id, region, amount",
         ),
         ("id;region;amount\n7;North;1.250\n", "use decimal_comma(false) or decimal_comma(true)"),
-        ("id\tregion\tamount\n7\tNorth\t1,250\n", "say decimal_comma(true) if a comma is the decimal mark"),
+        ("id\tregion\tamount\n7\tNorth\t1,250\n", "use decimal_comma(true) if a comma is the decimal mark"),
         ("id,region,amount\n7,North,12,5\n", "4 fields where the header has 3"),
         ("id,region,amount\n7,\"North,12.5\n8,South,3\n", "set multiline(true)"),
     ] {
@@ -425,7 +425,7 @@ fn dates_are_read_as_people_write_them() {
     }
     let unclear = "day,at,note\n2/1/2024,2/1/2024 9:05,x\n";
     let text = error_of::<Visit>(unclear, |files| files);
-    let expected = "line 2 (byte 12): field 1 'day' is '2/1/2024': no date; say day_first(true) if the day comes before the month, \
+    let expected = "line 2 (byte 12): field 1 'day' is '2/1/2024': no date; use day_first(true) if the day comes before the month, \
                     day_first(false) if the month comes before the day: \"2/1/2024,";
     assert!(text.contains(expected), "{text}");
     let text = error_of::<(String, Iso<false>)>("a,2024-01-31\nb,soon\n", |files| files);
@@ -542,7 +542,7 @@ fn a_point_that_is_in_doubt_is_an_error_behind_the_first_lines_too() {
     let text = error_of::<Sale>(format!("{head}7;North;1.250\n"), |files| files);
     assert!(text.contains("line 152") && text.contains("'1.250' may have a decimal point"), "{text}");
     let text = error_of::<Sale>(format!("{head}7;North;12,5\n"), |files| files);
-    assert!(text.contains("say decimal_comma(true) if a comma is the decimal mark"), "{text}");
+    assert!(text.contains("use decimal_comma(true) if a comma is the decimal mark"), "{text}");
 }
 
 #[test]

@@ -158,7 +158,7 @@ impl<T: Record> CsvDecoder<T> {
             why.push_str(&format!("; its decimal mark differs from that of '{}'", shown(other)));
         }
         if !settings.is_empty() {
-            why = format!("{why}; say {}", settings.join(", "));
+            why = format!("{why}; use {}", settings.join(", "));
         }
         Undecodable(why)
     }
