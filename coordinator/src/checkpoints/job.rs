@@ -1,6 +1,5 @@
 //! The ledger of one job.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -18,7 +17,7 @@ use super::pending::{Pending, Stage};
 use super::registry::{Registry, shared_name, shared_names};
 use super::request::checkpoint_request;
 use super::trigger::Trigger;
-use crate::machine::{CheckpointRecord, CheckpointStats, Event, JobRecord, JobState, Purpose};
+use crate::machine::{CheckpointEffect, CheckpointStats, Event, JobRecord, JobState, Purpose};
 
 /// The number of ended snapshots whose details are kept.
 const DETAILS_MAX: usize = 10;
@@ -57,7 +56,7 @@ pub(super) struct JobLedger {
 
 impl JobLedger {
     /// Creates the ledger for a job that is new, or new to this leader.
-    pub(super) fn new(record: &JobRecord, folder: String, actions: &mut Vec<Action>) -> Self {
+    pub(super) fn new(record: &JobRecord, folder: String, now: Now, actions: &mut Vec<Action>) -> Self {
         let checkpoints = record.checkpoints();
         let retained: BTreeSet<u64> = checkpoints.retained().map(|one| one.id).collect();
         let mut ledger = JobLedger {
@@ -82,6 +81,10 @@ impl JobLedger {
             ledger.surveyed = false;
             ledger.survey(record, actions);
         }
+        ledger.release_claim(actions);
+        for one in checkpoints.pending() {
+            ledger.follow(record, CheckpointEffect::Accepted(one.id), now, actions);
+        }
         ledger
     }
 
@@ -90,50 +93,65 @@ impl JobLedger {
         actions.push(Action::Survey(Survey { job: self.job, folder: self.folder.clone(), retained }));
     }
 
-    /// Reconciles pending and retained snapshots after the job has changed.
-    pub(super) fn look(&mut self, record: &JobRecord, now: Now, actions: &mut Vec<Action>) {
-        let checkpoints = record.checkpoints();
-        let gone: Vec<u64> =
-            self.pending.keys().copied().filter(|id| checkpoints.pending_one(*id).is_none()).collect();
-        for id in gone {
-            let ended = checkpoints.find(id).is_some_and(CheckpointRecord::is_completed)
-                || checkpoints.is_retained(id);
-            self.end(id, ended, now, actions);
-        }
-        let kept: BTreeSet<u64> = checkpoints.retained().map(|one| one.id).collect();
-        let subsumed: Vec<u64> = self.retained.difference(&kept).copied().collect();
-        self.retained = kept;
-        for id in subsumed {
-            self.discard(id, actions);
+    /// Follows a decision of the machine. `record` is the job after the event.
+    pub(super) fn follow(
+        &mut self,
+        record: &JobRecord,
+        effect: CheckpointEffect,
+        now: Now,
+        actions: &mut Vec<Action>,
+    ) {
+        let deadline_ms = now.clock_ms.saturating_add(self.settings.timeout_ms);
+        match effect {
+            CheckpointEffect::Answered => self.trigger.asked = false,
+            CheckpointEffect::Accepted(id) => {
+                let Some(one) = record.checkpoints().pending_one(id) else { return };
+                self.pending.insert(id, Pending::new(record, one, deadline_ms));
+                if one.purpose == Purpose::GoOn {
+                    self.trigger.began(&self.settings, now.clock_ms);
+                }
+                self.advance(id, now, actions);
+            }
+            CheckpointEffect::Started(id) => {
+                if let Some(one) = self.pending.get_mut(&id) {
+                    (one.awaits_its_turn, one.deadline_ms) = (false, deadline_ms);
+                }
+            }
+            CheckpointEffect::LastPart(attempt) => {
+                if let Some(part) = record.task(attempt.task).and_then(|task| task.last_snapshot()) {
+                    self.last(attempt, part, now, actions);
+                }
+            }
+            CheckpointEffect::Completed(id) => {
+                self.retained.extend(record.checkpoints().is_retained(id).then_some(id));
+                self.end(id, true, now, actions);
+            }
+            CheckpointEffect::Aborted(id) => self.end(id, false, now, actions),
+            CheckpointEffect::Subsumed(id) => {
+                self.retained.remove(&id);
+                self.discard(id, actions);
+            }
         }
         // The claimed snapshot counts as the oldest retained one.
+        self.release_claim(actions);
+        self.settle(actions);
+    }
+
+    fn release_claim(&mut self, actions: &mut Vec<Action>) {
         if self.retained.len() >= (self.settings.num_retained as usize).max(1)
             && let Some(folder) = self.claimed.take()
         {
             self.discard_claimed(folder, actions);
         }
-        self.settle(actions);
-        let deadline_ms = now.clock_ms.saturating_add(self.settings.timeout_ms);
-        for one in self.pending.values_mut().filter(|one| one.awaits_its_turn) {
-            if !record.awaits_its_turn(one.id) {
-                (one.awaits_its_turn, one.deadline_ms) = (false, deadline_ms);
-            }
-        }
-        for one in checkpoints.pending() {
-            if let Entry::Vacant(place) = self.pending.entry(one.id) {
-                place.insert(Pending::new(record, one, deadline_ms));
-                if one.purpose == Purpose::GoOn {
-                    self.trigger.began(&self.settings, now.clock_ms);
-                }
-                self.advance(one.id, now, actions);
-            }
-        }
+    }
+
+    /// Reschedules the next checkpoint after the job changed.
+    pub(super) fn look(&mut self, record: &JobRecord, now: Now) {
         self.trigger.look(record, &self.settings, now.clock_ms);
     }
 
     /// Applies the retention policy when the job ends.
-    pub(super) fn close(&mut self, record: &JobRecord, now: Now, actions: &mut Vec<Action>) {
-        self.look(record, now, actions);
+    pub(super) fn close(&mut self, record: &JobRecord, actions: &mut Vec<Action>) {
         let is_damaged = record.failure().is_some_and(|failure| failure.kind() == ErrorKind::Snapshot);
         let goes = match (record.state(), self.settings.retention) {
             // The intact checkpoints may be the only way to recover.

@@ -13,7 +13,8 @@ use super::job::JobLedger;
 use super::places::Places;
 use super::request::checkpoint_request;
 use crate::machine::{
-    CheckpointRequest, CheckpointStats, ClusterState, Event, JobRecord, OperationId, Purpose,
+    CheckpointEffect, CheckpointRequest, CheckpointStats, ClusterState, Event, JobRecord, OperationId,
+    Purpose,
 };
 
 /// The pending snapshots of all active jobs, while this coordinator leads.
@@ -72,7 +73,7 @@ impl Ledger {
         let Ledger { places, jobs, actions, .. } = self;
         if record.state().is_terminal() {
             if let Some(mut ledger) = jobs.remove(&job) {
-                ledger.close(record, now, actions);
+                ledger.close(record, actions);
             }
             return;
         }
@@ -87,12 +88,22 @@ impl Ledger {
                      where workers run on others"
                 );
             }
-            JobLedger::new(record, folder, actions)
+            JobLedger::new(record, folder, now, actions)
         });
-        ledger.look(record, now, actions);
+        ledger.look(record, now);
+    }
+
+    /// Follows the machine's decisions. Call it after each event, with the state that the event left.
+    pub fn follow(&mut self, state: &ClusterState, effects: &[(JobId, CheckpointEffect)], now: Now) {
+        for (job, effect) in effects {
+            if let (Some(ledger), Some(record)) = (self.jobs.get_mut(job), state.job(*job)) {
+                ledger.follow(record, *effect, now, &mut self.actions);
+            }
+        }
     }
 
     /// A request has been applied, whatever its outcome.
+    #[deprecated = "use `follow`"]
     pub fn answered(&mut self, job: JobId) {
         if let Some(ledger) = self.jobs.get_mut(&job) {
             ledger.trigger.asked = false;
@@ -114,6 +125,7 @@ impl Ledger {
     }
 
     /// A task's final part, for all future snapshots, is committed.
+    #[deprecated = "use `follow`"]
     pub fn last(&mut self, job: JobId, attempt: AttemptId, part: &Arc<TaskSnapshot>, now: Now) {
         if let Some(ledger) = self.jobs.get_mut(&job) {
             ledger.last(attempt, part, now, &mut self.actions);

@@ -447,3 +447,22 @@ impl JobCheckpoints {
         ensure(!lost, "a request waits for nothing")
     }
 }
+
+/// A decision of the machine about a job's snapshots. The ledger follows these, and infers nothing from state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckpointEffect {
+    /// A request was accepted or refused.
+    Answered,
+    /// A snapshot is pending.
+    Accepted(u64),
+    /// The tasks were ordered to take it.
+    Started(u64),
+    /// A task's final part is committed.
+    LastPart(flott_schema::ids::AttemptId),
+    /// The snapshot is complete.
+    Completed(u64),
+    /// The snapshot failed, and its files can go.
+    Aborted(u64),
+    /// The checkpoint is no longer retained, and its files can go.
+    Subsumed(u64),
+}

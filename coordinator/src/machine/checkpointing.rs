@@ -10,8 +10,8 @@ use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::snapshot::{Barrier, RestoreFrom, TaskSnapshot};
 
 use super::checkpoint::{
-    CHECKPOINT_ID_MAX, CheckpointOutcome, CheckpointRecord, CheckpointRequest, CheckpointStats, Closing,
-    PENDING_CHECKPOINTS_MAX, Purpose, Restored, SAVEPOINTS_MAX,
+    CHECKPOINT_ID_MAX, CheckpointEffect, CheckpointOutcome, CheckpointRecord, CheckpointRequest,
+    CheckpointStats, Closing, PENDING_CHECKPOINTS_MAX, Purpose, Restored, SAVEPOINTS_MAX,
 };
 use super::event::Effect;
 use super::exception::JobException;
@@ -143,6 +143,7 @@ impl JobRecord {
 
 impl Step<'_> {
     pub(super) fn request_checkpoint(&mut self, job: JobId, request: CheckpointRequest) {
+        self.checkpoints.push((job, CheckpointEffect::Answered));
         let at_ms = self.state.now_ms;
         let Some(record) = self.state.jobs.get_mut(&job) else {
             self.state.ignored.unknown_job += 1;
@@ -184,6 +185,7 @@ impl Step<'_> {
         let checkpoints = &mut record.checkpoints;
         checkpoints.last_id = id;
         checkpoints.pending.insert(id, begun);
+        self.checkpoints.push((job, CheckpointEffect::Accepted(id)));
         if let Some(operation) = request.operation {
             checkpoints.begin_operation(operation, request.purpose, id, at_ms);
         }
@@ -209,6 +211,7 @@ impl Step<'_> {
 
     /// Orders the tasks to take a pending snapshot.
     fn order_snapshot(&mut self, job: JobId, id: u64) {
+        self.checkpoints.push((job, CheckpointEffect::Started(id)));
         let record = &self.state.jobs[&job];
         let one = &record.checkpoints.pending[&id];
         // Time spent queued does not count as barrier delay.
@@ -249,6 +252,7 @@ impl Step<'_> {
         let Some((record, one)) = self.take_pending(job, id) else { return };
         record.checkpoints.give_up(one, cut(reason), at_ms);
         let closing = record.checkpoints.closing.take_if(|closing| closing.checkpoint == id);
+        self.checkpoints.push((job, CheckpointEffect::Aborted(id)));
         self.not_closed(job, closing);
         self.touch(job, false);
     }
@@ -281,9 +285,8 @@ impl Step<'_> {
             false => (&mut checkpoints.retained, retained_max),
         };
         kept.push_back(done);
-        while kept.len() > kept_max {
-            kept.pop_front();
-        }
+        let dropped = kept.drain(..kept.len().saturating_sub(kept_max));
+        let subsumed: Vec<u64> = dropped.filter(|_| !is_savepoint).map(|one| one.id).collect();
         let mut ended = vec![(id, true)];
         if !is_savepoint {
             // Older checkpoints are subsumed.
@@ -300,6 +303,7 @@ impl Step<'_> {
             _ => checkpoints.end_operation(operation, Ok(folder)),
         }
         self.tell_ended(job, &ended);
+        self.checkpoints.extend(subsumed.into_iter().map(|id| (job, CheckpointEffect::Subsumed(id))));
         if purpose == Purpose::Cancel {
             self.cancel(job);
         }
@@ -381,6 +385,7 @@ impl Step<'_> {
                 if task.last.is_none() =>
             {
                 task.last = Some(snapshot);
+                self.checkpoints.push((job, CheckpointEffect::LastPart(attempt)));
             }
             TaskState::Canceling => ignored.overtaken += 1,
             _ => ignored.repeated += 1,
@@ -411,6 +416,7 @@ impl Step<'_> {
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
         let checkpoints = &mut record.checkpoints;
         for one in std::mem::take(&mut checkpoints.pending).into_values() {
+            self.checkpoints.push((job, CheckpointEffect::Aborted(one.id)));
             let reason = match state {
                 JobState::Finished => "the job has finished before it was complete".to_string(),
                 state => format!("the job is {}", state.word()),
@@ -469,6 +475,8 @@ impl Step<'_> {
     fn tell_ended(&mut self, job: JobId, ended: &[(u64, bool)]) {
         let running = self.state.jobs[&job].running_tasks(|_| true);
         for (checkpoint, completed) in ended.iter().copied() {
+            let effect = if completed { CheckpointEffect::Completed } else { CheckpointEffect::Aborted };
+            self.checkpoints.push((job, effect(checkpoint)));
             self.effects.extend(running.iter().map(|(worker, attempts)| Effect::CheckpointEnded {
                 worker: *worker,
                 job,

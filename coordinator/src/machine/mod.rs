@@ -45,8 +45,8 @@ mod step;
 pub mod task;
 
 pub use checkpoint::{
-    CheckpointOutcome, CheckpointRecord, CheckpointRequest, CheckpointStats, JobCheckpoints, Operation,
-    OperationId, Purpose, Restored,
+    CheckpointEffect, CheckpointOutcome, CheckpointRecord, CheckpointRequest, CheckpointStats,
+    JobCheckpoints, Operation, OperationId, Purpose, Restored,
 };
 pub use demand::{Demand, DemandPolicy};
 pub use event::{Effect, Event};
@@ -58,7 +58,7 @@ pub use programs::StoredProgram;
 pub use recovered::FoundSnapshots;
 pub use region::check_graph;
 pub use state::{ClusterState, Ignored, Limits, Timer};
-pub use step::apply;
+pub use step::{Transition, apply, transition};
 pub use task::{StateTimes, TaskCounts, TaskRecord};
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::JobSpec;
 use flott_schema::stats::WorkerProfile;
 
+use super::checkpoint::CheckpointEffect;
 use super::event::{Effect, Event};
 use super::exception::JobException;
 use super::invariants::{check_job, check_job_briefly};
@@ -22,6 +23,22 @@ use super::task::{Report, judge};
 /// are counted in [`super::Ignored`]. Panics if an invariant is violated afterwards: that is a bug in the
 /// machine, and continuing would spread the damage.
 pub fn apply(state: &mut ClusterState, event: Event) -> Vec<Effect> {
+    transition(state, event).effects
+}
+
+/// Everything that follows from one event.
+#[derive(Debug)]
+pub struct Transition {
+    /// Orders, timers and notifications.
+    pub effects: Vec<Effect>,
+    /// Decisions about snapshots, in order.
+    pub checkpoints: Vec<(JobId, CheckpointEffect)>,
+    /// The jobs that changed.
+    pub jobs: Vec<JobId>,
+}
+
+/// Like [`apply`], and also returns what the leader's ledger needs.
+pub fn transition(state: &mut ClusterState, event: Event) -> Transition {
     // `u64::MAX` is reserved for the encoding of timestamps.
     state.now_ms = state.now_ms.max(event.at_ms().min(u64::MAX - 1));
     let mut step = Step::of(state);
@@ -57,13 +74,18 @@ pub fn apply(state: &mut ClusterState, event: Event) -> Vec<Effect> {
         step.place_ready();
     }
     step.check();
-    step.effects
+    Transition {
+        effects: step.effects,
+        checkpoints: step.checkpoints,
+        jobs: step.touched.into_keys().collect(),
+    }
 }
 
 /// An event being applied.
 pub(super) struct Step<'a> {
     pub(super) state: &'a mut ClusterState,
     pub(super) effects: Vec<Effect>,
+    pub(super) checkpoints: Vec<(JobId, CheckpointEffect)>,
     /// Whether slots became free or regions ready.
     pub(super) replan: bool,
     /// Jobs to check afterwards, and whether in full. A report on a task touches that task alone and is checked by
@@ -73,7 +95,7 @@ pub(super) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub(super) fn of(state: &'a mut ClusterState) -> Self {
-        Step { state, effects: Vec::new(), replan: false, touched: BTreeMap::new() }
+        Step { state, effects: Vec::new(), checkpoints: Vec::new(), replan: false, touched: BTreeMap::new() }
     }
 }
 

@@ -7,10 +7,9 @@ use tokio::sync::oneshot;
 
 use super::error::CoordinatorError;
 use super::run::Coordinator;
-use super::snapshots::told;
 use crate::journal::{Journal, Role};
 use crate::link::WorkerLink;
-use crate::machine::{ClusterState, Event, JobRecord, apply};
+use crate::machine::{ClusterState, Event, JobRecord, transition};
 
 /// Maximum events per proposal. Larger log entries would block the following ones.
 const GROUP_EVENTS_MAX: usize = 4_096;
@@ -231,7 +230,6 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         judge(&self.state, &event)?;
         self.note_demand(&event);
         let mut registering = None;
-        let told = self.role.borrow().term().is_some().then(|| told(&event));
         match event {
             Event::WorkerLost { worker, .. } => {
                 self.losing.remove(&worker);
@@ -257,12 +255,12 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         if leads && matches!(event, Event::CheckpointCompleted { .. }) {
             flott_faults::point("leader.committed");
         }
-        for effect in apply(&mut self.state, event) {
+        let transition = transition(&mut self.state, event);
+        for effect in transition.effects {
             self.perform(effect, leads);
         }
-        if let Some(told) = told {
-            self.tell_ledger(told);
-        }
+        self.ledger.follow(&self.state, &transition.checkpoints, self.now());
+        self.changed.extend(transition.jobs);
         if self.state.ignored() != ignored {
             tracing::debug!(event = ?shown, "event ignored");
         }

@@ -25,44 +25,6 @@ use crate::machine::{CheckpointRequest, ClusterState, Event, OperationId, Purpos
 /// A query on the state and the ledger, see [`Handle::read_with_ledger`].
 pub(super) type LedgerQuestion = Box<dyn FnOnce(&ClusterState, &Ledger) + Send>;
 
-/// What an event means to the ledger, once it is applied.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Told {
-    Nothing,
-    /// A request was answered.
-    Requested(JobId),
-    /// A task reported its final snapshot.
-    Last(JobId, AttemptId),
-    /// A job may have changed.
-    Changed(JobId),
-    /// Any open job may have changed.
-    All,
-}
-
-pub(super) fn told(event: &Event) -> Told {
-    match event {
-        Event::CheckpointRequested { job, .. } => Told::Requested(*job),
-        Event::LastSnapshot { job, attempt, .. } => Told::Last(*job, *attempt),
-        Event::JobSubmitted { job, .. }
-        | Event::TaskStateChanged { job, .. }
-        | Event::CancelRequested { job, .. }
-        | Event::SlotWaitExpired { job, .. }
-        | Event::RestartDelayExpired { job, .. }
-        | Event::CheckpointCompleted { job, .. }
-        | Event::CheckpointFailed { job, .. } => Told::Changed(*job),
-        // Jobs may fail if no worker can be started for them.
-        Event::WorkerLost { .. } | Event::WorkerReturned { .. } | Event::LaunchReported { .. } => Told::All,
-        Event::WorkerRegistered { .. }
-        | Event::WorkerDraining { .. }
-        | Event::ProgramStored { .. }
-        | Event::ProgramRemoved { .. }
-        | Event::SavepointDisposed { .. }
-        | Event::ClaimEnded { .. }
-        | Event::WorkersAsked { .. }
-        | Event::WorkerReleased { .. } => Told::Nothing,
-    }
-}
-
 /// A user's request for a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotRequest {
@@ -265,32 +227,6 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             }
         }
         events
-    }
-
-    /// Notifies the ledger of an applied event that affects snapshots or their jobs.
-    pub(super) fn tell_ledger(&mut self, told: Told) {
-        match told {
-            Told::Nothing => {}
-            Told::Requested(job) => {
-                self.ledger.answered(job);
-                self.changed.insert(job);
-            }
-            Told::Last(job, attempt) => {
-                let task = self.state.job(job).and_then(|record| record.task(attempt.task));
-                let last =
-                    task.filter(|task| task.attempt() == attempt).and_then(|task| task.last_snapshot());
-                if let Some(last) = last.cloned() {
-                    let now = self.now();
-                    self.ledger.last(job, attempt, &last, now);
-                }
-                // This may unblock the next snapshot.
-                self.changed.insert(job);
-            }
-            Told::Changed(job) => {
-                self.changed.insert(job);
-            }
-            Told::All => self.changed.extend(self.state.open_jobs()),
-        }
     }
 
     /// Handles a result from the snapshot thread.

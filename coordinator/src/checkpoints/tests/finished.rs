@@ -37,8 +37,6 @@ fn a_task_that_finishes_instead_of_handing_in_counts_by_its_last_part() {
     let snapshot = Arc::new(part(source, &[], true));
     let event = Event::LastSnapshot { job: JOB, attempt: source, snapshot: snapshot.clone(), at_ms: 0 };
     leader.happen(event);
-    let now = leader.now();
-    leader.ledger.last(JOB, source, &snapshot, now);
     leader.part("map", 1, &[]);
     assert!(matches!(&leader.pass(0)[..], [Action::Store { .. }]));
 }
@@ -60,8 +58,6 @@ fn a_last_part_does_not_stand_for_one_that_the_task_has_handed_in_and_that_comes
             snapshot: snapshot.clone(),
             at_ms: 0,
         });
-        let now = leader.now();
-        leader.ledger.last(JOB, source, &snapshot, now);
         leader.report("source", TaskState::Finished);
         leader.part("map", 1, &[]);
         if is_first {

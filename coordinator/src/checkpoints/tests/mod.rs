@@ -23,7 +23,7 @@ use flott_schema::stats::WorkerProfile;
 use super::action::Deletion;
 use super::*;
 use crate::machine::tests::graph::streaming;
-use crate::machine::{ClusterState, Event, JobRecord, JobState, Limits, OperationId, Purpose, apply};
+use crate::machine::{ClusterState, Event, JobRecord, JobState, Limits, OperationId, Purpose, transition};
 
 const JOB: JobId = JobId(7);
 const FOLDER: &str = "/data/00000000000000000000000000000007";
@@ -94,12 +94,8 @@ impl Leader {
     }
 
     fn happen(&mut self, event: Event) {
-        let requested = matches!(event, Event::CheckpointRequested { .. });
-        apply(&mut self.state, event);
-        if requested {
-            self.ledger.answered(JOB);
-        }
-        let now = self.now();
+        let (effects, now) = (transition(&mut self.state, event).checkpoints, self.now());
+        self.ledger.follow(&self.state, &effects, now);
         if let Some(record) = self.state.job(JOB) {
             self.ledger.look(record, now);
         }
