@@ -133,7 +133,8 @@ pub mod prelude {
     pub use flott_dataflow::operators::process::{ProcessContext, ProcessFunction};
     pub use flott_dataflow::program::RuntimeMode;
     pub use flott_dataflow::state::{
-        AggregatingState, ListState, MapState, ReducingState, StateTtl, TimeDomain, Timer, ValueState,
+        AggregatingState, LargeListState, LargeMapState, ListState, MapState, ReducingState, StateTtl,
+        TimeDomain, Timer, ValueState,
     };
     pub use flott_dataflow::time::{AggregateFunction, WatermarkGenerator, WatermarkStrategy};
     pub use flott_dataflow::window::{

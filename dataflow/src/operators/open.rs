@@ -7,7 +7,10 @@ use crate::context::{OperatorContext, TaskContext};
 use crate::key::Key;
 use crate::operators::list_state::ListStateHandle;
 use crate::snapshot::ListMode;
-use crate::state::{AggregatingState, ListState, MapState, ReducingState, StateStore, StateTtl, ValueState};
+use crate::state::{
+    AggregatingState, LargeListState, LargeMapState, ListState, MapState, ReducingState, StateStore,
+    StateTtl, ValueState,
+};
 use crate::time::AggregateFunction;
 
 /// Describes where a function runs and, on a keyed stream, registers its states.
@@ -105,6 +108,16 @@ impl<'a> OpenContext<'a> {
     /// Registers a map state.
     pub fn map_state<K: Key, V: Record>(&mut self, name: &str) -> Result<MapState<K, V>> {
         MapState::register(self.store(name)?, name, None)
+    }
+
+    /// Registers a map state that may exceed memory for a single key.
+    pub fn large_map_state<K: Key, V: Record>(&mut self, name: &str) -> Result<LargeMapState<K, V>> {
+        LargeMapState::register(self.store(name)?, name)
+    }
+
+    /// Registers a list state that may exceed memory for a single key.
+    pub fn large_list_state<V: Record>(&mut self, name: &str) -> Result<LargeListState<V>> {
+        LargeListState::register(self.store(name)?, name)
     }
 
     /// Registers a map state whose entries expire.

@@ -15,7 +15,7 @@ const ODD: u8 = 2;
 /// The backend has a row of this key.
 const STORED: u8 = 4;
 /// Used since the clock hand last passed (Corbató: *A Paging Experiment with the Multics System*, 1968).
-const TOUCHED: u8 = 8;
+pub(super) const TOUCHED: u8 = 8;
 /// A two-bit counter: passes of the hand that found the row used, minus those that did not. A hot row
 /// survives an idle spell, and a row used once is evicted when the hand arrives (as in the generalised clock:
 /// Smith, *Sequentiality and Prefetching in Database Systems*, 1978).

@@ -319,7 +319,7 @@ impl<K: Key, V> KeyTable<K, V> {
 
 /// Prefetches `place` into the CPU cache.
 #[inline]
-pub(crate) fn prefetch<T>(place: &T) {
+pub fn prefetch<T>(place: &T) {
     #[cfg(target_arch = "x86_64")]
     // SAFETY: a prefetch of any address affects only the cache; this one is of a live reference.
     unsafe {

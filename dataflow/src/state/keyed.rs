@@ -7,6 +7,7 @@ use super::keyed_fetch::Fetching;
 use super::keyed_snapshot::Backing;
 use super::store::StateStore;
 use super::timers::{TimeDomain, Timer, Timers};
+use crate::codec::encode_value;
 use crate::key::{Key, stable_hash};
 
 /// Keys, states and timers. A key gets a slot when it is first seen and loses it when it has no state and no timer.
@@ -59,7 +60,7 @@ impl<K: Key> KeyedState<K> {
     #[inline]
     pub fn enter(&mut self, hash: u64, key: &K) -> u32 {
         let slot = self.find_or_add(hash, key);
-        self.store.enter(slot as usize);
+        self.enter_slot(slot);
         slot
     }
 
@@ -72,8 +73,21 @@ impl<K: Key> KeyedState<K> {
     }
 
     /// Makes the key of `slot` the current one.
-    fn enter_slot(&mut self, slot: u32) {
+    #[inline]
+    pub(super) fn enter_slot(&mut self, slot: u32) {
         self.store.enter(slot as usize);
+        if !self.store.large.is_empty() {
+            self.encode_key(slot);
+        }
+    }
+
+    #[cold]
+    fn encode_key(&mut self, slot: u32) {
+        let (_, mut bytes) = self.store.encoded_key.take().unwrap_or_default();
+        bytes.clear();
+        let key = self.key(slot);
+        let group = self.backing.as_ref().map_or(0, |backing| backing.groups.of(key));
+        self.store.encoded_key = encode_value(key, &mut bytes).ok().map(|()| (group, bytes));
     }
 
     /// The key of a slot in use.

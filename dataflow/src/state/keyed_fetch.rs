@@ -5,19 +5,22 @@
 //! evicted, so that it is not fetched again.
 
 use std::borrow::Borrow;
+use std::ops::ControlFlow;
 
 use flott_schema::Result;
 
+use super::epochs::TOUCHED;
 use super::keyed::KeyedState;
+use super::paging::{ClockHand, Lookups};
 use super::timers::TimeDomain;
-use crate::codec::encode_value;
+use crate::codec::{decode_value, encode_value};
 use crate::key::{Key, stable_hash};
-use crate::snapshot::WantedKey;
+use crate::snapshot::ScanRange;
 
 /// The key of the slot is in memory with all of its states.
 const LOADED: u8 = 1;
-/// Used since the clock hand last passed.
-const TOUCHED: u8 = 2;
+/// The current sweep evicts the key. Higher bits belong to the clock.
+const CHOSEN: u8 = 2;
 /// Number of keys with due timers to fetch together.
 const DUE_AT_ONCE: usize = 512;
 /// Extra keys evicted per round, to amortize the write pause while keeping it unnoticeable.
@@ -34,7 +37,7 @@ pub(super) struct Fetching {
     pub partial: bool,
     /// By slot.
     flags: Vec<u8>,
-    hand: usize,
+    hand: ClockHand,
     /// Heap bytes of a key and its states, as a moving average.
     pub owned_bytes: usize,
     sampled: usize,
@@ -65,6 +68,46 @@ impl Fetching {
 }
 
 impl<K: Key> KeyedState<K> {
+    /// Registers an event-time timer for every restored key for which `due` returns a time.
+    pub(crate) fn add_timers_to_restored(&mut self, due: impl Fn(&K) -> Option<i64>) -> Result<()> {
+        let register = |state: &mut Self, keys: Vec<K>| {
+            for (time_ms, key) in keys.iter().filter_map(|key| Some((due(key)?, key))) {
+                let slot = state.find_or_add(stable_hash(key), key);
+                state.register_timer(TimeDomain::Event, time_ms, slot);
+            }
+            state.bound_timers()?;
+            state.make_room(0)
+        };
+        let Some(backing) = self.backing.as_ref().filter(|_| self.fetching.is_some()) else {
+            return register(self, self.keys.iter().flatten().cloned().collect());
+        };
+        let (backend, range) = (backing.state.clone(), ScanRange::all(backing.key_groups));
+        for table in self.store.tables.iter().filter_map(|column| column.id).collect::<Vec<_>>() {
+            let mut place = None;
+            loop {
+                let mut keys = Vec::new();
+                place = backend.scan(table, &range, place.as_ref(), &mut |_, key, _| {
+                    keys.push(decode_value(key)?);
+                    Ok(if keys.len() < SINGLES_AT_ONCE {
+                        ControlFlow::Continue(())
+                    } else {
+                        ControlFlow::Break(())
+                    })
+                })?;
+                register(self, keys)?;
+                if place.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether any state is registered.
+    pub(crate) fn has_states(&self) -> bool {
+        !self.store.tables.is_empty() || !self.store.large.is_empty()
+    }
+
     /// Enables eviction under memory pressure. The operator must then call [`KeyedState::load`] for the keys
     /// of every batch, and [`KeyedState::load_due`] before a timer fires. Call between [`KeyedState::attach`]
     /// and [`KeyedState::restore`].
@@ -105,13 +148,15 @@ impl<K: Key> KeyedState<K> {
     /// registered.
     #[inline]
     pub(crate) fn load_one(&mut self, key: &K, now_ms: i64) -> Result<()> {
-        let Some(fetching) = self.fetching.as_mut().filter(|_| !self.store.tables.is_empty()) else {
+        let has_states = self.has_states();
+        let Some(fetching) = self.fetching.as_mut().filter(|_| has_states) else {
             return Ok(());
         };
         fetching.singles = fetching.singles.wrapping_add(1);
         self.store.set_now_ms(now_ms);
         if fetching.singles.is_multiple_of(SINGLES_AT_ONCE) {
             self.end();
+            self.bound_timers()?;
             self.make_room(SINGLES_AT_ONCE)?;
         }
         if !self.fetching.as_ref().is_some_and(|fetching| fetching.partial) {
@@ -128,7 +173,7 @@ impl<K: Key> KeyedState<K> {
     #[inline]
     pub fn enter_found(&mut self, index: usize) -> u32 {
         let slot = self.found[index];
-        self.store.enter(slot as usize);
+        self.enter_slot(slot);
         slot
     }
 
@@ -154,22 +199,17 @@ impl<K: Key> KeyedState<K> {
         if slots.is_empty() {
             return Ok(());
         }
-        let (mut bytes, mut ends, mut groups) = (Vec::new(), Vec::new(), Vec::new());
+        let mut lookups = Lookups::default();
         for slot in &slots {
             let key = self.keys[*slot as usize].as_ref().expect("a slot that is to be filled has a key");
-            encode_value(key, &mut bytes)?;
-            ends.push(bytes.len());
-            groups.push(backing.groups.of(key));
+            lookups.push(backing.groups.of(key), |bytes| encode_value(key, bytes))?;
             fetching.flags[*slot as usize] |= LOADED;
         }
-        let starts = std::iter::once(0).chain(ends.iter().copied());
-        let ranges = starts.zip(&ends).map(|(start, end)| &bytes[start..*end]);
-        let wanted: Vec<WantedKey<'_>> = groups.into_iter().zip(ranges).collect();
         let now_ms = self.store.now_ms();
         for column in 0..self.store.tables.len() {
             let Some(table) = self.store.tables[column].id else { continue };
             let store = &mut self.store;
-            backing.state.fetch(table, &wanted, &mut |position, value| {
+            lookups.fetch(&*backing.state, table, |position, value| {
                 store.restore(column, slots[position] as usize, value, now_ms)
             })?;
         }
@@ -235,24 +275,16 @@ impl<K: Key> KeyedState<K> {
     fn forget_some(&mut self, keys: usize) -> Result<()> {
         let wanted = self.slots.len().saturating_sub(keys - (keys / 8).min(FORGOTTEN_AHEAD));
         self.hand_over_copies();
-        let mut chosen: Vec<u32> = Vec::new();
-        let slots = self.keys.len();
-        // Two sweeps: the first may find every key used.
-        for _ in 0..slots * 2 {
-            if chosen.len() >= wanted {
-                break;
-            }
-            let Some(fetching) = &mut self.fetching else { return Ok(()) };
-            fetching.hand = (fetching.hand + 1) % slots;
-            let slot = fetching.hand;
-            if self.keys[slot].is_none() || fetching.flags[slot] & TOUCHED != 0 {
-                fetching.flags[slot] &= !TOUCHED;
-                continue;
-            }
-            if !self.store.has_timers(slot) {
+        let Some(Fetching { hand, flags, .. }) = &mut self.fetching else { return Ok(()) };
+        let (mut chosen, slots) = (Vec::new(), self.keys.len());
+        hand.begin(slots);
+        while chosen.len() < wanted
+            && let Some(slot) = hand
+                .next_cold(flags, 0..slots, |flags, slot| self.keys[slot].as_ref().and(flags.get_mut(slot)))
+        {
+            if flags[slot] & CHOSEN == 0 && !self.store.has_timers(slot) {
+                flags[slot] |= CHOSEN;
                 chosen.push(slot as u32);
-                // So that the second sweep does not pick it again.
-                fetching.flags[slot] |= TOUCHED;
             }
         }
         self.write_dirty(&chosen)?;

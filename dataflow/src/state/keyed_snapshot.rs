@@ -15,7 +15,7 @@ use super::keyed::KeyedState;
 use super::rows::{TypedRows, Written, group_of, push_ordered, take_ordered};
 use super::store::Registry;
 use super::timers::{TimeDomain, Timers};
-use crate::codec::{decode_value, encode_value};
+use crate::codec::{decode_value, encode_value, take_value};
 use crate::context::OperatorContext;
 use crate::key::{Key, stable_hash};
 use crate::snapshot::{FrozenRows, FrozenSink, RowSink, StateBackend, TableId, TableSpec};
@@ -152,8 +152,10 @@ impl<K: Key> KeyedState<K> {
         let timers = [timers("event-timers")?, timers("processing-timers")?];
         self.store.epochs = Epochs::new(tracking);
         self.timers = [Timers::new(tracking), Timers::new(tracking)];
-        self.store.registry = Some(Registry { state: state.clone(), scope, key_type });
         let groups = Groups { hash, max_parallelism: ctx.task.max_parallelism };
+        let group_of = Box::new(move |mut row_key: &[u8]| Ok(groups.of(&take_value(&mut row_key)?)));
+        self.store.registry =
+            Some(Registry { state: state.clone(), scope, key_shape: Shape::of::<K>(), group_of });
         let (key_groups, opened_ms) = (ctx.task.key_groups(), ctx.task.now_ms());
         self.backing = Some(Backing { state, groups, key_groups, timers, taking: None, opened_ms });
         Ok(())
@@ -200,6 +202,7 @@ impl<K: Key> KeyedState<K> {
         while !self.drain(usize::MAX) {}
         self.resolve_timers();
         let Some(backing) = &mut self.backing else { return };
+        self.store.large.iter_mut().for_each(|(_, rows)| rows.freeze());
         self.store.epochs.switch();
         for (timers, table) in self.timers.iter_mut().zip(&mut backing.timers) {
             timers.rows().freeze();

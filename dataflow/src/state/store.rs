@@ -6,7 +6,9 @@ use flott_schema::{Error, Result};
 
 use super::columns::{Cell, StateTable};
 use super::epochs::Epochs;
+use super::ordered_rows::OrderedRows;
 use crate::snapshot::{StateBackend, TableId, TableSpec};
+use crate::types::Shape;
 
 /// Number of key slots checked for expired state after each batch, per table.
 const CLEANED_PER_BATCH: usize = 64;
@@ -19,6 +21,10 @@ const RESERVED: [&str; 4] = ["event-timers", "processing-timers", "operator.", "
 #[derive(Default)]
 pub struct StateStore {
     pub(super) tables: Vec<Column>,
+    /// Large maps and lists, by name.
+    pub(super) large: Vec<(String, OrderedRows)>,
+    /// The key group and bytes of the current key. Kept only if there are large states.
+    pub(super) encoded_key: Option<(u16, Vec<u8>)>,
     pub(super) registry: Option<Registry>,
     pub(super) epochs: Epochs,
     /// Per slot: the number of states and timers of the key. A key without any is removed.
@@ -89,27 +95,55 @@ pub(super) struct Registry {
     pub state: Rc<dyn StateBackend>,
     /// Prefix of each state's name.
     pub scope: &'static str,
-    pub key_type: String,
+    pub key_shape: Shape,
+    /// The key group of a row whose key starts with the stream's key.
+    pub group_of: Box<dyn Fn(&[u8]) -> Result<u16>>,
 }
 
 impl StateStore {
-    /// Registers a state; names are unique within an operator.
-    pub(super) fn register(&mut self, name: &str, table: Box<dyn StateTable>) -> Result<u32> {
-        if self.tables.iter().any(|other| other.name == name) {
+    fn check_name(&self, name: &str) -> Result<()> {
+        if self.tables.iter().any(|other| other.name == name)
+            || self.large.iter().any(|(other, _)| other == name)
+        {
             return Err(Error::user(format!(
                 "state '{name}' is registered twice in one operator; give each state its own name"
             )));
         }
         if RESERVED.iter().any(|reserved| name.starts_with(reserved)) {
             return Err(Error::user(format!(
-                "state '{name}' has a name of which the first part is taken; begin it with another word than {}",
+                "state '{name}' has a reserved prefix; its name must not start with {}",
                 RESERVED.join(", ")
             )));
         }
+        Ok(())
+    }
+
+    /// Registers a state with one row per key and subkey.
+    pub(super) fn register_large(&mut self, name: &str, subkey: Shape, value: &Shape) -> Result<usize> {
+        self.check_name(name)?;
+        let rows = match &self.registry {
+            Some(Registry { state, scope, key_shape, group_of }) => {
+                let spec = TableSpec {
+                    name: format!("{scope}{name}"),
+                    holds: "entries",
+                    key_type: Shape::Tuple(vec![key_shape.clone(), subkey]).canonical_text(),
+                    value_type: value.canonical_text(),
+                };
+                OrderedRows::open(state.clone(), spec, group_of)?
+            }
+            None => OrderedRows::default(),
+        };
+        self.large.push((name.into(), rows));
+        Ok(self.large.len() - 1)
+    }
+
+    /// Registers a state; names are unique within an operator.
+    pub(super) fn register(&mut self, name: &str, table: Box<dyn StateTable>) -> Result<u32> {
+        self.check_name(name)?;
         let spec = |registry: &Registry| TableSpec {
             name: format!("{}{name}", registry.scope),
             holds: table.holds(),
-            key_type: registry.key_type.clone(),
+            key_type: registry.key_shape.canonical_text(),
             value_type: table.value_type(),
         };
         let id = match &self.registry {

@@ -11,7 +11,8 @@ use std::rc::Rc;
 
 use flott_schema::Result;
 
-use super::epochs::{Epochs, PASSED_MAX, Tracking};
+use super::epochs::{Epochs, Tracking};
+use super::paging::{ClockHand, Lookups};
 use super::rows::{TypedRows, Written, group_of, push_key};
 use super::update_table::UpdateTable;
 use crate::batch::Record;
@@ -19,7 +20,7 @@ use crate::codec::{decode_value, encode_value};
 use crate::context::OperatorContext;
 use crate::key::{Key, stable_hash};
 use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
-use crate::snapshot::{FrozenRows, FrozenSink, StateBackend, TableId, TableSpec, WantedKey};
+use crate::snapshot::{FrozenRows, FrozenSink, StateBackend, TableId, TableSpec};
 use crate::types::Shape;
 
 /// Frozen rows and bytes copied per call of [`StoredTable::drain_some`]. Large rows go in smaller chunks, but
@@ -52,7 +53,7 @@ pub struct StoredTable<K, V> {
     /// Whether the current batch's missing keys are known to have no row.
     known: bool,
     /// Position of the clock hand.
-    hand: usize,
+    hand: ClockHand,
     /// Heap bytes per entry, as a moving average of samples.
     owned_bytes: usize,
     batches: usize,
@@ -79,7 +80,7 @@ impl<K, V> Default for StoredTable<K, V> {
             copied: Vec::new(),
             partial: false,
             known: true,
-            hand: 0,
+            hand: ClockHand::default(),
             owned_bytes: 0,
             batches: 0,
             came: Vec::new(),
@@ -164,6 +165,12 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         self.table.value_mut(position)
     }
 
+    /// The entries in memory.
+    #[inline(always)]
+    pub(crate) fn in_memory(&self) -> &UpdateTable<K, V> {
+        &self.table
+    }
+
     #[cold]
     fn copy(&mut self, position: usize) {
         self.copied.extend(self.table.at(position).cloned());
@@ -233,26 +240,17 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         let mut missing: Vec<(u64, K)> = missing.map(|(hash, key)| (hash, key.borrow().clone())).collect();
         missing.sort_unstable_by_key(|(hash, _)| *hash);
         missing.dedup_by(|a, b| a.0 == b.0 && a.1 == b.1);
-        let mut bytes = Vec::new();
-        let mut ends = Vec::with_capacity(missing.len());
-        for (_, key) in &missing {
-            encode_value(key, &mut bytes)?;
-            ends.push(bytes.len());
+        let mut lookups = Lookups::default();
+        for (hash, key) in &missing {
+            lookups.push(group_of(*hash, backend.max_parallelism), |bytes| encode_value(key, bytes))?;
         }
-        let starts = std::iter::once(0).chain(ends.iter().copied());
-        let wanted: Vec<WantedKey<'_>> = missing
-            .iter()
-            .zip(starts.zip(&ends))
-            .map(|((hash, _), (start, end))| (group_of(*hash, backend.max_parallelism), &bytes[start..*end]))
-            .collect();
         let (table, epochs) = (&mut self.table, &self.epochs);
-        backend.state.fetch(backend.table, &wanted, &mut |position, value| {
+        lookups.fetch(&*backend.state, backend.table, |position, value| {
             let (hash, key) = &missing[position];
             let position = table.insert_new(*hash, key.clone(), decode_value(value)?);
             *table.mark_mut(position) = epochs.stored();
             Ok(())
         })?;
-        drop(wanted);
         self.came = missing;
         Ok(())
     }
@@ -263,16 +261,14 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         let Some(backend) = &self.backend else { return Ok(()) };
         let goal = entries - (entries / 32).min(FORGOTTEN_AHEAD);
         let mut dirty = Vec::new();
-        // Enough sweeps to evict any entry.
-        let mut steps = self.table.capacity() * PASSED_MAX + self.table.len();
-        while self.table.len() > goal && steps > 0 {
-            steps -= 1;
-            let position = if self.hand < self.table.capacity() { self.hand } else { 0 };
-            if self.table.at(position).is_none() || self.epochs.pass(self.table.mark_mut(position)) {
-                self.hand = position + 1;
-                continue;
-            }
-            // Another entry may shift into this position.
+        let slots = self.table.capacity();
+        self.hand.begin(slots);
+        while self.table.len() > goal
+            && let Some(position) = self.hand.next_cold(&mut self.table, 0..slots, |table, at| {
+                table.at(at).is_some().then(|| table.mark_mut(at))
+            })
+        {
+            self.hand.revisit();
             let (key, value, mark) = self.table.remove_at(position);
             if !self.epochs.is_clean(mark) {
                 dirty.push((key, value));

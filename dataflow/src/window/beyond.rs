@@ -15,7 +15,8 @@ use super::Window;
 use super::saving::{Outgoing, Prefix, Row, encode};
 use crate::codec::{decode_value, encode_value, take_value};
 use crate::key::{Key, stable_hash};
-use crate::snapshot::{ScanPlace, ScanRange, WantedKey};
+use crate::snapshot::{ScanPlace, ScanRange};
+use crate::state::paging::Lookups;
 use crate::state::rows::{TypedRows, group_of};
 use crate::state::time_pages::{Horizon, TimePages};
 
@@ -121,11 +122,6 @@ where
         group_of(hash, self.max_parallelism)
     }
 
-    /// Whether a row was used since the eviction clock last passed it.
-    pub(super) fn pass(&self, mark: &mut u8) -> bool {
-        self.epochs.pass(mark)
-    }
-
     /// Evicts a row; returns it for writing if it is dirty.
     pub(super) fn forget(&mut self, mut mark: u8, row: Row<P, K, V>) -> Option<Row<P, K, V>> {
         if self.epochs.is_frozen(mark) {
@@ -176,16 +172,14 @@ where
         }
         self.write_out(Vec::new())?;
         let Some((state, table)) = self.table.clone() else { return Ok(()) };
-        let (mut bytes, mut ends, mut groups) = (Vec::new(), vec![0], Vec::with_capacity(wanted.len()));
+        let mut lookups = Lookups::default();
         for (prefix, key) in wanted {
-            prefix.push(&mut bytes)?;
-            encode_value(key, &mut bytes)?;
-            ends.push(bytes.len());
-            groups.push(self.group_of(stable_hash(key)));
+            lookups.push(self.group_of(stable_hash(key)), |bytes| {
+                prefix.push(bytes)?;
+                encode_value(key, bytes)
+            })?;
         }
-        let keys = ends.windows(2).map(|ends| &bytes[ends[0]..ends[1]]);
-        let keys: Vec<WantedKey<'_>> = groups.into_iter().zip(keys).collect();
-        state.fetch(table, &keys, &mut |position, value| {
+        lookups.fetch(&*state, table, |position, value| {
             found(self, position, decode_value(value)?);
             Ok(())
         })

@@ -1,7 +1,5 @@
 //! Functions over the records of a window, with per-key and per-window state.
 
-use std::collections::BTreeMap;
-
 use flott_schema::{Error, Result};
 
 use super::Window;
@@ -12,7 +10,7 @@ use crate::function::Function;
 use crate::key::{Key, stable_hash};
 use crate::operator::Collector;
 use crate::operators::open::OpenContext;
-use crate::state::{KeyTable, KeyedState, StateStore};
+use crate::state::{KeyedState, StateStore, TimeDomain};
 
 /// Emits any number of results for the records of a key and window (Flink's `ProcessWindowFunction`). Results
 /// carry the window's max timestamp; use `out.side(..)` for side outputs.
@@ -115,11 +113,9 @@ impl<K: Key, W: Window> WindowContext<'_, K, W> {
 struct WindowStates<K, W> {
     global: KeyedState<K>,
     global_slot: Option<u32>,
-    /// `None` if windows merge.
+    /// `None` if windows merge. Each entry has a timer at the end of its window, which calls `clear`.
     window: Option<KeyedState<(K, W)>>,
     window_slot: Option<u32>,
-    /// The keys with per-window state, in the order their windows are dropped.
-    used: BTreeMap<(i64, W), KeyTable<K, ()>>,
     left: usize,
 }
 
@@ -151,6 +147,11 @@ impl<K: Key, W: Window> FunctionStates for WindowStates<K, W> {
 /// How often to sweep for keys with no state left.
 const SWEEP_EVERY: usize = 256;
 
+/// The last timestamp of a window that ends.
+fn end_of(window: &impl Window) -> Option<i64> {
+    Some(window.max_timestamp()).filter(|end_ms| *end_ms < i64::MAX)
+}
+
 impl<K: Key, W: Window> WindowStates<K, W> {
     fn new(merges: bool) -> Self {
         WindowStates {
@@ -158,7 +159,6 @@ impl<K: Key, W: Window> WindowStates<K, W> {
             global_slot: None,
             window: (!merges).then(KeyedState::default),
             window_slot: None,
-            used: BTreeMap::new(),
             left: 0,
         }
     }
@@ -169,22 +169,30 @@ impl<K: Key, W: Window> WindowStates<K, W> {
         self.global.fetch_keys();
         match &mut self.window {
             // The key alone determines the key group.
-            Some(states) => states.attach_by(ctx, WINDOW_STATES, |(key, _)| stable_hash(key)),
+            Some(states) => states
+                .attach_by(ctx, WINDOW_STATES, |(key, _)| stable_hash(key))
+                .map(|()| states.fetch_keys()),
             None => Ok(()),
         }
     }
 
-    /// Restores the states, and the set of windows that have state.
     fn restore(&mut self) -> Result<()> {
         self.global.restore()?;
-        let WindowStates { window: Some(states), used, .. } = self else { return Ok(()) };
+        let Some(states) = &mut self.window else { return Ok(()) };
         states.restore()?;
-        states.for_each_key(|(key, window), _| {
-            let keys = used.entry((window.max_timestamp(), window.clone())).or_default();
-            keys.get_or_insert_with(stable_hash(key), key, || ());
-        });
-        states.end();
+        // Snapshots of the first release have no timers for their per-window state.
+        if states.next_event_ms() == i64::MAX {
+            states.add_timers_to_restored(|(_, window)| end_of(window))?;
+        }
         Ok(())
+    }
+
+    /// Fetches the states that the function may ask for.
+    fn load(&mut self, key: &K, window: &W, now_ms: i64) -> Result<()> {
+        if let Some(states) = self.window.as_mut().filter(|states| states.has_states()) {
+            states.load_one(&(key.clone(), window.clone()), now_ms)?;
+        }
+        self.global.load_one(key, now_ms)
     }
 
     fn enter_key(&mut self, key: &K, now_ms: i64) -> &mut StateStore {
@@ -200,9 +208,11 @@ impl<K: Key, W: Window> WindowStates<K, W> {
         if self.window_slot.is_none() {
             let both = (key.clone(), window.clone());
             states.begin(now_ms);
-            self.window_slot = Some(states.enter(stable_hash(&both), &both));
-            let used = self.used.entry((window.max_timestamp(), both.1)).or_default();
-            used.get_or_insert_with(stable_hash(key), key, || ());
+            let slot = states.enter(stable_hash(&both), &both);
+            self.window_slot = Some(slot);
+            if let Some(end_ms) = end_of(window) {
+                states.register_timer(TimeDomain::Event, end_ms, slot);
+            }
         }
         states.store()
     }
@@ -265,7 +275,7 @@ impl<K: Key, W: Window, F> Runner<K, W, F> {
         F: ProcessWindowFunction<K, I, O, W>,
     {
         let Firing { key, window, clocks } = firing;
-        self.states.global.load_one(key, clocks.now_ms)?;
+        self.states.load(key, window, clocks.now_ms)?;
         let ctx = &mut WindowContext { key, window, clocks, states: &mut self.states };
         self.function.process(key, ctx, elements, out)?;
         self.states.leave();
@@ -277,20 +287,19 @@ impl<K: Key, W: Window, F> Runner<K, W, F> {
     where
         F: ProcessWindowFunction<K, I, O, W>,
     {
-        while let Some(first) = self.states.used.first_entry() {
-            let (max_timestamp, window) = first.key();
-            if *max_timestamp > until_ms || *max_timestamp == i64::MAX {
-                break;
-            }
-            let window = window.clone();
-            for (key, ()) in first.remove().entries() {
-                self.states.global.load_one(key, clocks.now_ms)?;
-                let ctx = &mut WindowContext { key, window: &window, clocks, states: &mut self.states };
-                self.function.clear(key, ctx)?;
-                self.states.leave();
-            }
-            // Accessing the state in `clear` marked the window as used again.
-            self.states.used.remove(&(window.max_timestamp(), window));
+        while let Some(states) = &mut self.states.window
+            && let Some((_, slot)) = states.pop_timer(TimeDomain::Event, until_ms)?
+        {
+            states.begin(clocks.now_ms);
+            states.load_due(slot, TimeDomain::Event, until_ms)?;
+            let both = states.key(slot).clone();
+            let (key, window) = &both;
+            // Loading may evict, so the slot is looked up again. Entering here keeps `clear` from setting a timer.
+            self.states.load(key, window, clocks.now_ms)?;
+            self.states.window_slot =
+                self.states.window.as_mut().map(|states| states.enter(stable_hash(&both), &both));
+            self.function.clear(key, &mut WindowContext { key, window, clocks, states: &mut self.states })?;
+            self.states.leave();
         }
         Ok(())
     }
@@ -338,5 +347,84 @@ where
     ) -> Result<()> {
         (self.0)(key, ctx.window(), elements, out);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use super::*;
+    use crate::context::Settings;
+    use crate::harness::memory::{MemoryKind, MemoryState};
+    use crate::snapshot::Snapshots;
+    use crate::state::ValueState;
+    use crate::window::TimeWindow;
+
+    #[derive(Clone, Default)]
+    struct Clearing {
+        value: ValueState<u32>,
+        cleared: Vec<u32>,
+    }
+
+    impl ProcessWindowFunction<u32, (), (), TimeWindow> for Clearing {
+        fn open(&mut self, ctx: &mut WindowOpenContext<'_>) -> Result<()> {
+            ctx.window()?.value_state("value").map(|value| self.value = value)
+        }
+
+        fn process(
+            &mut self,
+            _: &u32,
+            _: &mut WindowContext<'_, u32, TimeWindow>,
+            _: Elements<'_, ()>,
+            _: &mut Collector<()>,
+        ) -> Result<()> {
+            Ok(())
+        }
+
+        fn clear(&mut self, _: &u32, ctx: &mut WindowContext<'_, u32, TimeWindow>) -> Result<()> {
+            self.cleared.push(self.value.take(ctx.window_state()).unwrap());
+            Ok(())
+        }
+    }
+
+    fn open(state: &Rc<MemoryState>) -> Runner<u32, TimeWindow, Clearing> {
+        let mut task = TaskContext::new("job", "vertex", 0, 1, 128, Settings::default());
+        task.snapshots = Snapshots::new(state.clone(), false);
+        let mut runner = Runner::new(Clearing::default());
+        runner.open(&OperatorContext::new(Rc::new(task), "operator", "uid"), false).unwrap();
+        runner
+    }
+
+    #[test]
+    fn per_window_state_spills_and_is_cleared_once_also_from_snapshots_without_timers() {
+        let small = MemoryKind::Fetching { budget_bytes: 20_000 };
+        let state = MemoryState::new(small, 0, 1, 128);
+        let Runner { function, mut states } = open(&state);
+        for key in 0..2_000 {
+            let window = TimeWindow::new(0, 10 + i64::from(key / 1_000));
+            states.load(&key, &window, 0).unwrap();
+            function.value.set(states.enter_window(&key, &window, 0), key);
+            states.leave();
+        }
+        assert!(states.window.as_ref().unwrap().key_count() < 200);
+        state.begin(1);
+        states.freeze();
+        while !states.drain(usize::MAX) {}
+        for (kind, has_timers) in
+            [(small, true), (small, false), (MemoryKind::AllRows, true), (MemoryKind::AllRows, false)]
+        {
+            let mut snapshot = state.snapshot(1).unwrap();
+            for operator in snapshot.operators.values_mut().filter(|_| !has_timers) {
+                operator.tables.get_mut("window/event-timers").unwrap().rows.clear();
+            }
+            let mut runner = open(&MemoryState::restored_from(&[snapshot], kind, 0, 1, 128));
+            for (until_ms, count) in [(8, 0), (9, 1_000), (i64::MAX, 2_000)] {
+                runner.expire(until_ms, Clocks { watermark_ms: until_ms, now_ms: 0 }).unwrap();
+                runner.function.cleared.sort_unstable();
+                assert_eq!(runner.function.cleared, Vec::from_iter(0..count));
+                assert!(kind != small || runner.states.window.as_ref().unwrap().key_count() < 200);
+            }
+        }
     }
 }

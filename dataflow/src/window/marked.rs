@@ -9,7 +9,7 @@ use super::beyond::Groups;
 use super::saving::{Outgoing, Prefix, Row};
 use crate::key::{Key, stable_hash};
 use crate::state::KeyTable;
-use crate::state::epochs::PASSED_MAX;
+use crate::state::paging::ClockHand;
 
 /// Which entries to evict.
 #[derive(Clone, Copy)]
@@ -29,12 +29,12 @@ pub(crate) struct MarkedTable<K, V> {
     /// downward scan misses none.
     below: usize,
     /// The hand of the eviction clock.
-    hand: usize,
+    hand: ClockHand,
 }
 
 impl<K: Key, V> Default for MarkedTable<K, V> {
     fn default() -> Self {
-        MarkedTable { keys: KeyTable::default(), marks: Vec::new(), below: 0, hand: 0 }
+        MarkedTable { keys: KeyTable::default(), marks: Vec::new(), below: 0, hand: ClockHand::default() }
     }
 }
 
@@ -164,22 +164,20 @@ where
             Victims::LeastUsed(count) => (0, self.len().saturating_sub(count)),
             Victims::From(position) => (position, position),
         };
-        // One revolution for each time the hand may pass an entry before evicting it.
-        let mut steps = self.len() * PASSED_MAX;
+        self.hand.begin(self.len());
         let mut dirty = Vec::new();
-        while self.len() > goal && steps > 0 {
-            steps -= 1;
-            if !(from..self.len()).contains(&self.hand) {
-                self.hand = from;
-            }
-            let (key, value) = self.keys.entry_mut(self.hand);
-            let hash = (!rows.pass(&mut self.marks[self.hand])).then(|| stable_hash(key));
-            let Some(hash) = hash.filter(|hash| goes(*hash, key, value)) else {
-                self.hand += 1;
+        while self.len() > goal
+            && let Some(position) =
+                self.hand.next_cold(&mut self.marks, from..self.keys.len(), |marks, at| marks.get_mut(at))
+        {
+            let (key, value) = self.keys.entry_mut(position);
+            let hash = stable_hash(key);
+            if !goes(hash, key, value) {
                 continue;
-            };
+            }
             // The last entry takes its place.
-            let (key, mark) = (key.clone(), self.marks.swap_remove(self.hand));
+            let (key, mark) = (key.clone(), self.marks.swap_remove(position));
+            self.hand.revisit();
             let Some((key, value)) = self.keys.remove(hash, &key) else { continue };
             stored.insert(rows.group_of(hash));
             dirty.extend(rows.forget(mark, Row { prefix: prefix.clone(), key, value: Some(value) }));

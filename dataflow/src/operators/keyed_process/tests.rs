@@ -482,10 +482,7 @@ fn names_of_other_tables_and_lists_are_refused() {
     assert!(open("timers").is_ok());
     for name in ["event-timers", "operator.count", "broadcast.rules"] {
         let error = open(name).unwrap_err().to_string();
-        assert!(
-            error.contains(&format!("state '{name}' has a name of which the first part is taken")),
-            "{error}"
-        );
+        assert!(error.contains(&format!("state '{name}' has a reserved prefix")), "{error}");
     }
 }
 

@@ -15,7 +15,7 @@ use crate::batch::Record;
 use crate::context::OperatorContext;
 use crate::key::{Key, KeySelector, key_of, stable_hash};
 use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
-use crate::state::epochs::PASSED_MAX;
+use crate::state::paging::ClockHand;
 use crate::state::time_pages::Horizon;
 use crate::state::{KeyTable, TimeDomain};
 use crate::window::clocks::SavedClocks;
@@ -56,7 +56,7 @@ pub(super) struct Paging<K> {
     entry_bytes: usize,
     turn: usize,
     /// The hand of the eviction clock.
-    hand: usize,
+    hand: ClockHand,
     /// Stale entries in the queue.
     stale: usize,
 }
@@ -75,7 +75,7 @@ impl<K: Key> Paging<K> {
             records_left: 0,
             entry_bytes: 1,
             turn: 0,
-            hand: 0,
+            hand: ClockHand::default(),
             stale: 0,
         }
     }
@@ -367,18 +367,15 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
         Tr: Trigger<T, W, State = TS>,
     {
         let mut forgotten = Forgotten { rows: Vec::new(), lists: Vec::new(), timers: Vec::new(), count: 0 };
-        // One revolution for each time the hand may pass a window before evicting it.
-        let mut steps = self.windows.len() * PASSED_MAX;
-        while forgotten.count < count && steps > 0 {
-            steps -= 1;
-            let Some(paging) = &mut self.paging else { return Ok(()) };
-            paging.hand = if paging.hand + 1 < self.windows.len() { paging.hand + 1 } else { 0 };
-            let hand = paging.hand;
-            let held = &mut self.windows[hand];
-            if held.of.is_none() || self.rows.pass(&mut held.mark) {
-                continue;
-            }
-            self.forget_key(rules, hand as u32, &mut forgotten);
+        let positions = self.windows.len();
+        self.paging.iter_mut().for_each(|paging| paging.hand.begin(positions));
+        while forgotten.count < count
+            && let Some(paging) = &mut self.paging
+            && let Some(number) = paging.hand.next_cold(&mut self.windows, 0..positions, |windows, at| {
+                windows[at].of.is_some().then(|| &mut windows[at].mark)
+            })
+        {
+            self.forget_key(rules, number as u32, &mut forgotten);
         }
         self.keys.shrink();
         self.rows.write_out(forgotten.rows)?;
