@@ -1,0 +1,1 @@
+//! Flott's connectors as SQL tables.

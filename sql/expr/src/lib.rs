@@ -1,0 +1,1 @@
+//! SQL expressions with Flink's semantics, evaluated on Arrow columns.

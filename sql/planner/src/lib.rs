@@ -1,0 +1,1 @@
+//! Plans SQL queries as Flott jobs.

@@ -1,0 +1,1 @@
+//! Flink SQL on Flott: sessions and the `flott sql` shell.

@@ -1,0 +1,51 @@
+//! Tables, views and inserts as they were written.
+
+use std::collections::BTreeMap;
+
+use flott_types::Type;
+use sqlparser::ast::{Expr, Ident, ObjectName, Query};
+
+/// A `CREATE TABLE`, with any `LIKE` resolved.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TableDefinition {
+    pub name: ObjectName,
+    pub columns: Vec<ColumnDefinition>,
+    pub watermark: Option<(Ident, Expr)>,
+    pub primary_key: Vec<Ident>,
+    pub partitioned_by: Vec<Ident>,
+    /// Legacy keys such as `connector.type` are already renamed.
+    pub options: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ColumnDefinition {
+    pub name: Ident,
+    pub kind: ColumnKind,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum ColumnKind {
+    Physical { ty: Type, not_null: bool },
+    Metadata { ty: Type, key: String, is_virtual: bool },
+    Computed(Box<Expr>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ViewDefinition {
+    pub name: ObjectName,
+    /// Empty to keep the query's names.
+    pub columns: Vec<Ident>,
+    pub query: Box<Query>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Insert {
+    pub table: ObjectName,
+    /// From an `OPTIONS` hint.
+    pub options: BTreeMap<String, String>,
+    /// Static partition values.
+    pub partition: Vec<(Ident, Expr)>,
+    /// Empty for all columns.
+    pub columns: Vec<Ident>,
+    pub query: Box<Query>,
+}

@@ -1,0 +1,1 @@
+//! Flott's relational operators over columnar changelogs.

@@ -1,0 +1,99 @@
+//! The contract between the planner and table connectors.
+//!
+//! The client and every executor plan the same script, so these calls must be deterministic.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flott_dataflow::api::{ChangeStream, StreamEnv};
+use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::time::WatermarkStrategy;
+use flott_schema::{Error, Result};
+
+use crate::{Column, Tz};
+
+/// A table as declared. Its batches hold the physical columns, then the metadata columns.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TableInfo {
+    pub name: String,
+    /// The physical columns.
+    pub columns: Vec<Column>,
+    /// Metadata columns, named by their metadata key. Virtual ones are omitted for writing.
+    pub metadata: Vec<Column>,
+    /// Positions in `columns`; empty if there is no key.
+    pub primary_key: Vec<usize>,
+    pub partitioned_by: Vec<usize>,
+    /// The `WITH` clause, without the `scan.watermark.*` options, which the planner handles.
+    pub options: BTreeMap<String, String>,
+    /// The session's time zone.
+    pub zone: Tz,
+}
+
+/// Which changes a stream carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Changelog {
+    /// Inserts only.
+    Append,
+    /// Inserts and updates replace the row with the same key. Deletes may hold only the key.
+    Upsert,
+    /// Every update and delete first retracts the complete old row.
+    Retract,
+}
+
+/// A system that tables are read from or written to. Each method validates the options.
+pub trait TableConnector: Send + Sync {
+    /// The value of the option `connector`.
+    fn name(&self) -> &'static str;
+
+    fn scan(&self, _table: &TableInfo) -> Result<Box<dyn Scan>> {
+        Err(Error::user(format!("the connector '{}' cannot be read", self.name())))
+    }
+
+    fn write(&self, _table: &TableInfo) -> Result<Box<dyn Write>> {
+        Err(Error::user(format!("the connector '{}' cannot be written", self.name())))
+    }
+
+    /// For `FOR SYSTEM_TIME AS OF` a processing time.
+    fn lookup(&self, _table: &TableInfo) -> Result<Arc<dyn Lookup>> {
+        Err(Error::user(format!("the connector '{}' does not support lookup joins", self.name())))
+    }
+}
+
+/// Reads a table.
+pub trait Scan {
+    fn is_bounded(&self) -> bool;
+
+    fn changelog(&self) -> Changelog {
+        Changelog::Append
+    }
+
+    /// Adds the source to a job.
+    fn build(&self, env: &StreamEnv, request: ScanRequest) -> Result<ChangeStream>;
+}
+
+/// What the planner needs of a scan.
+pub struct ScanRequest {
+    pub uid: String,
+    /// The paths that are read: a column, then fields of rows. Any other column or field keeps its position,
+    /// but may be a `NullArray`.
+    pub needed: Vec<Vec<usize>>,
+    /// Computes watermarks from the scan's batches; the source applies it per split.
+    pub watermarks: WatermarkStrategy<ChangeBatch>,
+}
+
+/// Writes a table.
+pub trait Write {
+    /// The changelog that the sink wants of an updating query. `Append` refuses such queries.
+    fn changelog(&self) -> Changelog {
+        Changelog::Append
+    }
+
+    /// Adds the sink to a job.
+    fn build(&self, input: ChangeStream, uid: &str) -> Result<()>;
+}
+
+/// A table that lookup joins hold in memory.
+pub trait Lookup: Send + Sync {
+    /// Reads all rows, on a thread of its own. Stops at the first error of `batch`.
+    fn load(&self, batch: &mut dyn FnMut(ChangeBatch) -> Result<()>) -> Result<()>;
+}

@@ -1,0 +1,10 @@
+//! SQL types and the contract of table connectors.
+//!
+//! Shared by the planner, the operators and the connectors. Knows no SQL syntax.
+
+pub mod connector;
+mod logical;
+pub mod text;
+
+pub use chrono_tz::Tz;
+pub use logical::{Column, Type};
