@@ -1,7 +1,28 @@
 //! Flink's SQL dialect: text to statements.
+//!
+//! Three layers around `sqlparser`: a pass over tokens, a dialect for expressions, and our own statements.
+//! The deepest accepted statements need a thread with [`STACK_BYTES`] of stack.
 
+mod create;
+mod cursor;
 mod definition;
+mod dialect;
+mod hints;
+mod parse;
+mod script;
+mod sources;
+mod statement;
+mod tokens;
+mod types;
 
 pub use definition::*;
+pub use parse::{KEYWORDS, is_complete, parse_expr};
+pub use script::{MAX_SCRIPT_BYTES, decode, is_secret_option, mask_secrets, substitute};
+pub use sources::{Sources, located};
 pub use sqlparser::ast;
 pub use sqlparser::tokenizer::Span;
+pub use statement::*;
+pub use types::{TYPE_NAMES, to_type};
+
+/// Enough stack to parse and plan any accepted statement, also without optimisation.
+pub const STACK_BYTES: usize = 256 << 20;

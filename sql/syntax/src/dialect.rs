@@ -1,0 +1,209 @@
+//! Where Flink's expressions differ from those of `sqlparser`.
+
+use std::any::TypeId;
+use std::cell::Cell;
+
+use sqlparser::ast::{
+    BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
+    FunctionArguments, Ident, ObjectName,
+};
+use sqlparser::dialect::{Dialect, GenericDialect, Precedence};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use crate::cursor::{Cursor, Parsed, fail};
+use crate::{Span, types};
+
+/// The deepest recursion of the parser.
+const MAX_RECURSION: usize = 200;
+/// How often a token may be parsed on average. Backtracking can otherwise take exponential time.
+const STEPS_PER_TOKEN: usize = 64;
+
+pub(crate) fn with_parser<T>(tokens: &[TokenWithSpan], parse: impl FnOnce(&mut Parser) -> T) -> T {
+    let dialect = Flink { steps_left: Cell::new(tokens.len() * STEPS_PER_TOKEN) };
+    let parser = Parser::new(&dialect).with_recursion_limit(MAX_RECURSION);
+    parse(&mut parser.with_tokens_with_locations(tokens.to_vec()))
+}
+
+#[derive(Debug)]
+struct Flink {
+    steps_left: Cell<usize>,
+}
+
+macro_rules! enable {
+    ($($flag:ident),*) => { $(fn $flag(&self) -> bool { true })* };
+}
+
+impl Dialect for Flink {
+    // Some standard syntax, such as UNNEST, is parsed only for dialects that the library knows.
+    fn dialect(&self) -> TypeId {
+        TypeId::of::<GenericDialect>()
+    }
+
+    fn is_identifier_start(&self, c: char) -> bool {
+        crate::tokens::Lexical.is_identifier_start(c)
+    }
+
+    fn is_identifier_part(&self, c: char) -> bool {
+        crate::tokens::Lexical.is_identifier_part(c)
+    }
+
+    enable!(
+        supports_filter_during_aggregation,
+        supports_group_by_expr,
+        supports_match_recognize,
+        supports_table_versioning,
+        supports_window_function_null_treatment_arg,
+        supports_parens_around_table_factor,
+        require_interval_qualifier,
+        allow_extract_custom
+    );
+
+    // Otherwise an error inside these is dropped, and the keyword is read as a name.
+    fn is_reserved_for_identifier(&self, keyword: Keyword) -> bool {
+        use Keyword::{CASE, EXISTS, EXTRACT, NOT, TRIM};
+        matches!(keyword, CASE | EXISTS | EXTRACT | NOT | TRIM)
+    }
+
+    fn parse_prefix(&self, p: &mut Parser) -> Option<Parsed<Expr>> {
+        let Some(steps) = self.steps_left.get().checked_sub(1) else {
+            return Some(Err(ParserError::RecursionLimitExceeded));
+        };
+        self.steps_left.set(steps);
+        let Token::Word(word) = &p.peek_token_ref().token else { return None };
+        if word.quote_style.is_some() || p.get_current_token().token == Token::Period {
+            return None;
+        }
+        let parse: fn(&mut Parser, Span) -> Parsed<Expr> =
+            match (word.value.to_ascii_uppercase().as_str(), &p.peek_nth_token_ref(1).token) {
+                ("TABLE", _) => table_argument,
+                ("INTERVAL", _) => |p, _| p.parse_interval(),
+                ("CAST", Token::LParen) => |p, _| cast(p, CastKind::Cast),
+                ("TRY_CAST", Token::LParen) => |p, _| cast(p, CastKind::TryCast),
+                ("CEILING", Token::LParen) => |p, _| p.parse_ceil_floor_expr(true),
+                ("ARRAY", Token::LBracket) => |p, _| {
+                    p.advance_token();
+                    p.parse_array_expr(true)
+                },
+                ("MAP", Token::LBracket) => |p, span| {
+                    p.advance_token();
+                    let entries = p.parse_comma_separated(Parser::parse_expr)?;
+                    p.expect_token(&Token::RBracket)?;
+                    Ok(call("MAP", span, entries))
+                },
+                (
+                    "SELECT" | "FROM" | "WHERE" | "GROUP" | "ORDER" | "HAVING" | "AND" | "OR" | "AS" | "ON"
+                    | "WHEN" | "THEN" | "ELSE" | "END" | "JOIN" | "UNION",
+                    _,
+                ) => return Some(p.wanted("an expression")),
+                _ => return None,
+            };
+        let span = p.next_token().span;
+        Some(parse(p, span))
+    }
+
+    fn parse_infix(&self, p: &mut Parser, left: &Expr, _: u8) -> Option<Parsed<Expr>> {
+        let precedence = self.prec_value(Precedence::Eq);
+        if p.sees("BETWEEN SYMMETRIC") || p.sees("NOT BETWEEN SYMMETRIC") {
+            return Some(symmetric(p, left, precedence));
+        }
+        // The library would take a following `AND ...` into the right operand.
+        let make = match () {
+            _ if p.eat("IS DISTINCT FROM") => Expr::IsDistinctFrom,
+            _ if p.eat("IS NOT DISTINCT FROM") => Expr::IsNotDistinctFrom,
+            _ => return None,
+        };
+        Some(p.parse_subexpr(precedence).map(|right| make(Box::new(left.clone()), Box::new(right))))
+    }
+}
+
+/// The longest operands of `BETWEEN SYMMETRIC`. They are copied, so nesting doubles the tree.
+const MAX_SYMMETRIC_BYTES: usize = 2000;
+
+fn symmetric(p: &mut Parser, value: &Expr, precedence: u8) -> Parsed<Expr> {
+    let (span, negated) = (p.here(), p.eat("NOT"));
+    p.need("BETWEEN SYMMETRIC")?;
+    let one = p.parse_subexpr(precedence)?;
+    p.need("AND")?;
+    let other = p.parse_subexpr(precedence)?;
+    if format!("{value}{one}{other}").len() > MAX_SYMMETRIC_BYTES {
+        return fail(span, "the operands of BETWEEN SYMMETRIC are too long: compute them in a view");
+    }
+    let between = |low: &Expr, high: &Expr| {
+        let [expr, low, high] = [value, low, high].map(|operand| Box::new(operand.clone()));
+        Box::new(Expr::Between { expr, negated, low, high })
+    };
+    let op = if negated { BinaryOperator::And } else { BinaryOperator::Or };
+    Ok(Expr::Nested(Box::new(Expr::BinaryOp {
+        left: between(&one, &other),
+        op,
+        right: between(&other, &one),
+    })))
+}
+
+fn call(name: &str, span: Span, arguments: Vec<Expr>) -> Expr {
+    let args = arguments.into_iter().map(|one| FunctionArg::Unnamed(FunctionArgExpr::Expr(one))).collect();
+    Expr::Function(Function {
+        name: ObjectName::from(vec![Ident::with_span(span, name)]),
+        uses_odbc_syntax: false,
+        parameters: FunctionArguments::None,
+        args: FunctionArguments::List(FunctionArgumentList {
+            duplicate_treatment: None,
+            args,
+            clauses: vec![],
+        }),
+        filter: None,
+        null_treatment: None,
+        over: None,
+        within_group: vec![],
+    })
+}
+
+fn cast(p: &mut Parser, kind: CastKind) -> Parsed<Expr> {
+    p.expect_token(&Token::LParen)?;
+    let expr = Box::new(p.parse_expr()?);
+    p.need("AS")?;
+    let (span, start) = (p.here(), p.index());
+    let ty = types::data_type(p)?;
+    // Strings keep the library's form, which has their length. Other types are carried as text.
+    let data_type = if matches!(ty, flott_types::Type::String | flott_types::Type::Bytes) {
+        (start..p.index()).for_each(|_| p.prev_token());
+        p.parse_data_type()?
+    } else {
+        DataType::Custom(ObjectName::from(vec![Ident::with_span(span, ty.to_string())]), vec![])
+    };
+    types::not_null(p);
+    p.expect_token(&Token::RParen)?;
+    Ok(Expr::Cast { kind, expr, data_type, array: false, format: None })
+}
+
+fn identifier(p: &mut Parser) -> Parsed<Expr> {
+    let mut parts = p.path()?;
+    Ok(if parts.len() == 1 { Expr::Identifier(parts.remove(0)) } else { Expr::CompoundIdentifier(parts) })
+}
+
+/// `TABLE t PARTITION BY a, b` becomes `$TABLE(t, a, b)`.
+fn table_argument(p: &mut Parser, span: Span) -> Parsed<Expr> {
+    let table = if p.consume_token(&Token::LParen) {
+        let is_query = p.sees("SELECT") || p.sees("WITH");
+        let table = if is_query { Expr::Subquery(p.parse_query()?) } else { identifier(p)? };
+        p.expect_token(&Token::RParen)?;
+        table
+    } else {
+        identifier(p)?
+    };
+    let mut arguments = vec![table];
+    if p.eat("PARTITION BY") {
+        if p.peek_token_ref().token == Token::LParen {
+            arguments.extend(p.list(identifier)?);
+        } else {
+            arguments.push(identifier(p)?);
+            while matches!(p.peek_tokens(), [Token::Comma, Token::Word(_), Token::Comma | Token::RParen]) {
+                p.advance_token();
+                arguments.push(identifier(p)?);
+            }
+        }
+    }
+    Ok(call("$TABLE", span, arguments))
+}

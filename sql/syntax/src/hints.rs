@@ -1,0 +1,117 @@
+//! Turns `/*+ OPTIONS(...) */` into tokens that the parser keeps.
+
+use flott_schema::nearest::nearest;
+use sqlparser::keywords::RESERVED_FOR_TABLE_ALIAS;
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Whitespace};
+
+use crate::Span;
+use crate::cursor::{Cursor, Parsed, fail, is_word};
+use crate::dialect::with_parser;
+use crate::tokens::tokenize;
+
+/// Precedes the options of an `INSERT`'s target. No text gives this word.
+pub(crate) const SINK_OPTIONS: &str = "+OPTIONS";
+/// These do not change results.
+const JOIN_STRATEGIES: [&str; 5] = ["BROADCAST", "SHUFFLE_HASH", "SHUFFLE_MERGE", "NEST_LOOP", "MULTI_JOIN"];
+
+pub(crate) fn rewrite(tokens: &[TokenWithSpan]) -> Parsed<Vec<TokenWithSpan>> {
+    let mut rewritten = Vec::with_capacity(tokens.len());
+    let mut rest = tokens;
+    while let Some(token) = rest.split_off_first() {
+        let Token::Whitespace(Whitespace::MultiLineComment(text)) = &token.token else {
+            rewritten.push(token.clone());
+            continue;
+        };
+        let options = options_of(text, token.span)?;
+        if options.is_empty() {
+            continue;
+        }
+        let word = match before_name(&rewritten) {
+            Some(before) if is_word(before, &["INTO", "OVERWRITE"]) => SINK_OPTIONS,
+            Some(before)
+                if is_word(before, &["FROM", "JOIN"])
+                    || matches!(before.token, Token::Comma | Token::LParen) =>
+            {
+                // The library expects table hints after the alias.
+                let (alias, after) = rest.split_at(version_and_alias(rest));
+                rewritten.extend_from_slice(alias);
+                rest = after;
+                "WITH"
+            }
+            _ => {
+                return fail(
+                    token.span,
+                    "OPTIONS must directly follow the table's name after FROM, JOIN or INTO",
+                );
+            }
+        };
+        rewritten.push(TokenWithSpan::new(Token::make_keyword(word), token.span));
+        rewritten.extend(options);
+    }
+    Ok(rewritten)
+}
+
+/// The token before the qualified name that ends `tokens`.
+fn before_name(tokens: &[TokenWithSpan]) -> Option<&TokenWithSpan> {
+    let pair = tokens.rchunks_exact(2).find(|pair| pair[0] != Token::Period)?;
+    (matches!(pair[1].token, Token::Word(_)) && !is_word(&pair[1], &["SELECT"])).then_some(&pair[0])
+}
+
+/// The number of tokens in a leading `[FOR SYSTEM_TIME AS OF time] [[AS] alias [(columns)]]`.
+fn version_and_alias(tokens: &[TokenWithSpan]) -> usize {
+    let is = |at: usize, word| tokens.get(at).is_some_and(|token| is_word(token, &[word]));
+    let skip_name = |mut at: usize| {
+        while tokens.get(at + 1).is_some_and(|token| *token == Token::Period) {
+            at += 2;
+        }
+        match tokens.get(at + 1..) {
+            Some([open, inner @ ..]) if *open == Token::LParen => {
+                at + 3 + inner.iter().take_while(|token| **token != Token::RParen).count()
+            }
+            _ => at + 1,
+        }
+    };
+    let at = if is(0, "FOR") { skip_name(4) } else { 0 };
+    let end = match tokens.get(at).map(|token| &token.token) {
+        _ if is(at, "AS") => skip_name(at + 1),
+        Some(Token::Word(word)) if !RESERVED_FOR_TABLE_ALIAS.contains(&word.keyword) => skip_name(at),
+        _ => at,
+    };
+    tokens
+        .iter()
+        .take(end)
+        .take_while(|token| !matches!(token.token, Token::Whitespace(_) | Token::SemiColon))
+        .count()
+}
+
+/// The tokens `('key' = 'value', ...)` of a hint comment, if it has any.
+fn options_of(comment: &str, span: Span) -> Parsed<Vec<TokenWithSpan>> {
+    let tokens = tokenize(comment, Location::new(span.start.line, span.start.column + 2))?;
+    with_parser(&tokens, |p| {
+        let mut options = Vec::new();
+        p.expect_token(&Token::Plus)?;
+        while !p.consume_token(&Token::SemiColon) {
+            let (name, start) = (p.name()?, p.index());
+            match name.value.to_uppercase().as_str() {
+                "OPTIONS" if !options.is_empty() => return fail(name.span, "a table takes one OPTIONS hint"),
+                "OPTIONS" => {
+                    if !p.options()?.is_empty() {
+                        options = tokens[start..p.index()].to_vec();
+                    }
+                }
+                known if JOIN_STRATEGIES.contains(&known) => drop(p.list(Parser::parse_expr)?),
+                other => {
+                    let advice = match nearest(other, JOIN_STRATEGIES.into_iter().chain(["OPTIONS"])) {
+                        Some(near) => format!("; did you mean {near}?"),
+                        None if other == "STATE_TTL" => ": set 'table.exec.state.ttl'".into(),
+                        None => ": remove it".into(),
+                    };
+                    return fail(name.span, format!("the hint {name} is not supported{advice}"));
+                }
+            }
+            let _ = p.consume_token(&Token::Comma);
+        }
+        Ok(options)
+    })
+}

@@ -1,0 +1,306 @@
+//! Splits scripts, parses statements and explains syntax errors.
+
+use std::ops::Range;
+
+use flott_schema::Result;
+use flott_schema::nearest::edit_distance;
+use sqlparser::ast::Expr;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+
+use crate::cursor::{Cursor, Parsed, fail, is_word, split_error, to_error};
+use crate::dialect::with_parser;
+use crate::script::{Piece, pieces};
+use crate::tokens::tokenize;
+use crate::{
+    Insert, Listing, NameFilter, ObjectKind, Span, Statement, StatementKind, create, hints, located,
+};
+
+/// The words offered for typos and completion, separated by spaces.
+pub const KEYWORDS: &str = "ALL AND AS ASC BEGIN BETWEEN BY CASE CAST CATALOGS COLUMNS COMMENT CREATE CROSS \
+    CUMULATE DATABASES DAY DESC DESCRIBE DESCRIPTOR DISTINCT DROP ELSE END ENFORCED EXCEPT EXCLUDING EXECUTE \
+    EXISTS EXPLAIN FILTER FOR FROM FULL FUNCTION FUNCTIONS GROUP HAVING HELP HOP HOUR IN INCLUDING INNER INSERT \
+    INTERSECT INTERVAL INTO IS JOIN KEY LEFT LIKE LIMIT METADATA MINUTE MONTH NOT NULL ON OPTIONS OR ORDER OUTER \
+    OVER OVERWRITING PARTITION PARTITIONED PRECEDING PRIMARY QUIT RESET RIGHT ROWS SECOND SELECT SESSION SET \
+    SHOW STATEMENT SYSTEM_TIME TABLE TABLES TEMPORARY THEN TUMBLE UNBOUNDED UNION UNNEST VALUES VIEW VIEWS \
+    VIRTUAL WATERMARK WHEN WHERE WITH YEAR";
+/// Longer statements get no suggestions, since each candidate costs another parse.
+const MAX_TOKENS_FOR_ADVICE: usize = 10_000;
+/// How much of a statement's start can hold the words `STATEMENT SET`.
+const HEAD_BYTES: usize = 200;
+
+/// The statements of `text`, and whether the last one is closed. A statement set counts as one.
+fn split(text: &str) -> (Vec<Range<usize>>, bool) {
+    let mut statements = Vec::new();
+    let mut open: Option<Range<usize>> = None;
+    let mut head = String::new();
+    let mut is_in_set = false;
+    for (piece, range) in pieces(text) {
+        match piece {
+            Piece::Semicolon => {
+                let opens_set = ["BEGIN ", "EXECUTE ", "EXPLAIN "].iter().any(|word| head.starts_with(word))
+                    && head.contains(" STATEMENT SET");
+                is_in_set =
+                    (is_in_set || opens_set) && head.trim() != "END" && !head.contains("SET BEGIN END");
+                head.clear();
+                statements.extend(open.take_if(|_| !is_in_set));
+            }
+            Piece::Comment if open.is_some() && text[range.clone()].starts_with("/*+") => {
+                open.get_or_insert(range.clone()).end = range.end;
+            }
+            Piece::Space | Piece::Comment if head.is_empty() || head.ends_with(' ') => {}
+            Piece::Space | Piece::Comment => head.push(' '),
+            Piece::Code | Piece::Quoted => {
+                if head.len() < HEAD_BYTES {
+                    head.extend(text[range.clone()].chars().next().map(|c| c.to_ascii_uppercase()));
+                }
+                open.get_or_insert(range.clone()).end = range.end;
+            }
+        }
+    }
+    let is_closed = open.is_none();
+    statements.extend(open);
+    (statements, is_closed)
+}
+
+/// Whether `text` ends outside any statement, so that a prompt need not ask for another line.
+pub fn is_complete(text: &str) -> bool {
+    split(text).1
+}
+
+pub(crate) fn script(text: &str, mut at: Location) -> Result<Vec<Statement>> {
+    let mut statements = Vec::new();
+    let mut counted = 0;
+    for range in split(text).0 {
+        for c in text[counted..range.start].chars() {
+            at =
+                if c == '\n' { Location::new(at.line + 1, 1) } else { Location::new(at.line, at.column + 1) };
+        }
+        counted = range.start;
+        let (text, span) = (&text[range], Span::new(at, at));
+        let parse = || {
+            let tokens = hints::rewrite(&tokenize(text, at)?)?;
+            attempt(&tokens).or_else(|error| advise(&tokens, error))
+        };
+        let kind =
+            bare_setting(text).map_or_else(parse, Ok).map_err(|error| located(span, to_error(error)))?;
+        statements.push(Statement { kind, span, text: text.into() });
+    }
+    Ok(statements)
+}
+
+/// `SET key = value` and `RESET key` without quotes, which are not made of SQL tokens.
+fn bare_setting(text: &str) -> Option<StatementKind> {
+    let (verb, rest) = text.split_once(char::is_whitespace)?;
+    let is_key = |key: &str| key.trim().chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
+    if verb.eq_ignore_ascii_case("RESET") && is_key(rest) {
+        return Some(StatementKind::Reset(Some(rest.trim().into())));
+    }
+    let (key, value) =
+        rest.split_once('=').filter(|(key, _)| verb.eq_ignore_ascii_case("SET") && is_key(key))?;
+    let value = value.trim();
+    let value = value.strip_prefix('\'').and_then(|value| value.strip_suffix('\'')).unwrap_or(value);
+    (!value.contains(['\n', '\''])).then(|| StatementKind::Set(Some((key.trim().into(), value.into()))))
+}
+
+/// Parses one scalar expression.
+pub fn parse_expr(text: &str) -> Result<Expr> {
+    fragment(text, |p| p.parse_expr())
+}
+
+pub(crate) fn fragment<T>(text: &str, parse: fn(&mut Parser) -> Parsed<T>) -> Result<T> {
+    tokenize(text, Location::new(1, 1)).and_then(|tokens| whole(&tokens, parse)).map_err(to_error)
+}
+
+/// Parses all of `tokens` but the last, which closes them.
+fn whole<T>(tokens: &[TokenWithSpan], parse: fn(&mut Parser) -> Parsed<T>) -> Parsed<T> {
+    with_parser(tokens, |p| {
+        let parsed = parse(p)?;
+        match tokens.last() {
+            Some(last) if p.index() + 1 < tokens.len() => p.wanted(&format!("`{last}`")),
+            _ => Ok(parsed),
+        }
+    })
+}
+
+fn attempt(tokens: &[TokenWithSpan]) -> Parsed<StatementKind> {
+    whole(tokens, statement).or_else(|error| {
+        // The library backtracks out of a broken subquery and blames its start. Look inside, innermost first.
+        let mut starts = Vec::new();
+        for (at, token) in tokens.iter().enumerate() {
+            if *token == Token::LParen {
+                starts.push(at);
+            }
+            if matches!(token.token, Token::RParen | Token::SemiColon)
+                && let Some(start) = starts.pop()
+                && is_word(&tokens[start + 1], &["SELECT", "WITH", "VALUES"])
+                && let outermost = &tokens[starts.first().copied().unwrap_or(start)]
+                && split_error(&error).1 >= Some(outermost.span.start)
+            {
+                whole(&tokens[start + 1..=at], |p| p.parse_query())?;
+                if *token == Token::SemiColon {
+                    return fail(tokens[start].span, "this parenthesis is never closed");
+                }
+            }
+        }
+        Err(error)
+    })
+}
+
+/// Blames a word at or just before the error, if a similar keyword in its place lets the parser continue.
+fn advise(tokens: &[TokenWithSpan], error: ParserError) -> Parsed<StatementKind> {
+    let (message, Some(at)) = split_error(&error) else { return Err(error) };
+    if tokens.len() > MAX_TOKENS_FOR_ADVICE {
+        return Err(error);
+    }
+    let failed = tokens.iter().position(|token| token.span.start == at).unwrap_or(0);
+    let mut candidates = Vec::new();
+    for (index, token) in tokens.iter().enumerate().take(failed + 2).skip(failed.saturating_sub(2)) {
+        let word = token.to_string().to_uppercase();
+        if word.len() < 3 || !is_word(token, &[&word]) {
+            continue;
+        }
+        for keyword in KEYWORDS.split(' ').filter(|keyword| keyword.len().abs_diff(word.len()) <= 2) {
+            let distance = edit_distance(&word, keyword);
+            let is_shuffled = word.len() == keyword.len() && keyword.chars().all(|c| word.contains(c));
+            if distance == 1 || distance == 2 && (is_shuffled || word.len() > 5) {
+                let mut changed = tokens.to_vec();
+                changed[index].token = Token::make_keyword(keyword);
+                let stop = attempt(&changed).err().map(|error| split_error(&error).1);
+                let goal = tokens.get(failed + 3).map(|token| token.span.start);
+                if stop.is_none_or(|stop| goal.is_some() && stop >= goal && !message.contains("did you mean"))
+                {
+                    candidates.push((stop.is_some(), distance, index, keyword));
+                }
+            }
+        }
+    }
+    let Some((.., index, keyword)) = candidates.into_iter().min() else { return Err(error) };
+    fail(tokens[index].span, format!("unexpected {}; did you mean {keyword}?", tokens[index]))
+}
+
+fn statement(p: &mut Parser) -> Parsed<StatementKind> {
+    let first = p.next_token();
+    let is_alone = *p.peek_token_ref() == Token::SemiColon;
+    let word = first.to_string().to_uppercase();
+    let refuse = |advice| fail(first.span, format!("{word} is not supported: {advice}"));
+    Ok(match word.as_str() {
+        "CREATE" => create::create(p)?,
+        "DROP" => create::drop_object(p)?,
+        "SHOW" => show(p)?,
+        "DESCRIBE" | "DESC" => StatementKind::Show(Listing::Columns(p.object()?), None),
+        "EXPLAIN" => {
+            let details = ["CHANGELOG_MODE", "ESTIMATED_COST", "JSON_EXECUTION_PLAN", "PLAN_ADVICE"];
+            if !p.eat("PLAN FOR") {
+                while details.iter().any(|detail| p.eat(detail)) && p.consume_token(&Token::Comma) {}
+            }
+            StatementKind::Explain(Box::new(job(p)?))
+        }
+        "SET" if is_alone => StatementKind::Set(None),
+        "SET" => {
+            let key = p.string()?;
+            p.expect_token(&Token::Eq)?;
+            StatementKind::Set(Some((key, p.string()?)))
+        }
+        "RESET" if is_alone => StatementKind::Reset(None),
+        "RESET" => StatementKind::Reset(Some(p.string()?)),
+        "USE" if p.eat("CATALOG") => StatementKind::UseCatalog(p.object()?),
+        "USE" => StatementKind::UseDatabase(p.object()?),
+        "HELP" => StatementKind::Help,
+        "QUIT" | "EXIT" => StatementKind::Quit,
+        "ALTER" | "REPLACE" => return refuse("use DROP and CREATE"),
+        "UPDATE" | "DELETE" | "TRUNCATE" | "MERGE" => {
+            return refuse("INSERT the wanted rows into another table");
+        }
+        "ADD" | "REMOVE" | "LOAD" | "UNLOAD" => return refuse("connectors and functions are built in"),
+        "STOP" => return refuse("use the command `flott stop`"),
+        "COMPILE" | "ANALYZE" => return refuse("run the INSERT itself"),
+        _ => {
+            p.prev_token();
+            job(p)?
+        }
+    })
+}
+
+fn starts_query(token: &TokenWithSpan) -> bool {
+    is_word(token, &["SELECT", "WITH", "VALUES"]) || *token == Token::LParen
+}
+
+fn job(p: &mut Parser) -> Parsed<StatementKind> {
+    let span = p.here();
+    p.eat("EXECUTE");
+    if p.sees("INSERT") {
+        return Ok(StatementKind::Inserts(vec![insert(p)?]));
+    } else if starts_query(p.peek_token_ref()) {
+        return Ok(StatementKind::Query(p.parse_query()?));
+    } else if p.eat("BEGIN") {
+        p.need("STATEMENT SET")?;
+        p.expect_token(&Token::SemiColon)?;
+    } else if p.eat("STATEMENT") {
+        p.need("SET BEGIN")?;
+    } else {
+        return p.wanted("a statement such as SELECT or INSERT");
+    }
+    let mut inserts = Vec::new();
+    while inserts.is_empty() || !p.eat("END") {
+        if *p.peek_token_ref() == Token::EOF {
+            return fail(span, "the statement set has no END");
+        }
+        inserts.push(insert(p)?);
+        p.expect_token(&Token::SemiColon)?;
+    }
+    Ok(StatementKind::Inserts(inserts))
+}
+
+fn insert(p: &mut Parser) -> Parsed<Insert> {
+    if p.sees("INSERT OVERWRITE") {
+        return fail(p.here(), "INSERT OVERWRITE is not supported: use INSERT INTO with a new path");
+    }
+    p.need("INSERT INTO")?;
+    let table = p.object()?;
+    let options = if p.eat(hints::SINK_OPTIONS) { p.options()? } else { Default::default() };
+    let mut partition = Vec::new();
+    if p.eat("PARTITION") {
+        partition = p.list(|p| {
+            let column = p.name()?;
+            p.expect_token(&Token::Eq)?;
+            Ok((column, p.parse_expr()?))
+        })?;
+    }
+    let has_columns = *p.peek_token_ref() == Token::LParen && !starts_query(p.peek_nth_token_ref(1));
+    let columns = if has_columns { p.list(Parser::name)? } else { vec![] };
+    Ok(Insert { table, options, partition, columns, query: p.parse_query()? })
+}
+
+fn show(p: &mut Parser) -> Parsed<StatementKind> {
+    let database = |p: &mut Parser| (p.eat("FROM") || p.eat("IN")).then(|| p.object()).transpose();
+    let listing = match () {
+        _ if p.eat("CREATE TABLE") => return Ok(StatementKind::ShowCreate(ObjectKind::Table, p.object()?)),
+        _ if p.eat("CREATE VIEW") => return Ok(StatementKind::ShowCreate(ObjectKind::View, p.object()?)),
+        _ if p.eat("CATALOGS") => Listing::Catalogs,
+        _ if p.eat("CURRENT CATALOG") => Listing::CurrentCatalog,
+        _ if p.eat("DATABASES") => Listing::Databases,
+        _ if p.eat("CURRENT DATABASE") => Listing::CurrentDatabase,
+        _ if p.eat("TABLES") => Listing::Tables(database(p)?),
+        _ if p.eat("VIEWS") => Listing::Views(database(p)?),
+        _ if p.eat("FUNCTIONS") => Listing::Functions,
+        _ if p.eat("USER FUNCTIONS") => Listing::UserFunctions,
+        _ if p.eat("COLUMNS FROM") || p.eat("COLUMNS IN") => Listing::Columns(p.object()?),
+        _ if p.sees("JOBS") => {
+            return fail(p.here(), "SHOW JOBS is not supported: use the command `flott list`");
+        }
+        _ => {
+            return p.wanted(
+                "TABLES, VIEWS, FUNCTIONS, COLUMNS FROM, CREATE TABLE, CREATE VIEW, CATALOGS or DATABASES",
+            );
+        }
+    };
+    if *p.peek_token_ref() == Token::SemiColon {
+        return Ok(StatementKind::Show(listing, None));
+    }
+    let (is_negated, ignores_case) = (p.eat("NOT"), p.eat("ILIKE"));
+    if !ignores_case {
+        p.need("LIKE")?;
+    }
+    Ok(StatementKind::Show(listing, Some(NameFilter { pattern: p.string()?, is_negated, ignores_case })))
+}

@@ -1,0 +1,154 @@
+//! Scripts as text: encodings, variables, statement boundaries and secrets.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use flott_schema::config::is_secret;
+use flott_schema::{Error, Result};
+
+/// The largest script, after variables are filled in.
+pub const MAX_SCRIPT_BYTES: usize = 16 << 20;
+
+pub(crate) fn check_size(bytes: usize) -> Result<()> {
+    if bytes > MAX_SCRIPT_BYTES {
+        let limit = MAX_SCRIPT_BYTES >> 20;
+        return Err(Error::user(format!("the script is larger than {limit} MiB: load data through a table")));
+    }
+    Ok(())
+}
+
+/// The text of a file in UTF-8 or UTF-16, with `\n` for line ends.
+pub fn decode(bytes: &[u8]) -> Result<String> {
+    check_size(bytes.len())?;
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks::<2>();
+        let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>()).ok();
+        text.filter(|text| rest.is_empty() && !text.contains('\0'))
+            .ok_or_else(|| Error::bad_input("the script is neither UTF-8 nor UTF-16: save it as UTF-8"))
+    };
+    let text = match bytes {
+        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes)?,
+        _ => str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
+            let line = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n').count();
+            Error::bad_input(format!("line {line} is not UTF-8: save the script as UTF-8"))
+        })?,
+    };
+    let line_end = if text.contains('\n') { "\r\n" } else { "\r" };
+    Ok(text.trim_start_matches('\u{feff}').replace(line_end, "\n"))
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Piece {
+    Space,
+    Comment,
+    Quoted,
+    Semicolon,
+    Code,
+}
+
+/// Cuts `text` into comments, quoted runs and single characters. Unclosed ones extend to the end.
+pub(crate) fn pieces(text: &str) -> impl Iterator<Item = (Piece, Range<usize>)> {
+    let mut at = 0;
+    std::iter::from_fn(move || {
+        let rest = &text[at..];
+        let through = |from: usize, end: &str| rest[from..].find(end).map(|found| from + found + end.len());
+        let (piece, length) = match rest.chars().next()? {
+            '-' if rest.starts_with("--") => (Piece::Comment, through(2, "\n").unwrap_or(rest.len())),
+            '/' if rest.starts_with("/*") => {
+                through(2, "*/").map_or((Piece::Code, rest.len()), |length| (Piece::Comment, length))
+            }
+            quote @ ('\'' | '`' | '"') => {
+                let mut length = 0;
+                while rest[length..].starts_with(quote) {
+                    length = through(length + 1, &rest[..1]).unwrap_or(rest.len());
+                }
+                (Piece::Quoted, length)
+            }
+            ';' => (Piece::Semicolon, 1),
+            // Concatenated files have byte order marks between statements.
+            c if c.is_whitespace() || c == '\u{feff}' => (Piece::Space, c.len_utf8()),
+            c => (Piece::Code, c.len_utf8()),
+        };
+        at += length;
+        Some((piece, at - length..at))
+    })
+}
+
+/// Fills in `${NAME}` outside comments. `$${` stands for `${`.
+pub fn substitute(text: &str, variables: &BTreeMap<String, String>) -> Result<String> {
+    let mut filled = String::new();
+    let mut copied = 0;
+    for (piece, range) in pieces(text) {
+        if piece == Piece::Comment && !text[range.clone()].starts_with("/*+") {
+            continue;
+        }
+        for (offset, _) in text[range.clone()].match_indices('$') {
+            let at = range.start + offset;
+            let Some(rest) = text[at..].strip_prefix("${") else { continue };
+            if text[..at].ends_with('$') {
+                filled.push_str(&text[copied..at]);
+                copied = at + 1;
+                continue;
+            }
+            let length = rest.find(|c: char| !c.is_alphanumeric() && !"_.-".contains(c)).unwrap_or(0);
+            if length == 0 || !rest[length..].starts_with('}') {
+                continue;
+            }
+            let name = &rest[..length];
+            let value = variables.get(name).ok_or_else(|| {
+                Error::user(format!(
+                    "line {}: ${{{name}}} has no value: pass --var {name}=VALUE, or write $${{{name}}} to keep it",
+                    text[..at].split('\n').count()
+                ))
+            })?;
+            filled.extend([&text[copied..at], value]);
+            check_size(filled.len())?;
+            copied = at + length + 3;
+        }
+    }
+    Ok(filled + &text[copied..])
+}
+
+/// Whether an option's value must not be shown: because of its key, or credentials in a URL.
+pub fn is_secret_option(key: &str, value: &str) -> bool {
+    let has_credentials = |rest: &str| {
+        rest.split_once('@').is_some_and(|(user, _)| user.contains(':'))
+            || rest.split_once(['?', ';']).is_some_and(|(_, parameters)| is_secret(parameters))
+    };
+    is_secret(key)
+        || ["key.pem", "keystore.key", "user.info", "user-info"].iter().any(|end| key.ends_with(end))
+        || value.split_once("://").is_some_and(|(_, rest)| has_credentials(rest))
+}
+
+/// `text` with stars for the values of secret options. Lines and columns stay where they are.
+pub fn mask_secrets(text: &str) -> String {
+    let mut masked = String::with_capacity(text.len());
+    let mut key = String::new();
+    let mut is_hidden = false;
+    // Hints hold options too, so they are scanned as code.
+    for (piece, range) in pieces(&text.replace("/*+", "  ,")) {
+        let part = &text[range];
+        let is_string = piece == Piece::Quoted && !part.starts_with('`');
+        // A string right after the key is its value, with the equals sign forgotten.
+        if !is_hidden && (part == "=" || is_string) {
+            is_hidden = is_secret_option(&std::mem::take(&mut key), part);
+        }
+        if matches!(part, "," | ";" | "(" | ")") {
+            is_hidden = false;
+            key.clear();
+        }
+        if is_hidden && piece != Piece::Space && part != "=" {
+            masked.extend(part.chars().map(|c| if matches!(c, '\n' | '\'') { c } else { '*' }));
+            continue;
+        }
+        if matches!(piece, Piece::Code | Piece::Quoted) {
+            if masked.ends_with(char::is_whitespace) {
+                key.clear();
+            }
+            key.push_str(part.trim_matches('\''));
+        }
+        masked.push_str(part);
+    }
+    masked
+}

@@ -1,0 +1,71 @@
+//! Positions in errors, and the texts they refer to.
+
+use std::fmt;
+
+use flott_schema::{Error, Result};
+use sqlparser::tokenizer::Location;
+
+use crate::{Span, Statement, mask_secrets, parse, script};
+
+/// The upper bits of a span's line number identify the text, so that spans stay valid across files.
+const LINE_BITS: u32 = 32;
+/// The most characters shown on each side of an error.
+const CONTEXT: usize = 80;
+
+#[derive(Debug)]
+struct Located {
+    at: Location,
+    message: String,
+}
+
+impl fmt::Display for Located {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Located {}
+
+fn position(error: &Error) -> Option<Location> {
+    Some(error.source()?.downcast_ref::<Located>()?.at)
+}
+
+/// Attaches a position, unless the error has one or the span is empty.
+pub fn located(span: Span, error: Error) -> Error {
+    if span.start.line == 0 || position(&error).is_some() {
+        return error;
+    }
+    Error::from(Located { at: span.start, message: error.to_string() }).with_kind(error.kind())
+}
+
+/// The texts that were parsed, with their names.
+#[derive(Default)]
+pub struct Sources(Vec<(String, String)>);
+
+impl Sources {
+    /// Parses a whole script. Errors call it `name`.
+    pub fn parse(&mut self, name: &str, text: &str) -> Result<Vec<Statement>> {
+        script::check_size(text.len())?;
+        self.0.push((name.into(), text.into()));
+        parse::script(text, Location::new(((self.0.len() as u64) << LINE_BITS) + 1, 1))
+    }
+
+    /// Adds file, line, column and the marked source line to an error that has a position.
+    pub fn annotate(&self, error: Error) -> Error {
+        self.describe(&error).map(|text| Error::new(error.kind(), text)).unwrap_or(error)
+    }
+
+    fn describe(&self, error: &Error) -> Option<String> {
+        let Location { line, column } = position(error)?;
+        let (name, text) = self.0.get(((line >> LINE_BITS) as usize).checked_sub(1)?)?;
+        let line = line as u32 as usize;
+        let before = (column as usize).checked_sub(1)?;
+        let shown: String = (mask_secrets(text).split('\n').nth(line.checked_sub(1)?)?.chars())
+            .take(before + CONTEXT)
+            .skip(before.saturating_sub(CONTEXT))
+            .map(|c| if c.is_control() { ' ' } else { c })
+            .collect();
+        let indent = " ".repeat(before.min(CONTEXT));
+        Some(format!("{name}:{line}:{column}: {error}\n    {shown}\n    {indent}^"))
+    }
+}

@@ -1,0 +1,172 @@
+//! Text to tokens, with the rewrites and limits that no hook of the parser reaches.
+
+use sqlparser::dialect::Dialect;
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace};
+
+use crate::Span;
+use crate::cursor::{Parsed, fail, is_word};
+
+/// The deepest nesting of brackets and `CASE`.
+const MAX_NESTING: usize = 64;
+/// The deepest syntax tree. Each operator, join and union in a chain adds a level.
+const MAX_DEPTH: usize = 500;
+
+/// Keywords of other dialects that are names in Flink.
+const PLAIN_NAMES: &[&str] = &[
+    "AT",
+    "BEFORE",
+    "CHANGES",
+    "CLUSTER",
+    "DISTRIBUTE",
+    "DIV",
+    "FORMAT",
+    "OPERATOR",
+    "OUTPUT",
+    "PREWHERE",
+    "SAMPLE",
+    "SETTINGS",
+    "SORT",
+    "STRUCT",
+    "TOP",
+    "USER",
+    "VIEW",
+    "XOR",
+];
+
+#[derive(Debug)]
+pub(crate) struct Lexical;
+
+impl Dialect for Lexical {
+    fn is_identifier_start(&self, c: char) -> bool {
+        c.is_alphabetic() || c == '_' || c == '$'
+    }
+
+    fn is_identifier_part(&self, c: char) -> bool {
+        c.is_alphanumeric() || c == '_' || c == '$'
+    }
+
+    fn is_delimited_identifier_start(&self, c: char) -> bool {
+        c == '`'
+    }
+
+    fn supports_unicode_string_literal(&self) -> bool {
+        true
+    }
+}
+
+/// The tokens of `text`, which begins at `start`, and a closing semicolon. Hints are the only comments kept.
+pub(crate) fn tokenize(text: &str, start: Location) -> Parsed<Vec<TokenWithSpan>> {
+    let shift = |at: Location| match at.line {
+        0 | 1 => Location::new(start.line, start.column + at.column.saturating_sub(1)),
+        line => Location::new(start.line + line - 1, at.column),
+    };
+    let raw = Tokenizer::new(&Lexical, text).tokenize_with_location().or_else(|error| {
+        fail(Span::new(shift(error.location), shift(error.location)), error.message.to_lowercase())
+    })?;
+    let mut tokens: Vec<TokenWithSpan> = Vec::new();
+    for mut next in raw {
+        let span = Span::new(shift(next.span.start), shift(next.span.end));
+        let follows = |words| tokens.last().is_some_and(|last| is_word(last, words));
+        if is_word(&next, &["ASYMMETRIC"]) && follows(&["BETWEEN"]) {
+            continue;
+        }
+        if is_word(&next, &["FROM"]) && follows(&["BOTH", "LEADING", "TRAILING"]) {
+            tokens.push(TokenWithSpan::new(Token::SingleQuotedString(" ".into()), span));
+        }
+        let is_name = is_word(&next, PLAIN_NAMES) || tokens.last().is_some_and(|last| *last == Token::Period);
+        match &mut next.token {
+            Token::Whitespace(Whitespace::MultiLineComment(text)) if text.starts_with('+') => {}
+            Token::Whitespace(_) => continue,
+            Token::Word(word) if is_name => word.keyword = Keyword::NoKeyword,
+            // It closes two types; Flink has no shift operator.
+            Token::ShiftRight => {
+                tokens.push(TokenWithSpan::new(Token::Gt, span));
+                next.token = Token::Gt;
+            }
+            Token::DoubleQuotedString(_) | Token::Char('‘' | '’' | '“' | '”') => {
+                return fail(span, "write strings in 'single quotes' and names in `backticks`");
+            }
+            Token::DoubleColon => return fail(span, "there is no :: operator: write CAST(value AS type)"),
+            Token::SingleQuotedString(text) | Token::UnicodeStringLiteral(text) => {
+                next.token = Token::SingleQuotedString(std::mem::take(text));
+            }
+            _ => {}
+        }
+        tokens.push(TokenWithSpan::new(next.token, span));
+    }
+    let end = tokens.last().map_or(start, |last| last.span.end);
+    tokens.push(TokenWithSpan::new(Token::SemiColon, Span::new(end, end)));
+    check_depth(&tokens)?;
+    Ok(tokens)
+}
+
+/// The chains inside one pair of brackets.
+#[derive(Default)]
+struct Level {
+    has_select: bool,
+    is_in_from: bool,
+    relations: usize,
+    conditions: usize,
+    operators: usize,
+    most_conditions: usize,
+    most_operators: usize,
+    deepest_inner: usize,
+}
+
+impl Level {
+    fn depth(&self) -> usize {
+        1 + self.relations + self.most_conditions + self.most_operators + self.deepest_inner
+    }
+}
+
+/// The parser builds chains in a loop, but everything after it recurses over them, even `drop`.
+fn check_depth(tokens: &[TokenWithSpan]) -> Parsed<()> {
+    use Keyword as K;
+    let mut outer = Vec::new();
+    let mut level = Level::default();
+    for token in tokens {
+        let keyword = if let Token::Word(word) = &token.token { word.keyword } else { K::NoKeyword };
+        match (&token.token, keyword) {
+            (Token::LParen | Token::LBracket, _) | (_, K::CASE) => {
+                level.operators += usize::from(token.token == Token::LBracket);
+                outer.push(std::mem::take(&mut level));
+            }
+            (Token::RParen | Token::RBracket, _) | (_, K::END) => {
+                if let Some(parent) = outer.pop() {
+                    level = Level { deepest_inner: parent.deepest_inner.max(level.depth()), ..parent };
+                }
+            }
+            (Token::Comma, _) | (_, K::WHEN) => {
+                level.relations += usize::from(level.is_in_from);
+                (level.conditions, level.operators) = (0, 0);
+            }
+            (_, K::UNION | K::EXCEPT | K::INTERSECT | K::MINUS | K::JOIN | K::PIVOT | K::UNPIVOT) => {
+                level.relations += 1;
+                (level.conditions, level.operators) = (0, 0);
+            }
+            (_, K::SELECT) => (level.has_select, level.is_in_from) = (true, false),
+            (_, K::FROM | K::GROUP | K::ORDER) => level.is_in_from = level.has_select && keyword == K::FROM,
+            (_, K::AND | K::OR) => (level.conditions, level.operators) = (level.conditions + 1, 0),
+            (_, K::IS | K::IN | K::NOT | K::LIKE | K::ILIKE | K::RLIKE | K::REGEXP | K::SIMILAR)
+            | (_, K::OVERLAPS | K::MATCH | K::MEMBER) => level.operators += 1,
+            // Its AND does not end the chain of operators.
+            (_, K::BETWEEN) => level.conditions += level.operators,
+            (Token::Word(_) | Token::Number(..) | Token::SingleQuotedString(_), _) => {}
+            _ => level.operators += 1,
+        }
+        level.most_conditions = level.most_conditions.max(level.conditions);
+        level.most_operators = level.most_operators.max(level.operators);
+        if outer.len() > MAX_NESTING {
+            return fail(
+                token.span,
+                format!("nested more than {MAX_NESTING} deep: split the statement into views"),
+            );
+        }
+        if level.depth() > MAX_DEPTH {
+            let advice = "use IN for lists, or group them in parentheses";
+            return fail(token.span, format!("more than {MAX_DEPTH} operators in a chain: {advice}"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,186 @@
+//! Flink's type names.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use flott_schema::nearest::nearest;
+use flott_schema::{Error, Result};
+use flott_types::{Column, Type};
+use sqlparser::ast::DataType;
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::Token;
+
+use crate::cursor::{Cursor, Parsed, fail};
+
+/// The names of types, separated by spaces.
+pub const TYPE_NAMES: &str = "ARRAY BIGINT BINARY BOOLEAN BYTES CHAR DATE DECIMAL DOUBLE FLOAT INT INTEGER \
+    INTERVAL MAP NUMERIC ROW SMALLINT STRING TIME TIMESTAMP TIMESTAMP_LTZ TINYINT VARBINARY VARCHAR";
+const MAX_DEPTH: usize = 32;
+
+/// The type of a `CAST` or a typed literal.
+pub fn to_type(ty: &DataType) -> Result<Type> {
+    crate::parse::fragment(&ty.to_string(), data_type).map_err(|error| Error::user(error.to_string()))
+}
+
+/// Parses a type, but not a `NOT NULL` after it.
+pub(crate) fn data_type(p: &mut Parser) -> Parsed<Type> {
+    nested(p, 0)
+}
+
+/// Parses an optional `[NOT] NULL`.
+pub(crate) fn not_null(p: &mut Parser) -> bool {
+    !p.eat("NULL") && p.eat("NOT NULL")
+}
+
+fn height(ty: &Type) -> usize {
+    match ty {
+        Type::Array(item) => 1 + height(item),
+        Type::Map(key, value) => 1 + height(key).max(height(value)),
+        Type::Row(fields) => 1 + fields.iter().map(|field| height(&field.ty)).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
+fn nested(p: &mut Parser, depth: usize) -> Parsed<Type> {
+    let span = p.here();
+    let check = |depth| match depth > MAX_DEPTH {
+        true => fail(span, format!("types can be nested at most {MAX_DEPTH} deep")),
+        false => Ok(()),
+    };
+    check(depth)?;
+    let mut ty = named(p, depth)?;
+    while p.eat("ARRAY") || p.eat("NOT NULL ARRAY") {
+        ty = Type::Array(Box::new(ty));
+        check(depth + height(&ty))?;
+    }
+    if depth > 0 {
+        not_null(p);
+    }
+    Ok(ty)
+}
+
+fn size(p: &mut Parser, default: u64, allowed: RangeInclusive<u64>) -> Parsed<u64> {
+    let span = p.here();
+    match p.parse_optional_precision()?.unwrap_or(default) {
+        size if allowed.contains(&size) => Ok(size),
+        _ => fail(span, format!("the precision must be between {} and {}", allowed.start(), allowed.end())),
+    }
+}
+
+fn named(p: &mut Parser, depth: usize) -> Parsed<Type> {
+    let Token::Word(word) = p.peek_token().token else { return p.wanted("a type") };
+    let span = p.next_token().span;
+    let name = word.value.to_uppercase();
+    Ok(match name.as_str() {
+        "BOOLEAN" => Type::Boolean,
+        "TINYINT" => Type::TinyInt,
+        "SMALLINT" => Type::SmallInt,
+        "INT" | "INTEGER" => Type::Int,
+        "BIGINT" => Type::BigInt,
+        "FLOAT" | "REAL" => Type::Float,
+        "DOUBLE" => {
+            p.eat("PRECISION");
+            Type::Double
+        }
+        "DECIMAL" | "DEC" | "NUMERIC" => {
+            let (precision, scale) = p.parse_optional_precision_scale()?;
+            let (precision, scale) = (precision.unwrap_or(10), scale.unwrap_or(0));
+            if !(1..=38).contains(&precision) || scale > precision {
+                return fail(span, "DECIMAL(p, s) needs p between 1 and 38, and s between 0 and p");
+            }
+            Type::Decimal(precision as u8, scale as u8)
+        }
+        "STRING" => Type::String,
+        "BYTES" => Type::Bytes,
+        "CHAR" | "CHARACTER" | "VARCHAR" | "BINARY" | "VARBINARY" => {
+            p.eat("VARYING");
+            size(p, 1, 1..=i32::MAX as u64)?;
+            if name.ends_with("BINARY") { Type::Bytes } else { Type::String }
+        }
+        "DATE" => Type::Date,
+        "TIME" => {
+            let precision = size(p, 0, 0..=9)?;
+            p.eat("WITHOUT TIME ZONE");
+            Type::Time(precision.min(3) as u8)
+        }
+        "TIMESTAMP_LTZ" => Type::TimestampLtz(size(p, 6, 0..=9)? as u8),
+        "TIMESTAMP" => {
+            let precision = size(p, 6, 0..=9)? as u8;
+            if p.sees("WITH TIME ZONE") {
+                return fail(span, "TIMESTAMP WITH TIME ZONE is not supported: use TIMESTAMP_LTZ");
+            }
+            match !p.eat("WITHOUT TIME ZONE") && p.eat("WITH LOCAL TIME ZONE") {
+                true => Type::TimestampLtz(precision),
+                false => Type::Timestamp(precision),
+            }
+        }
+        "INTERVAL" => {
+            let ty = interval_unit(p)?;
+            if p.eat("TO") && interval_unit(p)? != ty {
+                return fail(span, "an interval holds either years and months, or days to seconds");
+            }
+            ty
+        }
+        "ARRAY" | "MAP" => {
+            p.expect_token(&Token::Lt)?;
+            let first = Box::new(nested(p, depth + 1)?);
+            let ty = if name == "MAP" {
+                p.expect_token(&Token::Comma)?;
+                Type::Map(first, Box::new(nested(p, depth + 1)?))
+            } else {
+                Type::Array(first)
+            };
+            p.expect_token(&Token::Gt)?;
+            ty
+        }
+        "ROW" => row(p, depth)?,
+        "MULTISET" => return fail(span, "the type MULTISET is not supported: use MAP<element, INT>"),
+        "RAW" | "VARIANT" | "BITMAP" | "STRUCTURED" => {
+            return fail(span, format!("the type {name} is not supported: use ROW, STRING or BYTES"));
+        }
+        other => {
+            let near = match other {
+                "TEXT" | "JSON" | "UUID" => Some("STRING"),
+                "LONG" => Some("BIGINT"),
+                "BOOL" => Some("BOOLEAN"),
+                "DATETIME" => Some("TIMESTAMP"),
+                "STRUCT" => Some("ROW"),
+                _ => nearest(other, TYPE_NAMES.split(' ')),
+            };
+            let advice = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+            return fail(span, format!("unknown type {word}{advice}"));
+        }
+    })
+}
+
+fn interval_unit(p: &mut Parser) -> Parsed<Type> {
+    let ty = match ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"].into_iter().find(|unit| p.eat(unit)) {
+        Some("YEAR" | "MONTH") => Type::IntervalYearMonth,
+        Some(_) => Type::IntervalDayTime,
+        None => return p.wanted("a unit from YEAR to SECOND"),
+    };
+    size(p, 0, 0..=9)?;
+    Ok(ty)
+}
+
+fn row(p: &mut Parser, depth: usize) -> Parsed<Type> {
+    let end = match p.consume_token(&Token::LParen) {
+        true => Token::RParen,
+        false => p.expect_token(&Token::Lt).map(|_| Token::Gt)?,
+    };
+    let mut names = BTreeSet::new();
+    let fields = p.parse_comma_separated(|p| {
+        let name = p.name()?;
+        if !names.insert(name.value.clone()) {
+            return fail(name.span, format!("the row has two fields called {name}"));
+        }
+        let ty = nested(p, depth + 1)?;
+        // The field's description.
+        if p.eat("COMMENT") || matches!(p.peek_token_ref().token, Token::SingleQuotedString(_)) {
+            p.string()?;
+        }
+        Ok(Column::new(name.value, ty))
+    })?;
+    p.expect_token(&end)?;
+    Ok(Type::Row(fields))
+}

@@ -1,0 +1,1 @@
+//! Parsing, as the planner and the shell see it.
