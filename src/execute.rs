@@ -39,36 +39,63 @@ pub trait Execute {
     fn execute_with(&self, name: &str, options: EmbeddedOptions) -> Result<JobResult>;
 }
 
-impl Execute for StreamEnv {
-    fn execute(&self, name: &str) -> Result<JobResult> {
-        let configuration = process_configuration()?.overlaid_with(self.options().configuration);
+/// How a job's start differs from [`Execute::execute`].
+#[derive(Clone, Copy, Default)]
+pub struct Launch {
+    /// The job's configuration alone defines it: executors get no arguments, and build only this job.
+    pub is_self_contained: bool,
+    /// An embedded job shows neither progress nor a summary.
+    pub is_quiet: bool,
+    /// An embedded job leaves Ctrl-C to the program.
+    pub leaves_signals: bool,
+}
+
+/// A compiled job with its whole configuration. Unlike an environment, it can move to another thread.
+pub struct PreparedJob {
+    program: Program,
+    configuration: Configuration,
+}
+
+impl PreparedJob {
+    /// Compiles the job defined on `env`.
+    pub fn new(env: &StreamEnv, name: &str) -> Result<Self> {
+        let configuration = process_configuration()?.overlaid_with(env.options().configuration);
         flott_storage::configure(&flott_storage::keys_of(&configuration))?;
         let name = configuration.get(&options::PIPELINE_NAME)?.unwrap_or_else(|| name.to_string());
+        Ok(PreparedJob { program: compile(env, &name, &configuration)?, configuration })
+    }
+
+    /// Runs the job as the role of this process demands.
+    pub fn run(self, launch: Launch) -> Result<JobResult> {
+        let PreparedJob { program, configuration } = self;
         let result = match ProcessRole::of_this_process()? {
             ProcessRole::Embedded => {
-                let program = Arc::new(compile(self, &name, &configuration)?);
+                let program = Arc::new(program);
                 unnamed::warn(&program, &configuration)?;
                 let restore = restore_from(&configuration, &program, true)?;
-                let options =
-                    EmbeddedOptions { restore, ..EmbeddedOptions::from_configuration(&configuration)? };
+                let options = EmbeddedOptions {
+                    restore,
+                    show_progress: !launch.is_quiet,
+                    cancel_on_ctrl_c: !launch.leaves_signals,
+                    ..EmbeddedOptions::from_configuration(&configuration)?
+                };
                 let parallelism = parallelism_of(&program.graph, &configuration)?;
                 let result = EmbeddedCluster::new(options).with_parallelism(parallelism).run(program)?;
                 note_run(result.job);
                 result
             }
             ProcessRole::Client(target) => {
-                let program = Arc::new(compile(self, &name, &configuration)?);
+                let program = Arc::new(program);
                 unnamed::warn(&program, &configuration)?;
-                submit(&target, &program, next_execution(), &configuration)?
+                submit(&target, &program, next_execution(), &configuration, !launch.is_self_contained)?
             }
             ProcessRole::Planner { notes, .. } => {
-                let program = Arc::new(compile(self, &name, &configuration)?);
+                let program = Arc::new(program);
                 note_plan(&notes, &configuration, &program)?;
                 return Ok(JobResult::without_numbers(new_job_id(), &program.graph));
             }
             ProcessRole::Executor(environment) => {
-                let program = compile(self, &name, &configuration)?;
-                if next_execution() == environment.execution {
+                if launch.is_self_contained || next_execution() == environment.execution {
                     start_log();
                     #[cfg(target_os = "linux")]
                     flott_worker::executor::run(environment, program);
@@ -81,6 +108,12 @@ impl Execute for StreamEnv {
                 .map_err(|error| Error::io("summary", error))?;
         }
         Ok(result)
+    }
+}
+
+impl Execute for StreamEnv {
+    fn execute(&self, name: &str) -> Result<JobResult> {
+        PreparedJob::new(self, name)?.run(Launch::default())
     }
 
     fn execute_with(&self, name: &str, options: EmbeddedOptions) -> Result<JobResult> {

@@ -30,11 +30,13 @@ mod embedded;
 mod environment;
 mod execute;
 mod interrupt;
+mod known;
 mod progress;
 mod restarts;
 mod restore;
 mod result;
 mod role;
+mod secrets;
 mod submit;
 mod unnamed;
 
@@ -90,6 +92,16 @@ pub mod internal {
     pub use flott_state as state;
     pub use flott_storage as storage;
     pub use flott_worker as worker;
+
+    pub use crate::execute::{Launch, PreparedJob};
+    pub use crate::restarts::advise_flag_only;
+    pub use crate::role::ProcessRole;
+    pub use crate::secrets::hide as hide_secrets;
+
+    /// The secrets of clusters that this user started.
+    pub mod known {
+        pub use crate::known::{forget, property, remember};
+    }
 }
 
 /// Modules that were public by mistake, kept for programs that use them.

@@ -3,6 +3,8 @@
 //! Used to display running jobs, embedded or on a cluster. Must never repeat a line, or report the terminal
 //! failure, which is the job's result.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use flott_schema::variables;
 
 /// A failure of a job.
@@ -68,8 +70,18 @@ impl Restarts {
     }
 }
 
+static ADVISES_FLAG_ONLY: AtomicBool = AtomicBool::new(false);
+
+/// For programs with a `-s` flag of their own: advice names it, and does not repeat their arguments.
+pub fn advise_flag_only() {
+    ADVISES_FLAG_ONLY.store(true, Ordering::Relaxed);
+}
+
 /// Advice on resuming from the snapshot that an ended job of this program left.
 pub fn advice(folder: &str) -> String {
+    if ADVISES_FLAG_ONLY.load(Ordering::Relaxed) {
+        return format!("to resume from its newest snapshot, run it again with -s {}", quoted(folder));
+    }
     let variable = |name: &str| std::env::var(name).ok();
     let properties = variable(variables::DYNAMIC_PROPERTIES);
     let properties: Vec<String> =

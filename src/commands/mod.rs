@@ -14,7 +14,6 @@ mod connection;
 mod coordinator;
 mod history_server;
 mod info;
-mod known;
 mod kubernetes;
 mod list;
 mod logs;
@@ -27,8 +26,8 @@ mod rescale;
 mod restore_plan;
 mod run;
 mod savepoint;
-mod secrets;
 mod setup;
+mod sql;
 mod stop;
 mod table;
 mod token;
@@ -39,6 +38,7 @@ mod yarn;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use flott::internal::{hide_secrets, known};
 use flott::{Error, ErrorKind};
 
 /// Distributed, stateful stream processing: Flink's model in one binary, without a JVM.
@@ -52,6 +52,7 @@ struct CommandLine {
 const EXAMPLES: &str = "Examples:
   flott run target/release/my_job                     run a job in an embedded cluster
   flott run -p 4 target/release/my_job in/            the same with four tasks for each operator
+  flott sql -f report.sql                             run a SQL script; without -f, open a prompt
   flott new my_job                                    make a project with a job, its test and its data
   flott run -m localhost:8081 target/release/my_job   run it in a cluster that scripts/start-cluster.sh has started
   flott list -m localhost:8081                        list the jobs of a cluster";
@@ -59,6 +60,7 @@ const EXAMPLES: &str = "Examples:
 #[derive(Subcommand)]
 enum Command {
     Run(run::Arguments),
+    Sql(sql::Arguments),
     List(list::Arguments),
     Info(info::Arguments),
     Logs(logs::Arguments),
@@ -82,7 +84,8 @@ enum Command {
 pub fn main() -> ExitCode {
     // Clap prints usage errors itself, suggests the closest command, and exits with code 2.
     let command = CommandLine::parse_from(yarn::flags::written_out(std::env::args_os())).command;
-    secrets::hide();
+    // SAFETY: no thread has been started yet.
+    unsafe { hide_secrets() };
     if matches!(
         command,
         Command::List(_)
@@ -96,6 +99,7 @@ pub fn main() -> ExitCode {
     }
     let result = match command {
         Command::Run(arguments) => arguments.run(),
+        Command::Sql(arguments) => arguments.run(),
         Command::List(arguments) => arguments.run(),
         Command::Info(arguments) => arguments.run(),
         Command::Logs(arguments) => arguments.run(),

@@ -80,6 +80,7 @@ pub fn submit(
     program: &Arc<Program>,
     execution: u32,
     configuration: &Configuration,
+    sends_arguments: bool,
 ) -> Result<JobResult> {
     let graph = program.graph.clone();
     refuse_collecting(program)?;
@@ -98,7 +99,7 @@ pub fn submit(
         program: Some(ProgramRef {
             digest: own.digest,
             name: own.name.clone(),
-            arguments: program::arguments()?,
+            arguments: if sends_arguments { program::arguments()? } else { Vec::new() },
             execution,
             configuration: program::configuration_from_here(configuration),
         }),

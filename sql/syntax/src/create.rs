@@ -20,6 +20,10 @@ const LEGACY_KEYS: [(&str, &str); 4] = [
 ];
 
 fn object_kind(p: &mut Parser) -> Parsed<ObjectKind> {
+    // All objects end with the shell, so this makes no difference.
+    if p.eat("TEMPORARY") {
+        p.eat("SYSTEM");
+    }
     if p.sees("CATALOG") || p.sees("DATABASE") {
         return fail(p.here(), "only default_catalog.default_database is supported: create tables there");
     }
@@ -32,17 +36,13 @@ fn object_kind(p: &mut Parser) -> Parsed<ObjectKind> {
     kind.map_or_else(|| p.wanted("TABLE, VIEW or FUNCTION"), Ok)
 }
 
-fn temporary(p: &mut Parser) -> bool {
-    p.eat("TEMPORARY SYSTEM") || p.eat("TEMPORARY")
-}
-
 pub(crate) fn drop_object(p: &mut Parser) -> Parsed<StatementKind> {
-    let (is_temporary, kind, if_exists) = (temporary(p), object_kind(p)?, p.eat("IF EXISTS"));
-    Ok(StatementKind::Drop { kind, name: p.object()?, is_temporary, if_exists })
+    let (kind, if_exists) = (object_kind(p)?, p.eat("IF EXISTS"));
+    Ok(StatementKind::Drop { kind, name: p.object()?, if_exists })
 }
 
 pub(crate) fn create(p: &mut Parser) -> Parsed<StatementKind> {
-    let (is_temporary, kind, if_not_exists) = (temporary(p), object_kind(p)?, p.eat("IF NOT EXISTS"));
+    let (kind, if_not_exists) = (object_kind(p)?, p.eat("IF NOT EXISTS"));
     let name = p.object()?;
     let object = match kind {
         ObjectKind::Table => table(p, name)?,
@@ -65,7 +65,7 @@ pub(crate) fn create(p: &mut Parser) -> Parsed<StatementKind> {
             NewObject::Function { name, class }
         }
     };
-    Ok(StatementKind::Create { object: Box::new(object), is_temporary, if_not_exists })
+    Ok(StatementKind::Create { object: Box::new(object), if_not_exists })
 }
 
 fn table(p: &mut Parser, name: ObjectName) -> Parsed<NewObject> {

@@ -25,4 +25,4 @@ pub use statement::*;
 pub use types::{TYPE_NAMES, to_type};
 
 /// Enough stack to parse and plan any accepted statement, also without optimisation.
-pub const STACK_BYTES: usize = 256 << 20;
+pub const STACK_BYTES: usize = 128 << 20;

@@ -22,13 +22,11 @@ pub enum StatementKind {
     Explain(Box<StatementKind>),
     Create {
         object: Box<NewObject>,
-        is_temporary: bool,
         if_not_exists: bool,
     },
     Drop {
         kind: ObjectKind,
         name: ObjectName,
-        is_temporary: bool,
         if_exists: bool,
     },
     /// Without a key and value, lists the settings.

@@ -1,1 +1,216 @@
 //! Parsing, as the planner and the shell see it.
+
+use std::collections::BTreeMap;
+
+use flott_schema::Error;
+use flott_syntax::ast::Expr;
+use flott_syntax::*;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::test_runner::RngSeed;
+
+const SCRIPT: &str =
+    "CREATE TEMPORARY TABLE IF NOT EXISTS t ( key BIGINT PRIMARY KEY NOT ENFORCED COMMENT ';' ,
+    value ROW < a INT , b MAP<STRING, ARRAY<INT>> > , ts TIMESTAMP_LTZ(3) METADATA FROM 'timestamp' VIRTUAL ,
+    twice AS key * 2 , WATERMARK FOR ts AS ts - INTERVAL '4' SECOND )
+    PARTITIONED BY ( key ) WITH ( 'connector.type' = 'filesystem' ) ; -- it's; a comment
+    CREATE TABLE u LIKE t ( EXCLUDING ALL OVERWRITING OPTIONS ) ; CREATE VIEW v ( a ) AS SELECT 1 ;;
+    BEGIN STATEMENT SET ; INSERT INTO t /*+ OPTIONS( 'a' = 'b' ) */ PARTITION ( key = 1 ) ( value )
+    SELECT CASE WHEN a THEN 1 END ; INSERT INTO u ( SELECT * FROM ( VALUES ( 1 ) ) ) ; END ;
+    EXPLAIN CHANGELOG_MODE , PLAN_ADVICE EXECUTE STATEMENT SET BEGIN INSERT INTO t VALUES ( 1 ) ; END ;
+    SET a.b-c = 1 s ; SHOW TABLES NOT LIKE 'é%' ; DROP TEMPORARY SYSTEM FUNCTION IF EXISTS f";
+
+fn parse(text: &str) -> Result<Vec<StatementKind>, String> {
+    let mut sources = Sources::default();
+    let parsed = sources.parse("f", text).map_err(|error| sources.annotate(error).to_string())?;
+    Ok(parsed.into_iter().map(|statement| statement.kind).collect())
+}
+
+fn query(text: &str) -> String {
+    let [StatementKind::Query(query)] = &parse(text).unwrap()[..] else { panic!("{text}") };
+    query.to_string()
+}
+
+#[test]
+fn statements_keep_their_parts() {
+    let statements = parse(SCRIPT).unwrap();
+    assert_eq!(statements.len(), 8);
+    let StatementKind::Create { object, if_not_exists: true } = &statements[0] else { panic!() };
+    let NewObject::Table(table) = &**object else { panic!() };
+    assert_eq!((table.columns.len(), &*table.primary_key[0].value), (4, "key"));
+    assert_eq!(table.options["connector"], "filesystem");
+    let StatementKind::Inserts(inserts) = &statements[3] else { panic!() };
+    assert_eq!((&*inserts[0].options["a"], inserts[0].columns.len(), inserts[1].columns.len()), ("b", 1, 0));
+    assert_eq!(statements[5], StatementKind::Set(Some(("a.b-c".into(), "1 s".into()))));
+}
+
+#[test]
+fn flinks_syntax_parses() {
+    for same in [
+        "INTERVAL '1' DAY (3) + INTERVAL '1:2' HOUR TO MINUTE, FLOOR(x TO HOUR), TRY_CAST(x AS INT)",
+        "value, key, `a``b`, EXPR$0, user, t.end, ROW(1, 2), ARRAY[1][1], CAST(x AS VARCHAR(3))",
+        "top, format, TIMESTAMP '2020-01-01 00:00:00', COUNT(*) FILTER (WHERE a) FROM sample output",
+        "a FROM t CROSS JOIN UNNEST(b) AS u (c) GROUP BY ROLLUP (a, b)",
+    ] {
+        assert_eq!(query(&format!("SELECT {same}")), format!("SELECT {same}"));
+    }
+    for (written, parsed) in [
+        (
+            "MAP['a', 1]['a'], TRIM(LEADING FROM a), a<-1",
+            "MAP('a', 1)['a'], TRIM(LEADING ' ' FROM a), a < -1",
+        ),
+        ("a NOT BETWEEN SYMMETRIC 2 AND 1", "(a NOT BETWEEN 2 AND 1 AND a NOT BETWEEN 1 AND 2)"),
+        (
+            "* FROM SESSION(TABLE d.t PARTITION BY a, b, DESCRIPTOR(c))",
+            "* FROM SESSION($TABLE(d.t, a, b), DESCRIPTOR(c))",
+        ),
+        ("* FROM TABLE(HOP(DATA => TABLE t))", "* FROM TABLE(HOP(DATA => $TABLE(t)))"),
+        ("/*+ BROADCAST(t) */ * FROM d.t /*+ OPTIONS('k'='v') */", "* FROM d.t WITH ('k' = 'v')"),
+        (
+            "* FROM a JOIN t /*+ OPTIONS('k'='v') */ FOR SYSTEM_TIME AS OF a.p AS b ON c",
+            "* FROM a JOIN t AS b WITH ('k' = 'v') FOR SYSTEM_TIME AS OF a.p ON c",
+        ),
+    ] {
+        assert_eq!(query(&format!("SELECT {written}")), format!("SELECT {parsed}"));
+    }
+    assert!(matches!(parse_expr("a IS DISTINCT FROM b AND c").unwrap(), Expr::BinaryOp { .. }));
+    let cast = parse_expr("CAST(a AS ROW(`b c` DEC ARRAY NOT NULL, d TIMESTAMP WITH LOCAL TIME ZONE))");
+    let Expr::Cast { data_type, .. } = cast.unwrap() else { panic!() };
+    assert_eq!(
+        to_type(&data_type).unwrap().to_string(),
+        "ROW<`b c` ARRAY<DECIMAL(10, 0)>, `d` TIMESTAMP_LTZ(6)>"
+    );
+}
+
+#[test]
+fn errors_name_the_place_and_the_remedy() {
+    for (text, wanted) in [
+        ("SELECT 1; SELEC 1", "1:11: unexpected SELEC; did you mean SELECT?"),
+        ("SELECT a\nFORM t", "2:1: unexpected FORM; did you mean FROM?\n    FORM t\n    ^"),
+        ("SELECT * FROM (SELECT a FROM t WHER a > 1)", "1:32: unexpected WHER; did you mean WHERE?"),
+        ("SELECT * FROM (SELECT a, FROM t)", "1:26: expected an expression, found FROM"),
+        ("SELECT * FROM (SELECT a FROM t", "1:15: this parenthesis is never closed"),
+        ("SELECT CAST(a AS STRNG)", "1:18: unknown type STRNG; did you mean STRING?"),
+        ("SELECT 1 +", "1:11: expected an expression, but the statement ends"),
+        ("SELECT 'a", "1:8: unterminated string"),
+        ("SELECT \"a\"", "1:8: write strings in 'single quotes'"),
+        (
+            "SELECT * FROM t /*+ OPTION('a'='b') */",
+            "1:21: the hint OPTION is not supported; did you mean OPTIONS?",
+        ),
+        ("CREATE TABLE t (a INT PRIMARY KEY)", "1:34: keys are not checked: add NOT ENFORCED"),
+        ("BEGIN STATEMENT SET; INSERT INTO t VALUES (1);", "1:1: the statement set has no END"),
+    ] {
+        let error = parse(text).unwrap_err();
+        assert!(error.starts_with(&format!("f:{wanted}")), "{error}");
+    }
+}
+
+#[test]
+fn the_first_position_stays_and_knows_its_file() {
+    let mut sources = Sources::default();
+    let [one, other] = ["one", "other"].map(|name| sources.parse(name, "\n HELP").unwrap()[0].span);
+    let error = located(other, located(one, located(Span::empty(), Error::user("no"))));
+    assert_eq!(sources.annotate(error).to_string(), "one:2:2: no\n     HELP\n     ^");
+}
+
+#[test]
+fn errors_show_no_secrets() {
+    for options in [
+        "'password' = 'hunter2' 'a'",
+        "'password' 'hunter2'",
+        "'password' = \"hunter2\"",
+        "'password' =\n hunter2",
+        "'password' = 'a''hunter2",
+        "'a' = 'b' 'password' = 'hunter2'",
+        "'url' = 'db://me:hunter2@host',",
+        "'url' = 'db://host?password=hunter2',",
+    ] {
+        for text in [
+            format!("CREATE TABLE t (a INT) WITH ({options})"),
+            format!("SELECT * FROM t /*+ OPTIONS({options}) */"),
+        ] {
+            let error = parse(&text).unwrap_err();
+            assert!(!error.contains("hunter2") && error.contains("*******"), "{error}");
+        }
+    }
+}
+
+#[test]
+fn depth_is_limited_but_length_is_not() {
+    let check = || {
+        for (before, after) in [
+            ("(", ")"),
+            ("NOT ", ""),
+            ("INTERVAL ", ""),
+            ("a.", ""),
+            ("", " + 1"),
+            ("", " OR a"),
+            ("", " IS NULL"),
+            ("", "[1]"),
+            ("", " UNION SELECT 1"),
+            ("CASE WHEN a THEN ", " END"),
+            ("", " BETWEEN 1 AND 2"),
+        ] {
+            let nested = |n| parse(&format!("SELECT {}a{}", before.repeat(n), after.repeat(n)));
+            assert!(nested(5000).is_err(), "{before}{after}");
+            assert!(nested(60).is_ok() || before == "INTERVAL ", "{before}{after}");
+        }
+        assert!(parse(&format!("SELECT {}", "FLOOR(".repeat(60))).is_err());
+        assert!(parse(&format!("SELECT a IN ({}1)", "-1, ".repeat(5000))).is_ok());
+    };
+    std::thread::Builder::new().stack_size(STACK_BYTES).spawn(check).unwrap().join().unwrap();
+}
+
+#[test]
+fn files_are_read_as_editors_save_them() {
+    for text in ["\u{feff}a\r\né😀", "a\ré😀"] {
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+        for bytes in [text.into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+            assert_eq!(decode(&bytes).unwrap(), "a\né😀");
+        }
+    }
+    assert!(decode(b"a\n\xe9").unwrap_err().to_string().contains("line 2"));
+}
+
+#[test]
+fn variables_are_filled_in_once_and_not_in_comments() {
+    let variables = BTreeMap::from([("A".into(), "${B}".into())]);
+    assert_eq!(
+        substitute("${A}${A} '--${A}' $${A} -- ${C}", &variables).unwrap(),
+        "${B}${B} '--${B}' ${A} -- ${C}"
+    );
+    assert!(
+        substitute("\n'${C}'", &variables).unwrap_err().to_string().starts_with("line 2: ${C} has no value")
+    );
+}
+
+#[test]
+fn a_prompt_waits_for_the_end_of_a_statement() {
+    for open in
+        ["SELECT 1", "SELECT ';", "SELECT 1 -- ;", "/* ;", "begin statement set; INSERT INTO t VALUES (1);"]
+    {
+        assert!(!is_complete(open), "{open}");
+    }
+    assert!(is_complete(&format!("{SCRIPT}; -- done")));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(15), failure_persistence: None, ..Default::default() })]
+
+    #[test]
+    fn damaged_scripts_parse_or_fail_with_a_position(
+        edits in prop::collection::vec((any::<Index>(), prop_oneof![
+            select(SCRIPT.split(' ').collect::<Vec<_>>()).prop_map(String::from),
+            "[-'`\"/*+${}();.é\n]{0,4}",
+        ]), 1..4),
+    ) {
+        let mut words: Vec<_> = SCRIPT.split(' ').collect();
+        edits.iter().for_each(|(at, word)| *at.get_mut(&mut words) = word);
+        let text = words.join(" ");
+        prop_assert_eq!(mask_secrets(&text).chars().count(), text.chars().count());
+        if let Err(error) = parse(&substitute(&text, &BTreeMap::new()).unwrap_or(text)) {
+            prop_assert!(error.starts_with("f:") && error.ends_with('^'), "{}", error);
+        }
+    }
+}

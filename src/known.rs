@@ -5,9 +5,9 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use flott::client::Addresses;
-use flott::schema::config::{Configuration, options};
-use flott::{Error, Result};
+use crate::client::Addresses;
+use flott_schema::config::{Configuration, options};
+use flott_schema::{Error, Result};
 
 /// Maximum number of stored clusters; the oldest are evicted first.
 const KEPT_MAX: usize = 100;

@@ -4,11 +4,13 @@
 //! own memory, so the process can mask them. Only a file or an environment variable avoids the brief exposure
 //! before that.
 
-use flott::schema::config::is_secret;
+use flott_schema::config::is_secret;
 
-/// Masks the values of secret keys in the arguments. Call after parsing them, while no other thread is
-/// running.
-pub fn hide() {
+/// Masks the values of secret keys in the arguments. Call after parsing them.
+///
+/// # Safety
+/// No other thread may be running.
+pub unsafe fn hide() {
     let Some((start, arguments)) = shown() else { return };
     for (at, length) in secrets(&arguments) {
         for index in at..at + length {
