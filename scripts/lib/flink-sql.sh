@@ -18,13 +18,14 @@
 # Skipped (exit code 77, with the reason) if a JDK 17, pip or the network is missing.
 #
 # FLOTT_CACHE        cache directory; default ~/.cache/flott
-# FLOTT_FLINK_HEAP   heap of `bench`; default 3g
+# FLOTT_FLINK_HEAP   heap of `bench`; default 2g
 
 set -euo pipefail
 
 VERSION=2.3.0
 SHA256=570bf8831d3c1336311e924e97119e52d8842e5485a4a7709ff9a92db709b006
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+BENCH=$HERE/../../benches/nexmark/flink
 CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 JARS=$CACHE/flink-sql-$VERSION
 JAVA=(java -Djava.net.preferIPv4Stack=true -Duser.timezone=UTC -Dfile.encoding=UTF-8 -Dlog4j2.level=OFF)
@@ -54,7 +55,7 @@ fetch_jars() (
 fetch() {
   command -v javac >/dev/null || left_out "there is no Java compiler; Flink $VERSION needs a JDK of version 17 or later"
   [ -d "$JARS" ] || fetch_jars
-  local sources=("$HERE"/flink-sql/*.java) work
+  local sources=("$HERE"/flink-sql/*.java "$BENCH"/*.java) work
   CLASSES=$JARS/classes-$(cat "${sources[@]}" | sha256sum | cut -c 1-16)
   [ -d "$CLASSES" ] && return
   work=$(mktemp -d "$JARS/build.XXXXXX")
@@ -66,8 +67,9 @@ case ${1:-} in
   fetch) fetch ;;
   # Short jobs never repay the optimising compiler.
   run) shift; fetch; exec "${JAVA[@]}" -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:+UseSerialGC -XX:MetaspaceSize=512m -Xms1g -Xmx3g \
-    -cp "$CLASSES:$JARS/*" Answers "$@" ;;
-  bench) shift; fetch; exec "${JAVA[@]}" -XX:+UseParallelGC -XX:MetaspaceSize=512m "-Xms${FLOTT_FLINK_HEAP:-3g}" "-Xmx${FLOTT_FLINK_HEAP:-3g}" \
-    -cp "$CLASSES:$JARS/*:$HERE/../../benches/nexmark/flink" Bench "$@" ;;
+    -cp "$CLASSES:$JARS/*:$BENCH" Answers "$@" ;;
+  # Compiler threads must stay, for the driver to subtract their CPU time.
+  bench) shift; fetch; exec "${JAVA[@]}" -XX:+UseParallelGC -XX:-UseDynamicNumberOfCompilerThreads -XX:MetaspaceSize=512m "-Xms${FLOTT_FLINK_HEAP:-2g}" "-Xmx${FLOTT_FLINK_HEAP:-2g}" \
+    -cp "$CLASSES:$JARS/*:$BENCH" Bench "$@" ;;
   *) sed -n '2,21p' "${BASH_SOURCE[0]}"; exit 2 ;;
 esac

@@ -35,6 +35,9 @@ final class SqlSession implements PipelineExecutorServiceLoader, PipelineExecuto
         settings.setString("parallelism.default", "1");
         settings.setString("restart-strategy.type", "none");
         settings.setString("table.local-time-zone", "UTC");
+        // A finished job graph is submitted, so batch joins cannot be chosen while the job runs.
+        settings.setString("table.optimizer.adaptive-broadcast-join.strategy", "NONE");
+        settings.setString("table.optimizer.skewed-join-optimization.strategy", "NONE");
     }
 
     static MiniCluster startCluster(int slots, String managedMemory) throws Exception {
