@@ -1,0 +1,240 @@
+//! CAST and TRY_CAST.
+
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::{Array, ArrayRef, new_null_array};
+use flott_schema::{Error, Result};
+use flott_types::Type;
+use flott_types::text::*;
+
+use super::collections::{self, Items};
+use super::decimals::{self, power};
+use super::times::{Clock, OUT_OF_RANGE};
+use super::{Function, function};
+use crate::Expr;
+use crate::columns::valid_rows;
+use crate::kernel::{Call, Output};
+use crate::typing::{is_float, is_interval, is_time_point, is_timestamp, parts, scale};
+use crate::views::check_length;
+
+const INVALID: &str = "the value is not valid for the type; TRY_CAST gives NULL instead";
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    function("CAST", "value AS type", cast).fails_if(|args, to| can_fail(&args[0].ty, to)),
+    function("TRY_CAST", "value AS type", |call| {
+        cast(&Call { is_lenient: can_fail(&call.args[0].ty, call.ty), ..call.clone() })
+    }),
+    function("$BINARY", "BYTES, INTEGER -> BYTES", |call| resize(call, true)).fallible(),
+    function("$VARBINARY", "BYTES, INTEGER -> BYTES", |call| resize(call, false)),
+];
+
+fn is_possible(from: &Type, to: &Type) -> bool {
+    use Type::*;
+    match (from, to) {
+        (Null, _) | (_, String) => true,
+        (String, _) => !to.is_nested() && !is_interval(to) && *to != Null,
+        (Date, Time(_)) | (Time(_), Date) => false,
+        (IntervalDayTime, BigInt)
+        | (BigInt, IntervalDayTime)
+        | (IntervalYearMonth, Int | BigInt)
+        | (Int, IntervalYearMonth) => true,
+        (_, Boolean) => from.is_integer() || *from == Boolean,
+        _ if to.is_numeric() => from.is_numeric() || *from == Boolean,
+        _ if is_time_point(to) => is_time_point(from),
+        _ => parts(from, to).map_or(from == to, |parts| parts.iter().all(|(from, to)| is_possible(from, to))),
+    }
+}
+
+pub(crate) fn check(from: &Type, to: &Type) -> Result<()> {
+    let remedy = match to {
+        _ if is_possible(from, to) => return Ok(()),
+        _ if from.is_numeric() && is_timestamp(to) => "; use TO_TIMESTAMP_LTZ(number, precision)",
+        _ if is_timestamp(from) && to.is_numeric() => "; use UNIX_TIMESTAMP(CAST(value AS STRING))",
+        Type::Boolean if from.is_numeric() => "; compare it with 0",
+        _ => "",
+    };
+    Err(Error::user(format!("cannot cast {from} to {to}{remedy}")))
+}
+
+fn can_fail(from: &Type, to: &Type) -> bool {
+    match (from, to) {
+        _ if from == to => false,
+        (Type::String, _) => *to != Type::Bytes,
+        (Type::Float | Type::Double, Type::Decimal(..)) => true,
+        (Type::Map(from, _), Type::Map(to, _)) if from != to => true,
+        _ if is_timestamp(to) => units_per_second(scale(to)) > units_per_second(scale(from)),
+        _ => parts(from, to).is_some_and(|parts| parts.iter().any(|(from, to)| can_fail(from, to))),
+    }
+}
+
+fn cast(call: &Call) -> Output {
+    let (column, from, to) = (&call.columns[0], &call.args[0].ty, call.ty);
+    let mut text = String::new();
+    match (from, to) {
+        _ if column.data_type().is_null() => Ok(new_null_array(&to.arrow(), call.rows)),
+        _ if from == to => Ok(column.clone()),
+        (_, Type::String) if from.is_integer() => {
+            let value = call.number(0);
+            call.texts(|row, out| {
+                write_integer(value(row), out);
+                Ok(Some(()))
+            })
+        }
+        (_, Type::String) => call.texts(|row, out| {
+            write_value(&**column, from, row, call.zone, out);
+            Ok(Some(()))
+        }),
+        (Type::String, _) => parse(call),
+        _ if to.is_nested() => cast_parts(call),
+        _ if is_time_point(to) => cast_time(call),
+        (_, Type::Boolean) => {
+            let value = call.number::<i64>(0);
+            call.booleans(|row| Ok(Some(value(row) != 0)))
+        }
+        (Type::Float | Type::Double, &Type::Decimal(precision, scale)) => {
+            let value = call.number::<f64>(0);
+            call.numbers(|row| {
+                text.clear();
+                write_double(value(row), &mut text);
+                if value(row).is_finite() { Ok(parse_decimal(&text, precision, scale)) } else { Err(INVALID) }
+            })
+        }
+        (_, Type::Decimal(..)) => decimals::rescale(call),
+        (&Type::Decimal(precision, scale), Type::Float | Type::Double) => {
+            let (value, divisor) = (call.number::<i128>(0), power(scale) as f64);
+            call.numbers(|row| {
+                // Flink divides up to 18 digits. Beyond them, dividing is right only if both operands are exact.
+                if precision <= 18 || scale <= 22 && value(row).unsigned_abs() < 1 << 53 {
+                    return Ok(Some(value(row) as i64 as f64 / divisor));
+                }
+                text.clear();
+                write_decimal(value(row), scale, &mut text);
+                Ok(parse_double(&text))
+            })
+        }
+        (&Type::Decimal(_, scale), _) => call.map(|value: i128| (value / power(scale)) as i64),
+        (Type::BigInt, Type::Float) => call.map(|value: i64| f64::from(value as f32)),
+        _ if is_float(to) => call.map(|value: f64| value),
+        (Type::Float | Type::Double, Type::BigInt) => call.map(|value: f64| value as i64),
+        // Java saturates to an INT, and wraps around from there.
+        _ if is_float(from) => call.map(|value: f64| i64::from(value as i32)),
+        _ => call.map(|value: i64| value),
+    }
+}
+
+fn cast_time(call: &Call) -> Output {
+    let (from, to) = (&call.args[0].ty, call.ty);
+    // Between instants the zone plays no part: a repeated hour would not survive the round trip.
+    let zone = if std::mem::discriminant(from) == std::mem::discriminant(to) {
+        flott_types::Tz::UTC
+    } else {
+        call.zone
+    };
+    if zone == flott_types::Tz::UTC && from.arrow() == to.arrow() && scale(from) <= scale(to) {
+        return Ok(call.columns[0].clone());
+    }
+    let (value, from, to) = (call.number(0), Clock::new(from, zone), Clock::new(to, zone));
+    call.numbers(|row| to.write(from.read(value(row))).ok_or(OUT_OF_RANGE).map(Some))
+}
+
+fn parse(call: &Call) -> Output {
+    let raw = call.text(0);
+    let text = |row| raw(row).trim_matches(' ');
+    match *call.ty {
+        Type::Bytes => Ok(Arc::new(call.columns[0].as_string_view().clone().to_binary_view())),
+        Type::Boolean => call.booleans(|row| {
+            let is_among = |words: [&str; 5]| words.iter().any(|word| word.eq_ignore_ascii_case(raw(row)));
+            let is_true = is_among(["true", "t", "yes", "y", "1"]);
+            if is_true || is_among(["false", "f", "no", "n", "0"]) { Ok(Some(is_true)) } else { Err(INVALID) }
+        }),
+        Type::Float => call.numbers(|row| parse_float(raw(row)).map(f64::from).ok_or(INVALID).map(Some)),
+        Type::Double => call.numbers(|row| parse_double(raw(row)).ok_or(INVALID).map(Some)),
+        Type::Decimal(precision, scale) => call
+            .numbers(|row| parse_decimal(raw(row).trim_ascii(), precision, scale).ok_or(INVALID).map(Some)),
+        Type::Date => call.numbers(|row| parse_loose_date(raw(row)).ok_or(INVALID).map(Some)),
+        Type::Time(precision) => {
+            call.numbers(|row| parse_time(text(row), precision).map(i64::from).ok_or(INVALID).map(Some))
+        }
+        Type::Timestamp(precision) => {
+            call.numbers(|row| parse_timestamp(text(row), precision).ok_or(INVALID).map(Some))
+        }
+        Type::TimestampLtz(precision) => call.numbers(|row| {
+            Ok(Some(to_instant(parse_timestamp(text(row), precision).ok_or(INVALID)?, precision, call.zone)))
+        }),
+        _ => {
+            let max = i64::MAX >> (64 - 8 * call.ty.arrow().primitive_width().unwrap_or(8));
+            call.numbers(|row| {
+                parse_integer(text(row)).filter(|value| (!max..=max).contains(value)).ok_or(INVALID).map(Some)
+            })
+        }
+    }
+}
+
+/// Drops a fraction.
+fn parse_integer(text: &str) -> Option<i64> {
+    text.parse().ok().or_else(|| match text.split_once('.')? {
+        (_, fraction) if !fraction.bytes().all(|byte| byte.is_ascii_digit()) => None,
+        ("" | "-" | "+", _) => Some(0),
+        (whole, _) => whole.parse().ok(),
+    })
+}
+
+/// Ignores what follows a space; the month and the day are optional.
+pub(super) fn parse_loose_date(text: &str) -> Option<i64> {
+    let mut parts = text.trim_ascii().split(' ').next()?.splitn(3, '-');
+    let mut next = || parts.next().map_or(Some(1), |part| part.parse::<u32>().ok());
+    let (year, month, day) = (next()?.into(), next()?, next()?);
+    (year <= 9999 && (1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day))
+        .then(|| join_date(year, month, day))
+}
+
+/// Casts all items leniently, since some belong to skipped rows; then fails the rows that lost a value.
+fn cast_parts(call: &Call) -> Output {
+    let column = &call.columns[0];
+    let items = column.as_struct_opt().is_none().then(|| Items::of(column));
+    let sources = items.as_ref().map_or_else(|| column.as_struct().columns(), |items| items.columns);
+    let (mut results, mut losses) = (Vec::<ArrayRef>::new(), Vec::new());
+    for (source, (from, ty)) in sources.iter().zip(parts(&call.args[0].ty, call.ty).unwrap_or_default()) {
+        let (args, columns, rows) =
+            (&[Expr::column(0, from.clone())], std::slice::from_ref(source), source.len());
+        let is_lenient = can_fail(from, ty) || matches!(call.ty, Type::Map(..)) && results.is_empty();
+        let result = cast(&Call {
+            args,
+            columns,
+            ty,
+            rows,
+            nulls: source.logical_nulls(),
+            is_lenient,
+            ..call.clone()
+        })?;
+        if is_lenient && result.logical_null_count() > source.logical_null_count() {
+            losses.push(&valid_rows(source, rows) ^ &valid_rows(&result, rows));
+        }
+        results.push(result);
+    }
+    let check =
+        |at: usize| if losses.iter().any(|lost| lost.value(at)) { Err(INVALID) } else { Ok(Some(())) };
+    let Some(items) = items else {
+        return collections::rows_of(call.ty, results, call.rows, call.collect(check)?.1);
+    };
+    let sources: Vec<&[ArrayRef]> = results.iter().map(std::slice::from_ref).collect();
+    collections::gather(call, &sources, |row, picks| {
+        items.range(row).try_for_each(|at| check(at).map(drop))?;
+        picks.extend(items.range(row).map(|at| (0, at)));
+        Ok(Some(()))
+    })
+}
+
+fn resize(call: &Call, is_padded: bool) -> Output {
+    let (bytes, length) = (call.bytes(0), call.number::<i64>(1));
+    call.binaries(|row, out| {
+        let (start, length) = (out.len(), length(row) as usize);
+        out.extend(bytes(row).iter().take(length));
+        if is_padded {
+            check_length(length)?;
+            out.resize(start + length, 0);
+        }
+        Ok(Some(()))
+    })
+}

@@ -1,0 +1,154 @@
+//! Decimal arithmetic. Results round half up, and are null if they exceed their precision, as in Flink.
+//!
+//! Below 38 digits the result's type always holds a sum or product, so those need no check and no division.
+
+use arrow_buffer::i256;
+use flott_types::Type;
+use flott_types::text::POWERS_OF_TEN;
+
+use super::arithmetic::DIVISION_BY_ZERO;
+use crate::columns::{Number, primitive};
+use crate::kernel::{Call, Cell, Output};
+use crate::typing::{DIGITS_MAX, digits, scale};
+
+pub(super) fn power(exponent: u8) -> i128 {
+    POWERS_OF_TEN[usize::from(exponent)]
+}
+
+/// For exponents up to 76.
+fn wide_power(exponent: u8) -> i256 {
+    wide(power(exponent / 2)) * wide(power(exponent - exponent / 2))
+}
+
+fn wide(value: i128) -> i256 {
+    i256::from_i128(value)
+}
+
+fn precision(ty: &Type) -> u8 {
+    digits(ty).map_or(DIGITS_MAX, |(precision, _)| precision)
+}
+
+/// Tests whether a value is within the type's precision.
+pub(super) fn fits(ty: &Type) -> impl Fn(&i128) -> bool + Copy + use<> {
+    let limit = power(precision(ty)) as u128;
+    move |value| value.unsigned_abs() < limit
+}
+
+/// Rounds half away from zero. Most values fit 64 bits, where division is one instruction.
+#[inline]
+pub(super) fn divide_rounded(value: i128, divisor: i128) -> i128 {
+    let (a, b) = (value.unsigned_abs() + divisor.unsigned_abs() / 2, divisor.unsigned_abs());
+    let quotient = if (a | b) >> 64 == 0 { i128::from(a as u64 / b as u64) } else { (a / b) as i128 };
+    if (value < 0) == (divisor < 0) { quotient } else { -quotient }
+}
+
+#[inline]
+fn drop_digits(value: i256, count: u8) -> Option<i128> {
+    match value.to_i128() {
+        narrow if count == 0 => narrow,
+        Some(narrow) if count <= DIGITS_MAX => Some(divide_rounded(narrow, power(count))),
+        _ => ((value + (wide_power(count) >> 1u8) * value.signum()) / wide_power(count)).to_i128(),
+    }
+}
+
+#[inline]
+fn product(a: i128, b: i128) -> i256 {
+    match (i64::try_from(a), i64::try_from(b)) {
+        (Ok(a), Ok(b)) => wide(i128::from(a) * i128::from(b)),
+        _ => wide(a).wrapping_mul(wide(b)),
+    }
+}
+
+fn scales(call: &Call) -> (u8, u8, u8) {
+    (scale(&call.args[0].ty), scale(&call.args[1].ty), scale(call.ty))
+}
+
+fn checked(call: &Call, each: impl Fn(i128, i128) -> Cell<i128>) -> Output {
+    let (left, right, fits) = (call.number(0), call.number(1), fits(call.ty));
+    call.numbers(|row| Ok(each(left(row), right(row))?.filter(fits)))
+}
+
+pub(super) fn add(call: &Call, sign: i64) -> Output {
+    let (s1, s2, result) = scales(call);
+    let (f1, f2) = (power(s2.saturating_sub(s1)), power(s1.saturating_sub(s2)) * i128::from(sign));
+    if precision(call.ty) < DIGITS_MAX {
+        return call.zip(|a: i128, b| a.wrapping_mul(f1).wrapping_add(b.wrapping_mul(f2)));
+    }
+    checked(call, |a, b| Ok(drop_digits(product(a, f1) + product(b, f2), s1.max(s2) - result)))
+}
+
+pub(super) fn multiply(call: &Call) -> Output {
+    let (s1, s2, result) = scales(call);
+    if precision(call.ty) == DIGITS_MAX {
+        return checked(call, |a, b| Ok(drop_digits(product(a, b), s1 + s2 - result)));
+    }
+    for (constant, other) in [(0, 1), (1, 0)] {
+        if call.args[other].ty.is_integer()
+            && let [factor] = *i128::read(&call.columns[constant])
+            && let Ok(factor) = i64::try_from(factor)
+        {
+            let call = Call { columns: &call.columns[other..], ..call.clone() };
+            return call.map(|value: i64| i128::from(value) * i128::from(factor));
+        }
+    }
+    call.zip(i128::wrapping_mul)
+}
+
+pub(super) fn divide(call: &Call) -> Output {
+    let (s1, s2, result) = scales(call);
+    let factor = wide_power(result + s2 - s1);
+    checked(call, |a, b| {
+        if b == 0 {
+            return Err(DIVISION_BY_ZERO);
+        }
+        Ok(match factor.to_i128().and_then(|factor| a.checked_mul(factor)) {
+            Some(dividend) if dividend.unsigned_abs() < power(36) as u128 => {
+                Some(divide_rounded(dividend, b))
+            }
+            _ => wide(a.abs())
+                .checked_mul(factor)
+                .and_then(|dividend| divide_wide(dividend, wide(b.abs())))
+                .map(|size| size * a.signum() * b.signum()),
+        })
+    })
+}
+
+/// Flink rounds to 38 digits and then to the scale, so a rest just below one half can round up.
+fn divide_wide(dividend: i256, divisor: i256) -> Option<i128> {
+    let quotient = (dividend / divisor).to_i128()?;
+    let below_half = divisor - (dividend - wide(quotient) * divisor) * wide(2);
+    let spare = DIGITS_MAX.checked_sub(quotient.checked_ilog10().map_or(0, |log| log as u8 + 1))?;
+    Some(
+        quotient
+            + i128::from(below_half <= i256::ZERO || spare > 0 && below_half * wide(power(spare)) <= divisor),
+    )
+}
+
+pub(super) fn remainder(call: &Call) -> Output {
+    let (s1, s2, result) = scales(call);
+    checked(call, |a, b| match b {
+        0 => Err(DIVISION_BY_ZERO),
+        _ => Ok((product(a, power(result - s1)) % product(b, power(result - s2))).to_i128()),
+    })
+}
+
+/// Casts an integer or a decimal to a decimal.
+pub(super) fn rescale(call: &Call) -> Output {
+    let (from, to) = (&call.args[0].ty, call.ty);
+    let (values, fits, factor) =
+        (i128::read(&call.columns[0]), fits(to), power(scale(from).abs_diff(scale(to))));
+    let is_wider = precision(from) - scale(from) <= precision(to) - scale(to);
+    if factor == 1 && (is_wider || values.iter().all(fits)) {
+        Ok(primitive(to, values.into_inner(), call.nulls.clone()))
+    } else if scale(to) < scale(from) {
+        call.numbers(|row| Ok(Some(divide_rounded(values[row], factor)).filter(fits)))
+    } else if is_wider {
+        Ok(i128::build(
+            to,
+            values.iter().map(|value| value.wrapping_mul(factor)).collect(),
+            call.nulls.clone(),
+        ))
+    } else {
+        call.numbers(|row| Ok(values[row].checked_mul(factor).filter(fits)))
+    }
+}

@@ -1,0 +1,254 @@
+//! Java's regular expressions on Rust's engines.
+//!
+//! Only look-around, back references and possessive repeats use the backtracking engine.
+
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use memchr::memmem::Finder;
+use regex::{CaptureLocations, Regex};
+
+use crate::Expr;
+use crate::kernel::Pattern;
+
+const BACKTRACK_STEPS_MAX: usize = 1_000_000;
+const TOO_SLOW: &str = "matching takes more than a million steps; simplify the pattern";
+const LINE_ENDS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
+
+pub(super) struct JavaRegex {
+    linear: Option<Regex>,
+    /// Beside a linear one, for texts that end in a line break, before which Java's `$` matches too.
+    backtracking: Option<fancy_regex::Regex>,
+    pub key_value: Option<KeyValue>,
+}
+
+/// The groups of the last match, kept between rows to save allocations.
+#[derive(Default)]
+pub(super) struct Groups {
+    pub ranges: Vec<Option<Range<usize>>>,
+    /// Valid for one pattern only.
+    pub scratch: Option<CaptureLocations>,
+}
+
+impl Pattern for JavaRegex {
+    fn compile(text: &str, _: &[Expr]) -> Result<Self, String> {
+        let (plain, is_possessive) = translate(text, "$");
+        let (exact, _) = translate(text, r"(?=(?:\r\n|(?<!\r)\n|[\r\x{85}\x{2028}\x{2029}])?\z)");
+        let linear = Regex::new(&plain).ok().filter(|_| !is_possessive);
+        let build = || fancy_regex::RegexBuilder::new(&exact).backtrack_limit(BACKTRACK_STEPS_MAX).build();
+        let backtracking = (linear.is_none() || exact != plain)
+            .then(build)
+            .transpose()
+            .map_err(|error| error.to_string())?;
+        let key_value = linear.as_ref().and_then(|linear| KeyValue::of(text, linear.captures_len() - 1));
+        Ok(JavaRegex { linear, backtracking, key_value })
+    }
+}
+
+impl JavaRegex {
+    /// Whether matching may give up. A superset, since it looks only at the text.
+    pub fn may_backtrack(text: &str) -> bool {
+        ["$", "(?", "++", "*+", "?+", "}+"].iter().any(|part| text.contains(part))
+            || text
+                .as_bytes()
+                .windows(2)
+                .any(|pair| matches!(pair, [b'\\', b'1'..=b'9' | b'k' | b'G' | b'K' | b'R' | b'Z']))
+    }
+
+    fn linear_for(&self, text: &str) -> Option<&Regex> {
+        self.linear.as_ref().filter(|_| self.backtracking.is_none() || !text.ends_with(LINE_ENDS))
+    }
+
+    pub fn is_match(&self, text: &str) -> Result<bool, &'static str> {
+        match self.linear_for(text) {
+            Some(linear) => Ok(linear.is_match(text)),
+            None => Ok(self.find(text, 0, None)?.is_some()),
+        }
+    }
+
+    /// The first match at or after `from`.
+    pub fn find(
+        &self,
+        text: &str,
+        from: usize,
+        groups: Option<&mut Groups>,
+    ) -> Result<Option<Range<usize>>, &'static str> {
+        if let Some(linear) = self.linear_for(text) {
+            let Some(groups) = groups else {
+                return Ok(linear.find_at(text, from).map(|found| found.range()));
+            };
+            let scratch = groups.scratch.get_or_insert_with(|| linear.capture_locations());
+            let found = linear.captures_read_at(scratch, text, from);
+            groups.ranges.clear();
+            groups.ranges.extend((0..scratch.len()).map(|at| scratch.get(at).map(|(start, end)| start..end)));
+            return Ok(found.map(|found| found.range()));
+        }
+        let found = self
+            .backtracking
+            .as_ref()
+            .map_or(Ok(None), |regex| regex.captures_from_pos(text, from).map_err(|_| TOO_SLOW))?;
+        if let (Some(found), Some(groups)) = (&found, groups) {
+            groups.ranges.clear();
+            groups.ranges.extend(found.iter().map(|group| group.map(|group| group.range())));
+        }
+        Ok(found.and_then(|found| found.get(0)).map(|whole| whole.range()))
+    }
+}
+
+/// Spells out what differs in Rust, chiefly that Java's classes are ASCII. `end` stands for `$`.
+/// Also tells whether a repeat is possessive, which the linear engine would read as two repeats.
+fn translate(pattern: &str, end: &str) -> (String, bool) {
+    let (mut out, mut rest) = (String::new(), pattern);
+    let (mut classes, mut is_possessive) = (0, false);
+    // The flags in force, and those of the enclosing groups.
+    let (mut flags, mut outer) = (String::new(), Vec::new());
+    let take = |rest: &mut &str| rest.chars().next().inspect(|one| *rest = &rest[one.len_utf8()..]);
+    while let Some(one) = take(&mut rest) {
+        match one {
+            '\\' => match take(&mut rest) {
+                Some('Q') => {
+                    let (quoted, after) = rest.split_once(r"\E").unwrap_or((rest, ""));
+                    out += &regex::escape(quoted);
+                    rest = after;
+                }
+                Some('Z') => out += &format!("(?-m:{end})"),
+                Some(letter) if letter.is_ascii_alphanumeric() => {
+                    match class_of(letter, &mut rest, flags.contains('U')) {
+                        Some(class) => {
+                            out += &format!("[{}{class}]", if letter.is_uppercase() { "^" } else { "" })
+                        }
+                        None => out.extend(['\\', letter]),
+                    }
+                }
+                Some(other) => out += &format!(r"\x{{{:x}}}", u32::from(other)),
+                None => out.push('\\'),
+            },
+            '[' => {
+                classes += 1;
+                // A bracket at the start is a member, and `[:` is no named class.
+                let head = ["^]", "]"].into_iter().find(|head| rest.starts_with(head)).unwrap_or("");
+                out.extend(["[", head, if rest.starts_with(':') { r"\x3a" } else { "" }]);
+                rest = &rest[head.len()..];
+            }
+            '~' => out += r"\x7e",
+            _ if classes > 0 => {
+                classes -= i32::from(one == ']');
+                out.push(one);
+            }
+            '(' => {
+                outer.push(flags.clone());
+                let set = rest.strip_prefix('?').and_then(|after| Some(&after[..after.find([':', ')'])?]));
+                let Some(set) = set.filter(|set| set.chars().all(|flag| "imsuxU-".contains(flag))) else {
+                    out.push('(');
+                    continue;
+                };
+                let (on, off) = set.split_once('-').unwrap_or((set, ""));
+                flags = flags.chars().chain(on.chars()).filter(|flag| !off.contains(*flag)).collect();
+                // In Rust `U` swaps greed, and `u` is always on.
+                out += &format!("(?u{}", set.replace(['u', 'U'], "").trim_end_matches('-'));
+                rest = &rest[1 + set.len()..];
+                if rest.starts_with(')') {
+                    outer.pop();
+                    outer.push(flags.clone());
+                }
+            }
+            ')' => {
+                flags = outer.pop().unwrap_or_default();
+                out.push(')');
+            }
+            '.' if !flags.contains('s') => out += r"[^\n\r\x{85}\x{2028}\x{2029}]",
+            '$' => out += if flags.contains('m') { "(?R:$)" } else { end },
+            _ => {
+                is_possessive |= "*+?}".contains(one) && rest.starts_with('+');
+                out.push(one);
+            }
+        }
+    }
+    (out, is_possessive)
+}
+
+fn class_of(letter: char, rest: &mut &str, is_unicode: bool) -> Option<String> {
+    const POSIX: [&str; 12] = [
+        "Lower", "Upper", "Alpha", "Digit", "Alnum", "Punct", "Graph", "Print", "Blank", "Cntrl", "XDigit",
+        "Space",
+    ];
+    Some(match letter.to_ascii_lowercase() {
+        'h' => r"\t\p{Zs}\x{180e}".into(),
+        'v' => r"\n-\r\x{85}\x{2028}\x{2029}".into(),
+        'd' if !is_unicode => "0-9".into(),
+        'w' if !is_unicode => "0-9A-Za-z_".into(),
+        's' if !is_unicode => r"\t-\r\x20".into(),
+        'p' => {
+            let (name, after) = rest.strip_prefix('{')?.split_once('}')?;
+            *rest = after;
+            if POSIX.contains(&name) && !is_unicode {
+                format!("[:{}:]", name.to_lowercase())
+            } else {
+                format!(r"\p{{{name}}}")
+            }
+        }
+        _ => return None,
+    })
+}
+
+/// The commonest extraction, a key and the run of characters after it, as in `[?&]id=(\d+)`.
+/// A substring search and two tables are several times faster than an engine that tracks groups.
+pub(super) struct KeyValue {
+    pub group: usize,
+    key: Finder<'static>,
+    may_be_first: bool,
+    before: [bool; 128],
+    within: [bool; 128],
+    may_be_empty: bool,
+}
+
+impl KeyValue {
+    fn of(pattern: &str, group: usize) -> Option<KeyValue> {
+        static SHAPE: LazyLock<Option<Regex>> = LazyLock::new(|| {
+            let class = r"\[\^?(?:[^\[\]\\^]|\\[dws.\-])+\]|\\[dwsDWS]";
+            let letter = r#"[0-9A-Za-z_=:/&,;"@ \-]"#;
+            let one = format!(r"(?:{class}|{letter}|\\\?|\^)");
+            Regex::new(&format!(
+                r"^(\((?:\?:)?{one}(?:\|{one})*\)|{class}|\^|)({letter}+)\(({class}|\.)([*+])\)$"
+            ))
+            .ok()
+        });
+        let (_, [before, key, within, repeat]) = SHAPE.as_ref()?.captures(pattern)?.extract();
+        let whole = |part: &str| Regex::new(&format!("^(?:{})$", translate(part, "$").0)).ok();
+        let table = |regex: Regex| {
+            std::array::from_fn(|byte| regex.is_match(char::from(byte as u8).encode_utf8(&mut [0])))
+        };
+        let may_be_first = whole(before)?.is_match("");
+        let allowed: [bool; 128] = if before.is_empty() { [true; 128] } else { table(whole(before)?) };
+        // Otherwise two matches could start at 0, and the order of the alternatives would decide.
+        (before.is_empty() || !allowed[usize::from(key.as_bytes()[0])]).then_some(KeyValue {
+            group,
+            key: Finder::new(key).into_owned(),
+            may_be_first,
+            before: allowed,
+            within: table(whole(within)?),
+            may_be_empty: repeat == "*",
+        })
+    }
+
+    /// The value's range if there is a match, or `None` if a character outside ASCII decides.
+    #[inline]
+    pub fn extract(&self, text: &[u8]) -> Option<Option<Range<usize>>> {
+        let mut from = 0;
+        while let Some(found) = self.key.find(&text[from..]) {
+            let at = from + found;
+            if if at == 0 { self.may_be_first } else { *self.before.get(usize::from(text[at - 1]))? } {
+                let start = at + self.key.needle().len();
+                let mut end = start;
+                while end < text.len() && *self.within.get(usize::from(text[end]))? {
+                    end += 1;
+                }
+                if end > start || self.may_be_empty {
+                    return Some(Some(start..end));
+                }
+            }
+            from = at + 1;
+        }
+        Some(None)
+    }
+}

@@ -1,0 +1,183 @@
+//! Mathematical functions and random values.
+
+use std::f64::consts;
+use std::fmt::Write;
+use std::hash::{BuildHasher, RandomState};
+
+use flott_schema::{Error, Result};
+use flott_types::Type;
+use flott_types::text::write_integer;
+
+use super::decimals::{divide_rounded, fits, power};
+use super::{Depends, Function, function};
+use crate::kernel::{Call, Output, Prepared};
+use crate::typing::{DIGITS_MAX, is_float, scale};
+use crate::{Expr, ExprKind};
+
+const UNARY: &str = "DOUBLE -> DOUBLE";
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    function("ABS", "NUMERIC -> SAME | INTERVAL -> SAME", |call| match call.ty {
+        Type::Decimal(..) => call.map(i128::wrapping_abs),
+        ty if is_float(ty) => call.map(f64::abs),
+        _ => call.map(i64::wrapping_abs),
+    }),
+    function("SIGN", "NUMERIC -> SAME", sign),
+    function("FLOOR", "NUMERIC", |call| to_whole(call, 1)).rule(whole_type),
+    function("CEIL", "NUMERIC", |call| to_whole(call, -1)).rule(whole_type),
+    function("ROUND", "NUMERIC, INTEGER?", |call| round(call, true)).rule(rounded_type).prepare(check_places),
+    function("TRUNCATE", "NUMERIC, INTEGER?", |call| round(call, false))
+        .rule(rounded_type)
+        .prepare(check_places),
+    function("POWER", "DOUBLE, DOUBLE -> DOUBLE", |call| call.zip(f64::powf)),
+    function("ATAN2", "DOUBLE, DOUBLE -> DOUBLE", |call| call.zip(f64::atan2)),
+    function("SQRT", UNARY, |call| call.map(f64::sqrt)),
+    function("EXP", UNARY, |call| call.map(f64::exp)),
+    function("LN", UNARY, |call| call.map(f64::ln)),
+    function("LOG10", UNARY, |call| call.map(f64::log10)),
+    function("LOG2", UNARY, |call| call.map(|value: f64| value.ln() / consts::LN_2)),
+    function("LOG", "DOUBLE, DOUBLE? -> DOUBLE", |call| match call.args.len() {
+        1 => call.map(f64::ln),
+        _ => call.zip(|base: f64, value| value.ln() / base.ln()),
+    }),
+    function("SIN", UNARY, |call| call.map(f64::sin)),
+    function("COS", UNARY, |call| call.map(f64::cos)),
+    function("TAN", UNARY, |call| call.map(f64::tan)),
+    function("COT", UNARY, |call| call.map(|value: f64| 1.0 / value.tan())),
+    function("ASIN", UNARY, |call| call.map(f64::asin)),
+    function("ACOS", UNARY, |call| call.map(f64::acos)),
+    function("ATAN", UNARY, |call| call.map(f64::atan)),
+    function("SINH", UNARY, |call| call.map(f64::sinh)),
+    function("COSH", UNARY, |call| call.map(f64::cosh)),
+    function("TANH", UNARY, |call| call.map(f64::tanh)),
+    function("DEGREES", UNARY, |call| call.map(f64::to_degrees)),
+    function("RADIANS", UNARY, |call| call.map(f64::to_radians)),
+    function("PI", "-> DOUBLE", |call| call.numbers(|_| Ok(Some(consts::PI)))),
+    function("E", "-> DOUBLE", |call| call.numbers(|_| Ok(Some(consts::E)))),
+    function("RAND", "-> DOUBLE", |call| {
+        let random = RandomState::new();
+        call.numbers(|row| Ok(Some((random.hash_one(row) >> 11) as f64 / (1u64 << 53) as f64)))
+    })
+    .depends(Depends::Chance),
+    function("RAND_INTEGER", "INT -> INT", |call| {
+        let (random, bound) = (RandomState::new(), call.number::<i64>(0));
+        call.numbers(|row| match bound(row) {
+            ..=0 => Err("the bound must be positive"),
+            bound => Ok(Some((random.hash_one(row) % bound as u64) as i64)),
+        })
+    })
+    .depends(Depends::Chance)
+    .fallible(),
+    function("UUID", "-> STRING", uuid).depends(Depends::Chance),
+];
+
+fn sign(call: &Call) -> Output {
+    if is_float(call.ty) {
+        return call.map(|value: f64| if value == 0.0 { value } else { value.signum() });
+    }
+    let (value, one, fits) = (call.number::<i128>(0), power(scale(call.ty)), fits(call.ty));
+    call.numbers(|row| Ok(Some(value(row).signum() * one).filter(fits)))
+}
+
+fn whole_type(args: &mut [Expr]) -> Option<Type> {
+    Some(if let Type::Decimal(precision, _) = args[0].ty {
+        Type::Decimal(precision, 0)
+    } else {
+        args[0].ty.clone()
+    })
+}
+
+/// The floor, or with a negative sign its mirror image, the ceiling.
+fn to_whole(call: &Call, sign: i8) -> Output {
+    match call.args[0].ty {
+        Type::Decimal(_, scale) => call.map(|value: i128| {
+            value.wrapping_mul(sign.into()).div_euclid(power(scale)).wrapping_mul(sign.into())
+        }),
+        Type::Float | Type::Double => {
+            call.map(|value: f64| if sign > 0 { value.floor() } else { value.ceil() })
+        }
+        _ => Ok(call.columns[0].clone()),
+    }
+}
+
+fn rounded_type(args: &mut [Expr]) -> Option<Type> {
+    Some(match (&args[0].ty, args.get(1).map_or(Some(0), Expr::as_i64)) {
+        (&Type::Decimal(precision, scale), Some(places)) if places < scale.into() => {
+            let places = places.max(0) as u8;
+            Type::Decimal((precision - scale + 1 + places).min(DIGITS_MAX), places)
+        }
+        (same, _) => same.clone(),
+    })
+}
+
+fn check_places(args: &[Expr]) -> Result<Prepared> {
+    match args {
+        [Expr { ty: Type::Decimal(..), .. }, places] if !matches!(places.kind, ExprKind::Literal(_)) => {
+            Err(Error::user(
+                "the number of places decides the type of a rounded DECIMAL, so it must be a constant",
+            ))
+        }
+        _ => Ok(None),
+    }
+}
+
+fn round(call: &Call, is_half_up: bool) -> Output {
+    let places = call.integer_or(1, 0);
+    let places = |row| places(row).clamp(-1000, 1000);
+    let shorten = |value: i128, count: i64| match count {
+        39.. => 0,
+        _ if is_half_up => divide_rounded(value, power(count as u8)),
+        _ => value / power(count as u8),
+    };
+    if is_float(call.ty) {
+        // Flink rounds the shortest decimal text, so 1.005 becomes 1.01 although the double is below it.
+        let (value, mut text) = (call.number::<f64>(0), String::new());
+        return call.numbers(|row| match shortest_digits(value(row), &mut text) {
+            Some((digits, scale)) if scale > places(row) => {
+                text.clear();
+                write_integer(shorten(digits.into(), scale - places(row)) as i64, &mut text);
+                text.push('e');
+                write_integer(-places(row), &mut text);
+                Ok(text.parse().ok())
+            }
+            _ => Ok(Some(value(row) + 0.0)),
+        });
+    }
+    let (value, fits) = (call.number::<i128>(0), fits(call.ty));
+    let (from, to) = (i64::from(scale(&call.args[0].ty)), i64::from(scale(call.ty)));
+    call.numbers(|row| {
+        let places = places(row).min(from);
+        Ok(shorten(value(row), from - places).checked_mul(power((to - places).min(38) as u8)).filter(fits))
+    })
+}
+
+/// A finite double as digits and a scale.
+fn shortest_digits(value: f64, text: &mut String) -> Option<(i64, i64)> {
+    text.clear();
+    write!(text, "{:e}", value.abs()).ok()?;
+    let (mantissa, exponent) = text.split_once('e')?;
+    let digits =
+        mantissa.bytes().filter(u8::is_ascii_digit).fold(0, |all, digit| all * 10 + i64::from(digit - b'0'));
+    Some((
+        if value < 0.0 { -digits } else { digits },
+        mantissa.len().saturating_sub(2) as i64 - exponent.parse::<i64>().ok()?,
+    ))
+}
+
+/// Version 4. Each `RandomState` is a keyed hash with a new key, seeded by the operating system.
+fn uuid(call: &Call) -> Output {
+    let random = RandomState::new();
+    call.texts(|row, out| {
+        let (a, b) = (random.hash_one(2 * row), random.hash_one(2 * row + 1));
+        Ok(write!(
+            out,
+            "{:08x}-{:04x}-4{:03x}-{:04x}-{:012x}",
+            a >> 32,
+            (a >> 16) as u16,
+            a & 0xfff,
+            (b & 0x3fff) | 0x8000,
+            b >> 16
+        )
+        .ok())
+    })
+}

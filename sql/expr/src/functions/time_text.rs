@@ -1,0 +1,213 @@
+//! Converts times to and from text and numbers.
+
+use std::ops::RangeInclusive;
+
+use flott_schema::{Error, Result};
+use flott_types::text::{join_timestamp, parse_timestamp, split_timestamp, units_per_second, zone_offset};
+use flott_types::{Type, Tz};
+
+use super::cast::parse_loose_date;
+use super::decimals::power;
+use super::time_pattern::{Readable, TimePattern, read_offset};
+use super::times::{Clock, DAY, Local, OUT_OF_RANGE};
+use super::{Depends, Function, function};
+use crate::Expr;
+use crate::kernel::{Call, Output, prepare};
+use crate::typing::{is_float, scale};
+
+/// The years 0 to 9999, in seconds.
+const EPOCH_RANGE: RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
+const UNKNOWN_ZONE: &str = "unknown time zone; write it like 'Europe/Berlin' or 'GMT+08:00'";
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    function("DATE_FORMAT", "TIMESTAMP, STRING -> STRING | STRING, STRING -> STRING", date_format)
+        .pattern::<TimePattern<false>>()
+        .rewrite(|args| {
+            if args[0].ty == Type::String {
+                args[0] = args[0].clone().cast_by("TRY_CAST", &Type::Timestamp(0))?;
+            }
+            Ok(None)
+        }),
+    function("FROM_UNIXTIME", "NUMERIC, STRING? -> STRING", |call| format::<true>(call, call.zone, 1))
+        .pattern::<TimePattern<true>>()
+        .depends(Depends::Zone)
+        .rewrite(|args| {
+            args[0] = args[0].clone().cast(&Type::BigInt)?;
+            Ok(None)
+        }),
+    function("UNIX_TIMESTAMP", "STRING?, STRING? -> BIGINT", unix_timestamp)
+        .pattern::<Readable<true>>()
+        .depends(Depends::Zone)
+        .rewrite(|args| args.is_empty().then(|| Expr::call("$UNIX_TIMESTAMP", Vec::new())).transpose()),
+    function("TO_DATE", "STRING, STRING? -> DATE", to_date).pattern::<Readable<true>>(),
+    function("TO_TIMESTAMP", "STRING, STRING? -> TIMESTAMP", to_timestamp).pattern::<Readable<false>>(),
+    function("TO_TIMESTAMP_LTZ", "NUMERIC, INTEGER? | STRING, STRING?, STRING?", |call| {
+        if call.args[0].ty == Type::String { to_instant(call) } else { from_epoch(call) }
+    })
+    .rule(instant_type)
+    .prepare(|args| check_zones(args.iter().skip(2)).and_then(|()| prepare::<Readable<false>>(args)))
+    .fails_if(|args, _| {
+        args[0].ty == Type::String || !matches!(args.get(1).map_or(Some(3), Expr::as_i64), Some(0..=6))
+    }),
+    function("CONVERT_TZ", "STRING, STRING, STRING -> STRING", convert_zone)
+        .prepare(|args| check_zones(args.iter().skip(1)).and_then(|()| prepare::<Readable<true>>(&[])))
+        .costly()
+        .fallible(),
+];
+
+/// A named zone, or UTC and a fixed offset in seconds.
+fn zone(name: &str) -> Result<(Tz, i64), &'static str> {
+    if let Ok(zone) = name.parse() {
+        return Ok((zone, 0));
+    }
+    let mut rest = name.strip_prefix("GMT").or(name.strip_prefix("UTC")).unwrap_or(name);
+    read_offset(&mut rest).filter(|_| rest.is_empty()).map(|offset| (Tz::UTC, offset)).ok_or(UNKNOWN_ZONE)
+}
+
+fn check_zones<'a>(args: impl Iterator<Item = &'a Expr>) -> Result<()> {
+    args.filter_map(Expr::as_str).try_for_each(|name| {
+        zone(name).map(drop).map_err(|reason| Error::user(format!("'{name}': {reason}")))
+    })
+}
+
+fn instant((seconds, nanos): Local, (zone, offset): (Tz, i64), precision: u8) -> Option<i64> {
+    Clock::Timestamp(precision, zone).write((seconds - offset, nanos))
+}
+
+fn date_format(call: &Call) -> Output {
+    let ty = &call.args[0].ty;
+    format::<false>(
+        call,
+        if matches!(ty, Type::TimestampLtz(_)) { call.zone } else { Tz::UTC },
+        units_per_second(scale(ty)),
+    )
+}
+
+/// Formats values that count `units` in a second.
+fn format<const IS_LEGACY: bool>(call: &Call, zone: Tz, units: i64) -> Output {
+    let (value, mut patterns) = (call.number::<i64>(0), call.patterns::<TimePattern<IS_LEGACY>>(1));
+    // Offsets may change at any second, so in other zones a text is reused for one second at most.
+    let period = patterns
+        .constant
+        .map(|pattern| (pattern.period().min(if zone == Tz::UTC { DAY } else { 1 }) * units).max(1));
+    let mut same = 0..0;
+    let is_same = |row| {
+        let value = value(row);
+        let is_same = same.contains(&value);
+        if !is_same && let Some(period) = period {
+            let past = value.rem_euclid(period);
+            same = value.saturating_sub(past)..value.saturating_add(period - past);
+        }
+        is_same
+    };
+    call.text_runs(is_same, |row, out| {
+        let (seconds, nanos) =
+            (value(row).div_euclid(units), value(row).rem_euclid(units) * (1_000_000_000 / units));
+        let offset = zone_offset(seconds, zone);
+        patterns.get(row)?.write((seconds + offset, nanos as u32), offset, out);
+        Ok(Some(()))
+    })
+}
+
+/// As Flink documents, text that cannot be read gives the smallest BIGINT.
+fn unix_timestamp(call: &Call) -> Output {
+    let (text, mut patterns) = (call.text(0), call.patterns::<Readable<true>>(1));
+    call.numbers(|row| {
+        let read = patterns.get(row)?.read(text(row));
+        let ms = read.and_then(|(time, offset)| {
+            instant(time, offset.map_or((call.zone, 0), |offset| (Tz::UTC, offset)), 3)
+        });
+        Ok(Some(ms.map_or(i64::MIN, |ms| ms / 1000)))
+    })
+}
+
+fn to_date(call: &Call) -> Output {
+    let (text, mut patterns) = (call.text(0), call.patterns::<Readable<true>>(1));
+    call.numbers(|row| match call.args.len() {
+        1 => Ok(parse_loose_date(text(row))),
+        _ => Ok(patterns.get(row)?.read(text(row)).and_then(|(time, _)| Clock::Date.write(time))),
+    })
+}
+
+/// Like Flink, ignores an offset and falls back to the standard form if the pattern does not match.
+fn read_local(pattern: &Readable<false>, text: &str) -> Option<Local> {
+    let standard = || {
+        parse_timestamp(text.trim_ascii(), 6)
+            .filter(|_| !text.contains('T'))
+            .map(|micros| split_timestamp(micros, 6))
+    };
+    pattern.read(text).map(|(time, _)| time).or_else(standard)
+}
+
+fn to_timestamp(call: &Call) -> Output {
+    let (text, mut patterns) = (call.text(0), call.patterns(1));
+    call.numbers(|row| {
+        Ok(read_local(patterns.get(row)?, text(row))
+            .and_then(|(seconds, nanos)| join_timestamp(seconds, nanos, scale(call.ty))))
+    })
+}
+
+fn instant_type(args: &mut [Expr]) -> Option<Type> {
+    let digits = args
+        .get(1)
+        .and_then(|arg| arg.as_i64().or(arg.as_str().map(|pattern| pattern.matches('S').count() as i64)));
+    Some(Type::TimestampLtz(digits.unwrap_or(3).clamp(3, 9) as u8))
+}
+
+fn to_instant(call: &Call) -> Output {
+    let (text, mut patterns, name) = (call.text(0), call.patterns(1), call.text_or(2, "UTC"));
+    call.numbers(|row| {
+        let Some(time) = read_local(patterns.get(row)?, text(row)) else { return Ok(None) };
+        instant(time, zone(name(row))?, scale(call.ty)).ok_or(OUT_OF_RANGE).map(Some)
+    })
+}
+
+fn from_epoch(call: &Call) -> Output {
+    let (ty, digits, precision) = (&call.args[0].ty, call.integer_or(1, 3), scale(call.ty));
+    if ty.is_integer()
+        && let Some(digits @ 0..=3) = call.args.get(1).map_or(Some(3), Expr::as_i64)
+    {
+        let (value, factor) = (call.number::<i64>(0), power(3 - digits as u8) as i64);
+        return call.numbers(|row| {
+            Ok(value(row).checked_mul(factor).filter(|ms| EPOCH_RANGE.contains(&ms.div_euclid(1000))))
+        });
+    }
+    let digits = |row| {
+        u8::try_from(digits(row))
+            .ok()
+            .filter(|digits| *digits <= 9)
+            .ok_or("the precision must be between 0 and 9")
+    };
+    // `count` is in units of the result's last digit.
+    let finish = |count: i128| match i64::try_from(count.div_euclid(power(precision))) {
+        Ok(seconds) if EPOCH_RANGE.contains(&seconds) => {
+            let nanos = count.rem_euclid(power(precision)) * power(9 - precision);
+            join_timestamp(seconds, nanos as u32, precision).ok_or(OUT_OF_RANGE).map(Some)
+        }
+        _ => Ok(None),
+    };
+    if is_float(ty) {
+        let value = call.number::<f64>(0);
+        return call.numbers(|row| {
+            match value(row) * 10f64.powi(i32::from(precision) - i32::from(digits(row)?)) {
+                count if count.is_finite() => finish(count as i128),
+                _ => Ok(None),
+            }
+        });
+    }
+    let value = call.number::<i128>(0);
+    call.numbers(|row| match digits(row)? + scale(ty) {
+        given if given <= precision => finish(value(row).saturating_mul(power(precision - given))),
+        given => finish(value(row) / power((given - precision).min(38))),
+    })
+}
+
+fn convert_zone(call: &Call) -> Output {
+    let (text, from, to, mut patterns) =
+        (call.text(0), call.text(1), call.text(2), call.patterns::<Readable<true>>(1));
+    call.texts(|row, out| {
+        let (pattern, from, (to, offset)) = (patterns.get(row)?, zone(from(row))?, zone(to(row))?);
+        let ms = pattern.read(text(row)).and_then(|(time, _)| instant(time, from, 0));
+        Ok(ms.map(|ms| pattern.0.write((Clock::Timestamp(0, to).read(ms).0 + offset, 0), 0, out)))
+    })
+}

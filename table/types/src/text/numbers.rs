@@ -1,0 +1,132 @@
+//! Integers, decimals and floats as text.
+
+/// The powers of ten that decimals need.
+pub static POWERS_OF_TEN: [i128; 39] = {
+    let mut powers = [1; 39];
+    let mut at = 1;
+    while at < powers.len() {
+        powers[at] = powers[at - 1] * 10;
+        at += 1;
+    }
+    powers
+};
+
+#[inline]
+pub fn write_integer(value: i64, text: &mut String) {
+    text.push_str(itoa::Buffer::new().format(value));
+}
+
+/// Writes at least `width` digits.
+pub fn write_padded(value: u64, width: usize, text: &mut String) {
+    let mut buffer = itoa::Buffer::new();
+    let digits = buffer.format(value);
+    (digits.len()..width).for_each(|_| text.push('0'));
+    text.push_str(digits);
+}
+
+/// Writes exactly `scale` fractional digits, and never an exponent.
+pub fn write_decimal(unscaled: i128, scale: u8, text: &mut String) {
+    let mut buffer = itoa::Buffer::new();
+    let digits = match u64::try_from(unscaled.unsigned_abs()) {
+        Ok(small) => buffer.format(small),
+        Err(_) => buffer.format(unscaled.unsigned_abs()),
+    };
+    if unscaled < 0 {
+        text.push('-');
+    }
+    let (whole, fraction) = digits.split_at(digits.len().saturating_sub(scale.into()));
+    text.push_str(if whole.is_empty() { "0" } else { whole });
+    if scale > 0 {
+        text.push('.');
+        (fraction.len()..scale.into()).for_each(|_| text.push('0'));
+        text.push_str(fraction);
+    }
+}
+
+/// Reads `-1.5` or `15e-1` as an unscaled value, rounding half up. `None` also if it exceeds the precision.
+pub fn parse_decimal(text: &str, precision: u8, scale: u8) -> Option<i128> {
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let (digits, exponent) = match unsigned.bytes().position(|byte| byte | 0x20 == b'e') {
+        Some(at) => (&unsigned.as_bytes()[..at], unsigned[at + 1..].parse::<i32>().ok()?),
+        None => (unsigned.as_bytes(), 0),
+    };
+    let (whole, fraction) = match digits.iter().position(|&byte| byte == b'.') {
+        Some(at) => (&digits[..at], &digits[at + 1..]),
+        None => (digits, &[][..]),
+    };
+    if whole.is_empty() && fraction.is_empty() {
+        return None;
+    }
+    let mut wanted = whole.len() as i64 + i64::from(exponent) + i64::from(scale);
+    let mut value = 0i128;
+    for byte in whole.iter().chain(fraction) {
+        let digit = byte.wrapping_sub(b'0');
+        if digit > 9 || wanted > 0 && value >= POWERS_OF_TEN[37] {
+            return None;
+        } else if wanted > 0 {
+            value = value * 10 + i128::from(digit);
+        } else if wanted == 0 && digit >= 5 {
+            value += 1;
+        }
+        wanted -= 1;
+    }
+    if wanted > 0 && value != 0 {
+        value = value.checked_mul(*POWERS_OF_TEN.get(wanted as usize)?)?;
+    }
+    (value < *POWERS_OF_TEN.get(usize::from(precision))?)
+        .then(|| if text.starts_with('-') { -value } else { value })
+}
+
+/// Writes the shortest digits in Java's layout: `0.001`, `1.0`, `1.0E7`, `NaN`, `-Infinity`.
+pub fn write_double(value: f64, text: &mut String) {
+    write_as_java(value, zmij::Buffer::new().format(value.abs()), text);
+}
+
+/// Like [`write_double`].
+pub fn write_float(value: f32, text: &mut String) {
+    write_as_java(value.into(), zmij::Buffer::new().format(value.abs()), text);
+}
+
+fn write_as_java(value: f64, shortest: &str, text: &mut String) {
+    if value.is_nan() {
+        return text.push_str("NaN");
+    }
+    if value.is_sign_negative() {
+        text.push('-');
+    }
+    if value.is_infinite() {
+        return text.push_str("Infinity");
+    }
+    if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
+        return text.push_str(shortest);
+    }
+    let (mantissa, exponent) = shortest.split_once('e').unwrap_or((shortest, "0"));
+    let point = mantissa.find('.').unwrap_or(mantissa.len()) as i64;
+    let first = mantissa.find(|one| !matches!(one, '0' | '.')).unwrap_or(0) as i64;
+    let digits = mantissa.trim_matches(['0', '.']);
+    text.push_str(&digits[..1]);
+    text.push_str(if digits.len() == 1 { ".0" } else { "." });
+    text.extend(digits[1..].split('.'));
+    text.push('E');
+    write_integer(exponent.parse().unwrap_or(0) + point - first - i64::from(first < point), text);
+}
+
+/// Reads what Java reads, except hexadecimal floats.
+pub fn parse_double(text: &str) -> Option<f64> {
+    java_float(text)?.parse().ok()
+}
+
+/// Like [`parse_double`].
+pub fn parse_float(text: &str) -> Option<f32> {
+    java_float(text)?.parse().ok()
+}
+
+/// Java accepts blanks and a type suffix, but only one spelling of the values that are not finite.
+fn java_float(text: &str) -> Option<&str> {
+    let text = text.trim_ascii();
+    let number = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
+    match number.as_bytes().last()? {
+        b'0'..=b'9' | b'.' => Some(number),
+        _ => matches!(text.trim_start_matches(['+', '-']), "NaN" | "Infinity").then_some(text),
+    }
+}
