@@ -20,13 +20,15 @@ pub mod change;
 pub mod collect;
 pub mod collection;
 pub mod csv;
-mod dates;
+#[doc(hidden)]
+pub mod dates;
 pub mod file_sink;
 pub mod files;
 mod fs;
 pub mod generator;
 pub mod json;
-mod lanes;
+#[doc(hidden)]
+pub mod lanes;
 mod leaves;
 pub mod message;
 pub mod nexmark;

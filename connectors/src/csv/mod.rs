@@ -24,6 +24,8 @@ use crate::files::{Files, LineFormat};
 pub use decoder::CsvDecoder;
 pub use encoder::CsvEncoder;
 pub use message::{CsvMessageDecoder, CsvMessages};
+#[doc(hidden)]
+pub use numbers::{Marks, plain_number};
 
 /// Reads files of comma-separated values (RFC 4180), including hand-written and spreadsheet dialects.
 ///

@@ -35,7 +35,7 @@ impl FileCommittable {
     }
 
     /// Like `commit`, but reports whether a retry may help.
-    pub(super) fn try_commit(&self, may_be_gone: bool) -> CommitResult {
+    pub fn try_commit(&self, may_be_gone: bool) -> CommitResult {
         let FileCommittable { in_progress, finished, replace, superseded } = self;
         if !replace && exists(finished)? && exists(in_progress)? {
             // An earlier attempt has copied the object and not deleted it yet.

@@ -126,7 +126,7 @@ fn hidden_start(path: &Path) -> String {
 }
 
 /// Writes a file atomically and durably.
-fn write_whole(path: &Path, bytes: &[u8]) -> Result<()> {
+pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<()> {
     let folder = path.parent().unwrap_or(Path::new(""));
     create_folder(folder)?;
     // Remove the leftovers of a killed attempt.

@@ -31,3 +31,5 @@ pub use manifests::{MANIFESTS, Manifest, ManifestCommitter, ManifestFile};
 pub use single_file::{SingleFile, SingleFileWriter};
 pub use sink::FileSink;
 pub use writer::FileWriter;
+#[doc(hidden)]
+pub use {commit::exists, manifests::write_whole};

@@ -30,7 +30,9 @@ pub use blocks::{
     BlockDecoder, BlockFile, BlockFiles, BlockFormat, BlockProgress, BlockReader, Rejects, without_panic,
 };
 pub use compression::Compression;
-pub(crate) use encoding::{MAGIC_BYTES, no_text, not_text};
+pub(crate) use encoding::not_text;
+#[doc(hidden)]
+pub use encoding::{MAGIC_BYTES, no_text};
 pub use enumerator::FileEnumerator;
 pub use format::{Decoded, Examined, Head, LineDecoder, LineFormat, Misfit, Preamble};
 pub use line_buffer::{Line, LineBuffer, LineSpan, LineTooLong, Units};

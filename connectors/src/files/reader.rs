@@ -42,6 +42,11 @@ impl<D: LineDecoder> FileReader<D> {
         self
     }
 
+    /// The decoder, for formats that gather their records themselves.
+    pub fn decoder_mut(&mut self) -> &mut D {
+        &mut self.decoder
+    }
+
     fn fill(&mut self, records: &mut Vec<D::Record>, max: usize) -> Result<()> {
         let mut line_budget = max.saturating_mul(LINES_PER_RECORD).max(1);
         let mut opens = OPENS_PER_CALL;

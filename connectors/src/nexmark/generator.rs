@@ -146,6 +146,31 @@ impl Generator {
         count
     }
 
+    /// Passes the next event to `bid`, or to `other` if it is none, so that bids are never copied. Does nothing
+    /// at the end.
+    #[inline(always)]
+    pub fn visit<T>(
+        &mut self,
+        to: &mut T,
+        bid: impl FnOnce(&mut T, &Bid),
+        other: impl FnOnce(&mut T, &Event),
+    ) {
+        if self.remaining == 0 {
+            return;
+        }
+        let place = self.take_place();
+        match self.maker.is_bid(place) {
+            // Generated strings are static: there is nothing to drop.
+            true => bid(to, &std::mem::ManuallyDrop::new(self.maker.bid(place))),
+            false => other(to, &self.maker.event(place, &self.timeline)),
+        }
+    }
+
+    /// The ASCII text that every generated string is a slice of.
+    pub fn text() -> &'static [u8] {
+        super::word_pools::WordPools::shared().bytes()
+    }
+
     fn batch_size(&self, max: usize) -> usize {
         usize::try_from(self.remaining).map_or(max, |remaining| remaining.min(max))
     }

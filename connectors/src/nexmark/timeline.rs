@@ -96,6 +96,7 @@ impl Timeline {
         stride.whole_ms as i64 + i64::from(place.remainder + stride.remainder >= self.events_per_second)
     }
 
+    #[inline]
     pub fn is_in_order(&self) -> bool {
         self.group_size == 1
     }

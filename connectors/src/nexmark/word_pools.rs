@@ -56,6 +56,8 @@ pub(super) struct WordPools {
     card_start: usize,
     names: Vec<Piece>,
     emails: Vec<Piece>,
+    cities: [Piece; CITIES.len()],
+    states: [Piece; STATES.len()],
     /// Hot channels first.
     channels: Vec<Channel>,
 }
@@ -80,6 +82,10 @@ impl WordPools {
     pub fn shared() -> &'static Self {
         static POOLS: OnceLock<WordPools> = OnceLock::new();
         POOLS.get_or_init(Builder::build)
+    }
+
+    pub fn bytes(&self) -> &'static [u8] {
+        self.bytes
     }
 
     /// `length` bytes of letters.
@@ -117,12 +123,12 @@ impl WordPools {
 
     #[inline]
     pub fn city(&self, draw: u32) -> Text {
-        Text::from_static(CITIES[below(draw, CITIES.len() as u32) as usize])
+        self.piece(self.cities[below(draw, CITIES.len() as u32) as usize])
     }
 
     #[inline]
     pub fn state(&self, draw: u32) -> Text {
-        Text::from_static(STATES[below(draw, STATES.len() as u32) as usize])
+        self.piece(self.states[below(draw, STATES.len() as u32) as usize])
     }
 
     /// A channel and its url: a hot one in half of the cases.
@@ -182,12 +188,14 @@ impl Builder {
             let has_id = builder.draw(10) > 0;
             builder.push_channel(&name, has_id.then_some(id))
         }));
+        let cities = CITIES.map(|city| builder.push(city));
+        let states = STATES.map(|state| builder.push(state));
 
         builder.text.shrink_to_fit();
         let text: &'static str = builder.text.leak();
         assert!(text.is_ascii(), "the pools are cut at any byte");
         let bytes = text.as_bytes();
-        WordPools { bytes, filler_start, prose_start, card_start, names, emails, channels }
+        WordPools { bytes, filler_start, prose_start, card_start, names, emails, cities, states, channels }
     }
 
     fn draw(&mut self, bound: u32) -> u32 {

@@ -1,1 +1,29 @@
-//! Flott's connectors as SQL tables.
+//! Flott's connectors as SQL tables, with Flink's option names.
+//!
+//! Each connector has a folder, as has each format under `formats`. `columns` converts between values and Arrow
+//! columns. Splits, commits and clients belong to the underlying connectors; no SQL syntax belongs here.
+
+mod blackhole;
+mod columns;
+mod datagen;
+mod filesystem;
+mod formats;
+mod generated;
+mod nexmark;
+mod options;
+mod print;
+
+use std::sync::Arc;
+
+use flott_types::connector::TableConnector;
+
+/// All built-in table connectors.
+pub fn connectors() -> Vec<Arc<dyn TableConnector>> {
+    vec![
+        Arc::new(blackhole::Blackhole),
+        Arc::new(datagen::Datagen),
+        Arc::new(filesystem::Filesystem),
+        Arc::new(nexmark::Nexmark),
+        Arc::new(print::Print),
+    ]
+}

@@ -1,0 +1,126 @@
+//! Columns from and to the [`Value`]s of Avro and Protobuf.
+
+use flott_dataflow::columnar::RowKind;
+use flott_registry::value::{Date, Decimal, Fields, Moment, TimeOfDay, Value};
+use flott_schema::{Error, Result};
+use flott_types::Type;
+use flott_types::text::split_timestamp;
+
+use super::{Builder, Cells, Rows};
+
+const DAY_MS: i64 = 86_400_000;
+
+/// Appends a record. Fields go by name, and missing ones are null.
+pub fn push_row(record: &Value, rows: &mut Rows) -> Result<(), String> {
+    match (record, &mut rows.row.children[..]) {
+        (Value::Record(fields), _) => push_fields(fields, &mut rows.row)?,
+        // Keys are often bare values.
+        (_, [only]) => push(record, only)?,
+        _ => return Err("the value is not a record".into()),
+    }
+    rows.close(RowKind::Insert);
+    Ok(())
+}
+
+fn push_fields(fields: &Fields, row: &mut Builder) -> Result<(), String> {
+    for (at, (name, column)) in row.names.iter().zip(&mut row.children).enumerate() {
+        let value =
+            if fields.names().get(at) == Some(name) { fields.values().get(at) } else { fields.get(name) };
+        push(value.unwrap_or(&Value::Null), column).map_err(|why| format!("`{name}`: {why}"))?;
+    }
+    Ok(())
+}
+
+fn push(value: &Value, column: &mut Builder) -> Result<(), String> {
+    match (value, &column.ty) {
+        (Value::Record(fields), Type::Row(_)) => push_fields(fields, column)?,
+        (Value::List(items), Type::Array(_)) => {
+            items.iter().try_for_each(|item| push(item, &mut column.children[0]))?
+        }
+        (Value::Map(entries), Type::Map(..)) => {
+            for (key, value) in entries {
+                column.children[0].parse(key).ok_or_else(|| column.children[0].misfit(key))?;
+                push(value, &mut column.children[1])?;
+            }
+        }
+        // Flink declares Protobuf's timestamps as rows.
+        (Value::Timestamp(moment), Type::Row(_)) if column.names == ["seconds", "nanos"] => {
+            push(&Value::Int(moment.seconds()), &mut column.children[0])?;
+            push(&Value::Int(moment.subsecond_nanos().into()), &mut column.children[1])?;
+        }
+        _ => return push_plain(value, column).ok_or_else(|| column.misfit(&value.to_string())),
+    }
+    column.close();
+    Ok(())
+}
+
+fn push_plain(value: &Value, column: &mut Builder) -> Option<()> {
+    match (value, &column.ty) {
+        (Value::Null, _) | (_, Type::Null) => column.null(),
+        (Value::Bool(value), Type::Boolean) => column.word((*value).into()),
+        (Value::Int(ms), Type::Timestamp(_) | Type::TimestampLtz(_)) => {
+            column.instant_ms(*ms, flott_types::Tz::UTC)?
+        }
+        (Value::Int(value), _) => column.integer(*value)?,
+        (Value::UInt(value), _) => column.parse(itoa::Buffer::new().format(*value))?,
+        (Value::Float(value), Type::Float | Type::Double) => column.float((*value).into()),
+        (Value::Double(value), Type::Double) => column.float(*value),
+        (Value::Decimal(value), _) => column.parse(&value.to_string())?,
+        (Value::Text(text), Type::Bytes) => column.text(text),
+        (Value::Text(text), _) => column.parse(text)?,
+        (Value::Uuid(uuid), Type::String) => column.text(&uuid.to_string()),
+        (Value::Bytes(bytes), Type::Bytes) => column.bytes(bytes),
+        (Value::Date(date), Type::Date) => column.word(date.0.into()),
+        (Value::Time(time), Type::Time(_)) if (0..DAY_MS * 1_000_000).contains(&time.0) => {
+            column.time(time.0 / 1_000_000)
+        }
+        (Value::Timestamp(moment) | Value::LocalTimestamp(moment), _) => {
+            column.timestamp(moment.seconds(), moment.subsecond_nanos())?
+        }
+        _ => return None,
+    }
+    Some(())
+}
+
+/// The value in a row. `has_local`: whether the schema distinguishes timestamps without a zone.
+pub fn value(cells: &mut Cells, row: usize, has_local: bool) -> Result<Value> {
+    let out_of_range = || Error::bad_input("a value is out of its type's range");
+    Ok(match cells.ty {
+        _ if cells.is_null(row) => Value::Null,
+        Type::Boolean => Value::Bool(cells.word(row) != 0),
+        Type::Float => Value::Float(cells.float(row) as f32),
+        Type::Double => Value::Double(cells.float(row)),
+        Type::Decimal(_, scale) => {
+            Value::Decimal(Decimal::new(cells.decimal(row), scale.into()).ok_or_else(out_of_range)?)
+        }
+        Type::String => Value::Text(cells.text(row).into()),
+        Type::Bytes => Value::Bytes(cells.bytes(row).into()),
+        Type::Date => Value::Date(Date(cells.word(row) as i32)),
+        Type::Time(_) => Value::Time(TimeOfDay(cells.word(row) * 1_000_000)),
+        Type::Timestamp(precision) | Type::TimestampLtz(precision) => {
+            let (seconds, nanos) = split_timestamp(cells.word(row), precision);
+            let moment = Moment::new(seconds, nanos).ok_or_else(out_of_range)?;
+            if has_local && matches!(cells.ty, Type::Timestamp(_)) {
+                Value::LocalTimestamp(moment)
+            } else {
+                Value::Timestamp(moment)
+            }
+        }
+        Type::Array(_) => Value::List(
+            cells.items(row).map(|at| value(&mut cells.children[0], at, has_local)).collect::<Result<_>>()?,
+        ),
+        Type::Map(..) => {
+            let entries = cells.items(row).map(|at| {
+                let mut key = String::new();
+                cells.children[0].write(at, ' ', &mut key);
+                Ok((key, value(&mut cells.children[1], at, has_local)?))
+            });
+            Value::Map(entries.collect::<Result<_>>()?)
+        }
+        Type::Row(_) => {
+            let values = cells.children.iter_mut().map(|field| value(field, row, has_local));
+            Value::Record(Fields::new(cells.names.clone(), values.collect::<Result<_>>()?))
+        }
+        _ => Value::Int(cells.word(row)),
+    })
+}

@@ -1,0 +1,84 @@
+//! What precedes the records of a file: Excel's `sep=` line, titles and a header.
+
+use flott_connectors::files::Head;
+
+use super::fields::Fields;
+use super::{Csv, CsvDecoder};
+
+/// Lines searched for a header.
+const HEAD_LINES: usize = 20;
+
+impl CsvDecoder {
+    pub fn head_lines(&self) -> usize {
+        self.csv.skipped_lines + HEAD_LINES
+    }
+
+    /// Begins a file, and returns the number of lines before its first record.
+    pub fn examine(&mut self, declared: &Csv, names: &[String], head: Head<'_>) -> Result<usize, String> {
+        *self = CsvDecoder::new(declared.clone(), names.len());
+        let (csv, prefix) = (&mut self.csv, &declared.prefix);
+        if csv.skipped_lines >= head.lines.len() && !head.is_all {
+            return Err(format!("'{prefix}skip-lines' may skip at most 64 KiB"));
+        }
+        let mut begin = csv.skipped_lines.min(head.lines.len());
+        if let Some([b's', b'e', b'p', b'=', delimiter @ ..128]) =
+            head.lines.get(begin).map(|line| line.bytes)
+        {
+            (csv.delimiter, begin) = (*delimiter, begin + 1);
+        }
+        if csv.has_header == Some(false) {
+            return Ok(begin);
+        }
+        let mut fields = Fields::default();
+        let mut first = None;
+        for (at, line) in head.lines.iter().enumerate().skip(begin) {
+            let text = String::from_utf8_lossy(line.bytes);
+            if !fields.is_open && (text.trim().is_empty() || csv.has_comments && text.starts_with('#')) {
+                continue;
+            }
+            if fields.add(csv, &text, b"\n").is_err() {
+                break;
+            }
+            if fields.is_open {
+                continue;
+            }
+            let found: Vec<Option<usize>> = names.iter().map(|name| find(name, &fields)).collect();
+            let is_distinct = (0..found.len()).all(|at| !found[..at].contains(&found[at]));
+            if let Some(positions) = found.iter().copied().collect::<Option<Vec<_>>>().filter(|_| is_distinct)
+            {
+                // A record of strings may well equal names of one letter.
+                if csv.has_header.is_none() && !declared.is_typed && names.iter().all(|name| name.len() < 2) {
+                    break;
+                }
+                (self.positions, self.width) = (positions, fields.len());
+                return Ok(at + 1);
+            }
+            let is_moved =
+                found.iter().enumerate().any(|(column, field)| field.is_some_and(|field| field != column));
+            first.get_or_insert((at + 1, found.iter().position(Option::is_none).filter(|_| is_moved)));
+            // A title has one field, so it cannot be a record of a wider table.
+            if names.len() == 1 || fields.len() > 1 {
+                break;
+            }
+        }
+        match first.filter(|_| csv.has_header == Some(true)) {
+            Some((_, Some(missing))) => Err(format!(
+                "the header has no column `{}`, and others are in another order; name the columns as the file does, or read by position with '{prefix}skip-lines' instead of '{prefix}header'",
+                names[missing]
+            )),
+            Some((end, None)) => Ok(end),
+            None => Ok(begin),
+        }
+    }
+}
+
+/// The field with this name; without an exact match, the only one that differs in case, spaces and punctuation.
+fn find(name: &str, header: &Fields) -> Option<usize> {
+    let letters = |text: &str| -> String {
+        text.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_uppercase).collect()
+    };
+    header.iter().position(|field| field == name).or_else(|| {
+        let mut alike = header.iter().enumerate().filter(|(_, field)| letters(field) == letters(name));
+        alike.next().filter(|_| alike.next().is_none()).map(|(at, _)| at)
+    })
+}

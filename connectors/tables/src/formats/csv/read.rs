@@ -1,0 +1,164 @@
+//! Decodes CSV into column builders.
+
+use flott_connectors::csv::{Marks, plain_number};
+use flott_connectors::dates::{doubt, iso_date};
+use flott_dataflow::columnar::RowKind;
+use flott_types::Type;
+
+use super::Csv;
+use super::fields::Fields;
+use crate::columns::{Builder, Rows};
+
+pub struct CsvDecoder {
+    pub(super) csv: Csv,
+    /// The field of each column.
+    pub(super) positions: Vec<usize>,
+    /// Fields per record.
+    pub(super) width: usize,
+    fields: Fields,
+    is_first: bool,
+}
+
+impl CsvDecoder {
+    pub fn new(csv: Csv, width: usize) -> Self {
+        CsvDecoder { csv, positions: (0..width).collect(), width, fields: Fields::default(), is_first: true }
+    }
+
+    /// Decodes a message.
+    pub fn decode(&mut self, text: &str, rows: &mut Rows) -> Result<(), String> {
+        self.is_first = false;
+        if self.line(text.trim_end_matches(['\r', '\n']), b"", rows)? {
+            Ok(())
+        } else {
+            Err(self.unfinished())
+        }
+    }
+
+    /// Drops the open record.
+    pub fn unfinished(&mut self) -> String {
+        self.fields.is_open = false;
+        format!(
+            "a quoted field is not closed; if quotes are ordinary text, set '{}disable-quote-character' = 'true'",
+            self.csv.prefix
+        )
+    }
+
+    /// Returns false if the record continues on the next line.
+    pub fn line(&mut self, text: &str, terminator: &[u8], rows: &mut Rows) -> Result<bool, String> {
+        let csv = &self.csv;
+        let is_blank = text.bytes().all(|byte| byte == b' ' && byte != csv.delimiter)
+            && (self.width > 1 || csv.is_typed);
+        if !self.fields.is_open && (is_blank || csv.has_comments && text.starts_with('#')) {
+            return Ok(true);
+        }
+        self.fields.add(csv, text, terminator)?;
+        if self.fields.is_open {
+            return if csv.is_multiline { Ok(false) } else { Err(self.unfinished()) };
+        }
+        let is_first = std::mem::take(&mut self.is_first);
+        self.record(rows).map(|()| true).map_err(|why| match is_first {
+            true => format!(
+                "{why}; if this line is a header or title, set '{0}header' = 'true' or '{0}skip-lines'",
+                self.csv.prefix
+            ),
+            false => why,
+        })
+    }
+
+    fn record(&self, rows: &mut Rows) -> Result<(), String> {
+        if self.fields.len() != self.width {
+            self.check_width()?;
+        }
+        for ((column, name), at) in rows.row.children.iter_mut().zip(&rows.row.names).zip(&self.positions) {
+            if let Some((text, is_quoted)) = self.fields.get(*at) {
+                self.csv.value(text, is_quoted, column).map_err(|why| format!("`{name}`: {why}"))?;
+            }
+        }
+        rows.close(RowKind::Insert);
+        Ok(())
+    }
+
+    #[cold]
+    fn check_width(&self) -> Result<(), String> {
+        let (csv, found, width) = (&self.csv, self.fields.len(), self.width);
+        let has_extra = self.fields.iter().skip(width).any(|field| !field.trim().is_empty());
+        if if found < width { csv.is_lenient } else { csv.ignores_extra_fields || !has_extra } {
+            return Ok(());
+        }
+        let count = |other: char| self.fields.iter().map(|field| field.matches(other).count()).sum::<usize>();
+        let other = [';', '\t', '|', ',']
+            .into_iter()
+            .find(|other| *other != char::from(csv.delimiter) && count(*other) >= width.max(2) - 1);
+        let remedy = match other {
+            Some(other) => format!("; set '{}field-delimiter' = {other:?}", csv.prefix),
+            None if has_extra => {
+                format!("; to drop the rest, set '{}ignore-trailing-unmappable' = 'true'", csv.prefix)
+            }
+            None => String::new(),
+        };
+        Err(format!("expected {width} fields, found {found}{remedy}"))
+    }
+}
+
+impl Csv {
+    #[inline]
+    fn value(&self, text: &str, is_quoted: bool, column: &mut Builder) -> Result<(), String> {
+        let text = if self.trims && !is_quoted { text.trim() } else { text };
+        let is_literal =
+            self.null.as_deref() == Some(text) && !(is_quoted && matches!(column.ty, Type::String));
+        if is_literal || self.empty_is_null && text.is_empty() {
+            column.null();
+            return Ok(());
+        }
+        let is_respelled = self.marks == Marks::Comma && column.ty.is_numeric();
+        if !is_respelled && column.parse(text).is_some() { Ok(()) } else { self.unusual_value(text, column) }
+    }
+
+    fn unusual_value(&self, text: &str, column: &mut Builder) -> Result<(), String> {
+        let items = || text.split(&self.item_delimiter).filter(|_| !text.is_empty());
+        match column.ty {
+            Type::Array(_) => {
+                items().try_for_each(|item| self.value(item, false, &mut column.children[0]))?;
+                column.close();
+            }
+            _ if text.trim().is_empty() => column.null(),
+            Type::Row(_) if items().count() == column.children.len() => {
+                items()
+                    .zip(&mut column.children)
+                    .try_for_each(|(item, field)| self.value(item, false, field))?;
+                column.close();
+            }
+            _ => match self.respelled(text, &column.ty).and_then(|text| column.parse(&text)) {
+                Some(()) => {}
+                None if self.is_lenient => column.null(),
+                None => return Err(column.misfit(text) + &self.remedy(text, &column.ty)),
+            },
+        }
+        Ok(())
+    }
+
+    fn respelled(&self, text: &str, ty: &Type) -> Option<String> {
+        match ty {
+            Type::Date | Type::Timestamp(_) | Type::TimestampLtz(_) => iso_date(text, self.dates),
+            _ if matches!(text, "NaN" | "Infinity" | "-Infinity") => Some(text.into()),
+            _ if ty.is_numeric() && self.marks != Marks::Unknown => plain_number(text, self.marks),
+            _ => None,
+        }
+    }
+
+    #[cold]
+    fn remedy(&self, text: &str, ty: &Type) -> String {
+        let prefix = &self.prefix;
+        let fits =
+            |marks| plain_number(text, marks).and_then(|plain| Builder::new(ty).parse(&plain)).is_some();
+        if ["null", "na", "n/a", "#n/a", "\\n", "nan", "none", "-"].contains(&&*text.to_lowercase()) {
+            format!("; if it stands for a missing value, set '{prefix}null-literal' = '{text}'")
+        } else if ty.is_numeric() && (fits(Marks::Comma) || fits(Marks::Point)) {
+            format!("; set '{prefix}decimal-comma' = 'true' for numbers like 1.234,5, or 'false' for 1,234.5")
+        } else if doubt(text).is_some() {
+            format!("; set '{prefix}day-first' = 'true' if the day comes before the month, or else 'false'")
+        } else {
+            String::new()
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! `raw`: a message or line is the value of the only column.
+
+use flott_dataflow::columnar::RowKind;
+use flott_schema::{Error, Result};
+use flott_types::Type;
+
+use super::{Declared, utf8};
+use crate::columns::{Cells, Rows};
+
+#[derive(Clone, Copy)]
+pub struct Raw {
+    is_big_endian: bool,
+    /// Bytes per value, unless it is a string or bytes.
+    pub width: Option<usize>,
+}
+
+impl Raw {
+    pub fn new(format: &Declared<'_>) -> Result<Self> {
+        let [column] = &format.columns[..] else {
+            return Err(Error::configuration(format!(
+                "the format 'raw' takes one column, but there are {}",
+                format.columns.len()
+            )));
+        };
+        format.check_types("declare it as STRING or BYTES", |ty| {
+            ty.is_integer()
+                || matches!(ty, Type::String | Type::Bytes | Type::Boolean | Type::Float | Type::Double)
+        })?;
+        format.options.choice(&format.key("charset"), &[("UTF-8", ())])?;
+        let order = format
+            .options
+            .choice(&format.key("endianness"), &[("big-endian", true), ("little-endian", false)])?;
+        let width = if column.ty == Type::Boolean { Some(1) } else { column.ty.arrow().primitive_width() };
+        Ok(Raw { is_big_endian: order.unwrap_or(true), width })
+    }
+
+    pub fn decode(&self, message: &[u8], rows: &mut Rows) -> Result<(), String> {
+        let column = &mut rows.row.children[0];
+        match (&column.ty, self.width) {
+            (Type::Null, _) => {}
+            (Type::String, _) => column.text(utf8(message)?),
+            (_, None) => column.bytes(message),
+            (ty, Some(width)) if width != message.len() => {
+                return Err(format!("a raw {ty} has {width} bytes, but this one has {}", message.len()));
+            }
+            (ty, Some(width)) => {
+                let add = |bits: u64, byte: &u8| bits << 8 | u64::from(*byte);
+                let bits = if self.is_big_endian {
+                    message.iter().fold(0, add)
+                } else {
+                    message.iter().rfold(0, add)
+                };
+                let unused = 64 - 8 * width;
+                match ty {
+                    Type::Float => column.float(f32::from_bits(bits as u32).into()),
+                    Type::Double => column.float(f64::from_bits(bits)),
+                    _ => column.word((bits << unused) as i64 >> unused),
+                }
+            }
+        }
+        rows.close(RowKind::Insert);
+        Ok(())
+    }
+
+    pub fn encode(&self, cells: &Cells, row: usize, out: &mut Vec<u8>) {
+        let column = &cells.children[0];
+        if column.is_null(row) {
+            return;
+        }
+        let Some(width) = self.width else { return out.extend_from_slice(column.bytes(row)) };
+        let bits = match column.ty {
+            Type::Float => (column.float(row) as f32).to_bits().into(),
+            Type::Double => column.float(row).to_bits(),
+            _ => column.word(row) as u64,
+        };
+        let bytes = &bits.to_le_bytes()[..width];
+        if self.is_big_endian { out.extend(bytes.iter().rev()) } else { out.extend(bytes) }
+    }
+}

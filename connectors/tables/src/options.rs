@@ -1,0 +1,171 @@
+//! The `WITH` clause. An option is known once a connector has asked for it; all others are refused.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::str::FromStr;
+use std::time::Duration;
+
+use flott_dataflow::api::{ChangeStream, StreamEnv, StreamSink};
+use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::source::Source;
+use flott_schema::config::{MemorySize, parse_duration};
+use flott_schema::nearest::nearest;
+use flott_schema::{Error, Result};
+use flott_types::connector::{ScanRequest, TableInfo};
+
+pub struct Options<'a> {
+    given: &'a BTreeMap<String, String>,
+    known: RefCell<BTreeSet<String>>,
+}
+
+impl<'a> Options<'a> {
+    pub fn of(table: &'a TableInfo) -> Self {
+        Options { given: &table.options, known: RefCell::new(["connector".to_string()].into()) }
+    }
+
+    pub fn text(&self, key: &str) -> Option<&'a str> {
+        self.known.borrow_mut().insert(key.into());
+        self.given.get(key).map(String::as_str)
+    }
+
+    pub fn required(&self, key: &str) -> Result<&'a str> {
+        self.text(key).ok_or_else(|| self.missing(key))
+    }
+
+    pub fn missing(&self, key: &str) -> Error {
+        let known = self.known.borrow();
+        let others = self.given.keys().filter(|other| !known.contains(*other)).map(String::as_str);
+        let hint =
+            nearest(key, others).map_or("add it to WITH".into(), |typo| format!("is '{typo}' misspelled?"));
+        Error::configuration(format!("the option '{key}' is missing; {hint}"))
+    }
+
+    /// The error for an option whose value is not `wanted`.
+    pub fn invalid(&self, key: &str, wanted: &str) -> Error {
+        match self.given.get(key) {
+            Some(value) => {
+                Error::configuration(format!("the option '{key}' is '{value}', but must be {wanted}"))
+            }
+            None => Error::configuration(format!("the option '{key}' must be set to {wanted}")),
+        }
+    }
+
+    pub fn parsed<T>(
+        &self,
+        key: &str,
+        wanted: &str,
+        parse: impl Fn(&'a str) -> Option<T>,
+    ) -> Result<Option<T>> {
+        self.text(key).map(|text| parse(text).ok_or_else(|| self.invalid(key, wanted))).transpose()
+    }
+
+    pub fn number<T: FromStr + PartialOrd + std::fmt::Display>(
+        &self,
+        key: &str,
+        low: T,
+        high: T,
+    ) -> Result<Option<T>> {
+        let parse = |text: &str| text.trim().parse().ok().filter(|number| low <= *number && *number <= high);
+        self.parsed(key, &format!("a number from {low} to {high}"), parse)
+    }
+
+    pub fn choice<T: Copy>(&self, key: &str, choices: &[(&str, T)]) -> Result<Option<T>> {
+        let names: Vec<&str> = choices.iter().map(|choice| choice.0).collect();
+        self.parsed(key, &format!("'{}'", names.join("' or '")), |text| {
+            choices.iter().find(|choice| choice.0.eq_ignore_ascii_case(text)).map(|choice| choice.1)
+        })
+    }
+
+    pub fn boolean(&self, key: &str) -> Result<Option<bool>> {
+        self.choice(key, &[("true", true), ("false", false)])
+    }
+
+    /// A boolean that is off by default.
+    pub fn flag(&self, key: &str) -> Result<bool> {
+        Ok(self.boolean(key)?.unwrap_or(false))
+    }
+
+    pub fn duration(&self, key: &str) -> Result<Option<Duration>> {
+        const CENTURY: Duration = Duration::from_secs(36_525 * 86_400);
+        let parse = |text| parse_duration(text).ok().filter(|duration| *duration <= CENTURY);
+        self.parsed(key, "a duration such as '30 s', up to 100 years", parse)
+    }
+
+    pub fn millis(&self, key: &str) -> Result<Option<i64>> {
+        Ok(self.duration(key)?.map(|duration| duration.as_millis() as i64))
+    }
+
+    pub fn bytes(&self, key: &str) -> Result<Option<u64>> {
+        self.parsed(key, "a size such as '128 mb'", |text| text.parse().ok().map(MemorySize::bytes))
+    }
+
+    /// All options that begin with `prefix`, without it.
+    pub fn under(&self, prefix: &str) -> Vec<(String, String)> {
+        let pair = |key: &String| Some((key.strip_prefix(prefix)?.into(), self.text(key)?.into()));
+        self.given.keys().filter_map(pair).collect()
+    }
+
+    /// Refuses the options that nobody asked for.
+    pub fn finish(self) -> Result<()> {
+        let known = self.known.into_inner();
+        let Some(key) = self.given.keys().find(|key| !known.contains(*key)) else { return Ok(()) };
+        let names: Vec<&str> = known.iter().map(String::as_str).collect();
+        let with_prefix = names.iter().copied().find(|name| name.ends_with(&format!(".{key}")));
+        let hint = match with_prefix.or_else(|| nearest(key, names.iter().copied())) {
+            Some(name) => format!("did you mean '{name}'?"),
+            None => format!("this table takes '{}'", names.join("', '")),
+        };
+        Err(Error::configuration(format!("unknown option '{key}'; {hint}")))
+    }
+}
+
+/// Refuses metadata columns other than `keys`.
+pub fn check_metadata(table: &TableInfo, keys: &[&str]) -> Result<()> {
+    let Some(column) = table.metadata.iter().find(|column| !keys.contains(&&*column.name)) else {
+        return Ok(());
+    };
+    let known = if keys.is_empty() { "none".into() } else { format!("'{}'", keys.join("', '")) };
+    Err(Error::configuration(format!(
+        "the metadata '{}' is not available here, where the connector has {known}; read-only metadata must be declared VIRTUAL",
+        column.name
+    )))
+}
+
+/// The name and parallelism of a source or sink in the job.
+#[derive(Clone)]
+pub struct Node {
+    pub name: String,
+    pub parallelism: Option<u32>,
+}
+
+impl Node {
+    /// `side` is `scan` or `sink`.
+    pub fn new(table: &TableInfo, options: &Options<'_>, side: &str) -> Result<Self> {
+        let parallelism = options.number(&format!("{side}.parallelism"), 1, 1 << 15)?;
+        Ok(Node { name: table.name.clone(), parallelism })
+    }
+
+    pub fn source(
+        &self,
+        env: &StreamEnv,
+        source: impl Source<Record = ChangeBatch>,
+        request: ScanRequest,
+    ) -> ChangeStream {
+        let stream = env.from_change_source(source, request.watermarks, &self.name).uid(&request.uid);
+        self.parallelism.into_iter().fold(stream, ChangeStream::parallelism)
+    }
+
+    pub fn sink(&self, sink: StreamSink, uid: &str) {
+        let _ = self.parallelism.into_iter().fold(sink.uid(uid), StreamSink::parallelism);
+    }
+
+    /// Batches go round-robin between different numbers of tasks, which would reorder the changes of a key.
+    pub fn keeping_order(self, side: &str) -> Result<Self> {
+        match self.parallelism {
+            Some(tasks) if tasks > 1 || side == "scan" => Err(Error::configuration(format!(
+                "'{side}.parallelism' would reorder the updates of this table; remove it, and SET 'parallelism.default'"
+            ))),
+            _ => Ok(self),
+        }
+    }
+}
