@@ -9,6 +9,7 @@ mod datagen;
 mod filesystem;
 mod formats;
 mod generated;
+mod kafka;
 mod nexmark;
 mod options;
 mod print;
@@ -23,6 +24,8 @@ pub fn connectors() -> Vec<Arc<dyn TableConnector>> {
         Arc::new(blackhole::Blackhole),
         Arc::new(datagen::Datagen),
         Arc::new(filesystem::Filesystem),
+        Arc::new(kafka::Kafka { is_upsert: false }),
+        Arc::new(kafka::Kafka { is_upsert: true }),
         Arc::new(nexmark::Nexmark),
         Arc::new(print::Print),
     ]

@@ -55,13 +55,11 @@ impl LineDecoder for LineRows {
             .copied()
             .collect();
         let lines_before = match (no_text(&start), &mut self.decoder, &self.format) {
-            (Some(what), ..) => Err(format!("the file is not text: it is {what}")),
-            (None, Ok(Decoder::Csv(decoder)), Format::Csv(csv)) => {
-                decoder.examine(csv, &self.rows.row.names, head)
-            }
-            _ => Ok(0),
+            (Some(what), ..) => return Err((0, Undecodable(format!("the file is not text: it is {what}")))),
+            (None, Ok(Decoder::Csv(decoder)), Format::Csv(csv)) => decoder.examine(csv, head)?,
+            _ => 0,
         };
-        Ok(Examined { lines_before: lines_before.map_err(|why| (0, Undecodable(why)))?, is_whole: false })
+        Ok(Examined { lines_before, is_whole: false })
     }
 
     #[inline]

@@ -1,12 +1,16 @@
 //! What precedes the records of a file: Excel's `sep=` line, titles and a header.
 
-use flott_connectors::files::Head;
+use flott_connectors::bad_record::{Undecodable, excerpt};
+use flott_connectors::files::{Head, Misfit};
 
 use super::fields::Fields;
 use super::{Csv, CsvDecoder};
+use crate::columns::Rows;
 
 /// Lines searched for a header.
 const HEAD_LINES: usize = 20;
+/// Lines after it that must be records.
+const CHECKED_LINES: usize = 3;
 
 impl CsvDecoder {
     pub fn head_lines(&self) -> usize {
@@ -14,7 +18,29 @@ impl CsvDecoder {
     }
 
     /// Begins a file, and returns the number of lines before its first record.
-    pub fn examine(&mut self, declared: &Csv, names: &[String], head: Head<'_>) -> Result<usize, String> {
+    pub fn examine(&mut self, declared: &Csv, head: Head<'_>) -> Result<usize, Misfit> {
+        let mut rows = Rows::new(&declared.columns);
+        let begin = self.find_header(declared, &rows.row.names, head).map_err(|why| (0, Undecodable(why)))?;
+        // With all columns: a query that reads only strings would take an unknown header for a record.
+        for (at, line) in
+            head.lines.iter().enumerate().skip(begin).take(CHECKED_LINES).filter(|_| head.is_strict)
+        {
+            let Ok(text) = std::str::from_utf8(line.bytes) else { break };
+            if let Err(mut why) = self.line(text, line.terminator, &mut rows) {
+                if at == begin || !text.contains(|c: char| c.is_ascii_digit()) {
+                    why += &format!(
+                        "; if this line is a header or title, set '{0}header' = 'true' or '{0}skip-lines'",
+                        declared.prefix
+                    );
+                }
+                return Err((at, Undecodable(format!("{why}: {}", excerpt(line.bytes)))));
+            }
+        }
+        self.unfinished();
+        Ok(begin)
+    }
+
+    fn find_header(&mut self, declared: &Csv, names: &[String], head: Head<'_>) -> Result<usize, String> {
         *self = CsvDecoder::new(declared.clone(), names.len());
         let (csv, prefix) = (&mut self.csv, &declared.prefix);
         if csv.skipped_lines >= head.lines.len() && !head.is_all {

@@ -8,7 +8,7 @@ mod write;
 use flott_connectors::csv::Marks;
 use flott_connectors::dates::DateOrder;
 use flott_schema::Result;
-use flott_types::Type;
+use flott_types::{Column, Type};
 pub use read::CsvDecoder;
 
 use super::Declared;
@@ -22,6 +22,8 @@ pub struct Csv {
     prefix: String,
     /// Whether any column is not a string.
     is_typed: bool,
+    /// As declared, whether they are read or not.
+    columns: Vec<Column>,
     delimiter: u8,
     quote: Option<u8>,
     escape: Option<u8>,
@@ -54,6 +56,7 @@ impl Csv {
             is_lenient: format.flag("ignore-parse-errors")?,
             is_multiline: options.boolean(&key("multiline"))?.unwrap_or(true),
             prefix: key(""),
+            columns: format.columns.clone(),
             is_typed: format.columns.iter().any(|column| column.ty != Type::String),
             delimiter: character("field-delimiter")?.unwrap_or(b','),
             quote: (!format.flag("disable-quote-character")?)

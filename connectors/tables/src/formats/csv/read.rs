@@ -16,17 +16,15 @@ pub struct CsvDecoder {
     /// Fields per record.
     pub(super) width: usize,
     fields: Fields,
-    is_first: bool,
 }
 
 impl CsvDecoder {
     pub fn new(csv: Csv, width: usize) -> Self {
-        CsvDecoder { csv, positions: (0..width).collect(), width, fields: Fields::default(), is_first: true }
+        CsvDecoder { csv, positions: (0..width).collect(), width, fields: Fields::default() }
     }
 
     /// Decodes a message.
     pub fn decode(&mut self, text: &str, rows: &mut Rows) -> Result<(), String> {
-        self.is_first = false;
         if self.line(text.trim_end_matches(['\r', '\n']), b"", rows)? {
             Ok(())
         } else {
@@ -55,14 +53,7 @@ impl CsvDecoder {
         if self.fields.is_open {
             return if csv.is_multiline { Ok(false) } else { Err(self.unfinished()) };
         }
-        let is_first = std::mem::take(&mut self.is_first);
-        self.record(rows).map(|()| true).map_err(|why| match is_first {
-            true => format!(
-                "{why}; if this line is a header or title, set '{0}header' = 'true' or '{0}skip-lines'",
-                self.csv.prefix
-            ),
-            false => why,
-        })
+        self.record(rows).map(|()| true)
     }
 
     fn record(&self, rows: &mut Rows) -> Result<(), String> {

@@ -1,0 +1,230 @@
+//! `kafka` and `upsert-kafka`: topics whose keys and values each have a format.
+
+mod offsets;
+mod sink;
+mod source;
+
+use std::time::Duration;
+
+use flott_connectors::OnBadRecord;
+use flott_kafka::sink::DeliveryGuarantee;
+use flott_schema::{Error, Result};
+use flott_types::connector::{Changelog, Scan, TableConnector, TableInfo, Write};
+use flott_types::{Column, Type};
+
+use self::offsets::Offsets;
+use crate::columns::picked;
+use crate::formats::{Declared, Format};
+use crate::options::{Node, Options};
+
+/// The last three carry changes.
+const FORMATS: [&str; 9] = [
+    "json",
+    "csv",
+    "raw",
+    "avro",
+    "avro-confluent",
+    "protobuf",
+    "debezium-json",
+    "canal-json",
+    "maxwell-json",
+];
+const ROW_FORMATS: &[&str] = FORMATS.split_at(6).0;
+
+pub struct Kafka {
+    pub is_upsert: bool,
+}
+
+/// The key or value of the messages.
+#[derive(Clone)]
+struct Part {
+    format: Format,
+    positions: Vec<usize>,
+}
+
+#[derive(Clone)]
+struct Table {
+    /// Key columns are named without `key.fields-prefix`.
+    info: TableInfo,
+    changelog: Changelog,
+    key: Option<Part>,
+    value: Part,
+    topics: Vec<String>,
+    pattern: Option<String>,
+    properties: Vec<(String, String)>,
+    scan: Node,
+    offsets: Offsets,
+    discovery: Option<Duration>,
+    on_bad_record: OnBadRecord,
+    sink: Node,
+    guarantee: DeliveryGuarantee,
+    transaction_prefix: String,
+}
+
+impl TableConnector for Kafka {
+    fn name(&self) -> &'static str {
+        if self.is_upsert { "upsert-kafka" } else { "kafka" }
+    }
+
+    fn scan(&self, table: &TableInfo) -> Result<Box<dyn Scan>> {
+        Ok(Box::new(source::Reading::new(self.parse(table)?)?))
+    }
+
+    fn write(&self, table: &TableInfo) -> Result<Box<dyn Write>> {
+        Ok(Box::new(sink::Writing::new(self.parse(table)?)?))
+    }
+}
+
+impl Kafka {
+    /// A table has the options of both directions, whichever is used.
+    fn parse(&self, table: &TableInfo) -> Result<Table> {
+        let (options, mut info) = (Options::of(table), table.clone());
+        let (in_key, in_value) = self.fields(&mut info, &options)?;
+        let key = match in_key.is_empty() {
+            true => None,
+            false => Some(Part {
+                format: Format::new(&Declared::new(&info, &options, "key.format", ROW_FORMATS, &in_key)?)?,
+                positions: in_key,
+            }),
+        };
+        let option =
+            if self.is_upsert || options.text("value.format").is_some() { "value.format" } else { "format" };
+        let declared = Declared::new(
+            &info,
+            &options,
+            option,
+            if self.is_upsert { ROW_FORMATS } else { &FORMATS },
+            &in_value,
+        )?;
+        let value = Part { format: Format::new(&declared)?, positions: in_value };
+        let changelog = if self.is_upsert { Changelog::Upsert } else { value.format.changelog() };
+        if changelog == Changelog::Append && !table.primary_key.is_empty() {
+            return Err(Error::configuration(format!(
+                "with the format '{}', 'kafka' cannot keep a PRIMARY KEY; remove it, or use 'upsert-kafka'",
+                declared.name
+            )));
+        }
+        let (topics, pattern) = (list(options.text("topic")), options.text("topic-pattern"));
+        match (topics.is_empty(), pattern) {
+            (true, None) => return Err(options.missing("topic")),
+            (false, Some(_)) => {
+                return Err(Error::configuration("set either 'topic' or 'topic-pattern', not both"));
+            }
+            _ => options.required("properties.bootstrap.servers")?,
+        };
+        // Both leave the choice to the producer, as in Flink.
+        options.choice("sink.partitioner", &[("default", ()), ("round-robin", ())])?;
+        let guarantees = [
+            ("at-least-once", DeliveryGuarantee::AtLeastOnce),
+            ("exactly-once", DeliveryGuarantee::ExactlyOnce),
+            ("none", DeliveryGuarantee::None),
+        ];
+        let node = |side| {
+            Node::new(table, &options, side).and_then(|node| {
+                if changelog == Changelog::Append { Ok(node) } else { node.keeping_order(side) }
+            })
+        };
+        let table = Table {
+            properties: options
+                .under("properties.")
+                .into_iter()
+                .filter(|(key, _)| key != "auto.offset.reset")
+                .collect(),
+            scan: node("scan")?,
+            offsets: Offsets::new(&options, &topics, self.is_upsert)?,
+            discovery: options.duration("scan.topic-partition-discovery.interval")?,
+            on_bad_record: declared.on_bad_record()?,
+            sink: node("sink")?,
+            guarantee: options.choice("sink.delivery-guarantee", &guarantees)?.unwrap_or_default(),
+            transaction_prefix: options.text("sink.transactional-id-prefix").unwrap_or("").into(),
+            pattern: pattern.map(String::from),
+            info,
+            changelog,
+            key,
+            value,
+            topics,
+        };
+        options.finish()?;
+        Ok(table)
+    }
+
+    /// The positions of the columns in the key and in the value.
+    fn fields(&self, table: &mut TableInfo, options: &Options<'_>) -> Result<(Vec<usize>, Vec<usize>)> {
+        let position = |name: &String| {
+            let wanted = format!("physical columns, separated by ';', and `{name}` is none");
+            table
+                .columns
+                .iter()
+                .position(|column| column.name == *name)
+                .ok_or_else(|| options.invalid("key.fields", &wanted))
+        };
+        let key = match self.is_upsert {
+            true if table.primary_key.is_empty() => {
+                return Err(Error::configuration(
+                    "'upsert-kafka' needs a key; add PRIMARY KEY (..) NOT ENFORCED",
+                ));
+            }
+            true => table.primary_key.clone(),
+            false => list(options.text("key.fields")).iter().map(position).collect::<Result<_>>()?,
+        };
+        if options.text("key.format").is_some() && key.is_empty() {
+            return Err(options.missing("key.fields"));
+        }
+        let has_all =
+            options.choice("value.fields-include", &[("ALL", true), ("EXCEPT_KEY", false)])?.unwrap_or(true);
+        let prefix = options.text("key.fields-prefix").unwrap_or("");
+        if has_all && !prefix.is_empty() {
+            return Err(
+                options.invalid("value.fields-include", "'EXCEPT_KEY' if there is a 'key.fields-prefix'")
+            );
+        }
+        for (at, Column { name, .. }) in key.iter().zip(picked(&table.columns, &key)) {
+            let refused =
+                || options.invalid("key.fields-prefix", &format!("the start of the key column `{name}`"));
+            table.columns[*at].name = name.strip_prefix(prefix).ok_or_else(refused)?.into();
+        }
+        let value = (0..table.columns.len()).filter(|at| has_all || !key.contains(at)).collect();
+        Ok((key, value))
+    }
+}
+
+fn list(text: Option<&str>) -> Vec<String> {
+    text.unwrap_or("").split(';').map(str::trim).filter(|item| !item.is_empty()).map(String::from).collect()
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Metadata {
+    Topic,
+    Partition,
+    Offset,
+    Timestamp,
+    Headers,
+}
+
+impl Metadata {
+    /// `None` for the metadata of a format.
+    fn of(Column { name, ty }: &Column) -> Result<Option<Self>> {
+        let is_number = matches!(ty, Type::Int | Type::BigInt | Type::String);
+        let (metadata, fits, usual) = match &**name {
+            "topic" => (Metadata::Topic, *ty == Type::String, "STRING"),
+            "partition" => (Metadata::Partition, is_number, "INT"),
+            "offset" => (Metadata::Offset, is_number, "BIGINT"),
+            "timestamp" => (
+                Metadata::Timestamp,
+                matches!(ty, Type::Timestamp(_) | Type::TimestampLtz(_) | Type::BigInt),
+                "TIMESTAMP_LTZ(3)",
+            ),
+            "headers" => {
+                let fits = matches!(ty, Type::Map(key, value) if **key == Type::String && matches!(**value, Type::Bytes | Type::String));
+                (Metadata::Headers, fits, "MAP<STRING, BYTES>")
+            }
+            _ => return Ok(None),
+        };
+        match fits {
+            true => Ok(Some(metadata)),
+            false => Err(Error::configuration(format!(
+                "the metadata '{name}' cannot be {ty}; declare it as {usual}"
+            ))),
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! Encodes each row as a message.
+
+use std::task::{Context, Poll, ready};
+
+use flott_connectors::message::Taken;
+use flott_dataflow::api::ChangeStream;
+use flott_dataflow::batch::Batch;
+use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
+use flott_dataflow::context::OperatorContext;
+use flott_dataflow::sink::{Sink, SinkWriter};
+use flott_dataflow::snapshot::Background;
+use flott_kafka::sink::{
+    DeliveryGuarantee, KafkaCommittable, KafkaRecordSerializer, KafkaSink, KafkaWriter, ProducerRecord,
+};
+use flott_schema::{Error, Result};
+use flott_types::Type;
+use flott_types::connector::{Changelog, Write};
+use flott_types::text::{to_instant, units_per_second};
+use regex::Regex;
+
+use super::{Metadata, Part, Table};
+use crate::columns::{Cells, picked};
+use crate::formats::Encoder;
+use crate::options::{Node, check_metadata};
+
+/// A row's number. The first row of a batch brings the batch along; the writer keeps their order.
+type Row = (usize, Option<Box<ChangeBatch>>);
+
+#[derive(Clone)]
+pub(super) struct Writing {
+    node: Node,
+    changelog: Changelog,
+    sink: KafkaSink<Serializer>,
+}
+
+impl Writing {
+    pub fn new(table: Table) -> Result<Self> {
+        check_metadata(&table.info, &["topic", "timestamp", "headers"])?;
+        if table.guarantee == DeliveryGuarantee::ExactlyOnce && table.transaction_prefix.is_empty() {
+            return Err(Error::configuration(
+                "'exactly-once' needs a 'sink.transactional-id-prefix' that no other sink uses",
+            ));
+        }
+        let sink = KafkaSink::builder()
+            .properties(table.properties.clone())
+            .delivery_guarantee(table.guarantee)
+            .transactional_id_prefix(&table.transaction_prefix);
+        Ok(Writing {
+            node: table.sink.clone(),
+            changelog: table.changelog,
+            sink: sink.record_serializer(Serializer::new(table)?).build(),
+        })
+    }
+}
+
+impl Write for Writing {
+    fn changelog(&self) -> Changelog {
+        self.changelog
+    }
+
+    fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {
+        self.node.sink(input.sink_to(self.clone(), &self.node.name), uid);
+        Ok(())
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Serializer {
+    table: Table,
+    pattern: Option<Regex>,
+    key: Option<(Encoder, Cells)>,
+    value: (Encoder, Cells),
+    metadata: (Vec<Option<Metadata>>, Cells),
+    kinds: Kinds,
+}
+
+impl Serializer {
+    fn new(table: Table) -> Result<Self> {
+        let metadata: Vec<_> = table.info.metadata.iter().map(Metadata::of).collect::<Result<_>>()?;
+        let only = table.topics.first().filter(|_| table.topics.len() == 1);
+        if only.is_none() && !metadata.contains(&Some(Metadata::Topic)) {
+            return Err(Error::configuration(
+                "writing needs a single 'topic', or a column with METADATA FROM 'topic'",
+            ));
+        }
+        let none = Cells::of_columns(&[], &[])?;
+        let open = |part: &Part, side| -> Result<_> {
+            Ok((part.format.encoder(only.map(|topic| format!("{topic}-{side}")))?, none.clone()))
+        };
+        let whole = |pattern| {
+            Regex::new(&format!("^(?:{pattern})$"))
+                .map_err(|error| Error::configuration(format!("'topic-pattern': {error}")))
+        };
+        Ok(Serializer {
+            pattern: table.pattern.as_ref().map(whole).transpose()?,
+            key: table.key.as_ref().map(|key| open(key, "key")).transpose()?,
+            value: open(&table.value, "value")?,
+            metadata: (metadata, none),
+            kinds: Kinds::Same(RowKind::Insert),
+            table,
+        })
+    }
+
+    fn begin(&mut self, batch: &ChangeBatch) -> Result<()> {
+        let Table { info, key, value, .. } = &self.table;
+        for (part, (_, cells)) in key.iter().zip(&mut self.key).chain([(value, &mut self.value)]) {
+            *cells = Cells::of_columns(
+                &picked(&info.columns, &part.positions),
+                &picked(batch.columns(), &part.positions),
+            )?;
+        }
+        self.metadata.1 = Cells::of_columns(&info.metadata, &batch.columns()[info.columns.len()..])?;
+        self.kinds = batch.kinds().clone();
+        Ok(())
+    }
+
+    fn address(&self, row: usize, message: &mut ProducerRecord) -> Result<()> {
+        let topics = &self.table.topics;
+        let mut topic = topics.first().filter(|_| topics.len() == 1).map(String::as_str);
+        for (kind, cells) in
+            self.metadata.0.iter().zip(&self.metadata.1.children).filter(|(_, cells)| !cells.is_null(row))
+        {
+            match (kind, &cells.children[..]) {
+                (Some(Metadata::Topic), _) => {
+                    let name = *topic.insert(cells.text(row));
+                    if !topics.iter().any(|own| own == name)
+                        && !self.pattern.as_ref().is_some_and(|pattern| pattern.is_match(name))
+                    {
+                        return Err(Error::bad_input(format!(
+                            "a row names the topic {name:?}, which is not in 'topic' or 'topic-pattern'"
+                        )));
+                    }
+                }
+                (Some(Metadata::Headers), [names, values]) => {
+                    cells.items(row).for_each(|at| {
+                        message.add_header(names.text(at), (!values.is_null(at)).then(|| values.bytes(at)))
+                    });
+                }
+                _ => {
+                    let (instant, precision) = match cells.ty {
+                        Type::Timestamp(precision) => {
+                            (to_instant(cells.word(row), precision, self.table.info.zone), precision)
+                        }
+                        Type::TimestampLtz(precision) => (cells.word(row), precision),
+                        _ => (cells.word(row), 3),
+                    };
+                    if instant < 0 {
+                        return Err(Error::bad_input(
+                            "the metadata 'timestamp' of a row is before 1970, which Kafka cannot store",
+                        ));
+                    }
+                    message.set_timestamp_ms(Some(instant / (units_per_second(precision) / 1000)));
+                }
+            }
+        }
+        message.set_topic(topic.ok_or_else(|| Error::bad_input("the metadata 'topic' of a row is NULL"))?);
+        Ok(())
+    }
+}
+
+impl KafkaRecordSerializer<Row> for Serializer {
+    #[inline]
+    fn serialize(&mut self, (row, batch): &Row, message: &mut ProducerRecord) -> Result<Taken> {
+        if let Some(batch) = batch {
+            self.begin(batch)?;
+        }
+        let (row, kind) = (*row, self.kinds.get(*row));
+        self.address(row, message)?;
+        if let Some((encoder, cells)) = &mut self.key
+            && !encoder.is_absent(cells, row)
+            && encoder.encode(cells, row, kind, message.key_mut())? == Taken::NotYet
+        {
+            return Ok(Taken::NotYet);
+        }
+        let (encoder, cells) = &mut self.value;
+        let is_tombstone = self.table.changelog == Changelog::Upsert
+            && matches!(kind, RowKind::Delete | RowKind::UpdateBefore);
+        if is_tombstone || encoder.is_absent(cells, row) {
+            Ok(Taken::Yes)
+        } else {
+            encoder.encode(cells, row, kind, message.value_mut())
+        }
+    }
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        ready!(self.value.0.poll_ready(cx))?;
+        self.key.as_mut().map_or(Poll::Ready(Ok(())), |(encoder, _)| encoder.poll_ready(cx))
+    }
+}
+
+impl Sink<ChangeBatch> for Writing {
+    type Committable = KafkaCommittable;
+    type Writer = Writer;
+    type Committer = <KafkaSink<Serializer> as Sink<Row>>::Committer;
+
+    fn check(&self) -> Result<()> {
+        self.sink.check()
+    }
+
+    fn writer(&self, ctx: &OperatorContext) -> Result<Writer> {
+        self.sink.writer(ctx).map(Writer)
+    }
+
+    fn restore_writer(&self, ctx: &OperatorContext, state: Vec<Vec<u8>>) -> Result<Writer> {
+        self.sink.restore_writer(ctx, state).map(Writer)
+    }
+
+    fn committer(&self, ctx: &OperatorContext) -> Result<Self::Committer> {
+        self.sink.committer(ctx)
+    }
+}
+
+pub(super) struct Writer(KafkaWriter<Row, Serializer>);
+
+impl SinkWriter<ChangeBatch> for Writer {
+    type Committable = KafkaCommittable;
+
+    fn write(&mut self, batches: Batch<ChangeBatch>) -> Result<()> {
+        let mut rows = Vec::new();
+        for batch in batches.records {
+            let (len, mut batch) = (batch.len(), Some(Box::new(batch)));
+            rows.extend((0..len).map(|row| (row, batch.take())));
+        }
+        self.0.write(Batch::of(rows))
+    }
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Result<Poll<()>> {
+        self.0.poll_ready(cx)
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.0.flush()
+    }
+
+    fn next_deadline_ms(&self) -> i64 {
+        self.0.next_deadline_ms()
+    }
+
+    fn on_deadline(&mut self, now_ms: i64) -> Result<()> {
+        self.0.on_deadline(now_ms)
+    }
+
+    fn poll_prepare(&mut self, end_of_input: bool, cx: &mut Context<'_>) -> Result<Poll<()>> {
+        self.0.poll_prepare(end_of_input, cx)
+    }
+
+    fn prepare_commit(&mut self, end_of_input: bool) -> Result<Vec<KafkaCommittable>> {
+        self.0.prepare_commit(end_of_input)
+    }
+
+    fn unfinished(&mut self) -> Option<Background> {
+        self.0.unfinished()
+    }
+
+    fn snapshot(&mut self, checkpoint: u64) -> Result<Vec<Vec<u8>>> {
+        self.0.snapshot(checkpoint)
+    }
+
+    fn close(&mut self) -> Result<()> {
+        self.0.close()
+    }
+}
