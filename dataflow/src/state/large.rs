@@ -19,9 +19,6 @@ use crate::codec::{decode_value, encode_value};
 use crate::key::Key;
 use crate::types::Shape;
 
-/// Rows that `clear` deletes per scan.
-const CLEARED_AT_ONCE: usize = if cfg!(test) { 3 } else { 4096 };
-
 /// A map per key that spills entry by entry. Every access serializes, and entries have no time to live.
 #[derive(Clone)]
 pub struct LargeMapState<MK, V> {
@@ -93,21 +90,7 @@ impl<MK: Key, V: Record> LargeMapState<MK, V> {
     /// Removes all entries.
     pub fn clear(&self, scope: &mut impl KeyedScope) -> Result<()> {
         let (rows, group, prefix) = self.locate(scope, &())?;
-        let mut from = Vec::new();
-        loop {
-            let mut keys = Vec::new();
-            rows.scan(group, &prefix, &from, |key, _| {
-                keys.push(key.to_vec());
-                Ok(if keys.len() < CLEARED_AT_ONCE {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                })
-            })?;
-            keys.iter().try_for_each(|key| rows.set(group, key, None))?;
-            let Some(last) = keys.pop() else { return Ok(()) };
-            from = last;
-        }
+        rows.clear(group, &prefix)
     }
 }
 

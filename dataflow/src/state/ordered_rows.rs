@@ -15,6 +15,8 @@ const BUFFER_SHARE: usize = 8;
 const BUFFER_BYTES_MAX: usize = 8 << 20;
 /// Tree and allocator overhead of a buffered row.
 const ROW_BYTES: usize = 112;
+/// Rows that `clear` deletes per scan.
+const CLEARED_AT_ONCE: usize = if cfg!(test) { 3 } else { 4096 };
 
 /// A key with its big-endian key group in front, and a value or a tombstone.
 type BufferedRow = (Vec<u8>, Option<Vec<u8>>);
@@ -27,6 +29,7 @@ pub struct OrderedRows {
     buffer_bytes: usize,
     /// Whether the backend may have rows that the buffer lacks.
     is_partial: bool,
+    is_held: bool,
     /// Deleted since the last barrier, for a backend that takes changes but cannot fetch.
     deleted: Vec<BufferedRow>,
 }
@@ -91,6 +94,7 @@ impl OrderedRows {
         self.buffer_bytes -= old.as_ref().map_or(0, bytes);
         if let Some((state, table)) = self.backend.clone()
             && state.can_fetch()
+            && !self.is_held
             && self.buffer_bytes > BUFFER_BYTES_MAX.min(state.budget_bytes() / BUFFER_SHARE)
         {
             state.write(table, self.take_buffer())?;
@@ -144,8 +148,33 @@ impl OrderedRows {
         Ok(())
     }
 
+    /// Deletes the rows whose keys start with `prefix`.
+    pub fn clear(&mut self, key_group: u16, prefix: &[u8]) -> Result<()> {
+        let mut from = Vec::new();
+        loop {
+            let mut keys = Vec::new();
+            self.scan(key_group, prefix, &from, |key, _| {
+                keys.push(key.to_vec());
+                Ok(if keys.len() < CLEARED_AT_ONCE {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                })
+            })?;
+            keys.iter().try_for_each(|key| self.set(key_group, key, None))?;
+            let Some(last) = keys.pop() else { return Ok(()) };
+            from = last;
+        }
+    }
+
+    /// Buffers all writes until [`Self::freeze`]. Needed to write during a snapshot, which spilled rows would miss.
+    pub fn hold(&mut self) {
+        self.is_held = true;
+    }
+
     /// Adds the rows to the current snapshot.
     pub fn freeze(&mut self) {
+        self.is_held = false;
         let Some((state, table)) = self.backend.clone() else { return };
         let mut sink = state.freeze(table);
         sink.rows(match state.can_fetch() {
