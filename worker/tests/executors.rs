@@ -153,7 +153,7 @@ fn an_executor_that_is_frozen_is_killed_and_its_tasks_fail() {
         support::signal("STOP", executors_of(job)[0]);
         let reports = worker.until_failed(job).await;
         let message = message(&reports, job);
-        assert!(message.contains("said nothing for 3000 ms"), "{message}");
+        assert!(message.contains("did not respond for 3000 ms"), "{message}");
         with_executor_gone(job).await;
     });
 }
@@ -238,7 +238,7 @@ fn a_program_that_builds_another_graph_is_refused() {
         async |worker: &mut Worker| {
             let job = worker.deploy(&["builds another graph"]).await;
             let message = message(&worker.until_failed(job).await, job);
-            assert!(message.contains("the program builds another job graph here"), "{message}");
+            assert!(message.contains("the program builds a different job graph here"), "{message}");
         },
     );
 }
@@ -251,7 +251,7 @@ fn a_program_that_never_executes_its_job_is_refused() {
             let job = worker.deploy(&["never executes"]).await;
             let reports = worker.until_failed(job).await;
             let message = message(&reports, job);
-            assert!(message.contains("ended with exit status 0 without coming to execution 0"), "{message}");
+            assert!(message.contains("ended with exit status 0 without reaching execution 0"), "{message}");
         },
     );
     run(
@@ -274,7 +274,7 @@ fn a_program_that_says_no_hello_in_time_is_killed() {
     run(hasty, async |worker: &mut Worker| {
         let job = worker.deploy(&["hangs"]).await;
         let message = message(&worker.until_failed(job).await, job);
-        assert!(message.contains("did not come to execution 0 within 300 ms"), "{message}");
+        assert!(message.contains("did not reach execution 0 within 300 ms"), "{message}");
         with_executor_gone(job).await;
     });
 }

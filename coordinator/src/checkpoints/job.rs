@@ -201,7 +201,7 @@ impl JobLedger {
                     shared_names(&part).for_each(|name| self.registry.need(name, checkpoint));
                 }
                 if !pending.take(attempt, part, now) {
-                    let reason = "a task handed in a part that is another's".to_string();
+                    let reason = "a task reported another task's snapshot part".to_string();
                     return self.fail(checkpoint, reason, true, now, actions);
                 }
                 self.advance(checkpoint, now, actions);
@@ -335,7 +335,7 @@ impl JobLedger {
             let pending = &self.pending[&id];
             let waits = match pending.stage {
                 Stage::Collecting if pending.awaits_its_turn => {
-                    "it waited for those before it to end".to_string()
+                    "it waited for earlier snapshots to finish".to_string()
                 }
                 Stage::Collecting => format!("it waited for {}", pending.missing()),
                 Stage::Storing | Stage::Ending => "its manifest was being written".to_string(),

@@ -57,7 +57,7 @@ impl Ledger {
                 self.actions.push(Action::Propose(Event::CheckpointFailed {
                     job: record.id(),
                     checkpoint: pending.id,
-                    reason: "the coordinator that took it does not lead any more".into(),
+                    reason: "the coordinator that started it is no longer the leader".into(),
                     counts: false,
                     stats: CheckpointStats::default(),
                     at_ms: now.wall_ms,
@@ -84,8 +84,8 @@ impl Ledger {
                 tracing::warn!(
                     %job,
                     folder,
-                    "checkpoints go to the coordinator's own folder; set execution.checkpointing.dir to one that all hosts reach \
-                     where workers run on others"
+                    "checkpoints go to the coordinator's own folder; set execution.checkpointing.dir to shared storage if workers run \
+                     on other hosts"
                 );
             }
             JobLedger::new(record, folder, now, actions)

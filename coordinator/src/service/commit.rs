@@ -305,7 +305,7 @@ fn judge(state: &ClusterState, event: &Event) -> Result<(), CoordinatorError> {
         Event::WorkerReturned { worker, .. } if !state.workers().contains_key(worker) => {
             Err(CoordinatorError::RefusedWorker {
                 worker: *worker,
-                reason: "the cluster has given it up; it must register as a new worker".to_string(),
+                reason: "the cluster has declared it lost; it must register as a new worker".to_string(),
             })
         }
         _ => Ok(()),

@@ -17,7 +17,7 @@ pub enum CoordinatorError {
     #[error("there is no job {0}")]
     UnknownJob(JobId),
     /// The job id is already taken.
-    #[error("there is a job {0} already; submit under a new id")]
+    #[error("job {0} already exists; submit under a new id")]
     DuplicateJob(JobId),
     /// A job names a program that was never stored, or was removed.
     #[error("there is no program {0}; upload it first")]
@@ -30,24 +30,24 @@ pub enum CoordinatorError {
         job: JobId,
     },
     /// The request does not apply to an ended job.
-    #[error("job {job} is over: it is {}", state.word())]
+    #[error("job {job} has already ended: it is {}", state.word())]
     JobEnded {
         job: JobId,
         /// The job's terminal state.
         state: JobState,
     },
     /// A worker cannot be accepted.
-    #[error("worker {} cannot be taken: {reason}", .worker.0)]
+    #[error("worker {} cannot be registered: {reason}", .worker.0)]
     RefusedWorker { worker: WorkerId, reason: String },
     /// Another coordinator leads the group, or none does. A request made during a leader change may still
     /// have taken effect.
-    #[error("this coordinator does not lead its group; {}", leader_hint(.leader))]
+    #[error("this coordinator is not the leader; {}", leader_hint(.leader))]
     NotLeader {
         /// `None` during an election.
         leader: Option<LeaderAddresses>,
     },
     /// The commit queue is full; nothing was done.
-    #[error("the coordinators' log is behind: {waiting} events wait to be committed; try again")]
+    #[error("the coordinators' log is behind: {waiting} events are waiting to be committed; try again")]
     Busy {
         /// Queued events.
         waiting: usize,
@@ -122,7 +122,7 @@ impl CoordinatorError {
 
 fn leader_hint(leader: &Option<LeaderAddresses>) -> String {
     match leader {
-        Some(leader) => format!("ask the one at {}", leader.control),
-        None => "its members are choosing a leader; try again".to_string(),
+        Some(leader) => format!("the leader is at {}", leader.control),
+        None => "a leader election is in progress; try again".to_string(),
     }
 }

@@ -54,7 +54,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         if behind_ms >= BEHIND_MS {
             tracing::warn!(
                 behind_ms,
-                "the clock of this coordinator is behind that of the one which led before; have all hosts set their clocks (NTP)"
+                "this coordinator's clock is behind the previous leader's; synchronize the clocks of all hosts (NTP)"
             );
         }
         for timer in self.state.timers() {

@@ -171,11 +171,11 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 let _ = done.send(());
             }
             Notice::Dismissed => {
-                tracing::warn!("the coordinator ends: the group has removed it");
+                tracing::warn!("the coordinator is stopping: the group has removed it");
                 return std::ops::ControlFlow::Break(());
             }
             Notice::Broken(reason) => {
-                tracing::error!(reason, "the coordinator ends: its log is broken");
+                tracing::error!(reason, "the coordinator is stopping: its log is broken");
                 return std::ops::ControlFlow::Break(());
             }
         }

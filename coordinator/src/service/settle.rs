@@ -23,7 +23,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 let waited_s = SETTLING_MAX.as_secs();
                 tracing::warn!(
                     waited_s,
-                    "the coordinator ends while checkpoints are being written or deleted"
+                    "the coordinator is stopping while checkpoints are being written or deleted"
                 );
                 return;
             }

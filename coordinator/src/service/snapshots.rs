@@ -187,8 +187,8 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     /// Fails a task whose final snapshot is too large to keep; otherwise it would never be notified.
     fn too_large(&self, job: JobId, attempt: AttemptId, size_bytes: usize) -> Event {
         let message = format!(
-            "the state that is left when the task finishes has {size_bytes} bytes, and the coordinators keep \
-             {EVENT_BYTES_MAX}; take checkpoints more often, so that less waits to be committed"
+            "the task's final state has {size_bytes} bytes, but the limit is \
+             {EVENT_BYTES_MAX}; take checkpoints more often, so that fewer commits are pending"
         );
         self.failed(job, attempt, ErrorKind::Resources, message)
     }

@@ -110,7 +110,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 Due::Return(worker) => {
                     // A connected worker is mid-registration; its session declares it lost if necessary.
                     if self.state.workers().contains_key(&worker) && !self.link.is_connected(worker) {
-                        self.give_up(worker, "it has not returned to the coordinator that leads now");
+                        self.give_up(worker, "it did not reconnect to the new leader");
                     }
                 }
             }

@@ -117,11 +117,11 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         match order {
             Effect::StartWorkers { workers: wanted } => {
                 let names: Vec<&str> = wanted.iter().map(|worker| worker.name.as_str()).collect();
-                tracing::info!(launcher = workers.launcher.name(), ?names, "workers are asked for");
+                tracing::info!(launcher = workers.launcher.name(), ?names, "requesting workers");
                 workers.launcher.start(wanted);
             }
             Effect::ReleaseWorker { name } => {
-                tracing::info!(launcher = workers.launcher.name(), name, "a worker may go");
+                tracing::info!(launcher = workers.launcher.name(), name, "releasing a worker");
                 workers.launcher.release(&name);
             }
             _ => unreachable!("no order for a launcher"),
@@ -134,15 +134,15 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             LaunchReport::Started { id, .. } => cut(id, ID_BYTES_MAX),
             LaunchReport::Waiting { name, reason } => {
                 cut(reason, REASON_BYTES_MAX);
-                tracing::info!(name, reason, "a worker that was asked for waits");
+                tracing::info!(name, reason, "a requested worker is pending");
             }
             LaunchReport::Refused { name, reason, .. } => {
                 cut(reason, REASON_BYTES_MAX);
-                tracing::warn!(name, reason, "a worker that was asked for does not come");
+                tracing::warn!(name, reason, "a requested worker failed to start");
             }
             LaunchReport::Lost { name, reason } => {
                 cut(reason, REASON_BYTES_MAX);
-                tracing::info!(name, reason, "a worker that was asked for has ended");
+                tracing::info!(name, reason, "a requested worker has exited");
                 // The connection may take longer to detect the loss.
                 let launches = self.state.launches();
                 let gone = launches.open().find(|launch| launch.request().name == *name);

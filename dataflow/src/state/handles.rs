@@ -249,7 +249,7 @@ impl<'de, MK: Key, V: Record> Deserialize<'de> for StampedMap<MK, V> {
         for (key, value) in Vec::<(MK, (V, i64))>::deserialize(deserializer)? {
             let hash = stable_hash(&key);
             if table.find(hash, &key).is_some() {
-                return Err(serde::de::Error::custom("a key stands in a map twice"));
+                return Err(serde::de::Error::custom("a map contains a duplicate key"));
             }
             table.insert_new(hash, key, value);
         }

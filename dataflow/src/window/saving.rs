@@ -108,7 +108,7 @@ impl<W: Window> Prefix for OfTimer<W> {
         let domain = match bytes.split_off_first() {
             Some(0) => TimeDomain::Event,
             Some(1) => TimeDomain::Processing,
-            _ => return Err(Error::bad_input("a timer in a snapshot is of no known clock")),
+            _ => return Err(Error::bad_input("a timer in a snapshot has an unknown time domain")),
         };
         let time_ms = take_ordered(bytes)?;
         Ok(OfTimer { domain, time_ms, window: take_value(bytes)? })

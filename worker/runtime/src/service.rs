@@ -275,8 +275,8 @@ impl Worker {
         let (submitted, own) = (graph.fingerprint(), program.graph.fingerprint());
         if submitted != own {
             return Err(Error::graph(format!(
-                "the program builds another job graph here (fingerprint {own:016x}) than where it was submitted \
-                 ({submitted:016x}); a job graph must not depend on the host, the time or chance"
+                "the program builds a different job graph here (fingerprint {own:016x}) than where it was submitted \
+                 ({submitted:016x}); a job graph must not depend on the host, the time or random values"
             )));
         }
         let alignment = Arc::<AlignmentRegistry>::default();

@@ -208,7 +208,7 @@ impl Subtask {
 }
 
 fn not_here() -> Error {
-    Error::internal("the split enumerator is not here")
+    Error::internal("the split enumerator is unavailable")
 }
 
 impl Actor for Subtask {
@@ -220,7 +220,7 @@ impl Actor for Subtask {
         // Meanwhile the slot's other tasks keep running, and this one can be cancelled.
         let fetched = tokio::task::spawn_blocking(move || panics::guard(fetch)).into_actor(self);
         ctx.spawn(fetched.map(|fetched, subtask, ctx| {
-            let lost = |_| Err(Error::internal("the thread that fetched a task's state has gone"));
+            let lost = |_| Err(Error::internal("the thread that fetched a task's state has exited"));
             subtask.start(fetched.unwrap_or_else(lost), ctx);
         }));
     }
@@ -300,7 +300,7 @@ impl ActorFuture<Subtask> for LastCommits {
         let Some(pump) = &mut subtask.pump else { return Poll::Ready(()) };
         let name = &subtask.vertex_name;
         let is_done = panics::guard(|| pump.poll_last_commits(cx)).unwrap_or_else(|error| {
-            tracing::warn!(task = %name, %error, "a task that ends could not commit");
+            tracing::warn!(task = %name, %error, "a stopping task could not commit");
             // The task's other sinks continue.
             cx.waker().wake_by_ref();
             false
@@ -309,7 +309,7 @@ impl ActorFuture<Subtask> for LastCommits {
             if self.wait.as_mut().poll(cx).is_pending() {
                 return Poll::Pending;
             }
-            tracing::warn!(task = %name, "a task ends before all that is in checkpoints was committed");
+            tracing::warn!(task = %name, "a task is stopping before all checkpointed output was committed");
         }
         if let Some(result) = self.result.take() {
             subtask.end(result, ctx);

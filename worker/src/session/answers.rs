@@ -57,7 +57,7 @@ impl Answers {
         open.wait_for(|open| *open).await.map_err(gone)?;
         self.fence(&order)?;
         let room = self.shared.orders.reserve().await;
-        let room = room.map_err(|_| Error::new(ErrorKind::Cancelled, "the worker is ending"))?;
+        let room = room.map_err(|_| Error::new(ErrorKind::Cancelled, "the worker is stopping"))?;
         // Check again: the wait may have been long.
         self.fence(&order)?;
         self.shared.term.set(order.term);

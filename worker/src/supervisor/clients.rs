@@ -130,7 +130,8 @@ impl Clients {
             drop(spawn_blocking(move || remove_old(&logs, jobs_max)));
             let _ = tell.send(ended);
         });
-        let ended = told.await.map_err(|_| Error::internal("nobody waits for a program's end"))?;
+        let ended =
+            told.await.map_err(|_| Error::internal("the task that waited for the program has exited"))?;
         let (status, tail) = ended.map_err(|error| Error::io("waiting for it", error))?;
         drop(guard);
         let size = std::fs::metadata(&notes).map_or(0, |metadata| metadata.len());

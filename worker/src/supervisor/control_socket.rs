@@ -71,7 +71,7 @@ pub async fn pause(error: &std::io::Error) {
 async fn serve_one(stream: UnixStream, links: Rc<Links>) {
     let process = stream.peer_cred().ok().and_then(|peer| peer.pid());
     let Some(known) = links.process(process) else {
-        tracing::warn!("a process that is no executor of this worker wanted to be one: {process:?}");
+        tracing::warn!("rejected a process that is not an executor of this worker: {process:?}");
         return;
     };
     let (read, write) = stream.into_split();
@@ -87,7 +87,7 @@ async fn serve_one(stream: UnixStream, links: Rc<Links>) {
             tracing::debug!(executor = known.executor.0, "control connection closed: {end:?}");
         }
         () = silence(&heard, links.silence_max) => {
-            tracing::warn!(executor = known.executor.0, "an executor says nothing any more");
+            tracing::warn!(executor = known.executor.0, "an executor stopped responding");
             let _ = links.events.send(Event::Silent(known.executor)).await;
             return;
         }
@@ -137,7 +137,7 @@ impl supervisor::Server for Door {
                 env!("CARGO_PKG_VERSION")
             ))
         } else if JobId(read_id(hello.get_job()?)) != job {
-            Some("the program says hello for another job than it was started for".into())
+            Some("the program's handshake names a job it was not started for".into())
         } else {
             None
         };
@@ -147,7 +147,7 @@ impl supervisor::Server for Door {
         }
         let (orders, waiting) = mpsc::channel(ORDERS_MAX);
         if !self.links.connect(executor, orders) {
-            return Err(capnp::Error::failed("this executor has said hello before".into()));
+            return Err(capnp::Error::failed("this executor has already completed its handshake".into()));
         }
         self.registered.set(true);
         self.links.set_client(self.known, params.get_executor()?);
@@ -183,10 +183,10 @@ async fn deliver(
             Err(error) if error.kind == capnp::ErrorKind::Disconnected => return,
             // A program built with an older Flott lacks this order; its tasks start unprepared.
             Err(error) if matches!(order.message, ToWorker::Prepare(_)) => {
-                tracing::debug!(executor = executor.0, "it does not make ready: {}", error.extra);
+                tracing::debug!(executor = executor.0, "the executor failed to prepare: {}", error.extra);
             }
             Err(error) => {
-                let reason = format!("the executor does not take an order: {}", error.extra);
+                let reason = format!("the executor did not accept an order: {}", error.extra);
                 let _ = links.events.send(Event::Refused { executor, reason }).await;
             }
         }

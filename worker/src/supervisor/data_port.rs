@@ -100,7 +100,7 @@ impl DataPort {
     }
 
     async fn take_encrypted(&self, mut stream: TcpStream, tls: &Tls) -> Result<()> {
-        let name = called_name(&stream).await.map_err(|error| Error::io("the beginning of TLS", error))?;
+        let name = called_name(&stream).await.map_err(|error| Error::io("the TLS handshake", error))?;
         let called = name.as_deref().and_then(handshake::read_called_name);
         if let Some((job, to)) = called
             && let Some((socket, worker)) = self.executor_now(job)
@@ -133,7 +133,7 @@ impl DataPort {
         };
         let reply = match meant(&handshake, worker) {
             // An established TLS connection cannot be handed over.
-            Ok(()) => HandshakeReply::NotYet("its executor has come up just now".into()),
+            Ok(()) => HandshakeReply::NotYet("its executor has only just started".into()),
             Err(error) => HandshakeReply::Refused(error.to_string()),
         };
         handshake::write_reply(&mut stream, &reply, HANDSHAKE_DEADLINE).await
@@ -141,7 +141,7 @@ impl DataPort {
 
     async fn not_yet(&self, handshake: &Handshake, stream: &mut (impl AsyncWrite + Unpin)) -> Result<()> {
         let waited_ms = self.executor_deadline.as_millis();
-        let text = format!("no executor of job {} has come up there within {waited_ms} ms", handshake.job);
+        let text = format!("no executor of job {} started there within {waited_ms} ms", handshake.job);
         handshake::write_reply(stream, &HandshakeReply::NotYet(text), HANDSHAKE_DEADLINE).await
     }
 
@@ -316,7 +316,7 @@ mod tests {
             handshake::write(&mut stream, &hello, DEADLINE).await.unwrap();
             let reply = handshake::read_reply(&mut stream, DEADLINE).await.unwrap();
             let HandshakeReply::NotYet(text) = reply else { panic!("{reply:?}") };
-            assert!(text.contains("has come up there"), "{text}");
+            assert!(text.contains("started there within"), "{text}");
         });
     }
 

@@ -131,7 +131,7 @@ impl Machine {
             }
             Event::Silent(number) => {
                 let reason = format!(
-                    "the executor said nothing for {} ms (heartbeat.timeout), and was killed",
+                    "the executor did not respond for {} ms (heartbeat.timeout), and was killed",
                     self.deadlines.silence_ms
                 );
                 self.kill(number, Some((ErrorKind::Io, reason)), &mut actions)
@@ -349,7 +349,7 @@ impl Machine {
             Timer::Hello if executor.phase == Phase::Starting => {
                 let ms = self.deadlines.hello_ms;
                 let reason = format!(
-                    "the program did not come to execution {} within {ms} ms (worker.executor.start-timeout)",
+                    "the program did not reach execution {} within {ms} ms (worker.executor.start-timeout)",
                     executor.spec.program.as_ref().map_or(0, |program| program.execution)
                 );
                 self.kill(number, Some((ErrorKind::UserCode, reason)), actions);
@@ -487,7 +487,7 @@ impl Executor {
                 (
                     kind,
                     with(format!(
-                        "program '{}' {how} without coming to execution {}: does it call execute with \
+                        "program '{}' {how} without reaching execution {}: does it call execute with \
                          these arguments on this host?",
                         program.map_or("", |program| &program.name),
                         program.map_or(0, |program| program.execution)

@@ -198,7 +198,7 @@ fn a_program_that_ends_without_a_hello_is_told_from_an_executor_that_dies() {
     let ended = Event::Exited { executor: FIRST, how, details: String::new(), out_of_memory: false };
     let reports = reports(&machine.apply(ended));
     assert!(
-        reports[0].2.contains("'count' ended with exit status 0 without coming to execution 0"),
+        reports[0].2.contains("'count' ended with exit status 0 without reaching execution 0"),
         "{reports:?}"
     );
 }
@@ -213,7 +213,7 @@ fn an_executor_that_says_no_hello_in_time_is_killed_and_its_tasks_say_why() {
     assert_eq!(reports[0].1, TaskState::Failed);
     assert!(
         reports[0].2.contains(
-            "did not come to execution 0 within 60000 ms (worker.executor.start-timeout); last words"
+            "did not reach execution 0 within 60000 ms (worker.executor.start-timeout); last words"
         ),
         "{reports:?}"
     );

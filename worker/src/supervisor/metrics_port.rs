@@ -47,7 +47,7 @@ pub struct MetricsPort {
 /// Binds the first free port of `ports` on `host`. If none is free, logs that and returns `None`: a worker
 /// without metrics is better than no worker.
 pub async fn bind(host: &str, ports: &PortRanges) -> Option<(TcpListener, u16)> {
-    let mut reason = "no port is named".to_string();
+    let mut reason = "no port is configured".to_string();
     for port in ports.iter() {
         match TcpListener::bind((host, port)).await.and_then(|bound| Ok((bound.local_addr()?.port(), bound)))
         {
@@ -133,7 +133,7 @@ impl MetricsPort {
         }
         match (method, target.map(|target| target.split('?').next().unwrap_or_default())) {
             (Some("GET" | "HEAD"), Some("/metrics" | "/")) => Decision::Metrics,
-            (Some("GET" | "HEAD"), _) => Decision::Refused("404 Not Found", "", "only /metrics is here"),
+            (Some("GET" | "HEAD"), _) => Decision::Refused("404 Not Found", "", "only /metrics is served"),
             _ => Decision::Refused("405 Method Not Allowed", "allow: GET, HEAD\r\n", "only GET is supported"),
         }
     }

@@ -64,7 +64,7 @@ pub fn copy(
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(error) => {
-                    tracing::warn!("{}: nothing more can be read for it: {error}", file.path().display());
+                    tracing::warn!("{}: cannot read further output: {error}", file.path().display());
                     break;
                 }
             }

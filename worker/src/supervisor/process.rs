@@ -134,7 +134,7 @@ impl WorkerProcess {
         };
         // User tokens are needed only for metrics; the file may be available only to coordinators.
         let people = People::from_configuration(configuration).unwrap_or_else(|error| {
-            tracing::warn!(%error, "user tokens are not known here");
+            tracing::warn!(%error, "user tokens are not available here");
             None
         });
         Ok(WorkerProcess {
@@ -323,7 +323,7 @@ async fn bind(host: &str, ports: &PortRanges) -> Result<(TcpListener, u16)> {
             Err(error) => last = Some(Error::io(format!("data port {}", address(host, port)), error)),
         }
     }
-    let none = || Error::configuration("no port is named").at(options::WORKER_DATA_PORT.key());
+    let none = || Error::configuration("no port is configured").at(options::WORKER_DATA_PORT.key());
     Err(last.unwrap_or_else(none))
 }
 
@@ -343,7 +343,7 @@ fn own_folder(path: &Path) -> Result<()> {
     match prepare() {
         Ok(true) => Ok(()),
         Ok(false) => Err(Error::configuration(format!(
-            "{}: others may write to the folder of programs, or own it; remove it, or name another in \
+            "{}: the program folder is owned or writable by other users; remove it, or change \
              io.tmp.dirs",
             path.display()
         ))),
@@ -404,6 +404,6 @@ mod tests {
         own_folder(&path).unwrap();
         own_folder(&path).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o777)).unwrap();
-        assert!(own_folder(&path).unwrap_err().to_string().contains("others may write"));
+        assert!(own_folder(&path).unwrap_err().to_string().contains("writable by other users"));
     }
 }

@@ -45,7 +45,7 @@ fn worker_series(own: &[Label], slots: u32, snapshot: &Snapshot) {
     );
     set("flink_taskmanager_System_Memory_Available", "free memory of the host, bytes", usage.host_free_bytes);
     set("flott_worker_slots_total", "slots of the worker", slots.into());
-    set("flott_worker_slots_used", "slots that jobs have", snapshot.slots_used.into());
+    set("flott_worker_slots_used", "slots allocated to jobs", snapshot.slots_used.into());
     set("flott_worker_resident_bytes", "resident memory of the worker alone, bytes", usage.resident_bytes);
     set("flott_worker_executors", "executors of the worker", usage.executors.into());
     describe_gauge!("flott_executor_resident_bytes", "resident memory of an executor, bytes");

@@ -270,7 +270,7 @@ impl Supervisor {
             match timeout_at(deadline, self.events.recv()).await {
                 Ok(Some(event)) => self.apply(event),
                 _ => {
-                    tracing::warn!("executors did not end although they were killed; the kernel holds them");
+                    tracing::warn!("killed executors have not exited; they are blocked in the kernel");
                     break;
                 }
             }
@@ -320,7 +320,7 @@ impl Supervisor {
                 let order = Order { term: self.last_term, message };
                 if !self.inner.links.order(executor, order) {
                     let links = self.inner.links.clone();
-                    let reason = "the executor does not take orders any more".to_string();
+                    let reason = "the executor no longer accepts orders".to_string();
                     spawn_local(async move {
                         let _ = links.events.send(Event::Refused { executor, reason }).await;
                     });
@@ -369,7 +369,7 @@ impl Inner {
         let digest = program.digest;
         let fetched = tokio::select! {
             held = self.programs.acquire(digest, &*self.source) => held,
-            _ = given_up => Err(Error::new(ErrorKind::Cancelled, "cancelled before its program was there")),
+            _ = given_up => Err(Error::new(ErrorKind::Cancelled, "cancelled before its program was available")),
         };
         let started = match fetched {
             Ok(held) => self.spawn(known, &program, held.path()).await.map(|running| (running, held)),
@@ -402,7 +402,7 @@ impl Inner {
                 }
                 (describe(status), details.join("; "), exceeded.is_some())
             }
-            Err(error) => (format!("ended in an unknown way: {error}"), String::new(), false),
+            Err(error) => (format!("ended with unknown status: {error}"), String::new(), false),
         };
         tracing::info!(job = %known.job, executor = executor.0, "executor {how}");
         let _ = self.links.events.send(Event::Exited { executor, how, details, out_of_memory }).await;

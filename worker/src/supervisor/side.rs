@@ -81,5 +81,5 @@ impl WorkerSide for Side {
 }
 
 fn stopping() -> Error {
-    Error::new(ErrorKind::Cancelled, "the worker is ending")
+    Error::new(ErrorKind::Cancelled, "the worker is stopping")
 }

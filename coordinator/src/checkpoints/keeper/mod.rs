@@ -92,7 +92,7 @@ impl Keeper {
         let (watch, ended) = sync_channel(0);
         let thread = std::thread::Builder::new().name("flott-storage".into());
         if let Err(error) = thread.spawn(move || look_for_slow(&watched, &ended)) {
-            tracing::error!(%error, "nobody will tell of a storage that does not answer: there is no thread for that");
+            tracing::error!(%error, "cannot start the watchdog thread; unresponsive storage will not be reported");
         }
         let requests = Arc::default();
         (Keeper { manifests, storing, deletions, questions, requests, _watch: watch }, finished)
@@ -109,7 +109,7 @@ impl Keeper {
         self.storing.begin(&folder);
         self.manifests.push(Store { job, checkpoint, folder, manifest }).map_err(|store| {
             self.storing.end(&store.folder);
-            "the storage is slow: too many manifests wait for it".to_string()
+            "the storage is slow: too many manifests are queued".to_string()
         })
     }
 
@@ -134,10 +134,10 @@ impl Keeper {
         let (reply, answer) = tokio::sync::oneshot::channel();
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
         let unable = |reason: &str| Error::new(ErrorKind::Io, reason);
-        let busy = |_| unable("the storage is slow: too many requests wait for it; try again");
+        let busy = |_| unable("the storage is slow: too many requests are queued; try again");
         self.questions.push(Question::Dispose { number, folder, reply }).map_err(busy)?;
         answer.await.map_err(|_| {
-            unable("the savepoint is deleted in part: the thread that did it has ended; try again")
+            unable("the savepoint was only partly deleted: the storage thread exited; try again")
         })?
     }
 }

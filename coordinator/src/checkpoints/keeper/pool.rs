@@ -177,7 +177,7 @@ impl<W: Work> Shared<W> {
         let thread = std::thread::Builder::new().name(format!("flott-{}", self.name));
         match thread.spawn(move || shared.work_off()) {
             Ok(_) => queue.threads += 1,
-            Err(error) => tracing::error!(%error, name = self.name, "a thread for storage cannot be started"),
+            Err(error) => tracing::error!(%error, name = self.name, "cannot start a storage thread"),
         }
         queue.threads > 0
     }
@@ -186,7 +186,11 @@ impl<W: Work> Shared<W> {
         while let Some(work) = self.next() {
             let (owner, subject) = (work.owner(), work.subject());
             if catch_unwind(AssertUnwindSafe(|| (self.run)(work))).is_err() {
-                tracing::error!(name = self.name, subject, "work on a storage has panicked, and is not done");
+                tracing::error!(
+                    name = self.name,
+                    subject,
+                    "a storage operation panicked and did not complete"
+                );
             }
             self.end(owner);
         }
@@ -215,7 +219,7 @@ impl<W: Work> Shared<W> {
         let mut queue = self.lock();
         if let Some(Working { since, subject, is_slow: true }) = queue.working.remove(&owner) {
             let after_s = since.elapsed().as_secs();
-            tracing::info!(name = self.name, subject, after_s, "a storage that did not answer has done so");
+            tracing::info!(name = self.name, subject, after_s, "storage is responding again");
         }
         // This thread takes the owner's queued work; if the queue is closed, the others must wake to see it
         // empty.
@@ -247,7 +251,7 @@ impl<W: Work> Watched for Arc<Shared<W>> {
                 threads_busy,
                 threads_max,
                 waiting,
-                "a storage does not answer: what its job has stored or deleted there waits; other jobs go on while threads are left"
+                "storage is not responding: the job's writes and deletions are blocked; other jobs continue while threads are available"
             );
         }
         found

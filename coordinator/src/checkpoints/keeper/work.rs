@@ -154,10 +154,9 @@ fn put(folder: &str, content: &Manifest, fence: &Fence) -> Result<u64> {
 /// A coordinator with a successor must make no more decisions.
 fn check(fence: &Fence) -> Result<()> {
     match fence.is_passed()? {
-        true => Err(Error::new(
-            ErrorKind::Cancelled,
-            "another coordinator has gone on from the copy of the metadata",
-        )),
+        true => {
+            Err(Error::new(ErrorKind::Cancelled, "another coordinator has taken over from the metadata copy"))
+        }
         false => Ok(()),
     }
 }
@@ -185,21 +184,21 @@ fn delete(deletion: Deletion, fence: &Fence) -> Option<Deletion> {
         };
         if let Some((names, error)) = kept {
             let count = names.len();
-            tracing::warn!(folder, count, %error, "files of snapshots that nobody needs cannot be deleted; it is tried again");
+            tracing::warn!(folder, count, %error, "cannot delete unused snapshot files; will retry");
             failed.files.extend(names.iter().map(|name| format!("{folder}/{name}")));
         }
     }
     for tree in trees {
         flott_faults::point("leader.delete-folder");
         if let Err(error) = Storage::open(&tree).and_then(|tree| tree.delete_tree().map(drop)) {
-            tracing::warn!(tree, %error, "a snapshot that nobody needs cannot be deleted; it is tried again");
+            tracing::warn!(tree, %error, "cannot delete an unused snapshot; will retry");
             failed.trees.push(tree);
         }
     }
     if let Some(snapshot) = claimed
         && let Err(error) = claimed::discard(&snapshot.folder)
     {
-        tracing::warn!(folder = snapshot.folder, %error, "a snapshot that the job has claimed cannot be deleted; it is tried again");
+        tracing::warn!(folder = snapshot.folder, %error, "cannot delete a claimed snapshot; will retry");
         failed.claimed = Some(snapshot);
     }
     if let Some(folder) = empty_folder.and_then(|folder| Storage::open(&folder).ok())
@@ -236,7 +235,7 @@ fn look(survey: &Survey) -> Surveyed {
             let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
             // A folder that was never used does not exist.
             if cause.is_none_or(|cause| cause.kind() != std::io::ErrorKind::NotFound) {
-                tracing::warn!(folder, %error, "what an earlier leader may have left there cannot be seen, and stays");
+                tracing::warn!(folder, %error, "cannot list files left by a previous leader; skipping cleanup");
             }
             Vec::new()
         }

@@ -82,7 +82,7 @@ fn a_savepoint_does_not_wait_longer_than_it_may_and_does_not_count_as_a_failure(
     leader.pass(1_000);
     let result = leader.job().checkpoints().operation(OperationId(2)).unwrap().result.clone();
     let reason = result.unwrap().unwrap_err();
-    assert!(reason.ends_with("within 1000 ms; it waited for those before it to end"), "{reason}");
+    assert!(reason.ends_with("within 1000 ms; it waited for earlier snapshots to finish"), "{reason}");
     assert_eq!((leader.pending(), leader.job().state()), (vec![1], JobState::Running));
     let [Action::Propose(completed)] = &completed[..] else { panic!("{completed:?}") };
     leader.happen(completed.clone());

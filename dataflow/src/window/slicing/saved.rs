@@ -168,8 +168,8 @@ where
                 self.fired_end = live_end;
                 if layout.window_end_from(live_end) != live_end {
                     return Err(Error::user(format!(
-                        "the windows in the snapshot lie at other times than those of operator '{}'; slide and offset of windows \
-                         must stay what they were when the snapshot was taken",
+                        "the windows in the snapshot are not aligned with those of operator '{}'; window slide and offset must \
+                         not change after a snapshot is taken",
                         ctx.name
                     )));
                 }

@@ -263,7 +263,7 @@ fn sliding_windows_do_not_go_on_from_those_at_other_times() {
     driver.snapshot_and_go_on();
     let mut other = Driver::<Rec, Vec<u32>>::under(conditions, build(4));
     let error = other.start_from(&driver).unwrap_err().to_string();
-    assert!(error.contains("lie at other times"), "{error}");
+    assert!(error.contains("are not aligned"), "{error}");
     Driver::<Rec, Vec<u32>>::under(conditions, build(5)).start_from(&driver).unwrap();
 }
 
