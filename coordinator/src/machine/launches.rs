@@ -127,11 +127,6 @@ impl Launch {
     pub fn is_pending(&self) -> bool {
         !self.came && !self.released
     }
-
-    /// Whether the worker was released.
-    pub fn is_released(&self) -> bool {
-        self.released
-    }
 }
 
 /// All requested workers that have not ended.
