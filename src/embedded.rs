@@ -181,20 +181,20 @@ async fn run_job(program: Arc<Program>, spec: JobSpec, options: EmbeddedOptions)
     let orders = link.attach(worker_id, QUEUE_CAPACITY);
     // No other worker can join, so do not wait for slots.
     let checkpoints = options.scratch.join(format!("flott-checkpoints-{job}"));
-    let coordinator_options = flott_coordinator::Options {
+    let coordinator_options = flott_coordinator::CoordinatorOptions {
         slot_wait_ms: 0,
         checkpoint_directory: checkpoints.display().to_string(),
-        ..flott_coordinator::Options::default()
+        ..flott_coordinator::CoordinatorOptions::default()
     };
     let (coordinator, handle) = Coordinator::new(coordinator_options, link);
     let service = actix::spawn(coordinator.run());
 
-    let worker_options = flott_runtime::Options {
+    let worker_options = flott_runtime::WorkerOptions {
         channel_capacity: options.channel_capacity,
         spool_memory_bytes: options.spool_memory_bytes,
         scratch: options.scratch.clone(),
         encode_local: options.encode_local,
-        ..flott_runtime::Options::new(
+        ..flott_runtime::WorkerOptions::new(
             worker_id,
             options.slots.unwrap_or_else(|| program.graph.slots_needed()),
         )

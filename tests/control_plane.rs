@@ -74,20 +74,21 @@ fn token() -> Token {
 /// A coordinator without a port yet.
 fn coordinator() -> (Handle, RpcLink) {
     let link = RpcLink::new();
-    let (coordinator, handle) = Coordinator::new(flott_coordinator::Options::default(), link.clone());
+    let (coordinator, handle) =
+        Coordinator::new(flott_coordinator::CoordinatorOptions::default(), link.clone());
     tokio::spawn(coordinator.run());
     (handle, link)
 }
 
 fn open(handle: &Handle, link: &RpcLink, port: u16) -> RpcHandle {
-    let options = rpc::Options { ports: vec![port], token: token(), ..rpc::Options::default() };
+    let options = rpc::RpcOptions { ports: vec![port], token: token(), ..rpc::RpcOptions::default() };
     let (handle, link) = (handle.clone(), link.clone());
     rpc::start(options, Parts { handle, link, programs: Arc::new(NoPrograms), peer: None }).unwrap()
 }
 
 fn worker(addresses: Vec<String>, token: Token) -> (SessionHandle, mpsc::Receiver<Order>) {
     let profile = WorkerProfile { name: "w".into(), slots: TASKS, ..WorkerProfile::default() };
-    session::start(session::Options::new(addresses, token, profile), Arc::new(Side)).unwrap()
+    session::start(session::SessionOptions::new(addresses, token, profile), Arc::new(Side)).unwrap()
 }
 
 async fn submit(handle: &Handle, job: JobId) {

@@ -31,4 +31,8 @@ pub use journal::{Journal, LeaderAddresses, MemoryJournal, Role};
 pub use launch::{Ending, KnownWorker, LaunchReport, Launcher, WorkerRequest, WorkerSize};
 pub use link::{InMemoryLink, LinkError, WorkerLink};
 pub use machine::{JobFailure, JobOutcome, JobRecord, JobState, TaskRecord};
-pub use service::{Change, Coordinator, CoordinatorError, Handle, JobStateChange, JobStateChanges, Options};
+#[allow(deprecated)]
+pub use service::Options;
+pub use service::{
+    Change, Coordinator, CoordinatorError, CoordinatorOptions, Handle, JobStateChange, JobStateChanges,
+};

@@ -131,15 +131,15 @@ impl Process {
         };
         let copies = raft.copies.clone();
         let fence = Fence::of(copies.clone());
-        let service = service::Options {
+        let service = service::CoordinatorOptions {
             checkpoint_directory: match &copies {
                 Some(copies) => copies.checkpoints(),
                 None => path_of_checkpoints(data.path())?,
             },
             fence: fence.clone(),
-            ..service::Options::from_configuration(configuration)?
+            ..service::CoordinatorOptions::from_configuration(configuration)?
         };
-        let mut port = rpc::Options::from_configuration(configuration, token.clone())?;
+        let mut port = rpc::RpcOptions::from_configuration(configuration, token.clone())?;
         let tls = Files::internal(configuration)?.map(Tls::internal).transpose()?;
         port.tls = tls.clone();
         if raft.members.len() > 1 {
@@ -306,8 +306,8 @@ fn path_of_checkpoints(data: &Path) -> Result<String> {
 
 async fn begin(
     raft: RaftOptions,
-    service: service::Options,
-    mut port: rpc::Options,
+    service: service::CoordinatorOptions,
+    mut port: rpc::RpcOptions,
     peers: PeerOptions,
     data: &Path,
     programs_max: u64,

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 use flott_kubernetes::access::Access;
-use flott_kubernetes::keeper::{Former, Keeper, Options, Report};
+use flott_kubernetes::keeper::{Former, Keeper, KeeperOptions, Report};
 use flott_kubernetes::mould::{Mould, Wanted};
 use server::Server;
 use tempfile::TempDir;
@@ -29,7 +29,7 @@ fn keep() -> Kept {
     let (server, folder) = (Server::start("first"), tempfile::tempdir().unwrap());
     write(folder.path(), "first\n");
     std::fs::write(folder.path().join("ca.crt"), "").unwrap();
-    let options = Options {
+    let options = KeeperOptions {
         access: Access {
             server: server.address.clone(),
             namespace: "ns".into(),

@@ -60,7 +60,7 @@ impl Arguments {
 
     fn serve(&self, configuration: &Configuration) -> Result<()> {
         let token = Token::from_configuration(configuration, |path| std::fs::read_to_string(path))?;
-        let mut rest = rest::Options::from_configuration(configuration)?;
+        let mut rest = rest::RestOptions::from_configuration(configuration)?;
         check_binding(options::REST_BIND_ADDRESS.key(), &rest.bind_address, &token)?;
         rest.token = token.clone();
         rest.people = People::from_configuration(configuration)?;

@@ -56,7 +56,7 @@ impl Arguments {
         let token = Token::from_configuration(configuration, |path| std::fs::read_to_string(path))?;
         let address = configuration.get(&options::HISTORYSERVER_WEB_ADDRESS)?;
         check_binding(options::HISTORYSERVER_WEB_ADDRESS.key(), &address, &token)?;
-        let options = rest::Options {
+        let options = rest::RestOptions {
             bind_address: address,
             bind_ports: vec![configuration.get(&options::HISTORYSERVER_WEB_PORT)?],
             advertised_address: None,
@@ -64,7 +64,7 @@ impl Arguments {
             people: People::from_configuration(configuration)?,
             shelf: Some(Shelf::open(ShelfOptions::of_history(&shelf)?)?),
             is_history: true,
-            ..rest::Options::from_configuration(configuration)?
+            ..rest::RestOptions::from_configuration(configuration)?
         };
         let is_encrypted = options.tls.is_some();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -72,7 +72,7 @@ impl Arguments {
             let mut signals = flott_host::EndSignals::listen()?;
             // An empty coordinator serves the requests that are not about a job.
             let (coordinator, handle) =
-                Coordinator::new(coordinator::Options::default(), InMemoryLink::new());
+                Coordinator::new(coordinator::CoordinatorOptions::default(), InMemoryLink::new());
             let running = tokio::spawn(coordinator.run());
             let services = rest::Services::new(handle.clone(), Arc::new(Silent), Arc::new(Silent));
             let server = rest::Server::start(options, services)?;

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use flott::dataflow::program::Program;
 use flott::internal::coordinator::machine::{OperationId, Purpose};
 use flott::internal::coordinator::service::SnapshotRequest;
-use flott::internal::coordinator::{Coordinator, Handle, InMemoryLink, JobOutcome, JobRecord, Options};
+use flott::internal::coordinator::{
+    Coordinator, CoordinatorOptions, Handle, InMemoryLink, JobOutcome, JobRecord,
+};
 use flott::internal::worker;
 use flott::prelude::Duration;
 use flott::schema::ids::{JobId, WorkerId};
@@ -29,11 +31,14 @@ impl Cluster {
         let link = InMemoryLink::new();
         let orders = link.attach(WorkerId(1), 1024);
         let checkpoint_directory = folder.join("checkpoints").display().to_string();
-        let options = Options { slot_wait_ms: 0, checkpoint_directory, ..Options::default() };
+        let options =
+            CoordinatorOptions { slot_wait_ms: 0, checkpoint_directory, ..CoordinatorOptions::default() };
         let (coordinator, handle) = Coordinator::new(options, link);
         actix::spawn(coordinator.run());
-        let options =
-            worker::Options { scratch: folder.to_path_buf(), ..worker::Options::new(WorkerId(1), slots) };
+        let options = worker::WorkerOptions {
+            scratch: folder.to_path_buf(),
+            ..worker::WorkerOptions::new(WorkerId(1), slots)
+        };
         let (reports, mut inbox) = mpsc::channel(1024);
         let (service, worker) = worker::service::Worker::start(options, reports);
         actix::spawn(service.run(orders));

@@ -143,7 +143,7 @@ fn a_killed_executor_leaves_the_executors_of_other_jobs_alone_and_another_takes_
 
 #[test]
 fn an_executor_that_is_frozen_is_killed_and_its_tasks_fail() {
-    let quick = |options| flott_worker::supervisor::Options {
+    let quick = |options| flott_worker::supervisor::SupervisorOptions {
         deadlines: Deadlines { silence_ms: 3_000, ..Deadlines::default() },
         ..options
     };
@@ -203,7 +203,8 @@ fn a_task_that_never_returns_is_killed_with_its_executor_when_it_is_cancelled() 
 
 #[test]
 fn an_executor_that_takes_too_much_memory_ends_and_another_job_goes_on() {
-    let limited = |options| flott_worker::supervisor::Options { slot_memory_bytes: 128 << 20, ..options };
+    let limited =
+        |options| flott_worker::supervisor::SupervisorOptions { slot_memory_bytes: 128 << 20, ..options };
     run(limited, async |worker: &mut Worker| {
         let other = worker.deploy(&["endless"]).await;
         worker.until_running(other).await;
@@ -221,7 +222,8 @@ fn an_executor_that_takes_too_much_memory_ends_and_another_job_goes_on() {
 #[test]
 fn memory_that_the_allocator_has_only_set_aside_does_not_count() {
     // The total exceeds mimalloc's initial 1 GiB reservation, but not that plus the tasks' allocations.
-    let limited = |options| flott_worker::supervisor::Options { slot_memory_bytes: 576 << 20, ..options };
+    let limited =
+        |options| flott_worker::supervisor::SupervisorOptions { slot_memory_bytes: 576 << 20, ..options };
     run(limited, async |worker: &mut Worker| {
         let target = worker.folder().join("tally");
         let job = worker.deploy(&["takes its share", target.to_str().unwrap()]).await;
@@ -267,7 +269,7 @@ fn a_program_that_never_executes_its_job_is_refused() {
 
 #[test]
 fn a_program_that_says_no_hello_in_time_is_killed() {
-    let hasty = |options| flott_worker::supervisor::Options {
+    let hasty = |options| flott_worker::supervisor::SupervisorOptions {
         deadlines: Deadlines { hello_ms: 300, ..Deadlines::default() },
         ..options
     };

@@ -16,7 +16,7 @@ use super::disposals::Disposals;
 use super::error::ApiError;
 use super::flames::Flames;
 use super::forward::{FORWARDED, forward};
-use super::options::Options;
+use super::options::RestOptions;
 use super::origin::{changes, check_origin};
 use super::page::page;
 use super::path::segments;
@@ -34,7 +34,7 @@ const DISCARD_MAX: Duration = Duration::from_secs(30);
 
 /// State shared by the server's threads.
 pub(super) struct Api {
-    pub(super) options: Options,
+    pub(super) options: RestOptions,
     pub(super) services: Services,
     /// `host:port` of this server.
     pub(super) address: String,
@@ -221,7 +221,7 @@ fn preflight(request: &HttpRequest, api: &Api) -> Result<HttpResponse, ApiError>
 }
 
 /// Authenticates the caller. If tokens are configured, refuses a caller without one.
-fn recognise(request: &HttpRequest, options: &Options) -> Result<Person, ApiError> {
+fn recognise(request: &HttpRequest, options: &RestOptions) -> Result<Person, ApiError> {
     if options.token.is_none() && options.people.is_none() {
         return Ok(nobody_special("anyone"));
     }

@@ -1,6 +1,6 @@
 //! Flink's REST API v1, served from the coordinator's state.
 //!
-//! [`Server::start`] serves the port on its own threads; [`Options`], [`Services`], [`ServerHandle`] and
+//! [`Server::start`] serves the port on its own threads; [`RestOptions`], [`Services`], [`ServerHandle`] and
 //! [`StartError`] are the public interface. Caller: the `flott` binary. Not allowed here: decisions about
 //! jobs, state changes other than through the service's [`crate::Handle`], non-JSON responses where Flink
 //! returns JSON, user code.
@@ -46,9 +46,13 @@ mod table;
 
 pub use audit::Audit;
 pub(crate) use body::checkpoint_metrics;
-pub use options::{Options, StartError};
+pub use options::{RestOptions, StartError};
 pub use server::{Server, ServerHandle};
 pub use services::Services;
+
+/// The former name of [`RestOptions`].
+#[deprecated = "use `RestOptions`"]
+pub type Options = RestOptions;
 
 #[cfg(test)]
 mod tests;

@@ -36,7 +36,7 @@ pub enum StartError {
 
 /// Settings of a [`super::Server`].
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct RestOptions {
     /// Address to listen on.
     pub bind_address: String,
     /// The first free port is used; 0 means any.
@@ -88,7 +88,7 @@ pub struct Options {
     pub flame_graphs: bool,
 }
 
-impl Options {
+impl RestOptions {
     /// Reads the options from a configuration. The caller sets the token and log folder.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -97,7 +97,7 @@ impl Options {
         let asks = configuration.get(&options::SSL_REST_AUTHENTICATION_ENABLED)?;
         let tls = Files::rest_server(configuration)?.map(|files| Tls::rest(files, asks)).transpose()?;
         let host = configuration.get(&options::REST_ADDRESS)?;
-        Ok(Options {
+        Ok(RestOptions {
             bind_address: configuration.get(&options::REST_BIND_ADDRESS)?,
             bind_ports: configuration.get(&options::REST_BIND_PORT)?.iter().collect(),
             url_prefix: configuration.get(&options::REST_URL_PREFIX)?,
@@ -122,12 +122,12 @@ impl Options {
             shelf: None,
             is_history: false,
             flame_graphs: configuration.get(&options::REST_FLAMEGRAPH_ENABLED)?,
-            now_ms: crate::service::Options::default().now_ms,
+            now_ms: crate::service::CoordinatorOptions::default().now_ms,
         })
     }
 }
 
-impl Default for Options {
+impl Default for RestOptions {
     /// Flink's defaults, on loopback.
     fn default() -> Self {
         Self::from_configuration(&Configuration::new()).expect("the defaults of the options are valid")

@@ -11,7 +11,7 @@ use actix_web::http::{Method, StatusCode};
 use flott_schema::security::is_loopback;
 
 use super::error::ApiError;
-use super::options::Options;
+use super::options::RestOptions;
 use super::route::Route;
 
 /// Sent by browsers: how the page's site relates to the target's.
@@ -24,7 +24,7 @@ pub(super) fn changes(method: &Method, route: &Route) -> bool {
 }
 
 /// Refuses a mutating request that comes, or may come, from a page of another origin.
-pub(super) fn check_origin(headers: &HeaderMap, options: &Options) -> Result<(), ApiError> {
+pub(super) fn check_origin(headers: &HeaderMap, options: &RestOptions) -> Result<(), ApiError> {
     if !options.token.is_none() || options.people.is_some() {
         return Ok(());
     }
@@ -61,7 +61,7 @@ fn refused(why: String) -> ApiError {
 
 /// Whether a `Host` names this coordinator: loopback or a configured name. The host of the configured origin
 /// counts too, since it may be a proxy.
-fn is_own_host(host: &str, options: &Options) -> bool {
+fn is_own_host(host: &str, options: &RestOptions) -> bool {
     let name = without_port(host);
     let is = |other: &str| name.eq_ignore_ascii_case(without_port(other));
     is_loopback(name)
@@ -94,7 +94,7 @@ mod tests {
 
     use super::*;
 
-    fn refusal(options: &Options, pairs: &[(&'static str, &'static str)]) -> Option<String> {
+    fn refusal(options: &RestOptions, pairs: &[(&'static str, &'static str)]) -> Option<String> {
         let pairs = pairs
             .iter()
             .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn clients_that_are_no_browsers_are_let_through() {
-        let options = Options::default();
+        let options = RestOptions::default();
         for host in
             ["localhost:8081", "127.0.0.1:8081", "[::1]:8081", "127.0.0.1", "LOCALHOST", "[::1]", "::1"]
         {
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_name_that_is_not_its_own_is_refused() {
-        let options = Options::default();
+        let options = RestOptions::default();
         for host in
             ["evil.example:8081", "localhost.evil.example", "127.0.0.1.evil.example:8081", "", ":8081"]
         {
@@ -125,7 +125,8 @@ mod tests {
             assert!(error.contains("rest.address") && error.contains("security.token"), "{error}");
         }
         assert!(refusal(&options, &[("host", "localhost:8081"), ("host", "evil.example")]).is_some());
-        let known = Options { advertised_address: Some("flott.example:80".into()), ..Options::default() };
+        let known =
+            RestOptions { advertised_address: Some("flott.example:80".into()), ..RestOptions::default() };
         assert_eq!(refusal(&known, &[("host", "Flott.example")]), None);
         assert!(refusal(&known, &[("host", "evil.example")]).is_some());
     }
@@ -133,7 +134,7 @@ mod tests {
     #[test]
     fn a_page_changes_something_if_it_is_of_this_origin_or_of_the_one_that_is_named() {
         let host = ("host", "localhost:8081");
-        let default = Options::default();
+        let default = RestOptions::default();
         assert_eq!(default.allow_origin, "*");
         assert_eq!(refusal(&default, &[host, ("origin", "http://localhost:8081")]), None);
         for origin in [
@@ -146,7 +147,7 @@ mod tests {
             let error = refusal(&default, &[host, ("origin", origin)]).unwrap_or_else(|| panic!("{origin}"));
             assert!(error.contains("web.access-control-allow-origin"), "{error}");
         }
-        let named = Options { allow_origin: "https://dash.example".into(), ..Options::default() };
+        let named = RestOptions { allow_origin: "https://dash.example".into(), ..RestOptions::default() };
         assert_eq!(refusal(&named, &[host, ("origin", "https://dash.example")]), None);
         // A proxy that preserves `Host`.
         let proxied = [("host", "dash.example"), ("origin", "https://dash.example")];
@@ -157,7 +158,7 @@ mod tests {
     #[test]
     fn an_image_or_a_link_in_a_page_says_no_origin_but_the_site() {
         let host = ("host", "localhost:8081");
-        let options = Options::default();
+        let options = RestOptions::default();
         for (site, is_refused) in
             [("cross-site", true), ("same-site", true), ("same-origin", false), ("none", false)]
         {
@@ -167,7 +168,7 @@ mod tests {
 
     #[test]
     fn where_there_is_a_secret_it_decides_alone() {
-        let options = Options { token: Token::new("correct-horse").unwrap(), ..Options::default() };
+        let options = RestOptions { token: Token::new("correct-horse").unwrap(), ..RestOptions::default() };
         assert_eq!(refusal(&options, &[("host", "any.example"), ("origin", "https://dash.example")]), None);
     }
 }

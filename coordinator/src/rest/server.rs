@@ -13,7 +13,7 @@ use super::disposals::Disposals;
 use super::door::{self, Behind};
 use super::gate::{Api, serve};
 use super::keep;
-use super::options::{Options, StartError};
+use super::options::{RestOptions, StartError};
 use super::sampler;
 use super::services::Services;
 use crate::trends::Trends;
@@ -41,7 +41,7 @@ pub struct Server;
 
 impl Server {
     /// Opens the port and serves requests on dedicated threads.
-    pub fn start(options: Options, services: Services) -> Result<ServerHandle, StartError> {
+    pub fn start(options: RestOptions, services: Services) -> Result<ServerHandle, StartError> {
         let listener = bind(&options)?;
         let address = listener.local_addr().map_err(StartError::Thread)?;
         check_bound_address(REST_BIND_ADDRESS.key(), address, &options.token).map_err(StartError::Open)?;
@@ -126,7 +126,7 @@ impl Server {
 }
 
 /// Opens the first free port.
-fn bind(options: &Options) -> Result<TcpListener, StartError> {
+fn bind(options: &RestOptions) -> Result<TcpListener, StartError> {
     let mut last = std::io::Error::from(std::io::ErrorKind::InvalidInput);
     for port in &options.bind_ports {
         match TcpListener::bind((options.bind_address.as_str(), *port)) {

@@ -1,6 +1,6 @@
 //! The control port: where workers and other coordinators call this coordinator.
 //!
-//! * [`start`] binds the port and serves it on its own thread, with [`Options`]; [`RpcHandle`] stops it and
+//! * [`start`] binds the port and serves it on its own thread, with [`RpcOptions`]; [`RpcHandle`] stops it and
 //!   queries workers
 //! * [`RpcLink`]: delivers the service's orders to registered workers
 //! * [`LiveStats`]: statistics from heartbeats
@@ -23,8 +23,12 @@ mod stats;
 
 pub use handle::RpcHandle;
 pub use link::RpcLink;
-pub use server::{Options, Parts, ReadProgram, start};
+pub use server::{Parts, ReadProgram, RpcOptions, start};
 pub use stats::LiveStats;
+
+/// The former name of [`RpcOptions`].
+#[deprecated = "use `RpcOptions`"]
+pub type Options = RpcOptions;
 
 #[cfg(test)]
 mod tests;

@@ -39,7 +39,7 @@ const ACCEPT_PAUSE_MS: u64 = 100;
 
 /// Settings of the control port.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct RpcOptions {
     /// Host to bind to. A non-loopback host requires a token.
     pub bind_host: String,
     /// The first free port is used; 0 means any.
@@ -69,10 +69,10 @@ pub struct Options {
     pub now_ms: fn() -> u64,
 }
 
-impl Default for Options {
+impl Default for RpcOptions {
     /// Flink's heartbeat defaults; any loopback port.
     fn default() -> Self {
-        Options {
+        RpcOptions {
             bind_host: "127.0.0.1".into(),
             ports: vec![0],
             token: Token::none(),
@@ -92,7 +92,7 @@ impl Default for Options {
     }
 }
 
-impl Options {
+impl RpcOptions {
     /// Reads the options from `config`. `token` is the token that it names.
     pub fn from_configuration(config: &Configuration, token: Token) -> Result<Self> {
         let interval = config.get(&options::HEARTBEAT_INTERVAL)?;
@@ -104,13 +104,13 @@ impl Options {
                 options::HEARTBEAT_INTERVAL.key()
             )));
         }
-        Ok(Options {
+        Ok(RpcOptions {
             bind_host: config.get(&options::COORDINATOR_BIND_HOST)?,
             ports: config.get(&options::COORDINATOR_PORT)?.iter().collect(),
             token,
             heartbeat_interval_ms: interval.as_millis() as u64,
             heartbeat_timeout_ms: timeout.as_millis() as u64,
-            ..Options::default()
+            ..RpcOptions::default()
         })
     }
 }
@@ -141,7 +141,7 @@ pub struct Parts {
 
 /// State shared by the connections, on the port's thread.
 pub(super) struct Server {
-    pub options: Options,
+    pub options: RpcOptions,
     pub handle: Handle,
     pub link: RpcLink,
     pub programs: Arc<dyn ReadProgram>,
@@ -165,7 +165,7 @@ impl Server {
 
 /// Binds the control port and serves it on its own thread, until the handle stops it or its last clone is
 /// dropped.
-pub fn start(options: Options, parts: Parts) -> Result<RpcHandle> {
+pub fn start(options: RpcOptions, parts: Parts) -> Result<RpcHandle> {
     check_binding(options::COORDINATOR_BIND_HOST.key(), &options.bind_host, &options.token)?;
     let listener = bind(&options)?;
     let place = || format!("control port of {}", options.bind_host);
@@ -225,7 +225,7 @@ pub fn start(options: Options, parts: Parts) -> Result<RpcHandle> {
     Ok(handle)
 }
 
-fn bind(options: &Options) -> Result<StdListener> {
+fn bind(options: &RpcOptions) -> Result<StdListener> {
     let mut last = io::Error::from(io::ErrorKind::InvalidInput);
     for port in &options.ports {
         match StdListener::bind((options.bind_host.as_str(), *port)) {

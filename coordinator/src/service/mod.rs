@@ -6,7 +6,7 @@
 //! the `flott` binary and the embedded cluster. Not allowed here: decisions about jobs (the machine makes
 //! them), or blocking the loop on a worker, user, subscriber or disk.
 //!
-//! * [`Options`], [`Handle`], [`CoordinatorError`]; `run`: [`Coordinator`] and its loop
+//! * [`CoordinatorOptions`], [`Handle`], [`CoordinatorError`]; `run`: [`Coordinator`] and its loop
 //! * `commit`: from a command to an applied event; `effects`: performing effects; `timers`: timeouts and
 //!   delays; `workers`: on-demand workers; `lead`: leadership changes; `settle`: shutdown; `stamps`:
 //!   timestamps; `view`: state queries; `snapshots`: job snapshots
@@ -29,9 +29,13 @@ mod workers;
 pub(crate) use commit::EVENT_BYTES_MAX;
 pub use error::CoordinatorError;
 pub use handle::{Change, Handle, JobStateChange, JobStateChanges};
-pub use options::Options;
+pub use options::CoordinatorOptions;
 pub use run::Coordinator;
 pub use snapshots::SnapshotRequest;
+
+/// The former name of [`CoordinatorOptions`].
+#[deprecated = "use `CoordinatorOptions`"]
+pub type Options = CoordinatorOptions;
 
 #[cfg(test)]
 mod snapshot_tests;

@@ -13,7 +13,7 @@ const REQUEST_TIMEOUT_MIN_MS: u64 = 1_000;
 
 /// Settings of a coordinator.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct CoordinatorOptions {
     /// Capacity of the command queue; callers wait when it is full.
     pub queue_capacity: usize,
     /// Maximum events waiting to be committed; further writes are refused.
@@ -39,24 +39,24 @@ pub struct Options {
     pub now_ms: fn() -> u64,
 }
 
-impl Options {
+impl CoordinatorOptions {
     /// Reads the options from `configuration`, with defaults for the rest.
     pub fn from_configuration(configuration: &Configuration) -> Result<Self> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        Ok(Options {
+        Ok(CoordinatorOptions {
             slot_wait_ms: millis(configuration.get(&options::SLOT_REQUEST_TIMEOUT)?),
             worker_return_ms: millis(configuration.get(&options::HEARTBEAT_TIMEOUT)?),
             request_timeout_ms: millis(configuration.get(&options::WEB_TIMEOUT)?).max(REQUEST_TIMEOUT_MIN_MS),
             exceptions_max: configuration.get(&options::WEB_EXCEPTION_HISTORY_SIZE)? as usize,
-            ..Options::default()
+            ..CoordinatorOptions::default()
         })
     }
 }
 
-impl Default for Options {
+impl Default for CoordinatorOptions {
     /// Flink's five-minute slot wait and heartbeat timeout, and the system clock.
     fn default() -> Self {
-        Options {
+        CoordinatorOptions {
             queue_capacity: 1_024,
             uncommitted_max: 65_536,
             slot_wait_ms: 300_000,

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use super::commit::Writes;
 use super::error::CoordinatorError;
 use super::handle::{Command, Handle, JobStateChange};
-use super::options::Options;
+use super::options::CoordinatorOptions;
 use super::stamps::Stamps;
 use super::timers::Timers;
 use super::workers::Workers;
@@ -41,7 +41,7 @@ pub struct Coordinator<L, J = MemoryJournal> {
     pub(super) losing: BTreeSet<WorkerId>,
     /// The highest worker id assigned by this process.
     pub(super) last_worker: u64,
-    pub(super) options: Options,
+    pub(super) options: CoordinatorOptions,
     /// Pending snapshots, while this coordinator leads.
     pub(super) ledger: Ledger,
     pub(super) keeper: Keeper,
@@ -60,7 +60,7 @@ pub struct Coordinator<L, J = MemoryJournal> {
 impl<L: WorkerLink> Coordinator<L> {
     /// Creates an empty, standalone, non-persistent coordinator and its handle. Nothing happens until
     /// [`Coordinator::run`].
-    pub fn new(options: Options, link: L) -> (Self, Handle) {
+    pub fn new(options: CoordinatorOptions, link: L) -> (Self, Handle) {
         Coordinator::with_journal(options, link, MemoryJournal)
     }
 }
@@ -68,7 +68,7 @@ impl<L: WorkerLink> Coordinator<L> {
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     /// Creates a coordinator that commits through `journal`, and its handle. Nothing happens until
     /// [`Coordinator::run`], which loads the state from the journal.
-    pub fn with_journal(options: Options, link: L, journal: J) -> (Self, Handle) {
+    pub fn with_journal(options: CoordinatorOptions, link: L, journal: J) -> (Self, Handle) {
         let (sender, commands) = mpsc::channel(options.queue_capacity.max(1));
         let (changes, _) = broadcast::channel(options.changes_kept.max(1));
         let (role, watched) = watch::channel(journal.role());

@@ -86,7 +86,7 @@ async fn start_service(
     backend: StateBackend,
 ) -> (Handle, JoinHandle<()>) {
     let link = InMemoryLink::new();
-    let (coordinator, handle) = Coordinator::new(Options::default(), link.clone());
+    let (coordinator, handle) = Coordinator::new(CoordinatorOptions::default(), link.clone());
     let service = tokio::spawn(coordinator.run());
     let inbox = link.attach(WorkerId(1), 64);
     let profile = WorkerProfile { slots: 4, ..WorkerProfile::default() };

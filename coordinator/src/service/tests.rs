@@ -18,7 +18,7 @@ use crate::machine::{ClusterState, Event, JobFailure, JobOutcome, JobState, Limi
 
 const JOB: JobId = JobId(7);
 
-fn start(options: Options) -> (Handle, InMemoryLink) {
+fn start(options: CoordinatorOptions) -> (Handle, InMemoryLink) {
     let link = InMemoryLink::new();
     let (coordinator, handle) = Coordinator::new(options, link.clone());
     tokio::spawn(coordinator.run());
@@ -91,7 +91,7 @@ fn endless(parallelism: u32) -> JobGraph {
 
 #[tokio::test]
 async fn a_job_runs_to_its_end_and_who_watches_is_told() {
-    let (handle, link) = start(Options::default());
+    let (handle, link) = start(CoordinatorOptions::default());
     let mut changes = handle.subscribe().unwrap();
     worker(&handle, &link, 1, 2).await;
     worker(&handle, &link, 2, 2).await;
@@ -114,7 +114,7 @@ async fn a_job_runs_to_its_end_and_who_watches_is_told() {
 
 #[tokio::test]
 async fn a_failure_comes_back_with_its_task_and_cause() {
-    let (handle, link) = start(Options::default());
+    let (handle, link) = start(CoordinatorOptions::default());
     worker(&handle, &link, 1, 2).await;
     let graph = streaming("job", &[("endless", 2), ("broken", 1)], &["endless > broken"]);
     handle.submit(JOB, JobSpec::embedded(graph)).await.unwrap();
@@ -126,7 +126,7 @@ async fn a_failure_comes_back_with_its_task_and_cause() {
 
 #[tokio::test]
 async fn cancelling_ends_a_running_job_and_one_that_waits_for_slots() {
-    let (handle, link) = start(Options::default());
+    let (handle, link) = start(CoordinatorOptions::default());
     handle.submit(JOB, JobSpec::embedded(endless(1))).await.unwrap();
     handle.cancel(JOB).await.unwrap();
     assert_eq!(end(&handle, JOB).await, JobOutcome::Canceled);
@@ -140,7 +140,7 @@ async fn cancelling_ends_a_running_job_and_one_that_waits_for_slots() {
 
 #[tokio::test]
 async fn a_job_that_gets_no_slots_fails_when_its_wait_is_over() {
-    let (handle, link) = start(Options { slot_wait_ms: 30, ..Options::default() });
+    let (handle, link) = start(CoordinatorOptions { slot_wait_ms: 30, ..CoordinatorOptions::default() });
     worker(&handle, &link, 1, 3).await;
     handle.submit(JOB, JobSpec::embedded(endless(4))).await.unwrap();
     let JobOutcome::Failed(failure) = end(&handle, JOB).await else { panic!("it fails") };
@@ -151,7 +151,7 @@ async fn a_job_that_gets_no_slots_fails_when_its_wait_is_over() {
 
 #[tokio::test]
 async fn slots_that_come_in_time_end_the_wait() {
-    let (handle, link) = start(Options { slot_wait_ms: 500, ..Options::default() });
+    let (handle, link) = start(CoordinatorOptions { slot_wait_ms: 500, ..CoordinatorOptions::default() });
     handle.submit(JOB, JobSpec::embedded(endless(2))).await.unwrap();
     worker(&handle, &link, 1, 2).await;
     tokio::time::sleep(Duration::from_millis(700)).await;
@@ -160,7 +160,7 @@ async fn slots_that_come_in_time_end_the_wait() {
 
 #[tokio::test]
 async fn a_worker_that_hangs_up_or_reads_nothing_is_given_up_and_its_jobs_fail() {
-    let (handle, link) = start(Options::default());
+    let (handle, link) = start(CoordinatorOptions::default());
     // Not read: the first message waits in the queue, the second finds it full.
     let unread = link.attach(WorkerId(1), 1);
     handle
@@ -209,7 +209,7 @@ impl Journal for Elected {
 
 #[tokio::test]
 async fn a_leader_whose_clock_was_ahead_does_not_delay_restarts() {
-    let ahead_ms = (Options::default().now_ms)() + 3_600_000;
+    let ahead_ms = (CoordinatorOptions::default().now_ms)() + 3_600_000;
     let settings = JobSettings {
         restart: RestartStrategy::FixedDelay { attempts: 9, delay_ms: 200 },
         ..JobSettings::default()
@@ -235,7 +235,8 @@ async fn a_leader_whose_clock_was_ahead_does_not_delay_restarts() {
     let notices = vec![Notice::Role(Role::Leader { term: 2 }), Notice::Restore(Box::new(state), restored)];
     let link = InMemoryLink::new();
     let _inbox = link.attach(WorkerId(1), 16);
-    let (coordinator, handle) = Coordinator::with_journal(Options::default(), link, Elected(notices));
+    let (coordinator, handle) =
+        Coordinator::with_journal(CoordinatorOptions::default(), link, Elected(notices));
     tokio::spawn(coordinator.run());
     let restarted = async {
         while handle.status(JOB).await.map_or(true, |job| job.state() != JobState::Running) {
@@ -247,7 +248,7 @@ async fn a_leader_whose_clock_was_ahead_does_not_delay_restarts() {
 
 #[tokio::test]
 async fn a_reported_loss_fails_the_tasks_and_frees_the_others() {
-    let (handle, link) = start(Options::default());
+    let (handle, link) = start(CoordinatorOptions::default());
     worker(&handle, &link, 1, 1).await;
     worker(&handle, &link, 2, 1).await;
     handle.submit(JOB, JobSpec::embedded(endless(2))).await.unwrap();
@@ -259,7 +260,7 @@ async fn a_reported_loss_fails_the_tasks_and_frees_the_others() {
 
 #[tokio::test]
 async fn what_makes_no_sense_is_refused_with_the_reason() {
-    let (handle, link) = start(Options::default());
+    let (handle, link) = start(CoordinatorOptions::default());
     let refused = handle.submit(JOB, JobSpec::embedded(streaming("empty", &[], &[]))).await.unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::Graph);
     assert_eq!(refused.into_error().kind(), ErrorKind::Graph);
@@ -283,7 +284,7 @@ async fn what_makes_no_sense_is_refused_with_the_reason() {
 
 #[tokio::test]
 async fn nobody_waits_for_a_coordinator_that_stopped_or_hangs() {
-    let (handle, _link) = start(Options::default());
+    let (handle, _link) = start(CoordinatorOptions::default());
     handle.submit(JOB, JobSpec::embedded(endless(1))).await.unwrap();
     let mut changes = handle.subscribe().unwrap();
     let waiting = tokio::spawn({
@@ -298,7 +299,7 @@ async fn nobody_waits_for_a_coordinator_that_stopped_or_hangs() {
         assert!(matches!(change, Change::State(_)));
     }
 
-    let options = Options { request_timeout_ms: 20, ..Options::default() };
+    let options = CoordinatorOptions { request_timeout_ms: 20, ..CoordinatorOptions::default() };
     let (_never_run, handle) = Coordinator::new(options, InMemoryLink::new());
     let late = handle.status(JOB).await.unwrap_err();
     assert!(matches!(late, CoordinatorError::Timeout { call: "status", timeout_ms: 20 }));
@@ -306,7 +307,7 @@ async fn nobody_waits_for_a_coordinator_that_stopped_or_hangs() {
 
 #[tokio::test]
 async fn a_slow_subscriber_learns_that_it_missed_changes() {
-    let (handle, _link) = start(Options { changes_kept: 2, ..Options::default() });
+    let (handle, _link) = start(CoordinatorOptions { changes_kept: 2, ..CoordinatorOptions::default() });
     let mut changes = handle.subscribe().unwrap();
     for job in 0..4 {
         handle.submit(JobId(job), JobSpec::embedded(endless(1))).await.unwrap();
@@ -321,7 +322,7 @@ fn it_runs_on_a_local_set_and_ends_with_its_last_handle() {
     let local = tokio::task::LocalSet::new();
     local.block_on(&runtime, async {
         let link = InMemoryLink::new();
-        let (coordinator, handle) = Coordinator::new(Options::default(), link.clone());
+        let (coordinator, handle) = Coordinator::new(CoordinatorOptions::default(), link.clone());
         let service = tokio::task::spawn_local(coordinator.run());
         worker(&handle, &link, 1, 1).await;
         handle.submit(JOB, JobSpec::embedded(streaming("short", &[("short", 1)], &[]))).await.unwrap();
@@ -334,7 +335,7 @@ fn it_runs_on_a_local_set_and_ends_with_its_last_handle() {
 
 #[tokio::test]
 async fn workers_get_ids_of_their_own_and_a_registration_that_makes_no_sense_is_refused() {
-    let (handle, link) = start(Options::default());
+    let (handle, link) = start(CoordinatorOptions::default());
     assert_eq!(handle.role(), Role::Leader { term: 1 });
     let first = handle.new_worker_id().await.unwrap();
     let second = handle.new_worker_id().await.unwrap();

@@ -11,4 +11,4 @@ mod run;
 mod watch;
 
 pub use book::{Former, Report};
-pub use run::{Keeper, Options};
+pub use run::{Keeper, KeeperOptions};

@@ -33,7 +33,7 @@ const FINISH_MAX: Duration = Duration::from_secs(10);
 
 /// A keeper's startup options.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct KeeperOptions {
     pub access: Access,
     pub mould: Mould,
     /// Name of the `PodTemplate`.
@@ -68,7 +68,7 @@ impl std::fmt::Debug for Keeper {
 impl Keeper {
     /// Starts a keeper, which is idle until it leads. It calls `report` on its own thread with pod status
     /// changes.
-    pub fn start(options: Options, report: impl FnMut(Report) + Send + 'static) -> Result<Self> {
+    pub fn start(options: KeeperOptions, report: impl FnMut(Report) + Send + 'static) -> Result<Self> {
         let (events, queue) = sync_channel(EVENTS_MAX);
         let (permits, permitted) = sync_channel(HEARD_MAX);
         let mut running = Running {
@@ -144,7 +144,7 @@ struct Form {
 
 struct Running {
     api: Api,
-    options: Options,
+    options: KeeperOptions,
     book: Book,
     /// Kept until the pods are first listed.
     former: Option<Vec<Former>>,
@@ -366,7 +366,7 @@ impl Running {
             return Ok(form);
         }
         let Access { namespace, .. } = self.api.access();
-        let Options { template, own_pod, .. } = &self.options;
+        let KeeperOptions { template, own_pod, .. } = &self.options;
         let get = |kind: &str, name: &str, missing: String| {
             let found = self.api.call(Method::GET, &format!("{}/{name}", self.api.access().path(kind)), None);
             found.map_err(|fault| match fault.is(404) {

@@ -6,7 +6,7 @@ use flott::Result;
 use flott::internal::coordinator::launch::{Ending, KnownWorker, LaunchReport, Launcher, WorkerRequest};
 use flott::schema::config::{Configuration, options};
 use flott_kubernetes::access::Access;
-use flott_kubernetes::keeper::{Former, Keeper, Options, Report};
+use flott_kubernetes::keeper::{Former, Keeper, KeeperOptions, Report};
 use flott_kubernetes::mould::{Mould, Wanted};
 use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
@@ -42,7 +42,7 @@ impl KubernetesLauncher {
         };
         // A pod's host name is its own name, unless it shares the node's network.
         let own_pod = variable("POD_NAME").or_else(|| variable("HOSTNAME")).unwrap_or_default();
-        let options = Options { access, mould, template: format!("{cluster}-worker"), own_pod };
+        let options = KeeperOptions { access, mould, template: format!("{cluster}-worker"), own_pod };
         // A coordinator that is shutting down no longer reads reports.
         let report = move |report| drop(sender.blocking_send(translated(report, &cluster)));
         Ok(KubernetesLauncher {

@@ -9,7 +9,7 @@ use flott::internal::coordinator::launch::Launcher;
 use flott::schema::config::{Configuration, options};
 use flott::schema::security::Token;
 use flott::{Error, Result};
-use flott_yarn::master::{Ended, Master, Options, Verdict};
+use flott_yarn::master::{Ended, Master, MasterOptions, Verdict};
 use tokio::sync::Notify;
 
 use super::application::run_job;
@@ -70,7 +70,7 @@ impl ApplicationMaster {
         let interval = configuration.get(&options::YARN_HEARTBEAT_INTERVAL)?;
         let request_interval = configuration.get(&options::YARN_REQUEST_INTERVAL)?;
         let label = configuration.get(&options::YARN_WORKER_NODE_LABEL)?;
-        let options = Options {
+        let options = MasterOptions {
             managers: self.container.handed.managers.clone(),
             token: self.container.master_token()?.clone(),
             host: host.clone(),

@@ -18,7 +18,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::program::{Program, RuntimeMode};
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
 use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
-use flott_runtime::exchange::{Compression, Exchange, Options, handshake};
+use flott_runtime::exchange::{Compression, Exchange, ExchangeOptions, handshake};
 use flott_runtime::{Worker, WorkerHandle};
 use flott_schema::control::{Placement, TaskState, ToCoordinator, ToWorker, WorkerHost};
 use flott_schema::ids::{AttemptId, JobId, SlotId, TaskId, WorkerId};
@@ -201,10 +201,10 @@ async fn start(worker: WorkerId, way: Way, reports: mpsc::Sender<ToCoordinator>)
         }
     });
     let Way { compression, tls } = way;
-    let options = Options { compression, tls, ..Options::new(JOB, worker) };
+    let options = ExchangeOptions { compression, tls, ..ExchangeOptions::new(JOB, worker) };
     let exchange = Exchange::start(options, accepted)?;
     let (orders, inbox) = mpsc::channel(8);
-    let (service, handle) = Worker::start(flott_runtime::Options::new(worker, PARALLELISM), reports);
+    let (service, handle) = Worker::start(flott_runtime::WorkerOptions::new(worker, PARALLELISM), reports);
     actix::spawn(service.with_exchange(exchange).run(inbox));
     Ok(Executor { orders, handle, host: WorkerHost { worker, data_address } })
 }

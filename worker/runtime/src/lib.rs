@@ -15,6 +15,7 @@ pub mod leftovers;
 mod links;
 pub mod metrics;
 pub mod open_files;
+mod options;
 pub mod overtaking;
 pub mod pace;
 pub mod panics;
@@ -30,4 +31,7 @@ pub mod subtask;
 pub mod wiring;
 
 pub use metrics::{JobMetrics, TaskMetrics};
-pub use service::{Options, Worker, WorkerHandle};
+pub use options::WorkerOptions;
+#[allow(deprecated)]
+pub use service::Options;
+pub use service::{Worker, WorkerHandle};

@@ -17,7 +17,7 @@ use flott_schema::control::{
     WorkerHost,
 };
 use flott_schema::graph::{JobGraph, Vertex};
-use flott_schema::ids::{AttemptId, JobId, VertexId, WorkerId};
+use flott_schema::ids::{AttemptId, JobId, VertexId};
 use flott_schema::job::{JobSpec, RestartStrategy};
 use flott_schema::snapshot::RestoreFrom;
 use flott_schema::stats::WorkerProfile;
@@ -38,43 +38,15 @@ use crate::state::{FetchedState, JobState, TaskState as StateOfTask};
 use crate::subtask::{Build, Cancel, Fail, Report, SnapshotEnded, Subtask, SubtaskPlan, TakeSnapshot};
 use crate::wiring::{ChannelSpec, channel_number, channels_into};
 
+pub use crate::options::WorkerOptions;
+
+/// The former name of [`WorkerOptions`].
+#[deprecated = "use `WorkerOptions`"]
+pub type Options = WorkerOptions;
+
 /// Count and interval of the polls at shutdown for the working files to be deleted.
 const TIDY_UP_STEPS: u32 = 2_000;
 const TIDY_UP_STEP: Duration = Duration::from_millis(5);
-
-/// Settings of a worker.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// The worker's id.
-    pub worker: WorkerId,
-    /// Number of slots, one thread each.
-    pub slots: u32,
-    /// Batches a channel takes before it blocks its sender.
-    pub channel_capacity: usize,
-    /// Bytes of spooled results kept in memory, per job.
-    pub spool_memory_bytes: usize,
-    /// The folder to which spooled results spill.
-    pub scratch: PathBuf,
-    /// The folder for state working files, unless the job sets one; defaults to `scratch`.
-    pub state_folder: Option<PathBuf>,
-    /// Encodes and decodes every batch between tasks, as between processes: for tests of the codecs.
-    pub encode_local: bool,
-}
-
-impl Options {
-    /// A worker with `slots` slots and otherwise default options.
-    pub fn new(worker: WorkerId, slots: u32) -> Self {
-        Options {
-            worker,
-            slots,
-            channel_capacity: 8,
-            spool_memory_bytes: 64 << 20,
-            scratch: std::env::temp_dir(),
-            state_folder: None,
-            encode_local: false,
-        }
-    }
-}
 
 /// A handle to a worker in the same process, for adding programs and reading metrics.
 #[derive(Clone, Default)]
@@ -105,7 +77,7 @@ impl WorkerHandle {
 
 /// The service.
 pub struct Worker {
-    options: Options,
+    options: WorkerOptions,
     handle: WorkerHandle,
     clock: Clock,
     slots: Vec<Slot>,
@@ -135,7 +107,7 @@ struct Job {
 
 impl Worker {
     /// A worker that reports to `coordinator`. Starts its slots; an actix system must be running.
-    pub fn start(options: Options, coordinator: mpsc::Sender<ToCoordinator>) -> (Self, WorkerHandle) {
+    pub fn start(options: WorkerOptions, coordinator: mpsc::Sender<ToCoordinator>) -> (Self, WorkerHandle) {
         panics::install_hook();
         let handle = WorkerHandle::default();
         let worker = Worker {

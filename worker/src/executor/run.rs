@@ -20,7 +20,7 @@ use crate::executor::session::{Session, Speaker};
 use flott_runtime::exchange::{self, Compression, Exchange};
 use flott_runtime::metrics::JobMetrics;
 use flott_runtime::open_files;
-use flott_runtime::service::{Options, Worker};
+use flott_runtime::service::{Worker, WorkerOptions};
 
 /// Capacity of the task report queue.
 const REPORTS_MAX: usize = 1024;
@@ -79,7 +79,7 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
         // SAFETY: _exit takes an integer and does not return.
         unsafe { libc::_exit(ORPHANED) }
     });
-    let exchange_options = exchange::Options {
+    let exchange_options = exchange::ExchangeOptions {
         token,
         tls: environment.tls.clone().map(Tls::internal).transpose()?,
         window_bytes: environment.window_bytes,
@@ -89,16 +89,16 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
             ExchangeCompression::Zstd => Compression::Zstd,
         },
         connect_deadline: Duration::from_millis(environment.connect_timeout_ms),
-        ..exchange::Options::new(job, worker)
+        ..exchange::ExchangeOptions::new(job, worker)
     };
     let exchange = Exchange::start(exchange_options, incoming(&environment.data)?)?;
-    let options = Options {
+    let options = WorkerOptions {
         channel_capacity: environment.channel_capacity,
         spool_memory_bytes: environment.spool_memory_bytes,
         scratch: environment.scratch.clone(),
         // The worker eventually deletes that folder, even if an executor was killed.
         state_folder: environment.control.parent().map(PathBuf::from),
-        ..Options::new(worker, environment.slots)
+        ..WorkerOptions::new(worker, environment.slots)
     };
     let (reports, outbox) = mpsc::channel(REPORTS_MAX);
     let (runtime, handle) = Worker::start(options, reports);

@@ -21,8 +21,12 @@ mod side;
 
 pub use flott_schema::answer::{FilePart, ProgramRun};
 pub use handle::{SessionEnd, SessionHandle, SessionState};
-pub use run::{Options, start};
+pub use run::{SessionOptions, start};
 pub use side::{Directory, WorkerSide};
+
+/// The former name of [`SessionOptions`].
+#[deprecated = "use `SessionOptions`"]
+pub type Options = SessionOptions;
 
 #[cfg(test)]
 mod tests;

@@ -31,7 +31,7 @@ const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Settings of a session.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct SessionOptions {
     /// `host:port` of the coordinators' control ports; any reachable one redirects to the leader.
     pub addresses: Vec<String>,
     /// The secret of the cluster.
@@ -52,10 +52,10 @@ pub struct Options {
     pub directory: Option<Arc<dyn Directory>>,
 }
 
-impl Options {
+impl SessionOptions {
     /// Options for these addresses, with defaults that suit most clusters.
     pub fn new(addresses: Vec<String>, token: Token, profile: WorkerProfile) -> Self {
-        Options {
+        SessionOptions {
             addresses,
             token,
             tls: None,
@@ -71,7 +71,10 @@ impl Options {
 
 /// Starts a session on its own thread. Returns its handle and a receiver of the leaders' orders, in sequence,
 /// which closes with the session.
-pub fn start(options: Options, side: Arc<dyn WorkerSide>) -> Result<(SessionHandle, mpsc::Receiver<Order>)> {
+pub fn start(
+    options: SessionOptions,
+    side: Arc<dyn WorkerSide>,
+) -> Result<(SessionHandle, mpsc::Receiver<Order>)> {
     if options.addresses.is_empty() {
         return Err(Error::configuration("a worker needs the address of a coordinator; none is given"));
     }
@@ -131,7 +134,7 @@ impl Queues {
 }
 
 struct Session {
-    options: Options,
+    options: SessionOptions,
     search: Search,
     shared: Rc<Shared>,
     queues: Queues,

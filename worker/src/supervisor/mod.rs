@@ -37,4 +37,6 @@ pub mod statistics;
 
 pub use crate::rotate;
 pub use process::{WorkerProcess, run};
-pub use service::{Options, Supervisor};
+#[allow(deprecated)]
+pub use service::Options;
+pub use service::{Supervisor, SupervisorOptions};

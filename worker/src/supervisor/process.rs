@@ -28,7 +28,7 @@ use crate::supervisor::logs::LogFolder;
 use crate::supervisor::machine::Deadlines;
 use crate::supervisor::metrics_port::{self, MetricsPort};
 use crate::supervisor::program_cache::{ProgramPart, ProgramSource};
-use crate::supervisor::service::{Options, Supervisor};
+use crate::supervisor::service::{Supervisor, SupervisorOptions};
 use crate::supervisor::side::Side;
 use crate::supervisor::statistics::{Statistics, host_memory_bytes};
 
@@ -42,9 +42,9 @@ const COORDINATOR_PORTS_MAX: usize = 16;
 #[derive(Clone, Debug)]
 pub struct WorkerProcess {
     /// The session with the cluster; the profile's data address is filled in when the data port is open.
-    pub session: session::Options,
+    pub session: session::SessionOptions,
     /// The supervisor.
-    pub supervisor: Options,
+    pub supervisor: SupervisorOptions,
     /// Address on which the data port listens.
     pub bind_host: String,
     /// Candidate data ports; the first free one is used.
@@ -88,7 +88,7 @@ impl WorkerProcess {
             version: env!("CARGO_PKG_VERSION").into(),
             ..WorkerProfile::default()
         };
-        let mut session = session::Options::new(addresses, token.clone(), profile);
+        let mut session = session::SessionOptions::new(addresses, token.clone(), profile);
         let files = Files::internal(configuration)?;
         let tls = files.clone().map(Tls::internal).transpose()?;
         session.tls = tls.clone();
@@ -107,7 +107,7 @@ impl WorkerProcess {
             tls: files,
         };
         let files_kept = configuration.get(&options::LOG_FILES_KEPT)?;
-        let supervisor = Options {
+        let supervisor = SupervisorOptions {
             runtime,
             slot_memory_bytes,
             logs: configuration.get(&options::LOG_DIR)?.unwrap_or_else(|| "log".into()).into(),

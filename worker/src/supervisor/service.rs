@@ -49,7 +49,7 @@ const LAST_END: Duration = Duration::from_secs(3);
 
 /// Settings of a supervisor.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct SupervisorOptions {
     /// Settings for the executors' task runtimes.
     pub runtime: RuntimeOptions,
     /// Executor memory limit per slot; 0 for unlimited.
@@ -76,6 +76,10 @@ pub struct Options {
     pub deadlines: Deadlines,
 }
 
+/// The former name of [`SupervisorOptions`].
+#[deprecated = "use `SupervisorOptions`"]
+pub type Options = SupervisorOptions;
+
 /// The service. It has to run on a thread that lives as long as the process, in a `LocalSet`.
 pub struct Supervisor {
     inner: Rc<Inner>,
@@ -89,7 +93,7 @@ pub struct Supervisor {
 
 /// State shared by the service's tasks.
 struct Inner {
-    options: Options,
+    options: SupervisorOptions,
     machine: Rc<RefCell<Machine>>,
     links: Rc<Links>,
     programs: Rc<ProgramCache>,
@@ -156,7 +160,7 @@ impl Fate {
 impl Supervisor {
     /// A supervisor whose executors can be reached at `data_port`. Must be called inside a `LocalSet`.
     pub fn start(
-        options: Options,
+        options: SupervisorOptions,
         source: Rc<dyn ProgramSource>,
         data_port: TcpListener,
         statistics: Statistics,
@@ -224,7 +228,8 @@ impl Supervisor {
 
     /// Returns the runner for client programs.
     pub fn clients(&self) -> Clients {
-        let Options { logs, rotation, jobs_logged_max, token, rest_variables, .. } = &self.inner.options;
+        let SupervisorOptions { logs, rotation, jobs_logged_max, token, rest_variables, .. } =
+            &self.inner.options;
         Clients {
             programs: self.inner.programs.clone(),
             source: self.inner.source.clone(),

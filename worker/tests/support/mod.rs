@@ -25,7 +25,7 @@ use flott_worker::rotate::Rotation;
 use flott_worker::supervisor::machine::Deadlines;
 use flott_worker::supervisor::program_cache::{ProgramPart, ProgramSource};
 use flott_worker::supervisor::statistics::Statistics;
-use flott_worker::supervisor::{Options, Supervisor};
+use flott_worker::supervisor::{Supervisor, SupervisorOptions};
 use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -81,11 +81,11 @@ pub struct Worker {
 }
 
 /// Runs a test with a worker; it and its executors are gone afterwards.
-pub fn run(change: impl FnOnce(Options) -> Options, test: impl AsyncFnOnce(&mut Worker)) {
+pub fn run(change: impl FnOnce(SupervisorOptions) -> SupervisorOptions, test: impl AsyncFnOnce(&mut Worker)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let body = async {
         let folder = tempfile::tempdir().unwrap();
-        let options = Options {
+        let options = SupervisorOptions {
             runtime: RuntimeOptions {
                 slots: 2,
                 channel_capacity: 8,

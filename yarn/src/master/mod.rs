@@ -10,7 +10,7 @@ mod nodes;
 mod run;
 
 pub use book::{Former, Report, Worker};
-pub use run::{Ended, Master, Options, Verdict};
+pub use run::{Ended, Master, MasterOptions, Verdict};
 
 #[cfg(test)]
 mod book_tests;

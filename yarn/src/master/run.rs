@@ -30,7 +30,7 @@ const COMPLAINT_AFTER: Duration = Duration::from_secs(3);
 const FINISH_MAX: Duration = Duration::from_secs(10);
 
 /// Settings of a master.
-pub struct Options {
+pub struct MasterOptions {
     /// `host:port` of each ResourceManager, as application masters call it.
     pub managers: Vec<String>,
     /// The token for the ResourceManagers.
@@ -93,7 +93,7 @@ impl Master {
     /// Starts a master. `report` receives worker status changes, and `ended` the reason for the master's end;
     /// both run on its thread.
     pub fn start(
-        options: Options,
+        options: MasterOptions,
         report: impl FnMut(Report) + Send + 'static,
         ended: impl FnOnce(Ended) + Send + 'static,
     ) -> Result<Self> {
@@ -160,7 +160,7 @@ impl Master {
 }
 
 struct Running {
-    options: Options,
+    options: MasterOptions,
     book: Book,
     nodes: Nodes,
     connection: Option<Connection>,

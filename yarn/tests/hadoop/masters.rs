@@ -11,7 +11,7 @@ use flott_yarn::credentials::Credentials;
 use flott_yarn::hdfs::Hdfs;
 use flott_yarn::launch::{LOG_FOLDER, Launch, Shipped};
 use flott_yarn::manager::{Report as Application, Submission};
-use flott_yarn::master::{Ended, Former, Master, Options, Report, Verdict, Worker};
+use flott_yarn::master::{Ended, Former, Master, MasterOptions, Report, Verdict, Worker};
 use flott_yarn::messages::records::Resource;
 
 use crate::conversation::record;
@@ -129,7 +129,7 @@ fn as_a_master() {
     }
     let (reports, received) = sync_channel(100);
     let (ending, ended) = sync_channel(1);
-    let options = Options {
+    let options = MasterOptions {
         managers: vec![std::env::var(SCHEDULER).unwrap()],
         token: credentials.token_of_kind("YARN_AM_RM_TOKEN").unwrap().clone(),
         host: "127.0.0.1".into(),

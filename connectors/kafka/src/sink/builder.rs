@@ -65,14 +65,14 @@ pub enum DeliveryGuarantee {
 /// ```
 #[derive(Clone)]
 pub struct KafkaSink<S> {
-    options: Options,
+    options: SinkOptions,
     serializer: S,
     /// Shared by each task's writer and committer.
     tasks: Arc<Mutex<BTreeMap<u32, Weak<Transactions>>>>,
 }
 
 #[derive(Clone, Default)]
-struct Options {
+struct SinkOptions {
     properties: Properties,
     guarantee: DeliveryGuarantee,
     prefix: String,
@@ -83,14 +83,14 @@ struct Options {
 #[derive(Clone)]
 #[must_use]
 pub struct KafkaSinkBuilder<S = ()> {
-    options: Options,
+    options: SinkOptions,
     serializer: S,
 }
 
 impl KafkaSink<()> {
     /// Returns a builder that follows Flink's naming.
     pub fn builder() -> KafkaSinkBuilder {
-        KafkaSinkBuilder { options: Options::default(), serializer: () }
+        KafkaSinkBuilder { options: SinkOptions::default(), serializer: () }
     }
 }
 
@@ -152,7 +152,7 @@ impl<S> KafkaSinkBuilder<S> {
     }
 }
 
-impl Options {
+impl SinkOptions {
     fn millis(&self, key: &str, default: u64) -> Result<u64> {
         Ok(self.properties.parse(key, "a number of milliseconds")?.unwrap_or(default))
     }

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::archive::Shelf;
 use crate::machine::{ClusterState, Launches};
-use crate::rest::options::Options;
+use crate::rest::options::RestOptions;
 
 /// The Flink version whose API this implements; clients check it.
 const FLINK_VERSION: &str = "2.3.0";
@@ -99,7 +99,7 @@ struct Features {
 }
 
 /// `/config`. Times are given in UTC.
-pub(in crate::rest) fn config(options: &Options) -> Config {
+pub(in crate::rest) fn config(options: &RestOptions) -> Config {
     Config {
         refresh_interval: options.refresh_interval_ms,
         timezone_name: "Coordinated Universal Time",

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use crate::live::{AskWorkers, ReadStats, Sample, TaskSamples};
 use crate::programs::{ProgramPeers, Programs};
-use crate::rest::{Options, Server, ServerHandle, Services};
+use crate::rest::{RestOptions, Server, ServerHandle, Services};
 use crate::{Coordinator, Handle, InMemoryLink};
 
 /// When the scripts begin (milliseconds since 1970).
@@ -214,23 +214,24 @@ pub(super) struct Cluster {
 }
 
 /// Options of a server on any port.
-pub(super) fn options() -> Options {
-    Options {
+pub(super) fn options() -> RestOptions {
+    RestOptions {
         bind_ports: vec![0],
         threads: 1,
         request_deadline_ms: 5_000,
         now_ms: || NOW_MS,
         configuration: vec![("rest.port".into(), "8081".into()), ("security.token".into(), "******".into())],
-        ..Options::default()
+        ..RestOptions::default()
     }
 }
 
 impl Cluster {
     /// A coordinator without workers, and its server.
-    pub(super) async fn start(options: Options) -> Self {
+    pub(super) async fn start(options: RestOptions) -> Self {
         CLOCK.set(START_MS);
         let link = InMemoryLink::new();
-        let service = crate::Options { now_ms: || CLOCK.get(), ..crate::Options::default() };
+        let service =
+            crate::CoordinatorOptions { now_ms: || CLOCK.get(), ..crate::CoordinatorOptions::default() };
         let (coordinator, handle) = Coordinator::new(service, link.clone());
         tokio::spawn(coordinator.run());
         let folder = tempfile::tempdir().unwrap();

@@ -12,7 +12,7 @@ use super::cluster::{Cluster, log_text, options, send, spec};
 use crate::journal::{Journal, LeaderAddresses, Notice, Role};
 use crate::live::Silent;
 use crate::machine::Event;
-use crate::rest::{Options, Server, ServerHandle, Services};
+use crate::rest::{RestOptions, Server, ServerHandle, Services};
 use crate::{Coordinator, InMemoryLink};
 
 /// The journal of a permanent follower.
@@ -37,10 +37,11 @@ impl Journal for Following {
     }
 }
 
-pub(super) fn follower(leader: Option<String>, options: Options) -> ServerHandle {
+pub(super) fn follower(leader: Option<String>, options: RestOptions) -> ServerHandle {
     let leader = leader.map(|rest| LeaderAddresses { control: "127.0.0.1:1".into(), rest });
     let link = InMemoryLink::new();
-    let (coordinator, handle) = Coordinator::with_journal(crate::Options::default(), link, Following(leader));
+    let (coordinator, handle) =
+        Coordinator::with_journal(crate::CoordinatorOptions::default(), link, Following(leader));
     tokio::spawn(coordinator.run());
     Server::start(options, Services::new(handle, Arc::new(Silent), Arc::new(Silent))).unwrap()
 }
@@ -80,7 +81,7 @@ async fn what_a_follower_answers_is_what_its_leader_answers() {
 
 #[tokio::test]
 async fn without_a_leader_the_cluster_is_unavailable() {
-    let impatient = || Options { request_deadline_ms: 100, ..options() };
+    let impatient = || RestOptions { request_deadline_ms: 100, ..options() };
     let nobody = follower(None, impatient());
     let answer = send(nobody.address(), "GET", "/jobs", &[], b"").await;
     assert_eq!(answer.status, 503, "{answer:?}");
@@ -101,10 +102,10 @@ async fn without_a_leader_the_cluster_is_unavailable() {
 #[tokio::test]
 async fn who_keeps_a_coordinator_running_asks_without_a_token() {
     let token = Token::new("correct-horse").unwrap();
-    let leader = Cluster::start(Options { token: token.clone(), ..options() }).await;
+    let leader = Cluster::start(RestOptions { token: token.clone(), ..options() }).await;
     let rest = leader.server.address().to_string();
-    let follows = follower(Some(rest), Options { token: token.clone(), ..options() });
-    let nobody = follower(None, Options { token, ..options() });
+    let follows = follower(Some(rest), RestOptions { token: token.clone(), ..options() });
+    let nobody = follower(None, RestOptions { token, ..options() });
     let ask =
         async |server: &ServerHandle, path: &str| send(server.address(), "GET", path, &[], b"").await.status;
     for server in [&leader.server, &follows, &nobody] {

@@ -320,7 +320,7 @@ async fn logs_of_the_coordinator_are_those_of_its_folder() {
     let text = super::cluster::log_text();
     std::fs::write(folder.path().join("flott-coordinator.log"), &text).unwrap();
     std::fs::create_dir(folder.path().join("folder.log")).unwrap();
-    let options = crate::rest::Options { log_folder: Some(folder.path().to_owned()), ..options() };
+    let options = crate::rest::RestOptions { log_folder: Some(folder.path().to_owned()), ..options() };
     let cluster = Cluster::start(options).await;
     let list = cluster.call("GET", "/jobmanager/logs").await.json();
     assert_eq!(list["logs"][0]["name"], "flott-coordinator.log");

@@ -11,11 +11,11 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, graph, options};
 use crate::archive::{Shelf, ShelfOptions};
-use crate::rest::Options;
+use crate::rest::RestOptions;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
-fn with_shelf(folder: &Path) -> Options {
+fn with_shelf(folder: &Path) -> RestOptions {
     let shelf = Shelf::open(ShelfOptions {
         folders: vec![folder.display().to_string()],
         jobs_max: 10,
@@ -23,7 +23,7 @@ fn with_shelf(folder: &Path) -> Options {
         refresh_interval: Duration::from_millis(100),
         deletes: true,
     });
-    Options { shelf: Some(shelf.unwrap()), ..options() }
+    RestOptions { shelf: Some(shelf.unwrap()), ..options() }
 }
 
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
@@ -86,7 +86,7 @@ async fn a_job_that_has_ended_is_told_of_by_a_coordinator_that_never_knew_it() {
 #[tokio::test]
 async fn a_history_server_changes_nothing_and_keeps_no_jobs() {
     let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(Options { is_history: true, ..with_shelf(folder.path()) }).await;
+    let cluster = Cluster::start(RestOptions { is_history: true, ..with_shelf(folder.path()) }).await;
     let features = cluster.call("GET", "/config").await.json()["features"].clone();
     assert_eq!((&features["web-history"], &features["web-cancel"]), (&true.into(), &false.into()));
     for (method, path) in [("DELETE", "/cluster"), ("POST", "/jobs"), ("POST", "/jars/upload")] {

@@ -31,7 +31,7 @@ async fn what_a_process_measures_has_an_outline() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("flott-coordinator.log"), "a line").unwrap();
     let log_folder = Some(folder.path().to_owned());
-    let mut cluster = Cluster::start(crate::rest::Options { log_folder, ..options() }).await;
+    let mut cluster = Cluster::start(crate::rest::RestOptions { log_folder, ..options() }).await;
     cluster.worker(1, 8).await;
     cluster.submit(1, 2, RestartStrategy::None).await;
     let job = format!("/jobs/{}", JobId(1));

@@ -3,12 +3,12 @@
 use flott_schema::security::Token;
 
 use super::cluster::{Cluster, options};
-use crate::rest::Options;
+use crate::rest::RestOptions;
 
 #[tokio::test]
 async fn the_page_is_there_for_everybody_and_runs_nothing_inline() {
     let token = Token::new("correct-horse").unwrap();
-    let cluster = Cluster::start(Options { token, ..options() }).await;
+    let cluster = Cluster::start(RestOptions { token, ..options() }).await;
     assert_eq!(cluster.call("GET", "/overview").await.status, 401);
     let page = cluster.call("GET", "/").await;
     assert_eq!(page.status, 200, "{page:?}");
@@ -42,7 +42,7 @@ async fn a_browser_that_has_the_page_is_told_so() {
 
 #[tokio::test]
 async fn the_page_lies_below_the_prefix() {
-    let cluster = Cluster::start(Options { url_prefix: "/flott/".into(), ..options() }).await;
+    let cluster = Cluster::start(RestOptions { url_prefix: "/flott/".into(), ..options() }).await;
     assert_eq!(cluster.call("GET", "/flott/").await.status, 200);
     assert_eq!(cluster.call("GET", "/flott/page.css").await.status, 200);
     let beside = cluster.call("GET", "/flott").await;

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 
 use super::cluster::{Cluster, options, send, spec};
 use super::follower::follower;
-use crate::rest::{Audit, Options};
+use crate::rest::{Audit, RestOptions};
 
 const SUBMISSION: (&str, &str) = ("content-type", "application/x-flott-submission");
 
@@ -31,7 +31,7 @@ async fn each_role_may_do_its_share_and_changes_are_noted() {
     std::fs::write(file.path(), text).unwrap();
     let lines = Arc::<Mutex<Vec<Value>>>::default();
     let kept = lines.clone();
-    let cluster = Cluster::start(Options {
+    let cluster = Cluster::start(RestOptions {
         token: Token::new("correct-horse").unwrap(),
         people: Some(People::open(file.path()).unwrap()),
         audit: Audit::new(move |line| kept.lock().unwrap().push(serde_json::from_str(line).unwrap())),
@@ -100,7 +100,7 @@ fn tls(folder: &TempDir) -> Tls {
 async fn encrypted_requests_are_answered_by_a_follower_too_and_plain_ones_are_told_what_to_call() {
     let folder = tempfile::tempdir().unwrap();
     let tls = tls(&folder);
-    let encrypted = || Options { tls: Some(tls.clone()), ..options() };
+    let encrypted = || RestOptions { tls: Some(tls.clone()), ..options() };
     let cluster = Cluster::start(encrypted()).await;
     let follower = follower(Some(cluster.server.address().to_string()), encrypted());
     for address in [cluster.server.address(), follower.address()] {

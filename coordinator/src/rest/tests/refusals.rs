@@ -6,7 +6,7 @@ use flott_schema::security::Token;
 use flott_schema::wire;
 
 use super::cluster::{Answer, Cluster, options, spec};
-use crate::rest::{Options, Server, Services, StartError};
+use crate::rest::{RestOptions, Server, Services, StartError};
 
 const SUBMISSION: (&str, &str) = ("content-type", "application/x-flott-submission");
 
@@ -69,7 +69,7 @@ async fn submissions_that_cannot_run_are_refused_with_the_reason() {
 
 #[tokio::test]
 async fn large_bodies_are_refused_and_the_next_request_is_answered() {
-    let cluster = Cluster::start(Options { content_length_max_bytes: 1_000, ..options() }).await;
+    let cluster = Cluster::start(RestOptions { content_length_max_bytes: 1_000, ..options() }).await;
     let answer = submit(&cluster, &vec![0; 200_000]).await;
     assert_eq!(answer.status, 413, "{answer:?}");
     assert!(answer.error().contains("rest.server.max-content-length"), "{}", answer.error());
@@ -96,7 +96,7 @@ async fn wrong_methods_are_not_found_and_the_right_ones_named() {
 #[tokio::test]
 async fn without_the_token_nothing_is_told() {
     let token = "correct-horse";
-    let cluster = Cluster::start(Options { token: Token::new(token).unwrap(), ..options() }).await;
+    let cluster = Cluster::start(RestOptions { token: Token::new(token).unwrap(), ..options() }).await;
     let with =
         async |value: &str| cluster.send("GET", "/overview", &[("authorization", value)], b"").await.status;
     let nothing = cluster.call("GET", "/overview").await;
@@ -124,12 +124,12 @@ async fn a_server_that_others_reach_needs_a_token() {
         let silent = std::sync::Arc::new(crate::live::Silent);
         Services::new(cluster.handle.clone(), silent.clone(), silent)
     };
-    let everywhere = Options { bind_address: "0.0.0.0".into(), ..options() };
+    let everywhere = RestOptions { bind_address: "0.0.0.0".into(), ..options() };
     let refused = Server::start(everywhere.clone(), services()).unwrap_err();
     assert!(matches!(refused, StartError::Open(_)), "{refused}");
-    let with_token = Options { token: Token::new("correct-horse").unwrap(), ..everywhere };
+    let with_token = RestOptions { token: Token::new("correct-horse").unwrap(), ..everywhere };
     Server::start(with_token, services()).unwrap().stop().await;
-    let taken = Options { bind_ports: vec![cluster.server.address().port()], ..options() };
+    let taken = RestOptions { bind_ports: vec![cluster.server.address().port()], ..options() };
     let refused = Server::start(taken, services()).unwrap_err();
     assert!(matches!(refused, StartError::Bind { .. }), "{refused}");
     assert!(refused.to_string().contains("rest.bind-port"), "{refused}");
@@ -141,7 +141,7 @@ async fn origins_are_told_as_configured() {
     let answer = cluster.call("GET", "/jobs/xyz").await;
     assert!(answer.head.contains("access-control-allow-origin: *"), "{}", answer.head);
 
-    let own = Cluster::start(Options { allow_origin: "http://dash.example".into(), ..options() }).await;
+    let own = Cluster::start(RestOptions { allow_origin: "http://dash.example".into(), ..options() }).await;
     let ask = |origin| {
         let own = &own;
         async move { own.send("OPTIONS", "/jobs", &[("origin", origin)], b"").await }
@@ -198,7 +198,7 @@ async fn a_stopped_coordinator_is_unavailable() {
 
 #[tokio::test]
 async fn a_url_prefix_stands_in_front_of_every_path() {
-    let cluster = Cluster::start(Options { url_prefix: "/proxy/app/".into(), ..options() }).await;
+    let cluster = Cluster::start(RestOptions { url_prefix: "/proxy/app/".into(), ..options() }).await;
     assert_eq!(cluster.call("GET", "/proxy/app/v1/overview").await.status, 200);
     assert_eq!(cluster.call("GET", "/proxy/app/overview").await.status, 200);
     assert_eq!(cluster.call("GET", "/overview").await.status, 404);

@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 use super::cluster::{Answer, Cluster, PROGRAM_BYTES_MAX, options};
 use flott_schema::job::ProgramDigest;
 
-use crate::rest::Options;
+use crate::rest::RestOptions;
 
 const BOUNDARY: (&str, &str) = ("content-type", "multipart/form-data; boundary=XX");
 
@@ -87,13 +87,13 @@ async fn uploads_that_are_none_store_nothing() {
     assert!(answer.error().contains("coordinator.programs.max-size"), "{}", answer.error());
     let plain = cluster.send("POST", "/jars/upload", &[("content-type", "text/plain")], b"x").await;
     assert_eq!(plain.status, 400, "{plain:?}");
-    let off = Cluster::start(Options { submit_enabled: false, ..options() }).await;
+    let off = Cluster::start(RestOptions { submit_enabled: false, ..options() }).await;
     assert_eq!(off.call("GET", "/jars").await.status, 503);
 }
 
 #[tokio::test]
 async fn a_program_may_be_larger_than_other_bodies() {
-    let cluster = Cluster::start(Options { content_length_max_bytes: 1_000, ..options() }).await;
+    let cluster = Cluster::start(RestOptions { content_length_max_bytes: 1_000, ..options() }).await;
     let uploaded = upload(&cluster, &multipart("jarfile", Some("large"), &vec![1; 200_000])).await;
     assert_eq!(uploaded.status, 200, "{uploaded:?}");
     let id = uploaded.json()["filename"].as_str().unwrap().rsplit('/').next().unwrap().to_owned();

@@ -5,7 +5,7 @@ use flott_schema::ids::WorkerId;
 use flott_schema::job::{ProgramDigest, ProgramRef};
 
 use super::peer::{Manner, accepted, apply, registered};
-use super::{Cluster, JOB, Options, run};
+use super::{Cluster, JOB, RpcOptions, run};
 use crate::live::AskWorkers;
 
 fn program(name: &str) -> ProgramRef {
@@ -21,7 +21,7 @@ fn program(name: &str) -> ProgramRef {
 #[test]
 fn log_files_of_a_worker_are_listed_and_read() {
     run(async {
-        let cluster = Cluster::start(Options::default());
+        let cluster = Cluster::start(RpcOptions::default());
         let worker = registered(&cluster.address(), 1).await;
         let files = cluster.rpc.list_logs(worker.id).await.unwrap();
         assert_eq!((files[0].name.as_str(), files[0].size), ("worker.log", 9));
@@ -35,7 +35,7 @@ fn log_files_of_a_worker_are_listed_and_read() {
 #[test]
 fn a_worker_runs_a_program_and_says_what_came_of_it() {
     run(async {
-        let cluster = Cluster::start(Options::default());
+        let cluster = Cluster::start(RpcOptions::default());
         let worker = registered(&cluster.address(), 1).await;
         let run = |name: &str, plan| cluster.rpc.run_program(worker.id, program(name), "h:1".into(), plan);
         assert_eq!(run("good", false).await.unwrap(), ProgramRun::Submitted(vec![JOB]));
@@ -47,7 +47,7 @@ fn a_worker_runs_a_program_and_says_what_came_of_it() {
 #[test]
 fn a_question_to_a_worker_that_is_not_there_or_does_not_answer_fails() {
     run(async {
-        let cluster = Cluster::start(Options { ask_timeout_ms: 100, ..Options::default() });
+        let cluster = Cluster::start(RpcOptions { ask_timeout_ms: 100, ..RpcOptions::default() });
         let error = cluster.rpc.list_logs(WorkerId(9)).await.unwrap_err();
         assert!(error.to_string().contains("worker 9 is not connected"), "{error}");
         let deaf = accepted(apply(&cluster.address(), 1, 0, &[], Manner::Deaf).await);
@@ -63,7 +63,7 @@ fn a_question_to_a_worker_that_is_not_there_or_does_not_answer_fails() {
 #[test]
 fn a_worker_reads_programs_in_parts() {
     run(async {
-        let cluster = Cluster::start(Options::default());
+        let cluster = Cluster::start(RpcOptions::default());
         let worker = registered(&cluster.address(), 1).await;
         let stored = ProgramDigest([0; 32]);
         assert_eq!(worker.read_program(stored, 0, 4_096).await.unwrap(), (4_096, 10_000));
@@ -77,7 +77,7 @@ fn a_worker_reads_programs_in_parts() {
 #[test]
 fn a_coordinator_that_is_alone_has_no_peers() {
     run(async {
-        let cluster = Cluster::start(Options::default());
+        let cluster = Cluster::start(RpcOptions::default());
         let worker = registered(&cluster.address(), 1).await;
         let error = worker.raft().await.unwrap_err();
         assert!(error.to_string().contains("coordinator.members"), "{error}");

@@ -8,7 +8,7 @@ use flott_schema::stats::WorkerProfile;
 use tokio::sync::mpsc;
 
 use super::peer::{Manner, Outcome, accepted, apply, registered, running};
-use super::{JOB, Options, port, run, soon};
+use super::{JOB, RpcOptions, port, run, soon};
 use crate::journal::{Journal, LeaderAddresses, Notice, Role};
 use crate::machine::tests::graph::streaming;
 use crate::machine::{Event, JobState};
@@ -55,9 +55,9 @@ impl Member {
         let (roles, changes) = mpsc::channel(8);
         let journal = Elected { role, roles: changes };
         let (coordinator, handle) =
-            Coordinator::with_journal(service::Options::default(), link.clone(), journal);
+            Coordinator::with_journal(service::CoordinatorOptions::default(), link.clone(), journal);
         tokio::spawn(coordinator.run());
-        let rpc = port(Options::default(), &handle, &link);
+        let rpc = port(RpcOptions::default(), &handle, &link);
         Member { handle, rpc, roles }
     }
 
@@ -148,7 +148,10 @@ fn a_worker_whose_return_is_committed_after_its_connection_broke_is_given_up() {
     run(async {
         for is_committed in [true, false] {
             let link = RpcLink::new();
-            let options = service::Options { worker_return_ms: 50, ..service::Options::default() };
+            let options = service::CoordinatorOptions {
+                worker_return_ms: 50,
+                ..service::CoordinatorOptions::default()
+            };
             let (coordinator, handle) = Coordinator::new(options, link.clone());
             tokio::spawn(coordinator.run());
             let worker = handle.new_worker_id().await.unwrap();

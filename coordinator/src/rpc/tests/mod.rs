@@ -17,7 +17,7 @@ use futures_util::future::BoxFuture;
 use tokio::task::LocalSet;
 use tokio::time::timeout;
 
-use super::{Options, Parts, ReadProgram, RpcHandle, RpcLink, start};
+use super::{Parts, ReadProgram, RpcHandle, RpcLink, RpcOptions, start};
 use crate::machine::tests::graph::streaming;
 use crate::machine::{JobOutcome, JobState};
 use crate::service::{self, Coordinator, Handle};
@@ -66,9 +66,9 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn start(options: Options) -> Self {
+    fn start(options: RpcOptions) -> Self {
         let link = RpcLink::new();
-        let (coordinator, handle) = Coordinator::new(service::Options::default(), link.clone());
+        let (coordinator, handle) = Coordinator::new(service::CoordinatorOptions::default(), link.clone());
         tokio::spawn(coordinator.run());
         let rpc = port(options, &handle, &link);
         Cluster { handle, link, rpc }
@@ -102,7 +102,7 @@ impl Cluster {
     }
 }
 
-fn port(options: Options, handle: &Handle, link: &RpcLink) -> RpcHandle {
+fn port(options: RpcOptions, handle: &Handle, link: &RpcLink) -> RpcHandle {
     let (handle, link) = (handle.clone(), link.clone());
     start(options, Parts { handle, link, programs: Arc::new(Zeros), peer: None }).unwrap()
 }

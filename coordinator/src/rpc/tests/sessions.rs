@@ -7,20 +7,20 @@ use flott_schema::snapshot::{SnapshotTimes, TaskSnapshot};
 use flott_schema::stats::{WorkerStats, WorkerUsage};
 
 use super::peer::{Manner, NEVER_MS, Outcome, accepted, apply, registered, running};
-use super::{Cluster, JOB, Options, run};
+use super::{Cluster, JOB, RpcOptions, run};
 use crate::live::ReadStats;
 use crate::machine::tests::graph::streaming;
 use crate::machine::{JobOutcome, JobState};
 
 /// No heartbeat timeout: only the test can cause a worker's loss.
-fn patient() -> Options {
-    Options { heartbeat_timeout_ms: NEVER_MS, ..Options::default() }
+fn patient() -> RpcOptions {
+    RpcOptions { heartbeat_timeout_ms: NEVER_MS, ..RpcOptions::default() }
 }
 
 #[test]
 fn a_worker_takes_orders_and_its_reports_are_committed_when_they_are_answered() {
     run(async {
-        let cluster = Cluster::start(Options { heartbeat_interval_ms: 1_234, ..patient() });
+        let cluster = Cluster::start(RpcOptions { heartbeat_interval_ms: 1_234, ..patient() });
         let mut worker = registered(&cluster.address(), 2).await;
         assert_eq!((worker.id, worker.term, worker.heartbeat_interval_ms), (WorkerId(1), 1, 1_234));
 
@@ -104,7 +104,7 @@ fn heartbeats_bring_numbers_and_keep_the_worker() {
 #[test]
 fn a_silent_worker_is_given_up_after_the_timeout() {
     run(async {
-        let cluster = Cluster::start(Options { heartbeat_timeout_ms: 200, ..Options::default() });
+        let cluster = Cluster::start(RpcOptions { heartbeat_timeout_ms: 200, ..RpcOptions::default() });
         let mut worker = registered(&cluster.address(), 1).await;
         cluster.submit(1).await;
         worker.deployed().await;
@@ -131,7 +131,7 @@ fn a_worker_whose_connection_closes_is_given_up_at_once() {
 #[test]
 fn a_worker_that_leaves_its_orders_unread_is_given_up() {
     run(async {
-        let cluster = Cluster::start(Options { orders_capacity: 1, ..patient() });
+        let cluster = Cluster::start(RpcOptions { orders_capacity: 1, ..patient() });
         let mut deaf = accepted(apply(&cluster.address(), 3, 0, &[], Manner::Deaf).await);
         // The first order is in flight, the second is queued, and the third overflows the queue.
         for job in 1..=3 {

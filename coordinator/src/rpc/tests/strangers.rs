@@ -9,10 +9,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::peer::{Greeting, connect, registered};
-use super::{Cluster, Options, Zeros, run, soon, start};
+use super::{Cluster, RpcOptions, Zeros, run, soon, start};
 
-fn guarded() -> Options {
-    Options { token: Token::new("correct-horse").unwrap(), ..Options::default() }
+fn guarded() -> RpcOptions {
+    RpcOptions { token: Token::new("correct-horse").unwrap(), ..RpcOptions::default() }
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn who_has_not_the_token_is_turned_away_with_the_reason_and_counted() {
 #[test]
 fn who_speaks_another_protocol_is_turned_away_with_the_reason() {
     run(async {
-        let cluster = Cluster::start(Options::default());
+        let cluster = Cluster::start(RpcOptions::default());
         for protocol in [0, CONTROL_PROTOCOL + 1] {
             let (_line, answer) =
                 connect(&cluster.address(), Greeting { protocol, ..Greeting::default() }).await;
@@ -63,7 +63,7 @@ async fn send(address: &str, bytes: &[u8]) {
 #[test]
 fn garbage_and_oversized_messages_end_their_connection_and_nothing_else() {
     run(async {
-        let cluster = Cluster::start(Options::default());
+        let cluster = Cluster::start(RpcOptions::default());
         let worker = registered(&cluster.address(), 1).await;
         let mut messages: Vec<Vec<u8>> = vec![
             b"GET / HTTP/1.1\r\nHost: flott\r\n\r\n".to_vec(),
@@ -102,7 +102,7 @@ fn garbage_and_oversized_messages_end_their_connection_and_nothing_else() {
 #[test]
 fn what_is_no_message_is_cut_off_without_waiting_for_more() {
     run(async {
-        let never = Options { hello_timeout_ms: super::peer::NEVER_MS, ..Options::default() };
+        let never = RpcOptions { hello_timeout_ms: super::peer::NEVER_MS, ..RpcOptions::default() };
         let cluster = Cluster::start(never);
         send(&cluster.address(), b"SSH-2.0-OpenSSH_9.2p1\r\n").await;
         send(&cluster.address(), &[0xff; 64]).await;
@@ -116,7 +116,7 @@ fn what_is_no_message_is_cut_off_without_waiting_for_more() {
 #[test]
 fn who_says_nothing_is_cut_off() {
     run(async {
-        let cluster = Cluster::start(Options { hello_timeout_ms: 100, ..Options::default() });
+        let cluster = Cluster::start(RpcOptions { hello_timeout_ms: 100, ..RpcOptions::default() });
         send(&cluster.address(), b"").await;
         assert_eq!(cluster.rpc.refused(), 1);
         // A member may stay idle for longer.
@@ -129,7 +129,7 @@ fn who_says_nothing_is_cut_off() {
 #[test]
 fn more_connections_than_there_is_room_for_are_turned_away() {
     run(async {
-        let cluster = Cluster::start(Options { connections_max: 1, ..Options::default() });
+        let cluster = Cluster::start(RpcOptions { connections_max: 1, ..RpcOptions::default() });
         let worker = registered(&cluster.address(), 1).await;
         send(&cluster.address(), b"").await;
         assert_eq!(cluster.rpc.refused(), 1);
@@ -140,8 +140,8 @@ fn more_connections_than_there_is_room_for_are_turned_away() {
 #[test]
 fn an_address_that_others_can_reach_is_not_bound_without_a_token() {
     run(async {
-        let cluster = Cluster::start(Options::default());
-        let open = |token| Options { bind_host: "0.0.0.0".into(), token, ..Options::default() };
+        let cluster = Cluster::start(RpcOptions::default());
+        let open = |token| RpcOptions { bind_host: "0.0.0.0".into(), token, ..RpcOptions::default() };
         let parts = || super::Parts {
             handle: cluster.handle.clone(),
             link: cluster.link.clone(),
@@ -159,18 +159,18 @@ fn an_address_that_others_can_reach_is_not_bound_without_a_token() {
 fn settings_come_out_of_the_configuration_and_a_timeout_below_the_interval_is_refused() {
     let config = |pairs: &[&str]| Configuration::from_pairs(pairs.iter().copied()).unwrap();
     let pairs = ["coordinator.port=7000-7002", "heartbeat.interval=2 s", "heartbeat.timeout=9 s"];
-    let options = Options::from_configuration(&config(&pairs), Token::none()).unwrap();
+    let options = RpcOptions::from_configuration(&config(&pairs), Token::none()).unwrap();
     assert_eq!((options.heartbeat_interval_ms, options.heartbeat_timeout_ms), (2_000, 9_000));
     assert_eq!((options.bind_host.as_str(), options.ports), ("127.0.0.1", vec![7_000, 7_001, 7_002]));
     let equal = ["heartbeat.interval=9 s", "heartbeat.timeout=9 s"];
-    let error = Options::from_configuration(&config(&equal), Token::none()).unwrap_err();
+    let error = RpcOptions::from_configuration(&config(&equal), Token::none()).unwrap_err();
     assert!(error.to_string().contains("heartbeat.timeout must be longer"), "{error}");
 }
 
 #[test]
 fn a_port_that_is_taken_is_named_and_the_next_of_a_range_is_tried() {
     run(async {
-        let cluster = Cluster::start(Options::default());
+        let cluster = Cluster::start(RpcOptions::default());
         let taken = cluster.rpc.address().port();
         let parts = || super::Parts {
             handle: cluster.handle.clone(),
@@ -178,10 +178,11 @@ fn a_port_that_is_taken_is_named_and_the_next_of_a_range_is_tried() {
             programs: std::sync::Arc::new(Zeros),
             peer: None,
         };
-        let error = start(Options { ports: vec![taken], ..Options::default() }, parts()).expect_err("taken");
+        let error =
+            start(RpcOptions { ports: vec![taken], ..RpcOptions::default() }, parts()).expect_err("taken");
         let text = error.to_string();
         assert!(text.contains(&taken.to_string()) && text.contains("coordinator.port"), "{text}");
-        let other = start(Options { ports: vec![taken, 0], ..Options::default() }, parts()).unwrap();
+        let other = start(RpcOptions { ports: vec![taken, 0], ..RpcOptions::default() }, parts()).unwrap();
         assert_ne!(other.address().port(), taken);
     });
 }

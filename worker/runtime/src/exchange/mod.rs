@@ -34,7 +34,9 @@ pub mod writer;
 pub use handshake::{Handshake, HandshakeReply};
 pub use header::Compression;
 pub use inbox::InputPlan;
-pub use service::{Event, Exchange, Handle, Incoming, Options};
+#[allow(deprecated)]
+pub use service::Options;
+pub use service::{Event, Exchange, ExchangeOptions, Handle, Incoming};
 
 #[cfg(test)]
 mod tests;

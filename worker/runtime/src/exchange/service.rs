@@ -46,7 +46,7 @@ const REPLY_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Settings of an exchange.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct ExchangeOptions {
     /// The job.
     pub job: JobId,
     /// The worker of this executor.
@@ -63,10 +63,14 @@ pub struct Options {
     pub connect_deadline: Duration,
 }
 
-impl Options {
+/// The former name of [`ExchangeOptions`].
+#[deprecated = "use `ExchangeOptions`"]
+pub type Options = ExchangeOptions;
+
+impl ExchangeOptions {
     /// Default options for a job on a worker.
     pub fn new(job: JobId, worker: WorkerId) -> Self {
-        Options {
+        ExchangeOptions {
             job,
             worker,
             token: String::new(),
@@ -101,7 +105,7 @@ pub struct Exchange {
 
 impl Exchange {
     /// Starts the thread. `incoming` yields the connections that other executors open.
-    pub fn start(options: Options, incoming: mpsc::Receiver<Incoming>) -> Result<Self> {
+    pub fn start(options: ExchangeOptions, incoming: mpsc::Receiver<Incoming>) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .thread_name("flott-exchange-io")
@@ -158,7 +162,7 @@ pub struct Handle {
 }
 
 struct Shared {
-    options: Options,
+    options: ExchangeOptions,
     router: Arc<Router>,
     state: Mutex<State>,
     /// Signals that a connection needs opening.

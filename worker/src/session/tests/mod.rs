@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 use tokio::time::timeout;
 
-use super::{Options, SessionHandle, WorkerSide, start};
+use super::{SessionHandle, SessionOptions, WorkerSide, start};
 
 const JOB: JobId = JobId(7);
 
@@ -85,12 +85,12 @@ impl WorkerSide for Side {
     }
 }
 
-fn options(addresses: &[&str]) -> Options {
+fn options(addresses: &[&str]) -> SessionOptions {
     let profile = WorkerProfile { name: "w".into(), slots: 3, ..WorkerProfile::default() };
-    Options::new(addresses.iter().map(ToString::to_string).collect(), Token::none(), profile)
+    SessionOptions::new(addresses.iter().map(ToString::to_string).collect(), Token::none(), profile)
 }
 
-fn session(options: Options) -> (SessionHandle, mpsc::Receiver<Order>) {
+fn session(options: SessionOptions) -> (SessionHandle, mpsc::Receiver<Order>) {
     start(options, Arc::new(Side::default())).unwrap()
 }
 

@@ -54,7 +54,8 @@ fn orders_come_in_order_and_those_of_an_older_term_are_refused() {
 fn an_order_is_answered_when_the_worker_has_room_for_it() {
     run(async {
         let mut port = Port::open().await;
-        let (_handle, mut orders) = session(Options { orders_capacity: 1, ..options(&[&port.name()]) });
+        let (_handle, mut orders) =
+            session(SessionOptions { orders_capacity: 1, ..options(&[&port.name()]) });
         let coordinator = port.register(1, 1).await;
         coordinator.order(&release(1, 1)).await.unwrap();
         let second_order = release(1, 2);
@@ -203,7 +204,8 @@ fn it_answers_questions_about_logs_and_runs_programs() {
 fn it_reads_programs_and_says_why_it_cannot() {
     run(async {
         let mut port = Port::open().await;
-        let (handle, _orders) = session(Options { attempt_timeout_ms: 200, ..options(&[&port.name()]) });
+        let (handle, _orders) =
+            session(SessionOptions { attempt_timeout_ms: 200, ..options(&[&port.name()]) });
         let stored = ProgramDigest([0; 32]);
         // The worker is not registered yet.
         let error = handle.read_program(stored, 0, 10).await.unwrap_err();

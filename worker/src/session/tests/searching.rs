@@ -105,7 +105,8 @@ fn a_worker_that_was_registered_once_is_not_ended_by_a_refusal() {
 fn without_any_coordinator_it_ends_after_its_time() {
     run(async {
         let address = nobody().await;
-        let (handle, mut orders) = session(Options { registration_timeout_ms: 200, ..options(&[&address]) });
+        let (handle, mut orders) =
+            session(SessionOptions { registration_timeout_ms: 200, ..options(&[&address]) });
         match soon("the end", handle.ended()).await {
             SessionEnd::NoCoordinator { waited_ms, reason } => {
                 assert!(waited_ms >= 200, "{waited_ms}");
@@ -121,7 +122,8 @@ fn without_any_coordinator_it_ends_after_its_time() {
 fn a_coordinator_that_does_not_answer_is_left_after_the_deadline() {
     run(async {
         let mut port = Port::open().await;
-        let (_handle, _orders) = session(Options { attempt_timeout_ms: 100, ..options(&[&port.name()]) });
+        let (_handle, _orders) =
+            session(SessionOptions { attempt_timeout_ms: 100, ..options(&[&port.name()]) });
         let _unanswered = port.applicant().await;
         port.applicant().await;
     });

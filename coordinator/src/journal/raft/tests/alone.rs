@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::super::RaftOptions;
 use super::cluster::{DEADLINE, Node, alone, graph, has_job, leads, submit};
 use crate::machine::{JobOutcome, JobState};
-use crate::service::{CoordinatorError, Options};
+use crate::service::{CoordinatorError, CoordinatorOptions};
 
 const JOB: JobId = JobId(7);
 
@@ -51,7 +51,7 @@ fn reports(tasks: &[RunningTask]) -> Vec<ToCoordinator> {
 async fn it_leads_and_finds_its_jobs_again_after_it_was_killed() {
     let directory = tempfile::tempdir().unwrap();
     let options = alone(directory.path());
-    let node = Node::start(options.clone(), Options::default()).unwrap();
+    let node = Node::start(options.clone(), CoordinatorOptions::default()).unwrap();
     let first = leads(&node).await;
     for job in 0..5 {
         submit(&node, job).await;
@@ -60,7 +60,7 @@ async fn it_leads_and_finds_its_jobs_again_after_it_was_killed() {
 
     // The address may change; the identity is stored in the directory.
     let options = RaftOptions { address: alone(directory.path()).address, ..options };
-    let node = Node::start(options.clone(), Options::default()).unwrap();
+    let node = Node::start(options.clone(), CoordinatorOptions::default()).unwrap();
     let second = leads(&node).await;
     assert!(second >= first);
     for job in 0..5 {
@@ -71,7 +71,7 @@ async fn it_leads_and_finds_its_jobs_again_after_it_was_killed() {
     assert_eq!(node.handle.wait(JobId(5)).await.unwrap(), JobOutcome::Canceled);
     node.stop().await;
 
-    let node = Node::start(options, Options::default()).unwrap();
+    let node = Node::start(options, CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     assert_eq!(node.handle.status(JobId(5)).await.unwrap().state(), JobState::Canceled);
 }
@@ -80,7 +80,7 @@ async fn it_leads_and_finds_its_jobs_again_after_it_was_killed() {
 async fn a_snapshot_replaces_the_log_and_the_state_comes_from_both() {
     let directory = tempfile::tempdir().unwrap();
     let options = RaftOptions { snapshot_log_entries: 10, ..alone(directory.path()) };
-    let node = Node::start(options.clone(), Options::default()).unwrap();
+    let node = Node::start(options.clone(), CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     for job in 0..55 {
         submit(&node, job).await;
@@ -92,7 +92,7 @@ async fn a_snapshot_replaces_the_log_and_the_state_comes_from_both() {
         let purged = store.purged().unwrap().unwrap().index;
         assert!(taken >= 20 && purged >= 10, "snapshot up to {taken}, log purged up to {purged}");
     }
-    let node = Node::start(options, Options::default()).unwrap();
+    let node = Node::start(options, CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     for job in 0..55 {
         assert!(has_job(&node, job).await, "job {job}");
@@ -104,7 +104,7 @@ async fn a_snapshot_replaces_the_log_and_the_state_comes_from_both() {
 async fn a_log_of_few_large_entries_is_cut_too() {
     let directory = tempfile::tempdir().unwrap();
     let options = RaftOptions { snapshot_log_bytes: 4_000, ..alone(directory.path()) };
-    let node = Node::start(options, Options::default()).unwrap();
+    let node = Node::start(options, CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     for job in 0..60 {
         submit(&node, job).await;
@@ -121,7 +121,7 @@ async fn a_log_of_few_large_entries_is_cut_too() {
 async fn many_reports_share_a_wait_for_the_disk() {
     const TASKS: u32 = 1_000;
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::start(alone(directory.path()), Options::default()).unwrap();
+    let node = Node::start(alone(directory.path()), CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     let (_, mut orders) = register(&node, TASKS).await;
     node.handle.submit(JOB, JobSpec::embedded(graph(TASKS))).await.unwrap();
@@ -151,7 +151,7 @@ fn with_argument(bytes: usize) -> JobSpec {
 #[tokio::test]
 async fn what_is_too_large_for_an_entry_is_refused_and_the_rest_goes_in_small_ones() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::start(alone(directory.path()), Options::default()).unwrap();
+    let node = Node::start(alone(directory.path()), CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     let program = ProgramDigest([1; 32]);
     node.handle.program_stored(program, "job".into(), 1).await.unwrap();
@@ -178,7 +178,7 @@ async fn what_is_too_large_for_an_entry_is_refused_and_the_rest_goes_in_small_on
 async fn a_worker_that_returns_in_time_keeps_its_tasks() {
     let directory = tempfile::tempdir().unwrap();
     let options = alone(directory.path());
-    let node = Node::start(options.clone(), Options::default()).unwrap();
+    let node = Node::start(options.clone(), CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     let (worker, mut orders) = register(&node, 2).await;
     node.handle.submit(JOB, JobSpec::embedded(graph(2))).await.unwrap();
@@ -186,7 +186,7 @@ async fn a_worker_that_returns_in_time_keeps_its_tasks() {
     node.handle.worker_reports(reports(&tasks)).await.unwrap();
     node.kill().await;
 
-    let node = Node::start(options.clone(), Options::default()).unwrap();
+    let node = Node::start(options.clone(), CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     let mut orders = node.link.attach(worker, 64);
     node.handle.worker_returned(worker, tasks.clone()).await.unwrap();
@@ -200,7 +200,9 @@ async fn a_worker_that_returns_in_time_keeps_its_tasks() {
     node.kill().await;
 
     // This time the worker does not return.
-    let node = Node::start(options, Options { worker_return_ms: 50, ..Options::default() }).unwrap();
+    let node =
+        Node::start(options, CoordinatorOptions { worker_return_ms: 50, ..CoordinatorOptions::default() })
+            .unwrap();
     leads(&node).await;
     let outcome = timeout(DEADLINE, node.handle.wait(JOB)).await.expect("it is given up").unwrap();
     assert_eq!(outcome, JobOutcome::Canceled);
@@ -212,11 +214,12 @@ async fn a_worker_that_returns_in_time_keeps_its_tasks() {
 async fn a_job_goes_on_waiting_for_slots_under_the_next_coordinator() {
     let directory = tempfile::tempdir().unwrap();
     let options = alone(directory.path());
-    let node = Node::start(options.clone(), Options::default()).unwrap();
+    let node = Node::start(options.clone(), CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     submit(&node, 7).await;
     node.kill().await;
-    let node = Node::start(options, Options { slot_wait_ms: 50, ..Options::default() }).unwrap();
+    let node = Node::start(options, CoordinatorOptions { slot_wait_ms: 50, ..CoordinatorOptions::default() })
+        .unwrap();
     let outcome = timeout(DEADLINE, async {
         leads(&node).await;
         node.handle.wait(JOB).await
@@ -230,7 +233,10 @@ fn a_group_that_makes_no_sense_is_refused() {
     let with = |members: &[&str]| {
         let members = members.iter().map(|member| member.to_string()).collect();
         let options = RaftOptions { members, ..RaftOptions::new(directory.path(), "a:1") };
-        Node::start(options, Options::default()).err().map(|error| error.to_string()).unwrap_or_default()
+        Node::start(options, CoordinatorOptions::default())
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default()
     };
     assert!(with(&["a:1", "b:1"]).contains("one, three or five"), "{}", with(&["a:1", "b:1"]));
     assert!(with(&["a:1", "a:1", "c:1"]).contains("named twice"));
@@ -241,14 +247,14 @@ fn a_group_that_makes_no_sense_is_refused() {
 async fn what_the_log_says_of_the_group_counts_more_than_the_configuration() {
     let directory = tempfile::tempdir().unwrap();
     let options = alone(directory.path());
-    let node = Node::start(options.clone(), Options::default()).unwrap();
+    let node = Node::start(options.clone(), CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     submit(&node, 7).await;
     node.stop().await;
     // The node leads alone until the others are added.
     let mut members = super::cluster::free_addresses(2);
     members.push(options.address.clone());
-    let node = Node::start(RaftOptions { members, ..options }, Options::default()).unwrap();
+    let node = Node::start(RaftOptions { members, ..options }, CoordinatorOptions::default()).unwrap();
     leads(&node).await;
     assert!(has_job(&node, 7).await);
     assert_eq!(node.group.own().members.len(), 1);
@@ -264,7 +270,7 @@ async fn a_leader_is_there_at_once_when_there_can_be_no_other() {
         ..alone(directory.path())
     };
     for _ in 0..2 {
-        let node = Node::start(options.clone(), Options::default()).unwrap();
+        let node = Node::start(options.clone(), CoordinatorOptions::default()).unwrap();
         timeout(Duration::from_secs(20), leads(&node)).await.expect("it does not wait for an election");
         node.stop().await;
     }

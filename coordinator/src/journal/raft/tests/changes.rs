@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::super::{ChangeError, JournalError, PeerRole, RaftOptions};
 use super::cluster::*;
-use crate::service::Options;
+use crate::service::CoordinatorOptions;
 
 struct Hosts {
     directory: TempDir,
@@ -32,7 +32,7 @@ impl Hosts {
             snapshot_log_entries: 10,
             ..RaftOptions::new(self.path(directory), self.addresses[host].clone())
         };
-        Node::start(options, Options::default())
+        Node::start(options, CoordinatorOptions::default())
     }
 
     fn start(&self, host: usize) -> Node {
@@ -134,7 +134,7 @@ async fn a_dead_member_is_replaced_and_one_without_its_directory_does_not_vote_f
         election_timeout_ms: 600,
         ..RaftOptions::new(hosts.path("2"), hosts.addresses[3].clone())
     };
-    let ghost = Node::start(options, Options::default()).unwrap();
+    let ghost = Node::start(options, CoordinatorOptions::default()).unwrap();
     timeout(DEADLINE, ghost.ended()).await.unwrap();
     assert_eq!(leads(&first).await, term);
     drop(second);

@@ -19,7 +19,7 @@ use crate::link::InMemoryLink;
 use crate::machine::tests::graph::streaming;
 use crate::programs::Programs;
 use crate::rpc::{self, RpcLink};
-use crate::service::{Coordinator, CoordinatorError, Handle, Options};
+use crate::service::{Coordinator, CoordinatorError, CoordinatorOptions, Handle};
 
 pub const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -40,7 +40,7 @@ pub struct Node {
 
 impl Node {
     /// Starts a member with the given service options.
-    pub fn start(raft: RaftOptions, service: Options) -> Result<Node, JournalError> {
+    pub fn start(raft: RaftOptions, service: CoordinatorOptions) -> Result<Node, JournalError> {
         let (started, outcome) = std::sync::mpsc::sync_channel(1);
         let (kill, killed) = oneshot::channel();
         let thread = std::thread::spawn(move || {
@@ -68,10 +68,10 @@ impl Node {
                 let group = member.group().clone();
                 group.set_address(address.clone());
                 let port = rpc::start(
-                    rpc::Options {
+                    rpc::RpcOptions {
                         ports: vec![address.rsplit(':').next().unwrap().parse().unwrap()],
                         token: secret(),
-                        ..rpc::Options::default()
+                        ..rpc::RpcOptions::default()
                     },
                     rpc::Parts {
                         handle: handle.clone(),

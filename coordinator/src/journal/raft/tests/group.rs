@@ -14,7 +14,7 @@ use crate::journal::Role;
 use crate::machine::JobOutcome;
 use crate::programs::ProgramError;
 use crate::rpc::ReadProgram;
-use crate::service::{CoordinatorError, Options};
+use crate::service::{CoordinatorError, CoordinatorOptions};
 
 struct Group {
     directory: TempDir,
@@ -41,7 +41,7 @@ impl Group {
             election_timeout_ms: 1_000,
             ..RaftOptions::new(self.path(index), self.members[index].clone())
         };
-        Node::start(change(options), Options::default()).unwrap()
+        Node::start(change(options), CoordinatorOptions::default()).unwrap()
     }
 }
 

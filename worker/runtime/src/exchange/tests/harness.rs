@@ -21,9 +21,10 @@ use flott_storage::{Storage, manifest};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::super::{Exchange, Handle, Options, handshake};
+use super::super::{Exchange, ExchangeOptions, Handle, handshake};
 use crate::metrics::JobMetrics;
-use crate::service::{Options as WorkerOptions, Worker, WorkerHandle};
+use crate::options::WorkerOptions;
+use crate::service::{Worker, WorkerHandle};
 
 pub const JOB: JobId = JobId(7);
 /// Timeout for any wait in these tests.
@@ -57,7 +58,7 @@ impl Executor {
 type Started = (SocketAddr, Handle, WorkerHandle);
 
 fn start(
-    options: Options,
+    options: ExchangeOptions,
     slots: u32,
     reports: mpsc::Sender<ToCoordinator>,
     program: &Arc<Program>,
@@ -132,11 +133,11 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts `count` executors on workers numbered from 1; `change` adjusts each exchange's options.
-    pub fn start(count: u64, program: Program, change: impl Fn(&mut Options)) -> Self {
+    pub fn start(count: u64, program: Program, change: impl Fn(&mut ExchangeOptions)) -> Self {
         let program = Arc::new(program);
         let (sender, reports) = mpsc::channel(4096);
         let executors = (1..=count).map(|number| {
-            let mut options = Options::new(JOB, WorkerId(number));
+            let mut options = ExchangeOptions::new(JOB, WorkerId(number));
             options.window_bytes = 64 << 10;
             change(&mut options);
             start(options, 4, sender.clone(), &program)
