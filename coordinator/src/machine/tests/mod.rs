@@ -3,6 +3,7 @@
 pub(crate) mod graph;
 mod large;
 mod script;
+mod script_output;
 mod simulation;
 
 use flott_schema::stats::WorkerProfile;
