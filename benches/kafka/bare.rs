@@ -9,7 +9,7 @@ use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
 use crate::Result;
 use crate::broker::PARTITIONS;
 use crate::order::Order;
-use crate::work::Topic;
+use crate::topic::Topic;
 
 /// The same settings as Flott's source. With its defaults, the client pauses whenever its queue fills.
 const SETTINGS: [(&str, &str); 7] = [

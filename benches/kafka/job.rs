@@ -12,7 +12,7 @@ use flott::{EmbeddedOptions, Execute};
 
 use crate::Result;
 use crate::order::Order;
-use crate::work::Topic;
+use crate::topic::Topic;
 
 /// The checkpoint interval.
 pub const CHECKPOINTS: Duration = Duration::from_secs(10);

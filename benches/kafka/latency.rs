@@ -11,7 +11,8 @@ use crate::Result;
 use crate::bare::consumer;
 use crate::broker::Broker;
 use crate::order::{Order, now_us};
-use crate::work::{Topic, Work};
+use crate::topic::Topic;
+use crate::work::Work;
 
 const EVENTS_PER_SECOND: u64 = 10_000;
 /// Events are written in groups, a millisecond apart.

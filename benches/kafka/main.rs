@@ -15,6 +15,7 @@ mod latency;
 mod order;
 mod stall;
 mod table;
+mod topic;
 mod work;
 
 use std::time::Duration;
@@ -23,7 +24,8 @@ use clap::Parser;
 
 use broker::Broker;
 use table::{Row, Table, met};
-use work::{Sample, Topic, Work};
+use topic::Topic;
+use work::{Sample, Work};
 
 /// Applies to the whole process, including the bare loops.
 #[global_allocator]

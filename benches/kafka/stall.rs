@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use crate::Result;
 use crate::bare;
 use crate::broker::Broker;
-use crate::work::{Topic, Work};
+use crate::topic::Topic;
+use crate::work::Work;
 
 /// How long the job runs before the stall.
 const BEFORE: Duration = Duration::from_secs(3);

@@ -11,6 +11,7 @@ use flott::kafka::sink::DeliveryGuarantee;
 use serde::{Deserialize, Serialize};
 
 use crate::broker::{PARTITIONS, script};
+use crate::topic::Topic;
 use crate::{Result, bare, job};
 
 /// More than twice what any workload takes on a 2026 machine.
@@ -18,13 +19,6 @@ const LIMIT: Duration = Duration::from_secs(600);
 const LOOK: Duration = Duration::from_millis(20);
 /// A script's exit code when a prerequisite is missing.
 const LEFT_OUT: i32 = 77;
-
-/// A topic.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Topic {
-    pub servers: String,
-    pub topic: String,
-}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Work {

@@ -1,17 +1,9 @@
-//! The engine interface and the list of engines.
+//! The engine interface.
 
 use serde::{Deserialize, Serialize};
 
 use crate::error::BenchError;
 use crate::workload::{Case, Size};
-
-/// All measured engines. A new engine module needs one entry here and a `mod` line in `main.rs`.
-static ENGINES: &[&[Engine]] =
-    &[crate::flott::ENGINES, crate::hand::ENGINES, crate::renoir::ENGINES, crate::timely::ENGINES];
-
-pub fn engines() -> impl Iterator<Item = &'static Engine> {
-    ENGINES.iter().copied().flatten()
-}
 
 /// One implementation of the workload.
 #[derive(Debug)]

@@ -5,6 +5,7 @@
 //! calls this. All engines must do the same work, and runs must never be measured concurrently.
 
 mod engine;
+mod engines;
 mod error;
 mod flott;
 mod hand;
@@ -29,7 +30,8 @@ use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use serde::Serialize;
 
-use crate::engine::{Engine, engines};
+use crate::engine::Engine;
+use crate::engines::engines;
 use crate::error::BenchError;
 use crate::machine::Machine;
 use crate::results::{Disturbance, Row, RowRecord, Watch, check_same_work};

@@ -13,7 +13,7 @@ use flott_schema::graph::ExecutionMode;
 use flott_schema::ids::{JobId, OperatorId};
 use flott_schema::key_group::KeyGroupRange;
 
-use crate::sink::CommitSettings;
+use crate::sink::settings::CommitSettings;
 use crate::snapshot::{Snapshots, StateBackend};
 use crate::time::Splits;
 use crate::time::alignment::AlignmentRegistry;

@@ -12,9 +12,8 @@ use std::time::{Duration, Instant};
 use flott_schema::snapshot::{RestoreFrom, SnapshotFile};
 use flott_schema::{Error, ErrorKind, Result};
 
-use crate::files;
-use crate::place::discard;
-use crate::pool::{lock, wait_until};
+use crate::files::{self, discard};
+use crate::sync::{lock, wait_until};
 
 /// How long a snapshot waits for the check.
 const DEADLINE: Duration = Duration::from_secs(3_600);

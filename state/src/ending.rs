@@ -9,7 +9,7 @@
 use std::sync::{Condvar, Mutex, Once};
 use std::time::{Duration, Instant};
 
-use crate::pool::{lock, wait_until};
+use crate::sync::{lock, wait_until};
 
 /// Maximum wait at exit.
 const WAIT: Duration = Duration::from_secs(5);

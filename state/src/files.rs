@@ -120,6 +120,15 @@ pub(crate) fn read_manifest(folder: &str) -> Result<Manifest> {
     manifest::read(&Storage::open(folder)?)
 }
 
+/// Deletes a working directory; any leftovers are deleted with the task.
+pub(crate) fn discard(folder: &std::path::Path) {
+    if let Err(error) = std::fs::remove_dir_all(folder)
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        tracing::warn!("{}: cannot be deleted: {error}", folder.display());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,12 +10,14 @@ use flott_schema::snapshot::{KeyedSnapshot, SnapshotFile, TableSnapshot};
 use flott_schema::{Error, Result};
 
 use crate::files;
+use crate::files::discard;
 use crate::layer::Layer;
 use crate::pipeline::{Store, nothing_to_write};
-use crate::place::{OperatorFiles, discard, put_own};
-use crate::pool::{guarded, lock};
+use crate::place::{OperatorFiles, put_own};
+use crate::pool::guarded;
 use crate::rows::{ROWS_FORMAT, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
+use crate::sync::lock;
 
 /// Maximum number of superseded snapshots to track: an abort notification arrives soon or never.
 const SUPERSEDED_MAX: usize = 16;

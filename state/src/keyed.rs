@@ -9,12 +9,13 @@ use flott_schema::snapshot::{RestoreFrom, TableSnapshot};
 use flott_schema::{Error, Result};
 
 use crate::evolution::Plan;
+use crate::files::discard;
 use crate::heap::HeapStore;
 use crate::layer::Layer;
 use crate::memory::TaskMemory;
 use crate::options::Backend;
 use crate::pipeline::{Pipeline, Store};
-use crate::place::{OperatorFiles, discard};
+use crate::place::OperatorFiles;
 use crate::restored::RestoredPart;
 #[cfg(test)]
 use crate::rocks::RocksStore;

@@ -36,6 +36,7 @@ mod service;
 mod show;
 mod snapshot;
 mod source;
+mod sync;
 mod task;
 #[cfg(test)]
 mod tests;

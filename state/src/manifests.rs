@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use flott_schema::snapshot::{MANIFEST_FILE, Manifest, RestoreFrom};
 use flott_schema::{Error, ErrorKind, Result};
 
-use crate::pool::lock;
+use crate::sync::lock;
 
 /// Maximum concurrent reader threads: one active, plus earlier ones stuck on unresponsive storage.
 const READERS_MAX: usize = 4;

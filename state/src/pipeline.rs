@@ -16,9 +16,10 @@ use flott_schema::{Error, ErrorKind, Result};
 
 use crate::layer::{Layer, Spares};
 use crate::memory::TaskMemory;
-use crate::pool::{Pool, guarded, lock, wait_until};
+use crate::pool::{Pool, guarded};
 use crate::rows::Run;
 use crate::snapshot::{Part, Pending};
+use crate::sync::{lock, wait_until};
 
 /// When a buffer reaches this fraction of the budget it is sorted, and a layer of evicted rows is flushed.
 /// The next one fills in the meantime.

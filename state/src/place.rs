@@ -9,6 +9,7 @@ use flott_schema::snapshot::SnapshotFile;
 use flott_schema::{Error, Result};
 
 use crate::files;
+pub(crate) use crate::files::discard;
 use crate::options::TaskIdentity;
 use crate::service::{StateService, WorkDirectory, range_name, range_of};
 use crate::snapshot::SnapshotTarget;
@@ -90,15 +91,6 @@ impl OperatorFiles {
                 discard(&entry.path());
             }
         }
-    }
-}
-
-/// Deletes a working directory; any leftovers are deleted with the task.
-pub(crate) fn discard(folder: &std::path::Path) {
-    if let Err(error) = std::fs::remove_dir_all(folder)
-        && error.kind() != std::io::ErrorKind::NotFound
-    {
-        tracing::warn!("{}: cannot be deleted: {error}", folder.display());
     }
 }
 

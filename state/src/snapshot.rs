@@ -11,7 +11,7 @@ use flott_schema::snapshot::{
 };
 use flott_schema::{Error, ErrorKind, Result};
 
-use crate::pool::lock;
+use crate::sync::lock;
 
 /// Where the files of a snapshot go.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use std::path::Path;
 use flott_hadoop::hdfs::{self, Hdfs, Reader};
 use flott_schema::{Error, Result};
 
+use crate::entry::Entry;
 use crate::local::UNFINISHED;
-use crate::storage::Entry;
 use crate::sum::Sum;
 
 /// Chunk size for transfers.

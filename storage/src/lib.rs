@@ -16,6 +16,7 @@
 //! dedicated threads. Must never expose a partial file, read a file back unverified (except a link, which the
 //! caller must verify), or interpret file contents.
 
+mod entry;
 mod hdfs;
 pub mod lists;
 mod local;
@@ -28,6 +29,7 @@ mod settings;
 mod storage;
 mod sum;
 
+pub use entry::Entry;
 pub use places::check_places;
 pub use settings::{configure, is_folder, is_key, keys_of};
-pub use storage::{Entry, Storage};
+pub use storage::Storage;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flott_schema::{Error, Result};
 use tempfile::TempPath;
 
-use crate::storage::Entry;
+use crate::entry::Entry;
 use crate::sum::{CopyError, Sum, copy};
 
 /// Name prefix of incomplete files, which listings omit.

@@ -8,22 +8,13 @@ use flott_schema::error::ErrorKind;
 use flott_schema::snapshot::SnapshotFile;
 use flott_schema::{Error, Result};
 
+use crate::entry::Entry;
 use crate::local;
 use crate::location::{self, Location};
 use crate::sum::Sum;
 
 /// An invariant of paths under a directory.
 const BELOW: &str = "what is below a folder is in the same storage";
-
-/// A directory entry.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Entry {
-    /// The name within the directory.
-    pub name: String,
-    /// File size in bytes; 0 for a directory.
-    pub size: u64,
-    pub is_folder: bool,
-}
 
 /// A directory at a path or URI. Names are relative paths separated by `/`. Cheap to clone; calls block.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use flott_dataflow::batch::Record;
 use flott_dataflow::notices::printable;
 use flott_schema::nearest::nearest;
 
-use super::layout::{Row, is_record};
+use super::row::{Row, is_record};
 use crate::bad_record::Undecodable;
 use crate::files::{Line, MAGIC_BYTES, Misfit, no_text, not_text};
 

@@ -4,7 +4,7 @@ use csv::StringRecord;
 
 use flott_dataflow::batch::Record;
 
-use super::layout::{Row, WORDS, is_record, with_field};
+use super::row::{Row, WORDS, is_record, with_field};
 
 /// Numbers that may be the names of columns.
 const YEARS: std::ops::RangeInclusive<i64> = 1900..=2100;

@@ -14,6 +14,7 @@ use super::fields::Fields;
 use super::heading::{begins_with_record, count_titles};
 use super::names::{Header, match_names};
 use super::numbers::{Marks, Spelling, evidence, read_meant, without_zeros};
+use super::row::{Row, WORDS, is_record, with_field};
 use crate::bad_record::Undecodable;
 use crate::dates::{DateOrder, order_shown_by};
 use crate::files::{Head, Line, Misfit};
@@ -24,8 +25,6 @@ pub const HEAD_LINES: usize = 100;
 const HEADER_ROWS: usize = 20;
 /// Candidate delimiters other than the comma.
 const OTHER_DELIMITERS: [u8; 3] = [b';', b'\t', b'|'];
-/// A string that is not a number, a date or an enum variant.
-pub const WORDS: &str = "column name";
 
 /// The layout of a file.
 #[derive(Clone, Debug, Default)]
@@ -50,15 +49,6 @@ pub struct Layout {
     pub unclear: Vec<usize>,
     /// Whether the first row is assumed to be a header from its position alone.
     pub is_header_assumed: bool,
-}
-
-/// A row of the head.
-pub struct Row {
-    pub record: StringRecord,
-    /// The row's first line.
-    pub line: usize,
-    /// The line after the row.
-    next_line: usize,
 }
 
 /// One candidate split of the head into fields.
@@ -342,21 +332,9 @@ impl Heading {
     }
 }
 
-/// Whether `record` decodes, verbatim or normalized.
-pub fn is_record<T: Record>(record: &StringRecord, header: Option<&StringRecord>) -> bool {
-    Spelling::ALL
-        .iter()
-        .any(|spelling| read_meant::<T>(&mut record.clone(), header, *spelling, &mut Vec::new()).is_ok())
-}
-
 /// Whether `record` decodes and would not if it held names, so it cannot be a title or header.
 fn is_surely_record<T: Record>(record: &StringRecord) -> bool {
     is_record::<T>(record, None) && !is_record::<T>(&record.iter().map(|_| WORDS).collect(), None)
-}
-
-/// Returns `record` with one column replaced by `text`.
-pub fn with_field(record: &StringRecord, column: usize, text: &str) -> StringRecord {
-    record.iter().enumerate().map(|(index, field)| if index == column { text } else { field }).collect()
 }
 
 /// Finds the columns that accept numbers but not text, by probing a valid record.

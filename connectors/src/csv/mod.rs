@@ -11,6 +11,7 @@ mod layout;
 mod message;
 mod names;
 mod numbers;
+mod row;
 #[cfg(test)]
 mod tests;
 

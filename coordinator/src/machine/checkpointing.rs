@@ -14,8 +14,8 @@ use super::checkpoint::{
     CheckpointStats, Closing, PENDING_CHECKPOINTS_MAX, Purpose, Restored, SAVEPOINTS_MAX,
 };
 use super::event::Effect;
-use super::exception::JobException;
-use super::job::{JobFailure, JobRecord, JobState};
+use super::exception::{JobException, JobFailure};
+use super::job::{JobRecord, JobState};
 use super::slots::SlotTable;
 use super::step::Step;
 use super::task::TaskRecord;

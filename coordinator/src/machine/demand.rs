@@ -12,7 +12,7 @@ use flott_schema::job::JobSpec;
 use super::event::Event;
 use super::failover::missed_results;
 use super::job::{JobRecord, JobState};
-use super::launches::{Launch, WorkerSize};
+use super::launch_records::{Launch, WorkerSize};
 use super::region::regions_of;
 use super::state::ClusterState;
 use crate::scheduler::SlotSharing;

@@ -12,7 +12,7 @@ use flott_schema::stats::WorkerProfile;
 
 use super::checkpoint::{CheckpointRequest, CheckpointStats};
 use super::job::{JobOutcome, JobState};
-use super::launches::{LaunchReport, WorkerRequest, WorkerSize};
+use super::launch_records::{LaunchReport, WorkerRequest, WorkerSize};
 
 /// A fact, with the time it was recorded (milliseconds since 1970). The machine's time is monotonic: an
 /// earlier timestamp is raised to the latest one seen.

@@ -3,9 +3,47 @@
 use std::collections::VecDeque;
 
 use flott_schema::control::TaskFailure;
+use flott_schema::error::{Error, ErrorKind};
 use flott_schema::ids::{AttemptId, WorkerId};
 
-use super::job::JobFailure;
+/// Why a job failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JobFailure {
+    /// A task failed.
+    Task(TaskFailure),
+    /// Not caused by a task: there were not enough slots.
+    Job {
+        /// Indicates who can act on the error.
+        kind: ErrorKind,
+        message: String,
+    },
+}
+
+impl JobFailure {
+    /// The error kind, which indicates who can act on it.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            JobFailure::Task(failure) => failure.kind,
+            JobFailure::Job { kind, .. } => *kind,
+        }
+    }
+
+    /// Appends to the message.
+    pub(super) fn add(&mut self, text: &str) {
+        match self {
+            JobFailure::Task(failure) => failure.message.push_str(text),
+            JobFailure::Job { message, .. } => message.push_str(text),
+        }
+    }
+
+    /// The failure as an error. A task failure names its vertex and subtask.
+    pub fn to_error(&self) -> Error {
+        match self {
+            JobFailure::Task(failure) => failure.to_error(),
+            JobFailure::Job { kind, message } => Error::new(*kind, message.clone()),
+        }
+    }
+}
 
 /// Maximum failures kept besides the first. When a worker with many tasks is lost, the rest add nothing.
 pub const CONCURRENT_FAILURES_MAX: usize = 100;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flott_schema::control::{Placement, TaskFailure, TaskState};
-use flott_schema::error::{Error, ErrorKind};
+use flott_schema::error::ErrorKind;
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::{AttemptId, JobId, SlotId, TaskId, VertexId, WorkerId};
 use flott_schema::job::JobSpec;
@@ -15,6 +15,8 @@ use super::region::{RegionShape, positions, regions_of};
 use super::restart::RestartMemory;
 use super::task::{StateTimes, TaskCounts, TaskRecord};
 use crate::scheduler::SlotSharing;
+
+pub use super::exception::JobFailure;
 
 /// State of a job, named as in Flink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -66,45 +68,6 @@ impl JobState {
             JobState::Canceled => "CANCELED",
             JobState::Finished => "FINISHED",
             JobState::Restarting => "RESTARTING",
-        }
-    }
-}
-
-/// Why a job failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum JobFailure {
-    /// A task failed.
-    Task(TaskFailure),
-    /// Not caused by a task: there were not enough slots.
-    Job {
-        /// Indicates who can act on the error.
-        kind: ErrorKind,
-        message: String,
-    },
-}
-
-impl JobFailure {
-    /// The error kind, which indicates who can act on it.
-    pub fn kind(&self) -> ErrorKind {
-        match self {
-            JobFailure::Task(failure) => failure.kind,
-            JobFailure::Job { kind, .. } => *kind,
-        }
-    }
-
-    /// Appends to the message.
-    pub(super) fn add(&mut self, text: &str) {
-        match self {
-            JobFailure::Task(failure) => failure.message.push_str(text),
-            JobFailure::Job { message, .. } => message.push_str(text),
-        }
-    }
-
-    /// The failure as an error. A task failure names its vertex and subtask.
-    pub fn to_error(&self) -> Error {
-        match self {
-            JobFailure::Task(failure) => failure.to_error(),
-            JobFailure::Job { kind, message } => Error::new(*kind, message.clone()),
         }
     }
 }

@@ -11,7 +11,7 @@
 //! * [`slots`]: workers and slot ownership
 //! * [`job`], [`task`]: job and task records, with states and timestamps; [`checkpoint`]: snapshot records
 //! * `restart`: restart strategies; [`exception`]: the exception history
-//! * [`launches`]: requested workers; [`demand`]: how many are needed
+//! * [`launches`]: requested workers; `launch_records`: their records; [`demand`]: how many are needed
 //! * `recovered`: recovery of a lost cluster from a copy of its state
 //! * `returned`: reconciliation with a reconnected worker; [`programs`]: the stored programs
 //! * [`region`]: the parts of a graph that are placed together
@@ -29,6 +29,7 @@ pub mod exception;
 mod failover;
 pub mod invariants;
 pub mod job;
+mod launch_records;
 pub mod launches;
 mod lifecycle;
 pub mod persist;
@@ -50,13 +51,14 @@ pub use checkpoint::{
 };
 pub use demand::{Demand, DemandPolicy};
 pub use event::{Effect, Event};
+pub use exception::JobFailure;
 pub use exception::{CONCURRENT_FAILURES_MAX, ExceptionHistory, FailedTask, JobException};
 pub use invariants::check_invariants;
-pub use job::{JobFailure, JobOutcome, JobRecord, JobState, PendingRestart, SlotWait, VertexRecord};
-pub use launches::{KnownWorker, Launch, LaunchReport, Launches, WorkerRequest, WorkerSize};
-pub use programs::StoredProgram;
+pub use job::{JobOutcome, JobRecord, JobState, PendingRestart, SlotWait, VertexRecord};
+pub use launch_records::{KnownWorker, Launch, LaunchReport, Launches, WorkerRequest, WorkerSize};
 pub use recovered::FoundSnapshots;
 pub use region::check_graph;
+pub use state::StoredProgram;
 pub use state::{ClusterState, Ignored, Limits, Timer};
 pub use step::{Transition, apply, transition};
 pub use task::{StateTimes, TaskCounts, TaskRecord};

@@ -7,16 +7,7 @@ use flott_schema::job::ProgramDigest;
 use super::state::ClusterState;
 use super::step::Step;
 
-/// A stored program.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredProgram {
-    /// The file name of the latest upload, for display.
-    pub name: String,
-    /// In bytes.
-    pub size: u64,
-    /// When it was stored (milliseconds since 1970).
-    pub stored_ms: u64,
-}
+pub use super::state::StoredProgram;
 
 impl ClusterState {
     /// The stored programs.

@@ -6,9 +6,19 @@ use flott_schema::ids::{JobId, WorkerId};
 use flott_schema::job::ProgramDigest;
 
 use super::job::JobRecord;
-use super::launches::Launches;
-use super::programs::StoredProgram;
+use super::launch_records::Launches;
 use super::slots::{SlotTable, WorkerRecord};
+
+/// A stored program.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredProgram {
+    /// The file name of the latest upload, for display.
+    pub name: String,
+    /// In bytes.
+    pub size: u64,
+    /// When it was stored (milliseconds since 1970).
+    pub stored_ms: u64,
+}
 
 /// Retention limits. Must be the same on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,9 +11,9 @@ use flott_schema::stats::WorkerProfile;
 
 use super::checkpoint::CheckpointEffect;
 use super::event::{Effect, Event};
-use super::exception::JobException;
+use super::exception::{JobException, JobFailure};
 use super::invariants::{check_job, check_job_briefly};
-use super::job::{JobFailure, JobRecord, JobState};
+use super::job::{JobRecord, JobState};
 use super::lifecycle::Losses;
 use super::region::check_graph;
 use super::state::ClusterState;

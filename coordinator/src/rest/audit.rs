@@ -12,7 +12,7 @@ use flott_schema::calendar::date_text;
 use flott_security::{Person, Role};
 use serde_json::{Map, Value};
 
-use super::forward::FORWARDED;
+use super::headers::FORWARDED;
 
 /// A sink for audit lines, without line terminators.
 #[derive(Clone)]

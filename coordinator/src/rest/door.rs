@@ -16,7 +16,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::gate::{Api, serve};
+use super::api::Api;
+use super::gate::serve;
 
 /// Maximum request head read before refusing a plaintext request.
 const HEAD_BYTES_MAX: u64 = 64 << 10;

@@ -1,18 +1,18 @@
 //! Flame graphs of vertices. As in Flink, a request starts the sampling, and a later one gets the result.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actix_web::http::StatusCode;
 use flott_schema::control::TaskState;
-use flott_schema::ids::{AttemptId, JobId, VertexId, WorkerId};
+use flott_schema::ids::{AttemptId, WorkerId};
 use flott_schema::stats::SampledStack;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 
+use super::api::Api;
 use super::body::Body;
 use super::error::ApiError;
-use super::gate::Api;
+use super::flame_cache::{Graph, Subject};
 use crate::machine::{TaskRecord, VertexRecord};
 
 /// Flink's `endTimestamp` values when there is no graph.
@@ -29,26 +29,7 @@ const TASKS_MAX: usize = 32;
 /// A frame is two levels of JSON, and some parsers stop at 128.
 const DEPTH_MAX: usize = 60;
 
-/// A vertex, or one of its subtasks.
-type Subject = (JobId, VertexId, Option<u32>);
 type Tasks = BTreeMap<WorkerId, Vec<AttemptId>>;
-
-/// The latest samples. Clones share them.
-#[derive(Clone, Default)]
-pub(super) struct Flames(Arc<Mutex<BTreeMap<Subject, Graph>>>);
-
-#[derive(Default)]
-struct Graph {
-    is_sampling: bool,
-    sampled_ms: u64,
-    stacks: Option<Result<Vec<SampledStack>, String>>,
-}
-
-impl Flames {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Subject, Graph>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// The running tasks to sample, by worker.
 pub(super) fn tasks_of(vertex: &VertexRecord, subtask: Option<u32>) -> Tasks {

@@ -16,11 +16,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::api::Api;
 use super::error::ApiError;
-use super::gate::Api;
-
-/// Marks a request as already forwarded, and names the original client.
-pub(super) const FORWARDED: &str = "x-flott-forwarded";
+use super::headers::FORWARDED;
 
 /// Maximum size of a response head.
 const HEAD_BYTES_MAX: usize = 64 << 10;

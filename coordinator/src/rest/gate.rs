@@ -11,45 +11,25 @@ use futures_util::StreamExt;
 use tokio::time::timeout;
 
 use super::answer::answer;
+use super::api::Api;
 use super::audit::nobody_special;
-use super::disposals::Disposals;
 use super::error::ApiError;
-use super::flames::Flames;
-use super::forward::{FORWARDED, forward};
+use super::forward::forward;
+use super::headers::FORWARDED;
 use super::options::RestOptions;
 use super::origin::{changes, check_origin};
 use super::page::page;
 use super::path::segments;
 use super::probe::probe;
-use super::route::{Route, SnapshotPart, route};
-use super::services::Services;
+use super::route::{Route, SnapshotPart};
+use super::router::route;
 use crate::journal;
-use crate::trends::Trends;
 
 /// Sent with `/config`, so that the dashboard offers only what the caller may do.
 const ROLE: HeaderName = HeaderName::from_static("x-flott-role");
 
 /// How long an authenticated caller's body is drained before a refusal.
 const DISCARD_MAX: Duration = Duration::from_secs(30);
-
-/// State shared by the server's threads.
-pub(super) struct Api {
-    pub(super) options: RestOptions,
-    pub(super) services: Services,
-    /// `host:port` of this server.
-    pub(super) address: String,
-    pub(super) disposals: Disposals,
-    pub(super) trends: Trends,
-    pub(super) flames: Flames,
-}
-
-impl Api {
-    /// This server's URL.
-    pub(super) fn url(&self) -> String {
-        let scheme = if self.options.tls.is_some() { "https" } else { "http" };
-        format!("{scheme}://{}", self.address)
-    }
-}
 
 /// Entry point for every request.
 pub(super) async fn serve(request: HttpRequest, payload: Payload, api: Data<Api>) -> HttpResponse {

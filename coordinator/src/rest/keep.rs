@@ -4,19 +4,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use actix_web::HttpResponse;
 use actix_web::web::Data;
-use flott_schema::error::{Error, Result};
+use flott_schema::error::Result;
 use flott_schema::ids::JobId;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::kept_answer;
+use super::api::Api;
+use super::archived::at_the_shelf;
 use super::body::{self, Body};
 use super::error::ApiError;
-use super::gate::Api;
-use super::path::segments;
-use super::route::Route;
 use super::table::ENTRIES;
 use crate::archive::{Part, Shelf};
 use crate::machine::{ClusterState, JobRecord};
@@ -89,16 +86,6 @@ async fn refresh(api: &Api, shelf: &Shelf, tidies: bool) -> Result<()> {
     .await
 }
 
-/// Accesses the archive on a blocking thread.
-async fn at_the_shelf<T: Send + 'static>(
-    shelf: &Shelf,
-    work: impl FnOnce(&Shelf) -> Result<T> + Send + 'static,
-) -> Result<T> {
-    let shelf = shelf.clone();
-    let worked = spawn_blocking(move || work(&shelf)).await;
-    worked.map_err(|error| Error::internal(format!("the archive task ended: {error}")))?
-}
-
 /// Archives jobs that ended since the last poll. `done` holds those already archived here, which may since
 /// have been deleted.
 async fn keep_ended(api: &Api, shelf: &Shelf, done: &mut BTreeSet<JobId>) -> Result<()> {
@@ -165,34 +152,6 @@ fn filled(path: &str, job: JobId, vertices: &[String], checkpoints: &[String]) -
         }
     }
     paths
-}
-
-/// The archived response for an evicted job; `None` if the route names no job or was not archived.
-pub(super) async fn again(
-    api: &Api,
-    route: &Route,
-    path: &str,
-) -> Option<std::result::Result<HttpResponse, ApiError>> {
-    let shelf = api.options.shelf.as_ref()?;
-    let (Route::Job(job, _) | Route::Snapshots(job, _) | Route::Vertex(job, ..)) = route else { return None };
-    let job = *job;
-    if !shelf.has(job) {
-        return None;
-    }
-    // If the job is still known, the live response stands.
-    let is_known = move |state: &ClusterState| state.job(job).is_some();
-    if api.services.handle.read("job", is_known).await.unwrap_or(true) {
-        return None;
-    }
-    let answers = match at_the_shelf(shelf, move |shelf| shelf.answers(job)).await {
-        Ok(answers) => answers?,
-        Err(error) => return Some(Err(error.into())),
-    };
-    let path = format!("/{}", segments(path, &api.options.url_prefix).ok()??.join("/"));
-    Some(match answers.get(&path) {
-        Some(json) => Ok(super::answer::body(Body(json.clone().into_bytes()))),
-        None => Err(ApiError::not_found(format!("Job {job} has ended, and {path} was not archived."))),
-    })
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! jobs, state changes other than through the service's [`crate::Handle`], non-JSON responses where Flink
 //! returns JSON, user code.
 //!
-//! * `table`: every path, built with `entry`; `route`: routing (pure); `path`: URL parsing
+//! * `table`: every path, built with `entry`; `route`, `router`: routing (pure); `path`: URL parsing
 //! * `openapi`: the API description, generated from the table
 //! * `server`: threads, port, shutdown; `gate`: middleware for token, origin, deadline and forwarding
 //! * `door`: accepting TLS connections; `audit`: the audit log
@@ -14,22 +14,27 @@
 //! * `body`: JSON response bodies, built from records (pure)
 //! * `metrics`: the values of the metric endpoints, under Flink's names
 //! * `disposals`: savepoint disposal requests
-//! * `keep`: archived responses for ended and evicted jobs
+//! * `keep`: archives the responses for ended jobs; `archived`: reads them for evicted jobs
+//! * `api`: the state shared by all requests; `flames`, `flame_cache`: flame graphs
 //! * `sampler`: job metrics over time
 //! * `page`: the dashboard's files
 //! * `probe`: liveness and readiness probes
-//! * `forward`: a follower proxies requests to the leader
+//! * `forward`: a follower proxies requests to the leader; `headers`: how it marks them
 
 mod answer;
+mod api;
+mod archived;
 mod audit;
 mod body;
 mod disposals;
 mod door;
 mod entry;
 mod error;
+mod flame_cache;
 mod flames;
 mod forward;
 mod gate;
+mod headers;
 mod keep;
 mod metrics;
 mod openapi;
@@ -39,6 +44,7 @@ mod page;
 mod path;
 mod probe;
 mod route;
+mod router;
 mod sampler;
 mod server;
 mod services;

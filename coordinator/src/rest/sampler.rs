@@ -9,8 +9,8 @@ use flott_schema::graph::JobGraph;
 use flott_schema::ids::JobId;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
+use super::api::Api;
 use super::forward::fetch;
-use super::gate::Api;
 use crate::journal::Role;
 use crate::machine::{ClusterState, JobState};
 use crate::trends::Recent;

@@ -9,9 +9,10 @@ use actix_web::web::{Data, to};
 use actix_web::{App, HttpServer};
 use tokio::sync::oneshot;
 
+use super::api::Api;
 use super::disposals::Disposals;
 use super::door::{self, Behind};
-use super::gate::{Api, serve};
+use super::gate::serve;
 use super::keep;
 use super::options::{RestOptions, StartError};
 use super::sampler;

@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use capnp_rpc::new_client;
-use flott_schema::error::Error;
 use flott_schema::ids::WorkerId;
 use flott_schema::job::ProgramDigest;
 use flott_schema::security::CONTROL_PROTOCOL;
@@ -11,9 +10,9 @@ use flott_schema::wire::fields::{array, list, required, text};
 use flott_schema::wire::generated::control_capnp::{cluster, coordinator};
 use tokio::task::{JoinError, spawn_blocking, spawn_local};
 
-use super::connection::Caller;
+use super::caller::Caller;
 use super::server::Server;
-use super::session::{Admission, Application, admit};
+use super::session::{Admission, Application, admit, failed};
 
 /// Maximum program bytes per response.
 const PROGRAM_PART_BYTES_MAX: u32 = 4 << 20;
@@ -168,9 +167,4 @@ impl cluster::Server for Member {
         form.set_size(part.size);
         Ok(())
     }
-}
-
-/// Converts an error for the remote caller.
-pub(super) fn failed(error: Error) -> capnp::Error {
-    capnp::Error::failed(error.to_string())
 }

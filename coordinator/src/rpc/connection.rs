@@ -1,7 +1,5 @@
 //! The lifecycle of one caller's connection.
 
-use std::cell::Cell;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,10 +10,10 @@ use flott_schema::wire::generated::control_capnp::coordinator;
 use flott_security::{Accepted, Stream};
 use tokio::io::{BufReader, BufWriter};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
+use super::caller::{Caller, State};
 use super::cluster::Bootstrap;
 use super::guard::Guarded;
 use super::server::Server;
@@ -25,73 +23,6 @@ const MESSAGE_WORDS_MAX: usize = 8 << 20;
 
 /// How long a rejected caller has to read the reason.
 const PARTING_MS: u64 = 1_000;
-
-/// Per-connection state.
-pub(super) struct Caller {
-    pub peer: SocketAddr,
-    /// Whether its hello was accepted.
-    pub admitted: Rc<Cell<bool>>,
-    /// Whether the caller uses plaintext where TLS is required. It gets only a plaintext error.
-    pub is_plain: Cell<bool>,
-    /// Whether it has registered a worker, which it may do once.
-    pub registered: Cell<bool>,
-    state: watch::Sender<State>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum State {
-    Open,
-    /// Close once the caller has read its response.
-    Parting,
-    /// Close immediately.
-    Closing,
-    Ended,
-}
-
-impl Caller {
-    pub(super) fn new(peer: SocketAddr) -> Self {
-        Caller {
-            peer,
-            admitted: Rc::new(Cell::new(false)),
-            is_plain: Cell::new(false),
-            registered: Cell::new(false),
-            state: watch::Sender::new(State::Open),
-        }
-    }
-
-    /// Closes the connection once the caller has read its response, or had time to.
-    pub(super) fn part(&self) {
-        self.advance(State::Parting);
-    }
-
-    /// Closes the connection.
-    pub(super) fn close(&self) {
-        self.advance(State::Closing);
-    }
-
-    /// Whether the connection has closed.
-    pub(super) fn has_ended(&self) -> bool {
-        *self.state.borrow() == State::Ended
-    }
-
-    /// Waits for the end of the connection.
-    pub(super) async fn ended(&self) {
-        self.reach(State::Ended).await;
-    }
-
-    fn advance(&self, to: State) {
-        self.state.send_if_modified(|state| {
-            let forward = *state < to;
-            *state = to.max(*state);
-            forward
-        });
-    }
-
-    async fn reach(&self, wanted: State) {
-        // The sender is in `self`, so this cannot fail.
-        let _ = self.state.subscribe().wait_for(|state| *state >= wanted).await;
-    }
-}
 
 /// Serves a caller until it disconnects or is rejected.
 pub(super) async fn serve(server: Rc<Server>, stream: TcpStream, caller: Rc<Caller>) {

@@ -17,7 +17,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use super::server::{Server, not_connected};
+use super::server::Server;
 use super::stats::LiveStats;
 use crate::live::AskWorkers;
 
@@ -243,4 +243,9 @@ fn call_failed(error: capnp::Error) -> Error {
     let said = if error.extra.is_empty() { error.to_string() } else { error.extra };
     let said = said.strip_prefix("remote exception: ").map(str::to_string).unwrap_or(said);
     Error::new(ErrorKind::Io, said)
+}
+
+/// The error for a worker that is not registered here.
+fn not_connected(worker: WorkerId) -> Error {
+    Error::new(ErrorKind::Io, format!("worker {} is not connected to this coordinator", worker.0))
 }

@@ -6,16 +6,19 @@
 //! * [`LiveStats`]: statistics from heartbeats
 //! * [`ReadProgram`]: reads parts of stored programs
 //! * internal: `connection` (one caller), `guard` (limits before admission), `cluster` (the RPC interfaces),
-//!   `session` (a registered worker), `refusals` (rejected callers)
+//!   `session` (a registered worker), `refusals` (rejected callers), `listener` (the thread), `server` and
+//!   `caller` (the state of the port and of one connection)
 //!
 //! Caller: the coordinator process, which wires service and port together. Not allowed here: decisions about
 //! jobs, job records, calls that can hang forever.
 
+mod caller;
 mod cluster;
 mod connection;
 mod guard;
 mod handle;
 mod link;
+mod listener;
 mod refusals;
 mod server;
 mod session;
@@ -23,7 +26,8 @@ mod stats;
 
 pub use handle::RpcHandle;
 pub use link::RpcLink;
-pub use server::{Parts, ReadProgram, RpcOptions, start};
+pub use listener::{Parts, start};
+pub use server::{ReadProgram, RpcOptions};
 pub use stats::LiveStats;
 
 /// The former name of [`RpcOptions`].

@@ -8,6 +8,7 @@ use capnp_rpc::new_client_from_rc;
 use flott_schema::control::{
     Order, Report, RunningTask, SnapshotReport, TaskReport, ToCoordinator, ToWorker,
 };
+use flott_schema::error::Error;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::security::is_loopback;
 use flott_schema::stats::{WorkerProfile, WorkerStats};
@@ -17,8 +18,7 @@ use flott_schema::wire::generated::control_capnp::{worker, worker_session};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::cluster::failed;
-use super::connection::Caller;
+use super::caller::Caller;
 use super::link::Attached;
 use super::server::Server;
 use crate::journal::{LeaderAddresses, Role};
@@ -383,4 +383,9 @@ impl worker_session::Server for Session {
         let wanted = |(job, attempt)| ToCoordinator::SnapshotWanted { job, attempt };
         self.deliver(tasks.into_iter().map(wanted).collect()).await
     }
+}
+
+/// Converts an error for the remote caller.
+pub(super) fn failed(error: Error) -> capnp::Error {
+    capnp::Error::failed(error.to_string())
 }

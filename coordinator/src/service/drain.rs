@@ -9,8 +9,7 @@ use flott_schema::ids::{JobId, WorkerId};
 use flott_schema::snapshot::SnapshotKind;
 
 use super::error::CoordinatorError;
-use super::handle::Handle;
-use super::snapshots::SnapshotRequest;
+use super::handle::{Handle, SnapshotRequest};
 use crate::machine::{ClusterState, Event, OperationId, Purpose};
 
 impl Handle {

@@ -1,22 +1,45 @@
 //! The callers' side of the service.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flott_schema::control::{RunningTask, ToCoordinator};
-use flott_schema::ids::{JobId, WorkerId};
+use flott_schema::ids::{JobId, VertexId, WorkerId};
 use flott_schema::job::{JobSpec, ProgramDigest};
+use flott_schema::snapshot::SnapshotKind;
 use flott_schema::stats::WorkerProfile;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use super::error::CoordinatorError;
-use super::snapshots::{LedgerQuestion, SnapshotRequest};
-use super::view::Question;
-use crate::checkpoints::Keeper;
+use crate::checkpoints::{Keeper, Ledger};
 use crate::journal::Role;
 use crate::launch::Ending;
-use crate::machine::{Event, JobOutcome, JobRecord, JobState, check_graph};
+use crate::machine::{
+    ClusterState, Event, JobOutcome, JobRecord, JobState, OperationId, Purpose, check_graph,
+};
+
+/// A state query, see [`Handle::read`].
+pub(super) type Question = Box<dyn FnOnce(&ClusterState) + Send>;
+
+/// A query on the state and the ledger, see [`Handle::read_with_ledger`].
+pub(super) type LedgerQuestion = Box<dyn FnOnce(&ClusterState, &Ledger) + Send>;
+
+/// A user's request for a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SnapshotRequest {
+    /// Determines who owns the snapshot.
+    pub kind: SnapshotKind,
+    /// What happens after the snapshot.
+    pub purpose: Purpose,
+    /// A savepoint's parent folder; `None` uses the job's configuration.
+    pub target: Option<String>,
+    /// With [`Purpose::Rescale`]: the new parallelism by vertex.
+    pub parallelism: BTreeMap<VertexId, u32>,
+    /// The request id. A request with a known id is not executed again.
+    pub operation: OperationId,
+}
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, CoordinatorError>>;
 

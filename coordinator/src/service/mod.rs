@@ -28,10 +28,10 @@ mod workers;
 
 pub(crate) use commit::EVENT_BYTES_MAX;
 pub use error::CoordinatorError;
+pub use handle::SnapshotRequest;
 pub use handle::{Change, Handle, JobStateChange, JobStateChanges};
 pub use options::CoordinatorOptions;
 pub use run::Coordinator;
-pub use snapshots::SnapshotRequest;
 
 /// The former name of [`CoordinatorOptions`].
 #[deprecated = "use `CoordinatorOptions`"]

@@ -7,38 +7,20 @@ use std::time::Duration;
 use flott_schema::config::options::StateBackend;
 use flott_schema::control::{SnapshotReport, TaskFailure, TaskState, ToCoordinator};
 use flott_schema::error::ErrorKind;
-use flott_schema::ids::{AttemptId, JobId, VertexId};
+use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::snapshot::SnapshotKind;
 use flott_storage::{Storage, manifest};
 use tokio::time::Instant;
 
 use super::commit::EVENT_BYTES_MAX;
 use super::error::CoordinatorError;
-use super::handle::{Command, Handle, Reply};
+use super::handle::{Command, Handle, Reply, SnapshotRequest};
 use super::run::Coordinator;
 use crate::checkpoints::keeper::Done;
 use crate::checkpoints::{Action, Ledger, Now};
 use crate::journal::Journal;
 use crate::link::WorkerLink;
-use crate::machine::{CheckpointRequest, ClusterState, Event, OperationId, Purpose};
-
-/// A query on the state and the ledger, see [`Handle::read_with_ledger`].
-pub(super) type LedgerQuestion = Box<dyn FnOnce(&ClusterState, &Ledger) + Send>;
-
-/// A user's request for a snapshot.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SnapshotRequest {
-    /// Determines who owns the snapshot.
-    pub kind: SnapshotKind,
-    /// What happens after the snapshot.
-    pub purpose: Purpose,
-    /// A savepoint's parent folder; `None` uses the job's configuration.
-    pub target: Option<String>,
-    /// With [`Purpose::Rescale`]: the new parallelism by vertex.
-    pub parallelism: BTreeMap<VertexId, u32>,
-    /// The request id. A request with a known id is not executed again.
-    pub operation: OperationId,
-}
+use crate::machine::{CheckpointRequest, ClusterState, Event, Purpose};
 
 impl Handle {
     /// Triggers a snapshot as soon as the pending ones allow. Returns when the request is committed;

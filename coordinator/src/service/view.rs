@@ -4,9 +4,6 @@ use super::error::CoordinatorError;
 use super::handle::{Command, Handle};
 use crate::machine::ClusterState;
 
-/// A state query, see [`Handle::read`].
-pub(super) type Question = Box<dyn FnOnce(&ClusterState) + Send>;
-
 impl Handle {
     /// Queries the state: `question` runs in the loop, between events. It must be quick and must not block or
     /// panic, since no event is applied meanwhile. A follower answers from its own copy, which may lag behind

@@ -12,7 +12,7 @@ use crate::function::Function;
 use crate::key::KeySelector;
 use crate::operator::Collector;
 use crate::operators::keyed::KeyedCore;
-use crate::operators::keyed_process::KeyedContext;
+use crate::operators::keyed_context::KeyedContext;
 use crate::operators::list_state::SnapshotContext;
 use crate::operators::open::OpenContext;
 use crate::operators::process::{PlainCore, ProcessContext};

@@ -19,7 +19,7 @@ use crate::operators::broadcast::{
 };
 use crate::operators::co_process::{KeyedCoProcess, KeyedCoProcessFunction};
 use crate::operators::interval_join::{Interval, IntervalJoin, JoinOptions, JoinWith};
-use crate::operators::keyed_process::KeyedContext;
+use crate::operators::keyed_context::KeyedContext;
 use crate::operators::list_state::{ListStateHandle, SnapshotContext};
 use crate::operators::open::OpenContext;
 use crate::operators::process::{Process, ProcessContext, ProcessFunction};

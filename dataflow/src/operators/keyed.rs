@@ -9,7 +9,7 @@ use crate::context::OperatorContext;
 use crate::element::Signal;
 use crate::key::{Key, KeySelector, hash_keys};
 use crate::operator::Collector;
-use crate::operators::keyed_process::KeyedContext;
+use crate::operators::keyed_context::KeyedContext;
 use crate::operators::open::OpenContext;
 use crate::stage::Flow;
 use crate::state::{KeyedState, TimeDomain, Timer};

@@ -5,17 +5,19 @@ use std::task::Context;
 
 use flott_schema::Result;
 
-use crate::batch::{Batch, NO_TIMESTAMP};
+use crate::batch::Batch;
 use crate::context::OperatorContext;
 use crate::element::{Barrier, Signal};
 use crate::function::Function;
-use crate::key::{Key, KeySelector};
-use crate::operator::{Collector, Operator, OutputTag};
+use crate::key::KeySelector;
+use crate::operator::{Collector, Operator};
 use crate::operators::keyed::KeyedCore;
 use crate::operators::list_state::SnapshotContext;
 use crate::operators::open::OpenContext;
 use crate::stage::Flow;
-use crate::state::{KeyedScope, KeyedState, StateStore, TimeDomain, Timer};
+use crate::state::Timer;
+
+pub use crate::operators::keyed_context::KeyedContext;
 
 /// Emits any number of records per input record, with keyed state and timers (Flink's
 /// `KeyedProcessFunction`).
@@ -41,85 +43,6 @@ pub trait KeyedProcessFunction<K, I, O>: Function {
     /// Called once at the end, even after a failure.
     fn close(&mut self) -> Result<()> {
         Ok(())
-    }
-}
-
-/// A keyed function's context for a record or timer.
-pub struct KeyedContext<'a, K, O> {
-    slot: u32,
-    state: &'a mut KeyedState<K>,
-    out: &'a mut Collector<O>,
-    watermark_ms: i64,
-    now_ms: i64,
-}
-
-impl<K: Key, O> KeyedScope for KeyedContext<'_, K, O> {
-    #[inline]
-    fn states(&mut self) -> &mut StateStore {
-        self.state.store()
-    }
-}
-
-impl<'a, K: Key, O: 'static> KeyedContext<'a, K, O> {
-    pub(crate) fn new(
-        slot: u32,
-        state: &'a mut KeyedState<K>,
-        out: &'a mut Collector<O>,
-        watermark_ms: i64,
-        now_ms: i64,
-    ) -> Self {
-        KeyedContext { slot, state, out, watermark_ms, now_ms }
-    }
-
-    /// The key of the record or timer.
-    pub fn key(&self) -> &K {
-        self.state.key(self.slot)
-    }
-
-    /// Emits a record with the timestamp of the current record or timer.
-    #[inline]
-    pub fn collect(&mut self, record: O) {
-        self.out.collect(record);
-    }
-
-    /// Emits a record to a side output.
-    pub fn side<S: 'static>(&mut self, tag: &OutputTag<S>, record: S) {
-        self.out.side(tag, record);
-    }
-
-    /// The timestamp of the current record or timer, epoch milliseconds.
-    pub fn timestamp(&self) -> Option<i64> {
-        Some(self.out.timestamp()).filter(|timestamp| *timestamp != NO_TIMESTAMP)
-    }
-
-    /// The watermark; `i64::MIN` before the first.
-    pub fn watermark(&self) -> i64 {
-        self.watermark_ms
-    }
-
-    /// Processing time, epoch milliseconds.
-    pub fn processing_time(&self) -> i64 {
-        self.now_ms
-    }
-
-    /// Schedules `on_timer` for the current key when the watermark reaches `timestamp_ms`.
-    pub fn register_event_timer(&mut self, timestamp_ms: i64) {
-        self.state.register_timer(TimeDomain::Event, timestamp_ms, self.slot);
-    }
-
-    /// Schedules `on_timer` for the current key when the clock reaches `timestamp_ms`.
-    pub fn register_processing_timer(&mut self, timestamp_ms: i64) {
-        self.state.register_timer(TimeDomain::Processing, timestamp_ms, self.slot);
-    }
-
-    /// Deletes an event-time timer of the current key.
-    pub fn delete_event_timer(&mut self, timestamp_ms: i64) {
-        self.state.delete_timer(TimeDomain::Event, timestamp_ms, self.slot);
-    }
-
-    /// Deletes a processing-time timer of the current key.
-    pub fn delete_processing_timer(&mut self, timestamp_ms: i64) {
-        self.state.delete_timer(TimeDomain::Processing, timestamp_ms, self.slot);
     }
 }
 

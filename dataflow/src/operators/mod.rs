@@ -14,6 +14,7 @@ pub mod global_commits;
 mod integers;
 pub mod interval_join;
 mod keyed;
+mod keyed_context;
 pub mod keyed_process;
 pub mod list_state;
 pub mod open;

@@ -14,7 +14,7 @@
 
 mod committer;
 mod on_threads;
-mod settings;
+pub(crate) mod settings;
 
 use std::task::{Context, Poll};
 

@@ -6,10 +6,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::error::{ConfigError, Origin};
+use super::error::{BadValue, ConfigError, Origin};
 use super::known::{self, Meaning};
-use super::load::bad_value;
-use super::mask::masked_value;
+use super::mask::{is_secret, masked_value};
 use super::option::{AnyOption, ConfigOption};
 use super::value::ConfigValue;
 
@@ -246,4 +245,19 @@ impl fmt::Debug for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Entry").field("origin", &self.origin).finish_non_exhaustive()
     }
+}
+
+/// The error for a value that is invalid for `option`.
+pub(super) fn bad_value(
+    option: &dyn AnyOption,
+    key: &str,
+    value: &str,
+    reason: String,
+    origin: Origin,
+) -> ConfigError {
+    let shown = masked_value(key, value).into_owned();
+    // The reason may quote a secret.
+    let reason = if is_secret(key) || shown != value { "cannot be read".into() } else { reason };
+    let bad = BadValue { key: key.into(), value: shown, reason, expected: option.expected() };
+    ConfigError::BadValue { origin, bad: Box::new(bad) }
 }

@@ -3,11 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::configuration::Configuration;
-use super::error::{BadValue, ConfigError, Origin};
+use super::configuration::{Configuration, bad_value};
+use super::error::{ConfigError, Origin};
 use super::flow;
 use super::known::{self, Meaning};
-use super::mask::{is_secret, masked_value};
 use super::option::AnyOption;
 use super::yaml::{self, Content, Node};
 
@@ -197,21 +196,6 @@ impl Loader {
     fn refuse(&mut self, option: &dyn AnyOption, key: &str, value: &str, reason: String, origin: Origin) {
         self.problems.push(bad_value(option, key, value, reason, origin));
     }
-}
-
-/// The error for a value that is invalid for `option`.
-pub(super) fn bad_value(
-    option: &dyn AnyOption,
-    key: &str,
-    value: &str,
-    reason: String,
-    origin: Origin,
-) -> ConfigError {
-    let shown = masked_value(key, value).into_owned();
-    // The reason may quote a secret.
-    let reason = if is_secret(key) || shown != value { "cannot be read".into() } else { reason };
-    let bad = BadValue { key: key.into(), value: shown, reason, expected: option.expected() };
-    ConfigError::BadValue { origin, bad: Box::new(bad) }
 }
 
 fn is_map(key: &str) -> bool {

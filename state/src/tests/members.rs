@@ -10,7 +10,7 @@ use flott_schema::ErrorKind;
 use flott_schema::snapshot::{Barrier, KeyedSnapshot, SnapshotKind};
 
 use super::kit::*;
-use crate::pool::lock;
+use crate::sync::lock;
 use crate::{Backend, TaskBackend};
 
 fn keyed(taken: &Taken) -> Vec<&KeyedSnapshot> {

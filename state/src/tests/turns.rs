@@ -10,8 +10,9 @@ use super::kit::Frozen;
 use crate::layer::Layer;
 use crate::memory::TaskMemory;
 use crate::pipeline::{Pipeline, Store};
-use crate::pool::{Pool, lock};
+use crate::pool::Pool;
 use crate::rows::Run;
+use crate::sync::lock;
 
 const WAIT: Duration = Duration::from_secs(60);
 

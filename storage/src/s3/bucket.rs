@@ -15,8 +15,8 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use super::client::{client, run};
 use super::failure::is_unanswered;
 use super::transfer::{self, PutError};
+use crate::entry::Entry;
 use crate::remote::Status;
-use crate::storage::Entry;
 use crate::sum::Sum;
 
 /// Objects listed and deleted in one go.

@@ -13,8 +13,9 @@ use flott_dataflow::element::{Barrier, Signal};
 use flott_schema::Result;
 use flott_schema::snapshot::{Alignment, SnapshotTimes};
 
-use crate::channel::{Credit, GateQueue, Item};
+use crate::channel::{GateQueue, Item};
 use crate::clock::Clock;
+use crate::credit::Credit;
 use crate::exchange::inbox::RemoteInput;
 use crate::exchange::spooled::RemoteSpool;
 use crate::frame;

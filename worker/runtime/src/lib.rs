@@ -7,6 +7,7 @@
 
 pub mod channel;
 pub mod clock;
+mod credit;
 pub mod enumerator;
 pub mod exchange;
 pub mod frame;

@@ -16,7 +16,8 @@ use flott_schema::graph::{Exchange, JobGraph};
 use flott_schema::ids::{AttemptId, TaskId, VertexId, WorkerId};
 use flott_schema::{Error, Result};
 
-use crate::channel::{Credit, GateQueue, LocalWriter};
+use crate::channel::{GateQueue, LocalWriter};
+use crate::credit::Credit;
 use crate::exchange::header::ChannelId;
 use crate::exchange::inbox::RemoteInput;
 use crate::exchange::spooled::RemoteSpool;

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use flott_schema::answer::FilePart;
-use flott_schema::control::{Report, SnapshotReport};
+use flott_schema::control::{Report, SnapshotReport, ToCoordinator};
 use flott_schema::error::Result;
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::stats::WorkerStats;
@@ -14,12 +14,27 @@ use flott_schema::wire::fields::write_list;
 use flott_schema::wire::generated::control_capnp::{cluster, worker_session};
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::answers::Shared;
 use super::connect::{Registered, call_failed, said};
 use super::handle::{ReadProgram, SessionEnd};
-use super::run::Queues;
+
+/// Requests from the rest of the worker.
+pub(super) struct Queues {
+    pub reports: mpsc::Receiver<Vec<ToCoordinator>>,
+    pub reads: mpsc::Receiver<ReadProgram>,
+    pub stopped: watch::Receiver<bool>,
+}
+
+impl Queues {
+    /// Waits until a stop is requested or all handles are dropped.
+    pub(super) async fn stop(stopped: &mut watch::Receiver<bool>) {
+        // An error means that all handles are gone.
+        let _ = stopped.wait_for(|stop| *stop).await;
+    }
+}
 
 /// Maximum reports per call.
 const REPORTS_MAX: usize = 1_024;

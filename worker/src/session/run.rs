@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flott_schema::control::{Order, ToCoordinator};
+use flott_schema::control::Order;
 use flott_schema::error::{Error, Result};
 use flott_schema::ids::WorkerId;
 use flott_schema::security::Token;
@@ -19,8 +19,8 @@ use tokio::time::{sleep, timeout};
 use super::answers::{Answers, Shared};
 use super::book::Book;
 use super::connect::{Introduction, Miss, Registered, register};
-use super::connected::{Served, serve};
-use super::handle::{ReadProgram, SessionEnd, SessionHandle, SessionState};
+use super::connected::{Queues, Served, serve};
+use super::handle::{SessionEnd, SessionHandle, SessionState};
 use super::search::Search;
 use super::side::{Directory, WorkerSide};
 
@@ -116,21 +116,6 @@ pub fn start(
         .spawn(body)
         .map_err(|error| Error::io("the thread of the worker's session", error))?;
     Ok((handle, orders))
-}
-
-/// Requests from the rest of the worker.
-pub(super) struct Queues {
-    pub reports: mpsc::Receiver<Vec<ToCoordinator>>,
-    pub reads: mpsc::Receiver<ReadProgram>,
-    pub stopped: watch::Receiver<bool>,
-}
-
-impl Queues {
-    /// Waits until a stop is requested or all handles are dropped.
-    pub(super) async fn stop(stopped: &mut watch::Receiver<bool>) {
-        // An error means that all handles are gone.
-        let _ = stopped.wait_for(|stop| *stop).await;
-    }
 }
 
 struct Session {

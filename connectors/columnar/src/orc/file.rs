@@ -7,7 +7,6 @@ use arrow_array::RecordBatch;
 use arrow_schema::SchemaRef;
 use bytes::Bytes;
 use orc_rust::array_decoder::NaiveStripeDecoder;
-use orc_rust::error::OrcError;
 use orc_rust::projection::ProjectionMask;
 use orc_rust::reader::ChunkReader;
 use orc_rust::reader::metadata::{FileMetadata, read_metadata};
@@ -19,7 +18,7 @@ use orc_rust::{ArrowSchemaOptions, TimestampPrecision};
 use flott_connectors::files::{BlockFile, InputFile};
 use flott_schema::{Error, Result};
 
-use super::tail::{Chunks, look_over};
+use super::tail::{Chunks, look_over, unreadable};
 use super::times::{self, Times};
 use crate::filter::Value;
 use crate::open::{Batches, Block, Extremes, Opened, Pieces, ReadOn};
@@ -71,12 +70,6 @@ fn with_times(batch: &RecordBatch, times: &mut [Times], schema: &SchemaRef) -> R
 fn schema_of(root: &RootDataType) -> SchemaRef {
     let options = ArrowSchemaOptions::new().with_timestamp_precision(TimestampPrecision::Microsecond);
     SchemaRef::new(root.create_arrow_schema_with_options(&HashMap::new(), options))
-}
-
-/// Wraps a library error.
-#[cold]
-pub fn unreadable(error: &OrcError) -> Error {
-    Error::bad_input(format!("the ORC file cannot be read: {error}"))
 }
 
 impl Opened for OrcFile {

@@ -11,6 +11,7 @@ use orc_rust::compression::{Compression, Decompressor};
 use orc_rust::reader::metadata::read_metadata;
 
 use flott_schema::{Error, Result};
+use orc_rust::error::OrcError;
 
 use crate::open::{Pieces, not_a};
 
@@ -122,7 +123,7 @@ fn compression_of(chunks: Chunks) -> Result<Option<Compression>> {
     file.extend(&postscript);
     file.push(postscript.len() as u8);
     let metadata = read_metadata(&mut Bytes::from(file));
-    metadata.map(|metadata| metadata.compression()).map_err(|error| super::file::unreadable(&error))
+    metadata.map(|metadata| metadata.compression()).map_err(|error| unreadable(&error))
 }
 
 /// Checks that subtypes come after their parent, as required; otherwise a type could contain itself.
@@ -178,6 +179,12 @@ fn varint(bytes: &mut &[u8]) -> Option<u64> {
         }
     }
     None
+}
+
+/// Wraps a library error.
+#[cold]
+pub fn unreadable(error: &OrcError) -> Error {
+    Error::bad_input(format!("the ORC file cannot be read: {error}"))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_response::AbortedTransaction;
 
+use super::encoding::Damage;
 use super::{compression, old_batches};
 
 /// Leading bytes of a batch that its length excludes.
@@ -11,9 +12,6 @@ pub(super) const PREFIX: usize = 12;
 pub(super) const HEAD: usize = 61;
 /// The batch format since Kafka 0.11.
 const MAGIC: u8 = 2;
-
-/// Why bytes are not valid batches or records.
-pub type Damage = String;
 
 /// A record that borrows from the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,12 @@
 
 mod batches;
 mod compression;
+mod encoding;
 mod old_batches;
 mod pack;
 
-pub use batches::{Chunk, Damage, Marker, Read, headers, outlines};
+pub use batches::{Chunk, Marker, Read, headers, outlines};
 pub use compression::Compression;
-pub use pack::{Identity, NO_HEADERS, Pack, Stamp, put_header, put_number};
+pub use encoding::Damage;
+pub use encoding::put_number;
+pub use pack::{Identity, NO_HEADERS, Pack, Stamp, put_header};

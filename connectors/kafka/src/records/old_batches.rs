@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 
-use super::batches::Damage;
 use super::compression;
-use super::pack::{put_number, put_sized};
+use super::encoding::{Damage, put_number, put_sized};
 
 /// Records in the current format, with offsets relative to `base_offset` and timestamps relative to 0.
 #[derive(Debug, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::batches::{Batch, HEAD, PREFIX};
 use super::compression::Compression;
+use super::encoding::{put_number, put_sized};
 
 /// The encoded headers of a record without any.
 pub const NO_HEADERS: &[u8] = &[0];
@@ -42,30 +43,10 @@ pub fn put_header(name: &[u8], value: Option<&[u8]>, headers: &mut Vec<u8>) {
     put_sized(value, headers);
 }
 
-/// As [`super::batches::varint`] reads it.
-#[inline]
-pub fn put_number(number: i64, bytes: &mut Vec<u8>) {
-    let mut left = (number << 1 ^ number >> 63) as u64;
-    while left > 0x7f {
-        bytes.push(left as u8 | 0x80);
-        left >>= 7;
-    }
-    bytes.push(left as u8);
-}
-
 #[inline]
 fn number_len(number: i64) -> usize {
     let bits = 64 - ((number << 1 ^ number >> 63) as u64 | 1).leading_zeros() as usize;
     bits.div_ceil(7)
-}
-
-/// Appends length-prefixed bytes; -1 means null.
-#[inline]
-pub fn put_sized(part: Option<&[u8]>, bytes: &mut Vec<u8>) {
-    put_number(part.map_or(-1, |part| part.len() as i64), bytes);
-    if let Some(part) = part {
-        bytes.extend_from_slice(part);
-    }
 }
 
 #[inline]

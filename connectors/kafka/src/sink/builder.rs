@@ -12,6 +12,7 @@ use flott_dataflow::sink::{Async, OnThreads, Sink};
 use flott_schema::{Error, Result};
 
 use super::committer::KafkaCommitter;
+use super::guarantee::DeliveryGuarantee;
 use super::leftovers::{Start, TaskName};
 use super::producer::{self, Producer};
 use super::serializer::KafkaRecordSerializer;
@@ -27,20 +28,6 @@ const DELIVERY_TIMEOUT_MS: u64 = 120 * 1000;
 const MAX_BLOCK_MS: u64 = 60 * 1000;
 /// One commit, plus an abandoned one that is still running.
 const COMMITS_AT_ONCE: usize = 2;
-
-/// The sink's delivery guarantee.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DeliveryGuarantee {
-    /// No guarantee: a failure may lose or duplicate records.
-    None,
-    /// No record is lost, but a failure may cause duplicates. Brokers acknowledge a checkpoint's records
-    /// before it completes.
-    #[default]
-    AtLeastOnce,
-    /// Consumers with `isolation.level=read_committed` see each record once, when its checkpoint completes.
-    /// Needs [`transactional_id_prefix`](KafkaSinkBuilder::transactional_id_prefix) and Kafka 3.0 or later.
-    ExactlyOnce,
-}
 
 /// Writes records to Kafka.
 ///

@@ -12,6 +12,7 @@
 mod builder;
 mod committer;
 mod failures;
+mod guarantee;
 mod leftovers;
 mod markers;
 mod producer;
@@ -21,8 +22,9 @@ mod transactions;
 mod wire;
 mod writer;
 
-pub use builder::{DeliveryGuarantee, KafkaSink, KafkaSinkBuilder};
+pub use builder::{KafkaSink, KafkaSinkBuilder};
 pub use committer::KafkaCommitter;
+pub use guarantee::DeliveryGuarantee;
 pub use record::ProducerRecord;
 pub use serializer::{Choice, KafkaRecordSerializer, KeyIn, RecordSerializer, With};
 pub use transactions::KafkaCommittable;

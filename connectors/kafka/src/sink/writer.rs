@@ -13,8 +13,8 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::SinkWriter;
 use flott_schema::{Context as _, Error, Result};
 
-use super::builder::DeliveryGuarantee;
 use super::failures::shown;
+use super::guarantee::DeliveryGuarantee;
 use super::leftovers::{Left, Start};
 use super::producer::{Producer, Sent};
 use super::record::ProducerRecord;

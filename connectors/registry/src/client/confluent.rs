@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use flott_schema::{Error, Result};
 
+use super::fetch::{Pointer, follow, get, in_path, read};
 use super::http::{Http, Question};
-use super::requests::{Pointer, follow, get, in_path, read};
 use crate::schema::{Draft, Kind, Reference, Registered};
 
 const JSON: &str = "application/vnd.schemaregistry.v1+json";

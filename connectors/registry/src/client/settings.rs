@@ -1,35 +1,14 @@
 //! A registry's address and credentials.
 
-use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
-use flott_schema::{Error, Result};
 
-use super::requests::Lookup;
-use super::service::{Call, Service};
 use crate::frame::Frame;
-use crate::schema::{Draft, Registered};
 
 /// Default request timeout, including retries.
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A schema registry. Clones share one request thread and its schema cache.
-///
-/// ```
-/// use flott_registry::Registry;
-/// let registry = Registry::new("https://schemas.acme.example:8081").basic_auth("orders-job", "secret").ca_certificates("/etc/acme/ca.pem");
-/// # let _ = registry;
-/// ```
-#[derive(Clone)]
-#[must_use]
-pub struct Registry {
-    settings: Settings,
-    /// Recreated on every settings change, so that it never uses stale settings.
-    service: Arc<Service>,
-}
 
 /// Which API a registry speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,116 +27,18 @@ pub(crate) struct Settings {
     pub authorization: Option<String>,
     pub ca_certificates: Option<PathBuf>,
     pub timeout: Duration,
-    frame: Frame,
-}
-
-impl Registry {
-    /// A registry with Confluent's API: Confluent, Karapace, Redpanda, or Apicurio under `/apis/ccompat/v6`
-    /// or `/apis/ccompat/v7`. Also accepts `https://user:password@host`.
-    pub fn new(url: impl AsRef<str>) -> Self {
-        Registry::from_settings(Settings::new(Api::Confluent, Frame::Short, url.as_ref()))
-    }
-
-    /// Apicurio's own API, under `/apis/registry/v2`. Messages have global ids of eight bytes, as its clients before version 3 write them.
-    pub fn apicurio(url: impl AsRef<str>) -> Self {
-        Registry::from_settings(Settings::new(Api::Apicurio, Frame::Long, url.as_ref()))
-    }
-
-    fn from_settings(settings: Settings) -> Self {
-        let service = Arc::new(Service::new(settings.clone()));
-        Registry { settings, service }
-    }
-
-    fn with(mut self, change: impl FnOnce(&mut Settings)) -> Self {
-        change(&mut self.settings);
-        Registry::from_settings(self.settings)
-    }
-
-    /// Sets user and password. For Confluent Cloud, these are the key and secret.
-    pub fn basic_auth(self, user: &str, password: &str) -> Self {
-        self.with(|settings| settings.authorization = Some(basic(user, password)))
-    }
-
-    /// Authenticates with a bearer token.
-    pub fn bearer_token(self, token: &str) -> Self {
-        self.with(|settings| settings.authorization = Some(format!("Bearer {token}")))
-    }
-
-    /// A PEM file of CA certificates to trust instead of the public ones.
-    pub fn ca_certificates(self, path: impl Into<PathBuf>) -> Self {
-        self.with(|settings| settings.ca_certificates = Some(path.into()))
-    }
-
-    /// How long to wait for a response while the registry is unavailable. Default: 30 seconds.
-    pub fn timeout(self, timeout: Duration) -> Self {
-        self.with(|settings| settings.timeout = timeout)
-    }
-
-    /// Overrides the API's default width of schema ids in messages.
-    pub fn frame(self, frame: Frame) -> Self {
-        self.with(|settings| settings.frame = frame)
-    }
-
-    /// The width of schema ids in messages.
-    pub fn frame_of_messages(&self) -> Frame {
-        self.settings.frame
-    }
-
-    /// The URL, without credentials.
-    pub fn url(&self) -> &str {
-        &self.settings.url
-    }
-
-    /// Rejects invalid settings, without contacting the registry.
-    pub fn check(&self) -> Result<()> {
-        let url = &self.settings.url;
-        if !["http://", "https://"].iter().any(|scheme| url.len() > scheme.len() && url.starts_with(scheme)) {
-            return Err(Error::configuration(format!(
-                "schema registry '{url}': an address begins with http:// or https://, as in http://localhost:8081"
-            )));
-        }
-        super::http::roots(&self.settings).map(|_| ())
-    }
-
-    /// Looks up a schema by id.
-    pub fn schema(&self, id: u64) -> Call<Lookup> {
-        self.service.ask(move |requests| requests.schema(id))
-    }
-
-    /// The latest version under a subject.
-    pub fn latest(&self, subject: &str) -> Call<Arc<Registered>> {
-        let subject = subject.to_string();
-        self.service.ask(move |requests| requests.latest(&subject))
-    }
-
-    /// Registers a schema under a subject if needed, and returns its id.
-    pub fn register(&self, subject: &str, draft: Draft) -> Call<u64> {
-        let subject = subject.to_string();
-        self.service.ask(move |requests| requests.register(&subject, &draft))
-    }
-
-    /// The id of a schema that must already be registered under a subject.
-    pub fn find(&self, subject: &str, draft: Draft) -> Call<u64> {
-        let subject = subject.to_string();
-        self.service.ask(move |requests| requests.find(&subject, &draft))
-    }
-}
-
-impl fmt::Debug for Registry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Registry").field(&self.settings.url).finish()
-    }
+    pub frame: Frame,
 }
 
 impl Settings {
-    fn new(api: Api, frame: Frame, url: &str) -> Self {
+    pub fn new(api: Api, frame: Frame, url: &str) -> Self {
         let (url, authorization) = cut_user(url.trim());
         let url = url.trim_end_matches('/').to_string();
         Settings { api, url, authorization, ca_certificates: None, timeout: TIMEOUT, frame }
     }
 }
 
-fn basic(user: &str, password: &str) -> String {
+pub(super) fn basic(user: &str, password: &str) -> String {
     format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}")))
 }
 
@@ -186,32 +67,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_in_the_address_is_not_shown() {
-        let registry = Registry::new("https://ada:p%40ss@host:8081/api/");
-        assert_eq!(registry.url(), "https://host:8081/api");
-        assert_eq!(registry.settings.authorization, Some(basic("ada", "p@ss")));
-        assert_eq!(basic("ada", "p@ss"), "Basic YWRhOnBAc3M=");
-        assert_eq!(format!("{registry:?}"), "Registry(\"https://host:8081/api\")");
+    fn only_a_user_is_cut_from_an_address() {
         for plain in ["http://host/a@b", "http://host:80/a@b", "http://[::1]/a@b"] {
             assert_eq!(cut_user(plain), (plain.to_string(), None));
         }
         let with_slash = cut_user("http://ada:p/ss@host:80/api");
         assert_eq!(with_slash, ("http://host:80/api".to_string(), Some(basic("ada", "p/ss"))));
-        let refused = Registry::new("ada:secret@host:8081").check().unwrap_err().to_string();
-        assert!(refused.contains("'host:8081'") && !refused.contains("secret"), "{refused}");
-    }
-
-    #[test]
-    fn settings_that_cannot_work_are_refused_beforehand() {
-        let why = |registry: Registry| registry.check().unwrap_err().to_string();
-        assert!(why(Registry::new("localhost:8081")).contains("http://localhost:8081"));
-        let missing = why(Registry::new("https://localhost").ca_certificates("/none/ca.pem"));
-        assert!(missing.contains("/none/ca.pem"), "{missing}");
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("ca.pem");
-        std::fs::write(&path, "no certificate").unwrap();
-        let empty = why(Registry::new("https://localhost").ca_certificates(&path));
-        assert!(empty.contains("has no certificate"), "{empty}");
-        Registry::new("http://localhost:8081").check().unwrap();
     }
 }

@@ -5,8 +5,7 @@ use flott_schema::ids::WorkerId;
 use flott_schema::wire::generated::machine_capnp::{exception, failed_task, job_failure};
 use flott_schema::wire::{Wire, broken, fields};
 
-use crate::machine::exception::{FailedTask, JobException};
-use crate::machine::job::JobFailure;
+use crate::machine::exception::{FailedTask, JobException, JobFailure};
 
 impl Wire for JobFailure {
     type Form = job_failure::Owned;

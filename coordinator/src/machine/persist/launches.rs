@@ -6,7 +6,8 @@ use flott_schema::wire::generated::machine_capnp::{launch, launch_report, launch
 use flott_schema::wire::{Wire, broken, fields};
 
 use super::wrong;
-use crate::machine::launches::{LAUNCHES_MAX, Launch, LaunchReport, Launches, WorkerRequest, WorkerSize};
+use crate::machine::launch_records::{Launch, LaunchReport, Launches, WorkerRequest, WorkerSize};
+use crate::machine::launches::LAUNCHES_MAX;
 
 impl Wire for WorkerSize {
     type Form = worker_size::Owned;

@@ -8,10 +8,9 @@ use flott_schema::wire::{Wire, broken, fields};
 use super::event::{read_program, write_program};
 use super::wrong;
 use crate::machine::job::JobRecord;
-use crate::machine::launches::Launches;
-use crate::machine::programs::StoredProgram;
+use crate::machine::launch_records::Launches;
 use crate::machine::slots::SlotOwner;
-use crate::machine::state::{ClusterState, Ignored, Limits};
+use crate::machine::state::{ClusterState, Ignored, Limits, StoredProgram};
 
 /// The format that this version writes, and the highest that it reads.
 const FORMAT: u32 = 1;

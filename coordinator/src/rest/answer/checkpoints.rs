@@ -19,9 +19,9 @@ use crate::checkpoints::{CheckpointDetails, Ledger};
 use crate::machine::{
     CheckpointRecord, CheckpointStats, ClusterState, JobRecord, Operation, OperationId, Purpose,
 };
+use crate::rest::api::Api;
 use crate::rest::body::{self as bodies, Body};
 use crate::rest::error::ApiError;
-use crate::rest::gate::Api;
 use crate::rest::path::Parameters;
 use crate::rest::route::SnapshotPart;
 use crate::service::{CoordinatorError, SnapshotRequest};

@@ -9,9 +9,9 @@ use serde::Deserialize;
 
 use super::{Asked, json, json_body};
 use crate::journal::raft::{ChangeError, Group};
+use crate::rest::api::Api;
 use crate::rest::body::Coordinators;
 use crate::rest::error::ApiError;
-use crate::rest::gate::Api;
 use crate::service::Handle;
 
 /// Request body for adding a coordinator.

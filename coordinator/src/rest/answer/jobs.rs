@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::{accepted, body};
 use crate::machine::{ClusterState, JobRecord, JobState};
+use crate::rest::api::Api;
 use crate::rest::body::{self as bodies, Body, Hosts, Numbers};
 use crate::rest::error::ApiError;
-use crate::rest::gate::Api;
 use crate::rest::metrics::{self, Metrics};
 use crate::rest::path::Parameters;
 use crate::rest::route::JobPart;

@@ -21,10 +21,10 @@ use actix_web::{HttpRequest, HttpResponse};
 use futures_util::StreamExt;
 use tokio::time::timeout;
 
+use super::api::Api;
+use super::archived;
 use super::body::{self, Body};
 use super::error::ApiError;
-use super::gate::Api;
-use super::keep;
 use super::openapi;
 use super::origin::changes;
 use super::path::Parameters;
@@ -49,9 +49,9 @@ pub(super) async fn answer(
     let is_unknown = answered.as_ref().is_err_and(|error| error.status == StatusCode::NOT_FOUND);
     if is_unknown
         && !changes(request.method(), route)
-        && let Some(kept) = keep::again(api, route, request.path()).await
+        && let Some(kept) = archived::again(api, route, request.path()).await
     {
-        return kept;
+        return kept.map(body);
     }
     answered
 }

@@ -17,10 +17,10 @@ use tokio::time::timeout;
 use super::{Asked, accepted, json, json_body, silent};
 use crate::machine::programs::StoredProgram;
 use crate::programs::Upload;
+use crate::rest::api::Api;
 use crate::rest::audit::is_about;
 use crate::rest::body::WorkerSlots;
 use crate::rest::error::ApiError;
-use crate::rest::gate::Api;
 use crate::service::CoordinatorError;
 
 /// Field of the upload that holds the program, as Flink's clients name it.

@@ -13,10 +13,10 @@ use serde_json::json;
 
 use super::jobs::of_job;
 use super::{Asked, whole_body, with_status};
+use crate::rest::api::Api;
 use crate::rest::audit::is_about;
 use crate::rest::body::Body;
 use crate::rest::error::ApiError;
-use crate::rest::gate::Api;
 use crate::service::{CoordinatorError, EVENT_BYTES_MAX};
 
 /// The media type of a Cap'n Proto `Submission`.

@@ -57,7 +57,7 @@ pub(in crate::rest) fn application_exceptions(job: &JobRecord) -> Body {
     let entries = latest.into_iter().map(|exception| {
         let error = exception.cause.to_error();
         json!({
-            "exceptionName": super::job::class_of(error.kind()),
+            "exceptionName": super::exceptions::class_of(error.kind()),
             "stacktrace": super::exceptions::trace(&error),
             "timestamp": exception.at_ms,
             "jobId": job.id().to_string(),

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use flott_schema::control::TaskFailure;
-use flott_schema::error::Error;
+use flott_schema::error::{Error, ErrorKind};
 use flott_schema::ids::{AttemptId, WorkerId};
 use serde::Serialize;
 
 use super::Body;
-use super::job::class_of;
 use super::subtask::Hosts;
 use crate::machine::{JobException, JobFailure, JobRecord};
 
@@ -110,4 +109,14 @@ pub(super) fn trace(error: &Error) -> String {
         text.push_str(backtrace);
     }
     text
+}
+
+/// A substitute for a Java exception class name.
+pub(super) fn class_of(kind: ErrorKind) -> String {
+    let words = kind.word().split([' ', '/']);
+    let parts = words.map(|word| {
+        let (first, rest) = word.split_at_checked(1).unwrap_or((word, ""));
+        first.to_uppercase() + rest
+    });
+    format!("flott.{}", parts.collect::<String>())
 }

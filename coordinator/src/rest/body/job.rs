@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use flott_schema::config::Configuration;
 use flott_schema::config::options::PIPELINE_GLOBAL_JOB_PARAMETERS;
-use flott_schema::error::ErrorKind;
 use flott_schema::job::RestartStrategy;
 use flott_schema::plan::Plan;
 use serde::Serialize;
@@ -13,13 +12,12 @@ use serde_json::json;
 use super::Body;
 use super::cluster::OnDemand;
 use super::counts::{Counts, VertexCounts, state_of};
+use super::exceptions::class_of;
 use super::io::{Io, Numbers};
+use super::jobs::SCHEDULER;
 use super::throwable::throwable;
 use super::times::{Span, Timestamps};
 use crate::machine::{JobOutcome, JobRecord, Launches};
-
-/// Flink's name for a scheduler that places a job at its requested parallelism.
-pub(super) const SCHEDULER: &str = "Default";
 
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -198,16 +196,6 @@ pub(in crate::rest) fn result(job: &JobRecord, now_ms: u64) -> Body {
         result["failure-cause"] = throwable(&class_of(error.kind()), &super::exceptions::trace(&error));
     }
     Body::of(&json!({ "status": { "id": "COMPLETED" }, "job-execution-result": result }))
-}
-
-/// A substitute for a Java exception class name.
-pub(super) fn class_of(kind: ErrorKind) -> String {
-    let words = kind.word().split([' ', '/']);
-    let parts = words.map(|word| {
-        let (first, rest) = word.split_at_checked(1).unwrap_or((word, ""));
-        first.to_uppercase() + rest
-    });
-    format!("flott.{}", parts.collect::<String>())
 }
 
 /// `/jobs/:jobid/accumulators`: there are none.

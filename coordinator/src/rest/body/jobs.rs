@@ -13,6 +13,9 @@ use super::times::{Span, last_modification};
 use crate::archive::{Listed, Shelf};
 use crate::machine::{ClusterState, JobRecord};
 
+/// Flink's name for a scheduler that places a job at its requested parallelism.
+pub(super) const SCHEDULER: &str = "Default";
+
 /// `/jobs`.
 #[derive(Serialize)]
 pub(in crate::rest) struct JobsList {
@@ -94,7 +97,7 @@ impl JobSummary {
             jid: job.id().to_string(),
             name: job.graph().name.clone(),
             job_type: job.graph().mode.word(),
-            scheduler_type: super::job::SCHEDULER,
+            scheduler_type: SCHEDULER,
             span: Span::of_job(job, now_ms),
             state: job.state().word(),
             last_modification: last_modification(job),

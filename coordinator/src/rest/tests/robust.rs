@@ -6,7 +6,7 @@ use proptest::strategy::ValueTree;
 
 use super::cluster::{Cluster, options};
 use crate::rest::path::{Parameters, segments};
-use crate::rest::route::route;
+use crate::rest::router::route;
 
 /// API path segments and filler values.
 const WORDS: [&str; 33] = [

@@ -13,7 +13,7 @@ use crate::function::Function;
 use crate::key::{Key, KeySelector};
 use crate::operator::{Collector, OutputTag};
 use crate::operators::keyed::KeyedCore;
-use crate::operators::keyed_process::KeyedContext;
+use crate::operators::keyed_context::KeyedContext;
 use crate::operators::list_state::SnapshotContext;
 use crate::operators::open::OpenContext;
 use crate::operators::process::ProcessContext;

@@ -7,45 +7,15 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use flott_dataflow::batch::{BatchDecoder, ErasedBatch};
 use flott_dataflow::element::Signal;
-use flott_schema::Result;
 use flott_schema::ids::{AttemptId, WorkerId};
 use tracing::warn;
 
-use super::body::decompress;
-use super::header::{ABANDONED, ChannelId, Compression, FrameHeader, HEADER_BYTES, RECEIVED};
+use super::header::{ABANDONED, ChannelId, RECEIVED};
 use super::peer::Peer;
 use crate::channel::{GateQueue, Item};
 
-/// A batch as received from another executor, with its checksum verified.
-pub struct RemoteFrame {
-    body: Vec<u8>,
-    compression: Compression,
-    plain_bytes: u32,
-    peer: Arc<Peer>,
-}
-
-impl RemoteFrame {
-    /// The fraction of the channel's credit that the frame uses.
-    pub(crate) fn credit_share(&self) -> f32 {
-        self.wire_bytes() as f32 / self.peer.window_bytes as f32
-    }
-
-    pub(super) fn new(header: &FrameHeader, body: Vec<u8>, peer: Arc<Peer>) -> Self {
-        RemoteFrame { body, compression: header.compression, plain_bytes: header.detail, peer }
-    }
-
-    /// The credit that the frame uses, in bytes.
-    pub(crate) fn wire_bytes(&self) -> u32 {
-        (self.body.len() + HEADER_BYTES) as u32
-    }
-
-    /// Decodes the batch.
-    pub(crate) fn decode(&self, decoder: BatchDecoder) -> Result<Box<dyn ErasedBatch>> {
-        decoder(&decompress(&self.body, self.compression, self.plain_bytes)?)
-    }
-}
+pub use super::remote_frame::RemoteFrame;
 
 /// Describes a receiving end to open.
 pub struct InputPlan {
@@ -235,6 +205,7 @@ mod tests {
 
     use super::*;
     use crate::exchange::header::Kind;
+    use crate::exchange::header::{FrameHeader, HEADER_BYTES};
 
     #[tokio::test]
     async fn a_receiver_that_goes_before_it_took_anything_says_so_to_who_has_sent() {

@@ -25,6 +25,7 @@ pub mod inbox;
 mod line;
 mod outbox;
 mod peer;
+pub(crate) mod remote_frame;
 mod route;
 pub mod service;
 mod splits;

@@ -10,7 +10,7 @@ use flott_schema::{Error, ErrorKind, Result};
 
 use super::header::{ABANDONED, ChannelId, FrameHeader, Kind, RECEIVED, frame_of};
 use super::outbox::Outbox;
-use crate::channel::Credit;
+use crate::credit::Credit;
 use crate::enumerator::Reply;
 
 /// One connection, created on first use; it may not be established yet.

@@ -9,8 +9,9 @@ use flott_schema::Result;
 
 use super::body::{AlignmentReport, Failure, read_signal};
 use super::header::{Compression, FrameHeader, Kind, RECEIVED, corrupt};
-use super::inbox::{Inbox, RemoteFrame};
+use super::inbox::Inbox;
 use super::peer::Peer;
+use super::remote_frame::RemoteFrame;
 use super::splits::Splits;
 use super::spooled::Spooled;
 use crate::channel::Item;

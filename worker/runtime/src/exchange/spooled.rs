@@ -12,7 +12,8 @@ use tokio::sync::watch;
 use super::body::{Failure, batch_frame, seal_batch, signal_frame, value_frame};
 use super::header::{ChannelId, Compression, FrameHeader, HEADER_BYTES, Kind, frame_of};
 use super::peer::Peer;
-use crate::channel::{Credit, Item};
+use crate::channel::Item;
+use crate::credit::Credit;
 use crate::frame;
 use crate::spool::{SpoolReader, SpoolStore};
 

@@ -11,7 +11,7 @@ use flott_schema::ids::AttemptId;
 use super::body::{batch_frame, signal_frame};
 use super::header::{ChannelId, Compression};
 use super::peer::Peer;
-use crate::channel::Credit;
+use crate::credit::Credit;
 use crate::metrics::{Traffic, add};
 
 /// Encodes on the sending task's thread and queues the frame on the connection. Never waits: an exhausted
