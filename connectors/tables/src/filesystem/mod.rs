@@ -91,13 +91,8 @@ impl TableConnector for Filesystem {
 fn parse(table: &TableInfo) -> Result<(Reading, Option<sink::Writing>)> {
     check_metadata(table, &source::METADATA)?;
     let options = Options::of(table);
-    let is_legacy = table.options.contains_key("connector.path");
-    let (path, format) = if is_legacy { ("connector.path", "format.type") } else { ("path", "format") };
-    if is_legacy {
-        options.text("connector.type");
-    }
     let partitions = Partitions::new(table, &options)?;
-    let format = Declared::new(table, &options, format, &FORMATS, &partitions.stored)?;
+    let format = Declared::new(table, &options, "format", &FORMATS, &partitions.stored)?;
     let (kind, encoding) = match format.name {
         "orc" => (Kind::Orc, None),
         "parquet" => (Kind::Parquet, Some(Encoding::Parquet(Box::new(columnar::parquet_encoder(&options)?)))),
@@ -130,8 +125,8 @@ fn parse(table: &TableInfo) -> Result<(Reading, Option<sink::Writing>)> {
         node: Node::new(table, &options, "scan")?,
         table: table.clone(),
         path: options
-            .parsed(path, "a path or URI", |path| (!path.is_empty()).then(|| path.into()))?
-            .ok_or_else(|| options.missing(path))?,
+            .parsed("path", "a path or URI", |path| (!path.is_empty()).then(|| path.into()))?
+            .ok_or_else(|| options.missing("path"))?,
         encoding: if is_text { options.text("encoding").map(String::from) } else { None },
         compression: if is_text { options.choice("compression", &codecs)? } else { None },
         on_bad_record: if is_text { format.on_bad_record()? } else { OnBadRecord::Fail },

@@ -142,6 +142,7 @@ fn each_row_is_written_and_read_once_across_failures() {
             visible,
         );
         check.commits_each_record_once();
+        check.goes_on_with_other_parallelism();
         assert_eq!(folder.path().join("failures/p=2/_SUCCESS").exists(), options == policy);
         let rows = table("failures").load().unwrap();
         SourceCheck::new(&rows, |env| table("failures").lines(env)).reads_each_record_once();
@@ -160,4 +161,20 @@ fn reading_resumes_within_a_file() {
     );
     let rows: Vec<String> = (0..1500).map(|n| format!("{n}|a\nb")).collect();
     SourceCheck::new(&rows, |env| table.lines(env)).reads_each_record_once();
+}
+
+#[test]
+fn print_spells_values_as_java_does() {
+    const CHILD: &str = "FLOTT_TEST_PRINTS";
+    if std::env::var_os(CHILD).is_some() {
+        let folder = tempdir().unwrap();
+        let input = Table::file(folder.path(), "json", &all_types(), ALL_TYPES);
+        input.copy_to(&Table::new("blackhole", &all_types())).unwrap();
+        return input.copy_to(&Table::new("print", &all_types()).with("print-identifier=all")).unwrap();
+    }
+    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+    let printed =
+        String::from_utf8(child.arg("print_spells").env(CHILD, "1").output().unwrap().stdout).unwrap();
+    let end = "[97, 98, 99], 2024-02-29, 23:59:59.500, 1969-12-31T23:59:59.010, 2024-02-29T12:00:00.000001Z, [1, null], +I[1, z], {k=2}]\n";
+    assert!(printed.contains("all> +I[true, -128, ") && printed.contains(end), "{printed}");
 }

@@ -1,9 +1,16 @@
 //! Kafka tables, with a real broker and registry.
 
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
 use flott_connector_kit::{SinkCheck, SourceCheck};
+use flott_dataflow::batch::Batch;
+use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::time::WatermarkStrategy;
 use flott_types::Type;
+use flott_types::connector::ScanRequest;
 use tempfile::tempdir;
 
+use crate::broker::running::Running;
 use crate::broker::{Broker, broker};
 use crate::kit::*;
 
@@ -149,4 +156,31 @@ fn each_row_is_written_and_read_once_across_failures() {
     let table = table.with("properties.isolation.level=read_committed");
     assert_eq!(sorted(table.read().unwrap()), sorted(rows.clone()));
     SourceCheck::new(&rows, |env| table.lines(env)).reads_each_record_once();
+}
+
+#[test]
+fn the_slowest_partition_holds_the_watermark() {
+    let Some(broker) = broker() else { return };
+    let (out, types) = (tempdir().unwrap(), [("ms", Type::BigInt), ("day", Type::Int)]);
+    let (name, source) = topic(broker, "kafka", 2, &types);
+    let source = source.with("format=csv scan.bounded.mode=unbounded scan.parallelism=1");
+    let mut sink = Table::files(out.path(), "csv", &types)
+        .with("sink.partition-commit.policy.kind=success-file sink.partition-commit.trigger=partition-time")
+        .with("sink.partition-commit.delay=1s partition.time-extractor.timestamp-formatter=yyyyMMdd");
+    sink.0.partitioned_by = vec![1];
+    let job = Running::start(|env| {
+        let time = |batch: &ChangeBatch| batch.columns()[0].as_primitive::<Int64Type>().value(0);
+        let watermarks = WatermarkStrategy::monotonous().with_timestamp(time);
+        let rows = source.scan(env, ScanRequest { watermarks, ..source.request() }).unwrap();
+        sink.write(rows.clone()).unwrap();
+        rows.to_records(|batch: ChangeBatch| Ok(Batch::of(vec![batch.len()])))
+    });
+    let success = out.path().join("day=19700101/_SUCCESS");
+    for (at, (partition, ms)) in [(0, 9000), (1, 1), (1, 2), (1, 3), (1, 2000)].into_iter().enumerate() {
+        assert!(!success.exists());
+        broker.send(&name, partition, [format!("{ms},19700101")]);
+        job.wait_until("the row is visible", || sink.load().unwrap().len() > at);
+    }
+    job.wait_until("the day is committed", || success.exists());
+    job.end();
 }
