@@ -1,1 +1,14 @@
 //! Flott's relational operators over columnar changelogs.
+//!
+//! Operators know neither SQL text nor expressions. The planner puts key columns first in every keyed input.
+//! Rows in state are bytes ([`row`]), so no code is compiled per query.
+
+pub mod aggregate;
+pub mod convert;
+pub mod join;
+pub mod rank;
+pub mod row;
+pub mod sort;
+pub mod state;
+pub mod stateful;
+pub mod window;

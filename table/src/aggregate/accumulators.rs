@@ -1,0 +1,293 @@
+//! The accumulators of a group, in one byte string. The layout is frozen.
+//!
+//! It starts with the row count. Each fixed accumulator has a count, and all but COUNT a 128-bit value. Extremes
+//! that vary in size follow as byte strings, empty for NULL.
+
+use std::ops::Range;
+
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use arrow_buffer::{BooleanBuffer, i256};
+
+use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::{Error, Result};
+use flott_types::Type;
+
+use super::function::{Call, Function};
+use crate::row::token::{NULL, put_bytes, put_int, put_wide, take_bytes};
+use crate::row::{Values, float_of, is_added};
+use crate::state::RecordTable;
+
+const COUNT_BYTES: usize = 8;
+const CELL_BYTES: usize = 24;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Cell {
+    /// `COUNT(*)`.
+    Rows,
+    Count(usize),
+    Number(usize, Fold),
+    /// The n-th variable part.
+    Encoded(usize),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Fold {
+    Sum,
+    FloatSum,
+    Min,
+    Max,
+}
+
+pub struct Accumulators {
+    calls: Vec<(Call, Cell)>,
+    fixed_bytes: usize,
+    empty: Vec<u8>,
+}
+
+#[inline(always)]
+fn word<const N: usize>(value: &[u8], at: usize) -> [u8; N] {
+    value[at..at + N].try_into().expect("the slice has N bytes")
+}
+
+#[inline(always)]
+fn count_at(value: &[u8], at: usize) -> i64 {
+    i64::from_le_bytes(word(value, at))
+}
+
+/// Returns the previous count.
+#[inline(always)]
+fn add_count(value: &mut [u8], at: usize, more: i64) -> i64 {
+    let count = count_at(value, at);
+    value[at..at + COUNT_BYTES].copy_from_slice(&(count + more).to_le_bytes());
+    count
+}
+
+impl Fold {
+    /// Adds `count` values that fold to `number`. Returns `false` on overflow.
+    #[inline(always)]
+    fn add(self, value: &mut [u8], at: usize, count: i64, number: i128) -> bool {
+        let old = i128::from_le_bytes(word(value, at + COUNT_BYTES));
+        let (new, overflows) = match self {
+            _ if add_count(value, at, count) == 0 => (number, false),
+            Fold::Sum => old.overflowing_add(number),
+            Fold::FloatSum => {
+                (Values::of_float(float_of(old as i64) + float_of(number as i64)).into(), false)
+            }
+            Fold::Min => (old.min(number), false),
+            Fold::Max => (old.max(number), false),
+        };
+        value[at + COUNT_BYTES..at + CELL_BYTES].copy_from_slice(&new.to_le_bytes());
+        !overflows
+    }
+}
+
+fn overflow(call: &Call) -> Error {
+    let ty = call.function.result(&call.argument_type).unwrap_or(Type::Null);
+    Error::bad_input(format!("{} overflows {ty}; cast its argument to a wider type", call.text))
+}
+
+impl Accumulators {
+    /// If the input `retracts`, the caller maintains MIN and MAX through [`Self::set_extreme`].
+    pub fn new(calls: &[Call], retracts: bool) -> Self {
+        let (mut fixed_bytes, mut parts) = (COUNT_BYTES, 0);
+        let mut reserve = |bytes| {
+            fixed_bytes += bytes;
+            fixed_bytes - bytes
+        };
+        let cell = |call: &Call| match (call.function, &call.argument_type) {
+            (Function::Count, _) if call.argument.is_none() && call.filter.is_none() => Cell::Rows,
+            (Function::Count, _) => Cell::Count(reserve(COUNT_BYTES)),
+            (Function::Sum | Function::Avg, Type::Float | Type::Double) => {
+                Cell::Number(reserve(CELL_BYTES), Fold::FloatSum)
+            }
+            (Function::Sum | Function::Avg, _) => Cell::Number(reserve(CELL_BYTES), Fold::Sum),
+            (_, ty) if retracts || matches!(ty, Type::String | Type::Bytes) => {
+                parts += 1;
+                Cell::Encoded(parts - 1)
+            }
+            (Function::Min, _) => Cell::Number(reserve(CELL_BYTES), Fold::Min),
+            (Function::Max, _) => Cell::Number(reserve(CELL_BYTES), Fold::Max),
+        };
+        let calls = calls.iter().cloned().zip(calls.iter().map(cell)).collect();
+        let mut empty = vec![0; fixed_bytes];
+        (0..parts).for_each(|_| put_bytes(&[], &mut empty));
+        Accumulators { calls, fixed_bytes, empty }
+    }
+
+    /// The accumulators of no rows.
+    pub fn empty(&self) -> &[u8] {
+        &self.empty
+    }
+
+    pub fn rows(value: &[u8]) -> i64 {
+        if value.is_empty() { 0 } else { count_at(value, 0) }
+    }
+
+    /// For each call, the rows that pass its filter and have an argument.
+    pub fn masks(&self, batch: &ChangeBatch) -> Vec<BooleanBuffer> {
+        let (all, columns) = (BooleanBuffer::new_set(batch.len()), batch.columns());
+        let mask = |(call, _): &(Call, Cell)| {
+            let passes = call.filter.map_or(&all, |filter| columns[filter].as_boolean().values()).clone();
+            let nulls =
+                call.argument.iter().chain(&call.filter).filter_map(|at| columns[*at].logical_nulls());
+            nulls.fold(passes, |mask, nulls| &mask & nulls.inner())
+        };
+        self.calls.iter().map(mask).collect()
+    }
+
+    /// Adds or retracts each row in its slot, with one loop per aggregate.
+    pub fn add(
+        &self,
+        table: &mut RecordTable,
+        slots: &[u32],
+        batch: &ChangeBatch,
+        masks: &[BooleanBuffer],
+    ) -> Result<()> {
+        // Taking the values out saves two indirections per row.
+        let mut states: Vec<Vec<u8>> =
+            table.slots().map(|slot| std::mem::take(table.value_mut(slot))).collect();
+        states.iter_mut().filter(|state| state.is_empty()).for_each(|state| state.clone_from(&self.empty));
+        let sign = |row: usize| if is_added(batch.kinds().get(row)) { 1 } else { -1 };
+        for (row, slot) in slots.iter().enumerate() {
+            add_count(&mut states[*slot as usize], 0, sign(row));
+        }
+        for ((call, cell), mask) in self.calls.iter().zip(masks) {
+            let mut rows = mask.set_indices().map(|row| (row, slots[row] as usize));
+            let argument = call.argument.filter(|_| call.function != Function::Count);
+            let fits = match (*cell, argument.map(|at| Values::of(&batch.columns()[at], false))) {
+                (Cell::Count(at), _) => {
+                    rows.for_each(|(row, slot)| _ = add_count(&mut states[slot], at, sign(row)));
+                    true
+                }
+                (Cell::Number(at, fold), Some(Values::Integers(values))) => rows.all(|(row, slot)| {
+                    let number = match (sign(row), fold) {
+                        (1, _) => values[row].into(),
+                        (_, Fold::FloatSum) => Values::of_float(-float_of(values[row])).into(),
+                        _ => -i128::from(values[row]),
+                    };
+                    fold.add(&mut states[slot], at, sign(row), number)
+                }),
+                (Cell::Number(at, fold), Some(Values::Decimals(values))) => rows.all(|(row, slot)| {
+                    fold.add(&mut states[slot], at, sign(row), values[row] * i128::from(sign(row)))
+                }),
+                (Cell::Encoded(part), Some(Values::Bytes(values))) => {
+                    rows.for_each(|(row, slot)| self.offer(&mut states[slot], part, call, values.value(row)));
+                    true
+                }
+                _ => true,
+            };
+            fits.then_some(()).ok_or_else(|| overflow(call))?;
+        }
+        table.slots().zip(states).for_each(|(slot, state)| *table.value_mut(slot) = state);
+        Ok(())
+    }
+
+    /// The extent and contents of a variable part.
+    fn part<'a>(&self, value: &'a [u8], part: usize) -> (Range<usize>, &'a [u8]) {
+        let mut rest = &value[self.fixed_bytes..];
+        (0..part).for_each(|_| _ = take_bytes(&mut rest));
+        let (start, encoded) = (value.len() - rest.len(), take_bytes(&mut rest));
+        (start..value.len() - rest.len(), encoded)
+    }
+
+    fn set_part(&self, value: &mut Vec<u8>, part: usize, encoded: &[u8]) {
+        let (extent, end) = (self.part(value, part).0, value.len());
+        put_bytes(encoded, value);
+        value[extent.end..].rotate_left(end - extent.end);
+        value.drain(extent);
+    }
+
+    fn offer(&self, value: &mut Vec<u8>, part: usize, call: &Call, bytes: &[u8]) {
+        let mut old = self.part(value, part).1;
+        let better = if call.function == Function::Min {
+            std::cmp::Ordering::Less
+        } else {
+            std::cmp::Ordering::Greater
+        };
+        if old.is_empty() || bytes.cmp(take_bytes(&mut old)) == better {
+            let mut encoded = Vec::with_capacity(bytes.len() + 1);
+            put_bytes(bytes, &mut encoded);
+            self.set_part(value, part, &encoded);
+        }
+    }
+
+    /// Sets the encoded result of a MIN or MAX over retracting input.
+    pub fn set_extreme(&self, value: &mut Vec<u8>, call: usize, encoded: &[u8]) {
+        if let Cell::Encoded(part) = self.calls[call].1 {
+            self.set_part(value, part, encoded);
+        }
+    }
+
+    /// Adds the rows of `other`. Not valid for DISTINCT or retracting input.
+    pub fn merge(&self, value: &mut Vec<u8>, other: &[u8]) -> Result<()> {
+        if value.is_empty() {
+            value.extend_from_slice(other);
+            return Ok(());
+        }
+        add_count(value, 0, Self::rows(other));
+        for (call, cell) in &self.calls {
+            match *cell {
+                Cell::Rows => {}
+                Cell::Count(at) => _ = add_count(value, at, count_at(other, at)),
+                Cell::Number(at, fold) => {
+                    let (count, number) =
+                        (count_at(other, at), i128::from_le_bytes(word(other, at + COUNT_BYTES)));
+                    if count != 0 && !fold.add(value, at, count, number) {
+                        return Err(overflow(call));
+                    }
+                }
+                Cell::Encoded(part) => match self.part(other, part).1 {
+                    [] => {}
+                    mut encoded => self.offer(value, part, call, take_bytes(&mut encoded)),
+                },
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends the results as an encoded row.
+    pub fn results(&self, value: &[u8], to: &mut Vec<u8>) -> Result<()> {
+        for (call, cell) in &self.calls {
+            match *cell {
+                Cell::Rows => put_int(Self::rows(value), to),
+                Cell::Count(at) => put_int(count_at(value, at), to),
+                Cell::Number(at, _) => match count_at(value, at) {
+                    ..=0 => to.push(NULL),
+                    count => put_number(call, count, i128::from_le_bytes(word(value, at + COUNT_BYTES)), to)
+                        .ok_or_else(|| overflow(call))?,
+                },
+                Cell::Encoded(part) => match self.part(value, part).1 {
+                    [] => to.push(NULL),
+                    encoded => to.extend_from_slice(encoded),
+                },
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns `None` if the result does not fit its type.
+fn put_number(call: &Call, count: i64, number: i128, to: &mut Vec<u8>) -> Option<()> {
+    let number = match (call.function, &call.argument_type) {
+        (Function::Avg, Type::Float | Type::Double) => {
+            Values::of_float(float_of(number as i64) / count as f64).into()
+        }
+        (Function::Avg, Type::Decimal(_, scale)) => {
+            // Rounds half away from zero.
+            let scaled =
+                i256::from_i128(number) * i256::from(10i64.pow(6u32.saturating_sub((*scale).into())));
+            ((scaled + i256::from(count / 2 * number.signum() as i64)) / i256::from(count)).to_i128()?
+        }
+        (Function::Avg, _) => number / i128::from(count),
+        _ => number,
+    };
+    match call.argument_type {
+        Type::Decimal(..) => put_wide((number.unsigned_abs() < 10u128.pow(38)).then_some(number)?, to),
+        Type::TinyInt => put_int(i8::try_from(number).ok()?.into(), to),
+        Type::SmallInt => put_int(i16::try_from(number).ok()?.into(), to),
+        Type::Int => put_int(i32::try_from(number).ok()?.into(), to),
+        _ => put_int(number.try_into().ok()?, to),
+    }
+    Some(())
+}

@@ -1,0 +1,102 @@
+//! Converts between kinds of changelog, by keeping the live rows of each key.
+
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
+use flott_dataflow::context::OperatorContext;
+use flott_dataflow::element::MAX_WATERMARK;
+use flott_schema::Result;
+use flott_types::Type;
+
+use crate::row::token::{items, put_bytes, remove_item};
+use crate::row::{Encoder, Output, is_added};
+use crate::state::{Deadlines, Keys, RecordTable, RowsByKey};
+use crate::stateful::{Spec, Stateful};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Conversion {
+    UpsertToRetract,
+    /// The newest live row of a key wins, in whatever order an update's two halves arrive.
+    RetractToUpsert,
+    /// Emits the live rows at the end of the input.
+    RetractToAppend,
+}
+
+#[derive(Clone, Debug)]
+pub struct Convert {
+    pub keys: usize,
+    pub conversion: Conversion,
+    pub output: Vec<Type>,
+}
+
+struct Converting {
+    ctx: OperatorContext,
+    spec: Convert,
+    live: RecordTable,
+    deadlines: Deadlines,
+    output: Output,
+}
+
+impl Spec for Convert {
+    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+        let (live, deadlines) = (RecordTable::open(ctx, "rows", 1)?, Deadlines::open(ctx, "rows")?);
+        Ok(Box::new(Converting {
+            ctx: ctx.clone(),
+            spec: self.clone(),
+            live,
+            deadlines,
+            output: Output::new(&self.output),
+        }))
+    }
+}
+
+impl Stateful for Converting {
+    fn process(&mut self, _input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let Convert { keys, conversion, .. } = self.spec;
+        let slots = Keys::of(&batch, keys, &self.ctx)?.slots(&mut self.live)?;
+        self.live.fetch()?;
+        let (replaces, waits) =
+            (conversion == Conversion::UpsertToRetract, conversion == Conversion::RetractToAppend);
+        self.deadlines.set_for_new(
+            &self.live,
+            &slots,
+            waits.then(|| vec![MAX_WATERMARK; slots.len()]).as_deref(),
+        )?;
+        let (rows, encoder) =
+            (RowsByKey::new(&slots, self.live.slots().len()), Encoder::of_values(&batch.columns()[keys..]));
+        let (mut old, mut buffer) = (Vec::new(), Vec::new());
+        for slot in self.live.slots() {
+            let live = self.live.value_mut(slot);
+            let existed = !waits && items(live).last().map(|row| row.clone_into(&mut old)).is_some();
+            for row in rows.of(slot).iter().map(|row| *row as usize) {
+                if replaces {
+                    live.clear();
+                }
+                match is_added(batch.kinds().get(row)) {
+                    true => put_bytes(encoder.row(row, &mut buffer), live),
+                    false => remove_item(live, 0, encoder.row(row, &mut buffer)),
+                }
+            }
+            if !waits {
+                let (_, key, live) = self.live.get(slot);
+                self.output.change([key, &[]], existed.then_some(&old), items(live).last(), replaces, out)?;
+            }
+        }
+        self.output.flush(out)
+    }
+
+    fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        if !self.deadlines.load_due(&mut self.live, watermark)? {
+            return self.output.flush(out).map(|()| false);
+        }
+        for slot in self.live.slots() {
+            let live = std::mem::take(self.live.value_mut(slot));
+            items(&live)
+                .try_for_each(|row| self.output.emit(RowKind::Insert, &[self.live.get(slot).1, row], out))?;
+        }
+        Ok(true)
+    }
+
+    fn freeze(&mut self) -> Result<()> {
+        self.live.freeze()?;
+        self.deadlines.freeze()
+    }
+}

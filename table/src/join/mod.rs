@@ -1,0 +1,12 @@
+//! Joins. Input 0 is the left side; the output has all left columns, then all right ones.
+
+mod hashed;
+mod lookup;
+mod pairs;
+mod streaming;
+mod window;
+
+pub use lookup::{Load, LookupJoin};
+pub use pairs::{Condition, Shape};
+pub use streaming::{Expiry, StreamingJoin};
+pub use window::WindowJoin;

@@ -1,0 +1,168 @@
+//! Turns candidate pairs of rows into output, a batch at a time.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow_array::{Array, ArrayRef, NullArray, UInt32Array, new_null_array};
+use arrow_buffer::{BooleanBuffer, NullBuffer};
+
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
+use flott_schema::Result;
+use flott_types::Type;
+
+use crate::row::{BATCH_ROWS, Output, arrow_error, is_added};
+
+/// Stands for the missing row of an outer join.
+pub const PADDING: u32 = u32::MAX;
+
+/// The part of a join condition that is not a key.
+pub trait Condition: std::fmt::Debug + Send + Sync {
+    fn reads(&self, column: usize) -> bool;
+    fn test(&self, pairs: &ChangeBatch, now_ms: i64) -> Result<BooleanBuffer>;
+}
+
+/// What all joins have in common.
+#[derive(Clone, Debug)]
+pub struct Shape {
+    /// For each key column, whether NULL equals NULL.
+    pub null_safe: Vec<bool>,
+    pub types: [Vec<Type>; 2],
+    /// Whether the rows of a side are emitted even without a match.
+    pub outer: [bool; 2],
+    pub condition: Option<Arc<dyn Condition>>,
+}
+
+impl Shape {
+    pub fn keys(&self) -> usize {
+        self.null_safe.len()
+    }
+
+    /// Marks the rows whose key cannot match as null.
+    pub(super) fn null_keys(&self, columns: &[ArrayRef]) -> Option<NullBuffer> {
+        let strict = columns.iter().zip(&self.null_safe).filter(|(_, safe)| !**safe);
+        strict.fold(None, |all, (column, _)| NullBuffer::union(all.as_ref(), column.logical_nulls().as_ref()))
+    }
+
+    /// Emits rows of one side with nulls for the other.
+    pub(super) fn pad(&self, side: usize, rows: &ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let nulls = self.types[1 - side].iter().map(|ty| new_null_array(&ty.arrow(), rows.len()));
+        let mut sides = [rows.columns().to_vec(), nulls.collect()];
+        sides.rotate_left(side);
+        out.push(ChangeBatch::new(rows.len(), sides.concat())?)
+    }
+}
+
+/// Rows of the stored side, as columns.
+#[derive(Default)]
+pub struct Stored {
+    pub columns: Vec<ArrayRef>,
+    /// The matches of each row, if the side is outer.
+    pub matches: Vec<u64>,
+}
+
+/// A batch that is being joined with stored rows.
+pub struct Probe {
+    pub side: usize,
+    pub batch: ChangeBatch,
+    /// The stored rows that each row has yet to be compared with.
+    pub candidates: Vec<Range<u32>>,
+    pub matches: Vec<u64>,
+    /// Whether unmatched rows of this side and of the stored side are padded right away.
+    pads: [bool; 2],
+    next: usize,
+}
+
+impl Probe {
+    pub fn new(
+        shape: &Shape,
+        side: usize,
+        batch: ChangeBatch,
+        mut candidates: Vec<Range<u32>>,
+        pads: [bool; 2],
+    ) -> Self {
+        if let Some(nulls) = shape.null_keys(batch.columns()) {
+            (!nulls.inner()).set_indices().for_each(|row| candidates[row] = 0..0);
+        }
+        Probe { side, matches: vec![0; batch.len()], batch, candidates, pads, next: 0 }
+    }
+
+    fn gather(
+        &self,
+        stored: &Stored,
+        pairs: &[[u32; 2]],
+        wanted: impl Fn(usize) -> bool,
+    ) -> Result<ChangeBatch> {
+        let mut all: Vec<ArrayRef> = Vec::new();
+        for part in [self.side, 1 - self.side] {
+            let rows = pairs.iter().map(|pair| pair[part]);
+            let is_identity =
+                part == 0 && pairs.len() == self.batch.len() && rows.clone().eq(0..pairs.len() as u32);
+            let rows = match rows.clone().any(|row| row == PADDING) {
+                true => rows.map(|row| (row != PADDING).then_some(row)).collect(),
+                false => UInt32Array::from_iter_values(rows),
+            };
+            for column in [self.batch.columns(), &stored.columns][part] {
+                all.push(match wanted(all.len()) {
+                    false => Arc::new(NullArray::new(pairs.len())),
+                    true if is_identity => column.clone(),
+                    true if column.is_empty() => new_null_array(column.data_type(), pairs.len()),
+                    true => arrow_select::take::take(column, &rows, None).map_err(arrow_error)?,
+                });
+            }
+        }
+        ChangeBatch::new(pairs.len(), all)
+    }
+
+    /// Compares the next pairs, and returns whether more are left.
+    pub fn step(
+        &mut self,
+        shape: &Shape,
+        stored: &mut Stored,
+        now_ms: i64,
+        out: &mut ColumnarOutput<'_>,
+    ) -> Result<bool> {
+        let (first, mut pairs) = (self.next, Vec::with_capacity(self.batch.len()));
+        while let Some(candidates) = self.candidates.get_mut(self.next) {
+            let room = BATCH_ROWS - pairs.len();
+            candidates.take(room).for_each(|other| pairs.push([self.next as u32, other]));
+            if candidates.start < candidates.end {
+                break;
+            }
+            self.next += 1;
+        }
+        if let Some(condition) = shape.condition.as_ref().filter(|_| !pairs.is_empty()) {
+            let holds =
+                condition.test(&self.gather(stored, &pairs, |column| condition.reads(column))?, now_ms)?;
+            pairs = holds.set_indices().map(|at| pairs[at]).collect();
+        }
+        let (mut rows, mut kinds) = (Vec::with_capacity(pairs.len()), Vec::with_capacity(pairs.len()));
+        let mut emit = |is_added: bool, pair: [u32; 2]| {
+            rows.push(pair);
+            kinds.push(if is_added { RowKind::Insert } else { RowKind::Delete });
+        };
+        let mut pairs = pairs.into_iter().peekable();
+        for row in first..self.batch.len().min(self.next + 1) {
+            let adds = is_added(self.batch.kinds().get(row));
+            while let Some(pair) = pairs.next_if(|pair| pair[0] == row as u32) {
+                self.matches[row] += 1;
+                let before = stored.matches.get_mut(pair[1] as usize).map(|count| {
+                    std::mem::replace(count, if adds { *count + 1 } else { count.saturating_sub(1) })
+                });
+                if self.pads[1] && adds && before == Some(0) {
+                    emit(false, [PADDING, pair[1]]);
+                }
+                emit(adds, pair);
+                if self.pads[1] && !adds && before == Some(1) {
+                    emit(true, [PADDING, pair[1]]);
+                }
+            }
+            if self.pads[0] && row < self.next && self.matches[row] == 0 {
+                emit(adds, [row as u32, PADDING]);
+            }
+        }
+        if !rows.is_empty() {
+            out.push(self.gather(stored, &rows, |_| true)?.with_kinds(Output::kinds_of(&kinds))?)?;
+        }
+        Ok(self.next < self.batch.len())
+    }
+}

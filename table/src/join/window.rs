@@ -1,0 +1,126 @@
+//! Joins the rows of a window when it closes: a hash join per key group, built on the smaller side.
+
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
+use flott_dataflow::context::OperatorContext;
+use flott_schema::Result;
+
+use super::hashed::{HashBuilder, Hashed};
+use super::pairs::{Probe, Shape};
+use crate::row::token::{pairs, put_bytes};
+use crate::row::{Encoder, Output};
+use crate::state::{Clock, Emit, Keys, TimeLog};
+use crate::stateful::{Spec, Stateful};
+
+/// Both inputs are insert-only. With [`Emit::AtEnd`] the whole input is one window.
+#[derive(Clone, Debug)]
+pub struct WindowJoin {
+    pub shape: Shape,
+    pub emit: Emit,
+}
+
+struct Joining {
+    ctx: OperatorContext,
+    spec: WindowJoin,
+    rows: [TimeLog; 2],
+    clock: Clock,
+    firing: Option<Firing>,
+}
+
+struct Firing {
+    group: u16,
+    time: i64,
+    built: Hashed,
+    /// Pages of the larger side that were read to compare sizes.
+    pages: Vec<Vec<u8>>,
+    probe: Option<Probe>,
+}
+
+impl Spec for WindowJoin {
+    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+        let rows = [TimeLog::open(ctx, "left")?, TimeLog::open(ctx, "right")?];
+        Ok(Box::new(Joining {
+            ctx: ctx.clone(),
+            spec: self.clone(),
+            rows,
+            clock: Clock::open(ctx)?,
+            firing: None,
+        }))
+    }
+}
+
+impl Joining {
+    fn begin(&mut self, watermark: i64) -> Result<Option<Firing>> {
+        let firsts = self
+            .rows
+            .iter()
+            .flat_map(|log| self.clock.groups().filter_map(|group| Some((log.first(group)?, group))));
+        let Some((time, group)) = firsts.min().filter(|(time, _)| *time <= watermark) else {
+            return Ok(None);
+        };
+        let (mut pages, mut bytes) = ([Vec::new(), Vec::new()], [0, 0]);
+        let smaller = loop {
+            let side = usize::from(bytes[1] <= bytes[0]);
+            let page = self.rows[side].take(group, time)?;
+            if page.is_empty() {
+                break side;
+            }
+            bytes[side] += page.len();
+            pages[side].push(page);
+        };
+        let mut builder = HashBuilder::default();
+        pages[smaller].drain(..).for_each(|page| pairs(&page).for_each(|(key, rest)| builder.add(key, rest)));
+        let built = builder.finish(&self.spec.shape, smaller)?;
+        Ok(Some(Firing { group, time, built, pages: std::mem::take(&mut pages[1 - smaller]), probe: None }))
+    }
+}
+
+impl Stateful for Joining {
+    fn process(&mut self, input: usize, batch: ChangeBatch, _out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let count = self.spec.shape.keys();
+        let (batch, deadlines) = self.spec.emit.admit(batch, count, &self.clock)?;
+        let (keys, rest) =
+            (Keys::of(&batch, count, &self.ctx)?, Encoder::of_values(&batch.columns()[count..]));
+        let mut buffer = Vec::new();
+        deadlines.into_iter().flatten().enumerate().try_for_each(|(row, deadline)| {
+            self.rows[input].push(keys.group(row), deadline, |chunk| {
+                put_bytes(keys.encoder.row(row, &mut buffer), chunk);
+                put_bytes(rest.row(row, &mut buffer), chunk);
+            })
+        })
+    }
+
+    fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        let Some(Firing { group, time, built, pages, probe }) = &mut self.firing else {
+            self.clock.advance(watermark);
+            self.firing = self.begin(watermark)?;
+            return Ok(self.firing.is_some());
+        };
+        let (shape, side) = (&self.spec.shape, 1 - built.side);
+        if let Some(current) = probe
+            && current.step(shape, &mut built.stored, self.ctx.task.now_ms(), out)?
+        {
+            return Ok(true);
+        }
+        let page = pages.pop().map_or_else(|| self.rows[side].take(*group, *time), Ok)?;
+        if page.is_empty() {
+            built.pad_unmatched(shape, out)?;
+            self.firing = None;
+            return Ok(true);
+        }
+        let (mut rows, mut candidates) = (Output::new(&shape.types[side]), Vec::new());
+        for (key, rest) in pairs(&page) {
+            let others = built.rows_of(key);
+            if shape.outer[side] || !others.is_empty() {
+                rows.push(RowKind::Insert, &[key, rest]);
+                candidates.push(others);
+            }
+        }
+        *probe = Some(built.probe_with(shape, ChangeBatch::new(rows.rows(), rows.finish()?)?, candidates));
+        Ok(true)
+    }
+
+    fn freeze(&mut self) -> Result<()> {
+        self.rows.iter_mut().try_for_each(TimeLog::freeze)?;
+        self.clock.freeze()
+    }
+}

@@ -1,0 +1,209 @@
+//! From columns to bytes.
+
+use arrow_array::cast::AsArray;
+use arrow_array::{Array, ArrayRef, BinaryViewArray};
+use arrow_buffer::{ArrowNativeType, NullBuffer, OffsetBuffer, ScalarBuffer};
+use arrow_schema::DataType;
+
+use flott_schema::{Error, Result};
+
+use super::token::{NULL, put_bytes, put_int, put_wide};
+
+/// Event times beyond this are refused, so window arithmetic cannot overflow.
+const TIME_MAX_MS: u64 = 1 << 60;
+
+/// A column of an `ORDER BY`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SortKey {
+    pub column: usize,
+    pub descending: bool,
+    pub nulls_first: bool,
+}
+
+/// The values of a column, by physical layout.
+pub enum Values {
+    Integers(ScalarBuffer<i64>),
+    Decimals(ScalarBuffer<i128>),
+    Bytes(BinaryViewArray),
+    Items(OffsetBuffer<i32>, Encoder),
+    Fields(Encoder),
+}
+
+fn buffer<N: ArrowNativeType>(column: &dyn Array) -> ScalarBuffer<N> {
+    let data = column.to_data();
+    ScalarBuffer::new(data.buffers()[0].clone(), data.offset(), data.len())
+}
+
+/// The integers of a column that has 64-bit values.
+pub fn integers(column: &dyn Array) -> ScalarBuffer<i64> {
+    buffer(column)
+}
+
+/// The milliseconds of an event-time column.
+pub fn times(column: &dyn Array) -> Result<ScalarBuffer<i64>> {
+    let times = integers(column);
+    if column.null_count() > 0 || times.iter().fold(0, |bits, time| bits | time.unsigned_abs()) >= TIME_MAX_MS
+    {
+        return Err(Error::bad_input(
+            "an event time is NULL or out of range; filter such rows out, or give the column a default with COALESCE",
+        ));
+    }
+    Ok(times)
+}
+
+/// Maps the bits of a float to an integer of the same order, and back.
+fn flip(bits: i64) -> i64 {
+    bits ^ (bits >> 63 & i64::MAX)
+}
+
+/// The float that an integer of [`Values::Integers`] stands for.
+pub fn float_of(ordered: i64) -> f64 {
+    f64::from_bits(flip(ordered) as u64)
+}
+
+impl Values {
+    /// The integer that stands for a float. All NaNs are one value, above infinity.
+    pub fn of_float(value: f64) -> i64 {
+        if value.is_nan() { 0x7ff8 << 48 } else { flip(value.to_bits() as i64) }
+    }
+
+    /// In keys, both zeros of floats are equal.
+    pub fn of(column: &ArrayRef, is_key: bool) -> Self {
+        fn widen<N: ArrowNativeType>(column: &dyn Array, wide: impl Fn(N) -> i64) -> Values {
+            Values::Integers(buffer::<N>(column).iter().copied().map(wide).collect())
+        }
+        let float = |value: f64| Values::of_float(if is_key { value + 0.0 } else { value });
+        match column.data_type() {
+            DataType::Null => Values::Integers(vec![0; column.len()].into()),
+            DataType::Boolean => {
+                Values::Integers(column.as_boolean().values().iter().map(i64::from).collect())
+            }
+            DataType::Int8 => widen::<i8>(column, i64::from),
+            DataType::Int16 => widen::<i16>(column, i64::from),
+            DataType::Int32 | DataType::Date32 | DataType::Time32(_) => widen::<i32>(column, i64::from),
+            DataType::Float32 => widen(column, |value: f32| float(value.into())),
+            DataType::Float64 => widen(column, float),
+            DataType::Decimal128(..) => Values::Decimals(buffer(column)),
+            DataType::Utf8View => Values::Bytes(column.as_string_view().clone().to_binary_view()),
+            DataType::BinaryView => Values::Bytes(column.as_binary_view().clone()),
+            DataType::List(_) => {
+                let list = column.as_list::<i32>();
+                Values::Items(list.offsets().clone(), Encoder::new([list.values()], is_key))
+            }
+            DataType::Map(..) => {
+                let map = column.as_map();
+                Values::Items(map.offsets().clone(), Encoder::new(map.entries().columns(), is_key))
+            }
+            DataType::Struct(_) => Values::Fields(Encoder::new(column.as_struct().columns(), is_key)),
+            _ => Values::Integers(buffer(column)),
+        }
+    }
+
+    /// Appends a value that is not null.
+    #[inline(always)]
+    pub fn put(&self, row: usize, to: &mut Vec<u8>) {
+        match self {
+            Values::Integers(values) => put_int(values[row], to),
+            Values::Bytes(values) => put_bytes(values.value(row), to),
+            Values::Decimals(values) => put_wide(values[row], to),
+            Values::Items(offsets, items) => {
+                items.put_nested(offsets[row] as usize..offsets[row + 1] as usize, to)
+            }
+            Values::Fields(fields) => fields.put_nested(row..row + 1, to),
+        }
+    }
+
+    /// Appends bytes that sort like a value that is not null. They cannot be decoded.
+    #[inline]
+    pub fn put_ordered(&self, row: usize, descending: bool, to: &mut Vec<u8>) {
+        let start = to.len();
+        match self {
+            Values::Integers(values) => {
+                return put_int(if descending { !values[row] } else { values[row] }, to);
+            }
+            Values::Bytes(values) => {
+                for part in values.value(row).split(|byte| *byte == 0) {
+                    to.extend_from_slice(part);
+                    to.extend_from_slice(&[0, 1]);
+                }
+                to.pop();
+                to.push(0);
+            }
+            other => other.put(row, to),
+        }
+        if descending {
+            to[start..].iter_mut().for_each(|byte| *byte = !*byte);
+        }
+    }
+}
+
+/// Encodes rows of some columns of one batch.
+pub struct Encoder(Vec<(Values, Option<NullBuffer>)>);
+
+impl Encoder {
+    fn new<'a>(columns: impl IntoIterator<Item = &'a ArrayRef>, is_key: bool) -> Self {
+        let nulls = |column: &ArrayRef| column.logical_nulls().filter(|nulls| nulls.null_count() > 0);
+        Encoder(columns.into_iter().map(|column| (Values::of(column, is_key), nulls(column))).collect())
+    }
+
+    pub fn of_keys<'a>(columns: impl IntoIterator<Item = &'a ArrayRef>) -> Self {
+        Self::new(columns, true)
+    }
+
+    pub fn of_values(columns: &[ArrayRef]) -> Self {
+        Self::new(columns, false)
+    }
+
+    #[inline]
+    pub fn put(&self, row: usize, to: &mut Vec<u8>) {
+        for (values, nulls) in &self.0 {
+            match nulls {
+                Some(nulls) if nulls.is_null(row) => to.push(NULL),
+                _ => values.put(row, to),
+            }
+        }
+    }
+
+    /// Whether two rows are equal. It may miss equal rows that hold nulls or nested values.
+    #[inline]
+    pub fn surely_equal(&self, one: usize, other: usize) -> bool {
+        self.0.iter().all(|(values, nulls)| {
+            nulls.as_ref().is_none_or(|nulls| nulls.is_null(one) == nulls.is_null(other))
+                && match values {
+                    Values::Integers(values) => values[one] == values[other],
+                    Values::Decimals(values) => values[one] == values[other],
+                    Values::Bytes(values) => {
+                        values.views()[one] == values.views()[other]
+                            || values.value(one) == values.value(other)
+                    }
+                    Values::Items(..) | Values::Fields(_) => false,
+                }
+        })
+    }
+
+    /// Encodes a row into an emptied buffer.
+    #[inline]
+    pub fn row<'a>(&self, row: usize, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        buffer.clear();
+        self.put(row, buffer);
+        buffer
+    }
+
+    #[inline(never)]
+    fn put_nested(&self, rows: std::ops::Range<usize>, to: &mut Vec<u8>) {
+        put_int(rows.len() as i64, to);
+        rows.for_each(|row| self.put(row, to));
+    }
+
+    /// Appends bytes that sort like the row; `order` describes this encoder's columns.
+    #[inline]
+    pub fn put_ordered(&self, order: &[SortKey], row: usize, to: &mut Vec<u8>) {
+        for ((values, nulls), key) in self.0.iter().zip(order) {
+            let is_null = nulls.as_ref().is_some_and(|nulls| nulls.is_null(row));
+            to.push(u8::from(is_null != key.nulls_first));
+            if !is_null {
+                values.put_ordered(row, key.descending, to);
+            }
+        }
+    }
+}

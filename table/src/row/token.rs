@@ -1,0 +1,143 @@
+//! Self-delimiting nulls, integers and byte strings. Encoded integers sort like their values.
+//!
+//! Readers panic on truncated input. They only see what this crate wrote, under the backend's checksums.
+
+pub const NULL: u8 = 0;
+/// The tag of an integer is this plus its byte count, or for a negative one this minus one minus the count.
+const ZERO: u8 = 0x10;
+/// An integer length follows.
+const LONG_BYTES: u8 = 0x3f;
+/// This plus the length.
+const SHORT_BYTES: u8 = 0x40;
+
+#[inline]
+pub fn put_int(value: i64, to: &mut Vec<u8>) {
+    let sign = value >> 63;
+    let len = (71 - (value ^ sign).leading_zeros()) / 8;
+    let end = to.len() + 1 + len as usize;
+    // Writing a fixed size and truncating avoids a call to `memcpy`.
+    to.push(ZERO.wrapping_add(len as u8 ^ sign as u8));
+    to.extend_from_slice(&value.wrapping_shl(64 - 8 * len).to_be_bytes());
+    to.truncate(end);
+}
+
+#[inline]
+pub fn take_int(from: &mut &[u8]) -> i64 {
+    let tag = from[0].wrapping_sub(ZERO) as i8;
+    let (sign, len) = (i64::from(tag >> 7), (tag ^ tag >> 7) as usize);
+    let value = match from[1..].first_chunk() {
+        Some(word) => {
+            ((i64::from_be_bytes(*word) ^ sign) as u64).unbounded_shr(64 - 8 * len as u32) as i64 ^ sign
+        }
+        None => from[1..=len].iter().fold(sign, |value, byte| value << 8 | i64::from(*byte)),
+    };
+    *from = &from[1 + len..];
+    value
+}
+
+/// The low half is signed, so that small values of both signs are short.
+#[inline]
+pub fn put_wide(value: i128, to: &mut Vec<u8>) {
+    put_int((value.wrapping_sub(i128::from(value as i64)) >> 64) as i64, to);
+    put_int(value as i64, to);
+}
+
+#[inline]
+pub fn take_wide(from: &mut &[u8]) -> i128 {
+    (i128::from(take_int(from)) << 64).wrapping_add(take_int(from).into())
+}
+
+#[inline]
+pub fn put_bytes(bytes: &[u8], to: &mut Vec<u8>) {
+    match u8::try_from(bytes.len() + usize::from(SHORT_BYTES)) {
+        Ok(tag) => to.push(tag),
+        Err(_) => {
+            to.push(LONG_BYTES);
+            put_int(bytes.len() as i64, to);
+        }
+    }
+    to.extend_from_slice(bytes);
+}
+
+#[inline]
+pub fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
+    let tag = from[0];
+    *from = &from[1..];
+    let len = if tag == LONG_BYTES { take_int(from) as usize } else { usize::from(tag - SHORT_BYTES) };
+    let bytes;
+    (bytes, *from) = from.split_at(len);
+    bytes
+}
+
+/// Consumes a null, if one is next.
+#[inline]
+pub fn take_null(from: &mut &[u8]) -> bool {
+    from[0] == NULL && from.split_off_first().is_some()
+}
+
+/// Consumes any token, and returns its value if it is an integer.
+#[inline]
+pub fn skip(from: &mut &[u8]) -> Option<i64> {
+    match from[0] {
+        NULL => *from = &from[1..],
+        LONG_BYTES.. => _ = take_bytes(from),
+        _ => return Some(take_int(from)),
+    }
+    None
+}
+
+/// Splits a sequence of byte strings.
+pub fn items(mut from: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || (!from.is_empty()).then(|| take_bytes(&mut from)))
+}
+
+/// Removes the first byte string of a sequence that equals `item` after `header` bytes.
+pub fn remove_item(list: &mut Vec<u8>, header: usize, item: &[u8]) {
+    let mut rest = &list[..];
+    while !rest.is_empty() {
+        let start = list.len() - rest.len();
+        if take_bytes(&mut rest)[header..] == *item {
+            let end = list.len() - rest.len();
+            list.drain(start..end);
+            return;
+        }
+    }
+}
+
+/// Splits a sequence of pairs of byte strings.
+pub fn pairs(mut from: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    std::iter::from_fn(move || (!from.is_empty()).then(|| (take_bytes(&mut from), take_bytes(&mut from))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn integers_round_trip_and_sort() {
+        let mut values: Vec<i128> = (0..127)
+            .flat_map(|bit| [-1, 0, 1].map(|by| (1 << bit) + by))
+            .flat_map(|value: i128| [value, -value])
+            .collect();
+        values.sort_unstable();
+        let mut previous = Vec::new();
+        for value in values {
+            let mut bytes = Vec::new();
+            put_wide(value, &mut bytes);
+            assert!(previous <= bytes, "{value}");
+            assert_eq!(take_wide(&mut &bytes[..]), value);
+            assert_eq!(take_wide(&mut &[&bytes[..], &[0xaa; 8]].concat()[..]), value);
+            previous = bytes;
+        }
+    }
+
+    #[test]
+    fn the_format_is_frozen() {
+        let mut bytes = Vec::new();
+        [0, -1, 258, -258].into_iter().for_each(|value| put_int(value, &mut bytes));
+        put_bytes(b"a", &mut bytes);
+        put_bytes(&[7; 192], &mut bytes);
+        assert_eq!(bytes[..14], [0x10, 0x0f, 0x12, 1, 2, 0x0d, 0xfe, 0xfe, 0x41, b'a', 0x3f, 0x11, 192, 7]);
+        assert_eq!(items(&bytes[8..]).map(<[u8]>::len).collect::<Vec<_>>(), [1, 192]);
+    }
+}

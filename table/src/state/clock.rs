@@ -1,0 +1,87 @@
+//! How far each key group has advanced in time. Groups differ after a rescale and during a paused firing.
+
+use std::ops::Range;
+
+use flott_dataflow::codec::{decode_value, encode_value};
+use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::context::{OperatorContext, count};
+use flott_dataflow::element::MAX_WATERMARK;
+use flott_dataflow::snapshot::ListMode;
+use flott_schema::Result;
+
+use super::keys::Keys;
+
+const LIST: &str = "clock";
+
+pub struct Clock {
+    ctx: OperatorContext,
+    times: Vec<i64>,
+    latest: i64,
+}
+
+impl Clock {
+    pub fn open(ctx: &OperatorContext) -> Result<Self> {
+        let mut clock = Clock {
+            ctx: ctx.clone(),
+            times: vec![i64::MIN; ctx.task.max_parallelism as usize],
+            latest: i64::MIN,
+        };
+        for item in ctx.state.as_ref().map_or(Ok(Vec::new()), |state| state.list(LIST))? {
+            let (start, times): (u16, Vec<i64>) = decode_value(&item)?;
+            // Time starts over when a drained job is restarted.
+            for (group, time) in (start..).zip(times).filter(|(_, time)| *time != MAX_WATERMARK) {
+                clock.advance_group(group, time);
+            }
+        }
+        Ok(clock)
+    }
+
+    /// The task's key groups.
+    pub fn groups(&self) -> Range<u16> {
+        let groups = self.ctx.task.key_groups();
+        groups.start as u16..groups.end as u16
+    }
+
+    pub fn of(&self, group: u16) -> i64 {
+        self.times[usize::from(group)]
+    }
+
+    /// A processing time that is not late, even if the system clock went back.
+    pub fn now_ms(&self) -> i64 {
+        self.ctx.task.now_ms().max(self.latest.saturating_add(1))
+    }
+
+    pub fn advance_group(&mut self, group: u16, time: i64) {
+        self.times[usize::from(group)] = time.max(self.of(group));
+        self.latest = time.max(self.latest);
+    }
+
+    pub fn advance(&mut self, time: i64) {
+        self.groups().for_each(|group| self.advance_group(group, time));
+    }
+
+    /// Drops and counts the rows whose deadline has passed. `deadline` must not decrease with time.
+    pub fn drop_late(
+        &self,
+        batch: ChangeBatch,
+        keys: usize,
+        times: &[i64],
+        deadline: impl Fn(i64) -> i64,
+    ) -> Result<ChangeBatch> {
+        if times.iter().copied().min().is_none_or(|time| deadline(time) > self.latest) {
+            return Ok(batch);
+        }
+        let keys = Keys::of(&batch, keys, &self.ctx)?;
+        let kept = (0..batch.len()).filter(|row| deadline(times[*row]) > self.of(keys.group(*row)));
+        let kept: Vec<u32> = kept.map(|row| row as u32).collect();
+        count(&self.ctx.metrics.late_records_dropped, batch.len() - kept.len());
+        batch.take(kept)
+    }
+
+    pub fn freeze(&self) -> Result<()> {
+        let Some(state) = &self.ctx.state else { return Ok(()) };
+        let (groups, mut item) = (self.groups(), Vec::new());
+        encode_value(&(groups.start, &self.times[groups.start.into()..groups.end.into()]), &mut item)?;
+        state.set_list(LIST, ListMode::Union, "", vec![item])
+    }
+}

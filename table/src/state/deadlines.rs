@@ -1,0 +1,93 @@
+//! Timers on the keys of a table.
+
+use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::context::OperatorContext;
+use flott_dataflow::element::MAX_WATERMARK;
+use flott_schema::Result;
+
+use super::clock::Clock;
+use super::record_table::RecordTable;
+use super::time_log::TimeLog;
+use crate::row::times;
+use crate::row::token::{items, put_bytes};
+
+/// When a keyed operator emits the result of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Emit {
+    /// After every batch that changes it.
+    Changes { with_before: bool },
+    /// Once, when the watermark reaches a key column plus a delay. Later rows are dropped.
+    AtWatermark { column: usize, delay_ms: i64 },
+    /// Once, at the end of the input.
+    AtEnd,
+}
+
+impl Emit {
+    /// Drops late rows, and returns the deadline of each other row if results are emitted once.
+    pub(crate) fn admit(
+        self,
+        batch: ChangeBatch,
+        keys: usize,
+        clock: &Clock,
+    ) -> Result<(ChangeBatch, Option<Vec<i64>>)> {
+        match self {
+            Emit::Changes { .. } => Ok((batch, None)),
+            Emit::AtEnd => {
+                let deadlines = vec![MAX_WATERMARK; batch.len()];
+                Ok((batch, Some(deadlines)))
+            }
+            Emit::AtWatermark { column, delay_ms } => {
+                let all = times(&batch.columns()[column])?;
+                let batch = clock.drop_late(batch, keys, &all, |time| time + delay_ms)?;
+                let deadlines = times(&batch.columns()[column])?.iter().map(|time| time + delay_ms).collect();
+                Ok((batch, Some(deadlines)))
+            }
+        }
+    }
+}
+
+/// Timers cannot be deleted and may repeat, so the handler checks the key's state.
+pub struct Deadlines(TimeLog);
+
+impl Deadlines {
+    pub fn open(ctx: &OperatorContext, table: &str) -> Result<Self> {
+        TimeLog::open(ctx, &format!("{table}.timers")).map(Deadlines)
+    }
+
+    pub fn set(&mut self, table: &RecordTable, slot: u32, time: i64) -> Result<()> {
+        let (group, key, _) = table.get(slot);
+        self.0.push(group, time, |chunk| put_bytes(key, chunk))
+    }
+
+    /// Sets a timer for each key of a batch that has no value yet. `slots` and `deadlines` are per row.
+    pub fn set_for_new(
+        &mut self,
+        table: &RecordTable,
+        slots: &[u32],
+        deadlines: Option<&[i64]>,
+    ) -> Result<()> {
+        let mut next = 0;
+        for (slot, deadline) in slots.iter().zip(deadlines.unwrap_or_default()) {
+            // Slots are numbered in order of first appearance.
+            if *slot == next {
+                next += 1;
+                if table.get(*slot).2.is_empty() {
+                    self.set(table, *slot, *deadline)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes some keys with due timers the table's current batch. Returns `false` if none are due.
+    pub fn load_due(&mut self, table: &mut RecordTable, until: i64) -> Result<bool> {
+        let Some(group) = self.0.due_group(until) else { return Ok(false) };
+        table.begin()?;
+        items(&self.0.take(group, until)?).for_each(|key| _ = table.probe(group, key));
+        table.fetch().map(|()| true)
+    }
+
+    pub fn freeze(&mut self) -> Result<()> {
+        self.0.freeze()
+    }
+}

@@ -1,0 +1,20 @@
+//! The state of relational operators, behind the engine's `StateBackend`.
+//!
+//! Every stored key ends with its key group, because a backend that loads all rows does not report it.
+
+mod clock;
+mod deadlines;
+mod key_filter;
+mod keys;
+mod record_table;
+mod stored;
+mod time_log;
+
+pub(crate) use clock::Clock;
+pub(crate) use deadlines::Deadlines;
+pub use deadlines::Emit;
+pub use keys::partition_key;
+pub(crate) use keys::{Keys, RowsByKey};
+pub(crate) use record_table::RecordTable;
+pub(crate) use stored::{Maxima, SortedBag, open_ordered};
+pub(crate) use time_log::TimeLog;

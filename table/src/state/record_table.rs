@@ -1,0 +1,358 @@
+//! A write-back cache from encoded keys to bytes. An empty value is no row.
+//!
+//! A batch calls `begin`, gets a *slot* for each of its keys, and fetches the misses together. Slots are dense
+//! and last until the next `begin`. Eviction is by strict age rather than by the engine's clock, because one
+//! young victim would defeat the key filter's ceiling.
+
+use std::hash::BuildHasher;
+use std::ops::{ControlFlow, Range};
+use std::rc::Rc;
+
+use hashbrown::{DefaultHashBuilder, HashTable};
+use smallvec::SmallVec;
+
+use flott_dataflow::context::OperatorContext;
+use flott_dataflow::snapshot::{FrozenRows, RowSink, ScanRange, StateBackend, TableId};
+use flott_dataflow::state::paging::Lookups;
+use flott_schema::key_group::KeyGroupRange;
+use flott_schema::{Error, Result};
+
+use super::key_filter::{Ceiling, KeyFilter};
+use super::stored::{Maxima, spec, split_group};
+use crate::row::token::{pairs, put_bytes};
+
+/// Rows go to the backend in pieces of this size.
+const PIECE_BYTES: usize = 256 << 10;
+const VALUE_BYTES_MAX: usize = 1 << 30;
+/// The key filter's share of the budget.
+const FILTER_SHARE: usize = 8;
+/// Empty entries are dropped when there are this many, and they are half of the table.
+const EMPTY_MIN: usize = 8192;
+/// Ages sampled to find the median.
+const SAMPLES: usize = 256;
+
+struct Entry {
+    key: SmallVec<[u8; 22]>,
+    value: Vec<u8>,
+    hash: u64,
+    /// The table's count of touches at the last one. Relative to the batch's first, this is the slot.
+    touched: u64,
+    /// Heap bytes included in the table's total.
+    counted: u32,
+    /// Bytes of the value that the backend has.
+    stored: u32,
+    group: u16,
+    is_dirty: bool,
+    /// Whether the backend has nothing more of this key.
+    is_complete: bool,
+}
+
+#[derive(Default)]
+pub struct RecordTable {
+    entries: Vec<Entry>,
+    index: HashTable<u32>,
+    hasher: DefaultHashBuilder,
+    /// The entry of each slot.
+    slots: Vec<u32>,
+    first_touch: u64,
+    heap_bytes: usize,
+    emptied: usize,
+    backend: Option<(Rc<dyn StateBackend>, TableId)>,
+    /// The table gets one in this many parts of the operator's budget.
+    share: usize,
+    filter: KeyFilter,
+    writer: Writer,
+    saved: [Maxima; 2],
+}
+
+#[derive(Default)]
+struct Writer {
+    /// Values only grow, and each write stores the new bytes as a row of its own, numbered by `sequence`.
+    is_log: bool,
+    sequence: i64,
+    ceiling: Ceiling,
+    piece: Piece,
+    key: Vec<u8>,
+}
+
+#[derive(Default)]
+struct Piece {
+    bytes: Vec<u8>,
+    rows: usize,
+}
+
+impl FrozenRows for Piece {
+    fn len(&self) -> usize {
+        self.rows
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    fn encode(self: Box<Self>, rows: &mut dyn RowSink) -> Result<()> {
+        pairs(&self.bytes).try_for_each(|(key, value)| {
+            rows.row(split_group(key)?.1, key, (!value.is_empty()).then_some(value))
+        })
+    }
+}
+
+impl Writer {
+    /// Writes an entry if it is dirty, and returns a piece that became full.
+    fn write(&mut self, entry: &mut Entry) -> Option<Box<Piece>> {
+        let value = &entry.value[if self.is_log { entry.stored as usize } else { 0 }..];
+        if !std::mem::take(&mut entry.is_dirty) || value.is_empty() && (self.is_log || entry.stored == 0) {
+            return None;
+        }
+        self.key.clear();
+        self.key.extend_from_slice(&entry.key);
+        if self.is_log {
+            self.key.extend_from_slice(&self.sequence.to_be_bytes());
+        }
+        self.key.extend_from_slice(&entry.group.to_be_bytes());
+        if self.piece.rows == 0 {
+            self.piece.bytes.reserve(PIECE_BYTES + PIECE_BYTES / 4);
+        }
+        put_bytes(&self.key, &mut self.piece.bytes);
+        put_bytes(value, &mut self.piece.bytes);
+        self.piece.rows += 1;
+        self.ceiling.raise(&entry.key);
+        entry.stored = entry.value.len() as u32;
+        (self.piece.bytes.len() >= PIECE_BYTES).then(|| self.take())
+    }
+
+    fn take(&mut self) -> Box<Piece> {
+        self.sequence += 1;
+        Box::new(std::mem::take(&mut self.piece))
+    }
+}
+
+impl RecordTable {
+    pub fn open(ctx: &OperatorContext, name: &str, share: usize) -> Result<Self> {
+        Self::open_as(ctx, name, share, false)
+    }
+
+    /// The values of a log are only appended to, which needs no fetch.
+    pub fn open_as(ctx: &OperatorContext, name: &str, share: usize, is_log: bool) -> Result<Self> {
+        let mut table =
+            RecordTable { share, writer: Writer { is_log, ..Writer::default() }, ..Self::default() };
+        let Some(state) = ctx.state.clone() else { return Ok(table) };
+        let id = state.table(spec(name))?;
+        table.saved = [
+            Maxima::open(ctx, format!("{name}.ceiling"), &mut table.writer.ceiling.0)?,
+            Maxima::open(ctx, format!("{name}.sequence"), std::slice::from_mut(&mut table.writer.sequence))?,
+        ];
+        if state.can_fetch() {
+            table.filter.restored = state.is_restored().then_some(table.writer.ceiling);
+        } else {
+            state.load(id, &mut |key, value| {
+                let (key, group) = split_group(key)?;
+                let slot = table.touch(group, &key[..key.len() - if is_log { size_of::<i64>() } else { 0 }]);
+                let entry = &mut table.entries[table.slots[slot as usize] as usize];
+                entry.value.extend_from_slice(value);
+                entry.stored = entry.value.len() as u32;
+                Ok(())
+            })?;
+        }
+        table.backend = Some((state, id));
+        Ok(table)
+    }
+
+    /// Memory in use at the last `begin`.
+    pub fn bytes(&self) -> usize {
+        self.heap_bytes + self.entries.len() * (size_of::<Entry>() + 10)
+    }
+
+    /// Ends the previous batch, and evicts what exceeds the budget.
+    pub fn begin(&mut self) -> Result<()> {
+        self.first_touch += self.slots.len() as u64;
+        for at in self.slots.drain(..) {
+            let entry = &mut self.entries[at as usize];
+            if entry.value.len() + entry.key.len() > VALUE_BYTES_MAX {
+                return Err(too_large());
+            }
+            if entry.value.is_empty() {
+                entry.value = Vec::new();
+                self.emptied += 1;
+            }
+            let bytes = entry.value.capacity() + if entry.key.spilled() { entry.key.len() } else { 0 };
+            self.heap_bytes =
+                self.heap_bytes + bytes - std::mem::replace(&mut entry.counted, bytes as u32) as usize;
+        }
+        let spilling = self.backend.clone().filter(|(state, _)| state.can_fetch());
+        let budget = spilling.as_ref().map_or(usize::MAX, |(state, _)| state.budget_bytes() / self.share);
+        while let Some((state, table)) = &spilling
+            && self.bytes() > budget - budget / FILTER_SHARE
+        {
+            let step = self.entries.len().div_ceil(SAMPLES);
+            let mut ages: Vec<u64> = self.entries.iter().step_by(step).map(|entry| entry.touched).collect();
+            ages.sort_unstable();
+            let median = ages[ages.len() / 2];
+            for entry in self.entries.iter_mut().filter(|entry| entry.touched <= median) {
+                self.writer.write(entry).map_or(Ok(()), |piece| state.write(*table, piece))?;
+                if entry.stored > 0 {
+                    self.filter.add(entry.hash, &entry.key, budget / FILTER_SHARE);
+                }
+            }
+            state.write(*table, self.writer.take())?;
+            self.retain(|entry| entry.touched > median);
+        }
+        if self.emptied > EMPTY_MIN.max(self.entries.len() / 2) {
+            self.emptied = 0;
+            self.retain(|entry| !entry.value.is_empty() || entry.stored > 0);
+        }
+        Ok(())
+    }
+
+    fn retain(&mut self, keep: impl Fn(&Entry) -> bool) {
+        self.entries.retain(keep);
+        self.index.clear();
+        self.heap_bytes = 0;
+        for (entry, at) in self.entries.iter().zip(0..) {
+            self.heap_bytes += entry.counted as usize;
+            self.index.insert_unique(entry.hash, at, |at| self.entries[*at as usize].hash);
+        }
+    }
+
+    /// The slot of a key, which is added if it is new.
+    #[inline]
+    pub fn touch(&mut self, group: u16, key: &[u8]) -> u32 {
+        let hash = self.hasher.hash_one(key);
+        self.find(hash, key).unwrap_or_else(|| self.insert(hash, group, key))
+    }
+
+    /// Like [`Self::touch`], but does not add a key that surely has no row.
+    #[inline]
+    pub fn probe(&mut self, group: u16, key: &[u8]) -> Option<u32> {
+        let hash = self.hasher.hash_one(key);
+        self.find(hash, key)
+            .or_else(|| self.filter.may_have(hash, key).then(|| self.insert(hash, group, key)))
+    }
+
+    #[inline]
+    fn find(&mut self, hash: u64, key: &[u8]) -> Option<u32> {
+        let at = *self.index.find(hash, |at| *self.entries[*at as usize].key == *key)?;
+        let entry = &mut self.entries[at as usize];
+        if entry.touched < self.first_touch {
+            entry.touched = self.first_touch + self.slots.len() as u64;
+            self.slots.push(at);
+        }
+        Some((entry.touched - self.first_touch) as u32)
+    }
+
+    fn insert(&mut self, hash: u64, group: u16, key: &[u8]) -> u32 {
+        let (at, slot) = (self.entries.len() as u32, self.slots.len() as u32);
+        self.entries.push(Entry {
+            key: SmallVec::from_slice(key),
+            value: Vec::new(),
+            hash,
+            touched: self.first_touch + u64::from(slot),
+            counted: 0,
+            stored: 0,
+            group,
+            is_dirty: false,
+            is_complete: !self.filter.may_have(hash, key),
+        });
+        self.index.insert_unique(hash, at, |at| self.entries[*at as usize].hash);
+        self.slots.push(at);
+        slot
+    }
+
+    /// Completes the values of all slots from the backend.
+    pub fn fetch(&mut self) -> Result<()> {
+        let Some((state, table)) = &self.backend else { return Ok(()) };
+        let (mut lookups, mut missing) = (Lookups::default(), Vec::new());
+        for at in &self.slots {
+            let entry = &mut self.entries[*at as usize];
+            if std::mem::replace(&mut entry.is_complete, true) {
+                continue;
+            }
+            if self.writer.is_log {
+                let groups = KeyGroupRange { start: entry.group.into(), end: u32::from(entry.group) + 1 };
+                let mut all = Vec::new();
+                state
+                    .scan(
+                        *table,
+                        &ScanRange::of_prefix(groups, entry.key.to_vec()),
+                        None,
+                        &mut |_, _, part| {
+                            all.extend_from_slice(part);
+                            Ok(if all.len() > VALUE_BYTES_MAX {
+                                ControlFlow::Break(())
+                            } else {
+                                ControlFlow::Continue(())
+                            })
+                        },
+                    )?
+                    .map_or(Ok(()), |_| Err(too_large()))?;
+                let unwritten =
+                    &entry.value[std::mem::replace(&mut entry.stored, all.len() as u32) as usize..];
+                all.extend_from_slice(unwritten);
+                entry.value = all;
+            } else {
+                missing.push(*at as usize);
+                lookups.push(entry.group, |bytes| {
+                    bytes.extend_from_slice(&entry.key);
+                    bytes.extend_from_slice(&entry.group.to_be_bytes());
+                    Ok(())
+                })?;
+            }
+        }
+        lookups.fetch(&**state, *table, |position, value| {
+            let entry = &mut self.entries[missing[position]];
+            (entry.value, entry.stored) = (value.to_vec(), value.len() as u32);
+            Ok(())
+        })
+    }
+
+    /// The slots of this batch.
+    pub fn slots(&self) -> Range<u32> {
+        0..self.slots.len() as u32
+    }
+
+    /// The key group, key and value of a slot.
+    #[inline]
+    pub fn get(&self, slot: u32) -> (u16, &[u8], &[u8]) {
+        let entry = &self.entries[self.slots[slot as usize] as usize];
+        (entry.group, &entry.key, &entry.value)
+    }
+
+    #[inline]
+    pub fn value_mut(&mut self, slot: u32) -> &mut Vec<u8> {
+        let entry = &mut self.entries[self.slots[slot as usize] as usize];
+        entry.is_dirty = true;
+        &mut entry.value
+    }
+
+    /// Empties a table without a backend, visiting the key group, key and value of its rows.
+    pub fn drain(&mut self, mut visit: impl FnMut(u16, &[u8], &[u8]) -> Result<()>) -> Result<()> {
+        self.index.clear();
+        // Clearing costs by capacity, so one large use must not tax many small ones.
+        self.index.shrink_to(4 * self.entries.len(), |_| 0);
+        self.slots.clear();
+        self.heap_bytes = 0;
+        self.entries.drain(..).try_for_each(|entry| visit(entry.group, &entry.key, &entry.value))
+    }
+
+    /// Copies the dirty rows into the current snapshot.
+    pub fn freeze(&mut self) -> Result<()> {
+        let Some((state, table)) = &self.backend else { return Ok(()) };
+        let (mut sink, wants_all) = (state.freeze(*table), !state.wants_changes());
+        for entry in &mut self.entries {
+            if wants_all {
+                (entry.is_dirty, entry.stored) = (true, 0);
+            }
+            if let Some(piece) = self.writer.write(entry) {
+                sink.rows(piece);
+            }
+        }
+        sink.rows(self.writer.take());
+        sink.done();
+        self.saved[0].save(&self.writer.ceiling.0)?;
+        self.saved[1].save(&[self.writer.sequence])
+    }
+}
+
+fn too_large() -> Error {
+    Error::user("the state of one key exceeds the limit of 1 GiB; use a more selective key")
+}

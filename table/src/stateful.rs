@@ -1,0 +1,189 @@
+//! Runs a stateful operator: paces its output, and refuses state that another query wrote.
+
+use std::sync::Arc;
+use std::task::Context;
+
+use flott_dataflow::codec::{decode_value, encode_value};
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
+use flott_dataflow::context::OperatorContext;
+use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
+use flott_dataflow::snapshot::ListMode;
+use flott_dataflow::stage::Flow;
+use flott_schema::{Error, Result};
+
+const LIST: &str = "query";
+/// Steps before other tasks get the thread.
+const STEPS_MAX: usize = 16;
+
+/// An operator with keyed state. Long work comes in steps, which return whether more may be left.
+pub trait Stateful {
+    fn process(&mut self, input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()>;
+
+    /// A step of what `process` left, or of what processing time made due. Input and signals wait for it.
+    fn resume(&mut self, _out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// When `resume` next has work.
+    fn next_deadline_ms(&self) -> i64 {
+        i64::MAX
+    }
+
+    /// A step of what a watermark made due.
+    fn fire(&mut self, _watermark: i64, _out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// How far the output's watermark trails the input's.
+    fn lag_ms(&self) -> i64 {
+        0
+    }
+
+    fn freeze(&mut self) -> Result<()>;
+}
+
+/// The plan of a stateful operator.
+pub trait Spec: std::fmt::Debug + Send + Sync {
+    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>>;
+}
+
+/// What the state of an operator means.
+#[derive(Clone, Debug)]
+pub struct Signature {
+    /// Its keys, types and functions. State of another layout cannot be read.
+    pub layout: String,
+    /// The steps that compute its input. After a change, results would mix two queries.
+    pub lineage: String,
+    pub accepts_change: bool,
+}
+
+impl Signature {
+    fn check(&self, ctx: &OperatorContext) -> Result<()> {
+        let restored =
+            ctx.state.as_ref().filter(|state| state.is_restored() && !ctx.task.snapshots.had_finished());
+        let Some(state) = restored else { return Ok(()) };
+        let saved: Option<(String, String)> =
+            state.list(LIST)?.first().map(|item| decode_value(item)).transpose()?;
+        let (change, remedy) = match saved {
+            Some((layout, _)) if layout != self.layout => (
+                format!("its state is of {layout}, but the query needs {}", self.layout),
+                "start without the snapshot",
+            ),
+            Some((_, lineage)) if lineage == self.lineage => return Ok(()),
+            _ if self.accepts_change => return Ok(()),
+            Some((_, lineage)) => (
+                format!("the input was {lineage} and is now {}", self.lineage),
+                "SET 'table.exec.accept-changed-query' = 'true' to mix the results of both",
+            ),
+            None => (
+                format!("it has no state for {}", self.layout),
+                "SET 'table.exec.accept-changed-query' = 'true' to start that part empty",
+            ),
+        };
+        Err(Error::configuration(format!(
+            "the query has changed since the snapshot: {change}; run the original query, or {remedy}"
+        )))
+    }
+}
+
+pub struct Runner {
+    ctx: OperatorContext,
+    spec: Arc<dyn Spec>,
+    signature: Signature,
+    operator: Option<Box<dyn Stateful>>,
+    pause: Pause,
+    /// A signal was forwarded and waits downstream, so nothing may be emitted.
+    is_forwarding: bool,
+}
+
+#[derive(PartialEq)]
+enum Pause {
+    None,
+    Yielded,
+    Congested,
+}
+
+impl Runner {
+    pub fn new(ctx: &OperatorContext, spec: Arc<dyn Spec>, signature: Signature) -> Self {
+        Runner { ctx: ctx.clone(), spec, signature, operator: None, pause: Pause::None, is_forwarding: false }
+    }
+
+    fn operator(&mut self) -> Result<&mut Box<dyn Stateful>> {
+        self.operator.as_mut().ok_or_else(|| Error::internal("an operator is used before it is opened"))
+    }
+
+    fn run(
+        &mut self,
+        out: &mut ColumnarOutput<'_>,
+        step: impl Fn(&mut dyn Stateful, &mut ColumnarOutput<'_>) -> Result<bool>,
+    ) -> Result<Flow> {
+        self.pause = Pause::None;
+        for _ in 0..STEPS_MAX {
+            if self.is_forwarding || !step(self.operator()?.as_mut(), out)? {
+                return Ok(Flow::Done);
+            }
+            if out.is_congested() {
+                self.pause = Pause::Congested;
+                return Ok(Flow::Again);
+            }
+        }
+        self.pause = Pause::Yielded;
+        Ok(Flow::Again)
+    }
+}
+
+impl ColumnarOperator for Runner {
+    fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
+        self.signature.check(ctx)?;
+        self.operator = Some(self.spec.open(ctx)?);
+        Ok(())
+    }
+
+    fn process(&mut self, input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let operator = self.operator()?;
+        while operator.resume(out)? {}
+        operator.process(input.into(), batch, out)
+    }
+
+    fn poll(&mut self, _now_ms: i64, _cx: &mut Context<'_>, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+        self.run(out, |operator, out| operator.resume(out))
+    }
+
+    fn next_deadline_ms(&self) -> i64 {
+        match (&self.pause, &self.operator) {
+            (Pause::Yielded, _) => i64::MIN,
+            (Pause::None, Some(operator)) if !self.is_forwarding => operator.next_deadline_ms(),
+            _ => i64::MAX,
+        }
+    }
+
+    fn signal(&mut self, mut signal: Signal, out: &mut ColumnarOutput<'_>) -> Result<Flow> {
+        let due = match signal {
+            Signal::Watermark(watermark) => Some(watermark),
+            Signal::EndOfInput => Some(MAX_WATERMARK),
+            Signal::Idle(_) | Signal::Barrier(_) => None,
+        };
+        if let Some(watermark) = due
+            && self.run(out, |operator, out| operator.fire(watermark, out))? == Flow::Again
+        {
+            return Ok(Flow::Again);
+        }
+        if let Signal::Watermark(watermark) = &mut signal
+            && *watermark < MAX_WATERMARK
+        {
+            *watermark = watermark.saturating_sub(self.operator()?.lag_ms());
+        }
+        let flow = out.signal(signal)?;
+        self.is_forwarding = flow == Flow::Again;
+        Ok(flow)
+    }
+
+    fn snapshot(&mut self, _barrier: &Barrier) -> Result<()> {
+        if let Some(state) = &self.ctx.state {
+            let mut item = Vec::new();
+            encode_value(&(&self.signature.layout, &self.signature.lineage), &mut item)?;
+            state.set_list(LIST, ListMode::Union, "", vec![item])?;
+        }
+        self.operator()?.freeze()
+    }
+}

@@ -1,0 +1,40 @@
+//! Repeats each row for each of its windows.
+
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, TimestampMillisecondArray};
+
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
+use flott_schema::Result;
+
+use super::grid::{Grid, bounds};
+use crate::row::{BATCH_ROWS, times};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Assign {
+    pub grid: Grid,
+    pub time: usize,
+    pub shift_ms: i64,
+}
+
+impl ColumnarOperator for Assign {
+    fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let (Assign { grid, shift_ms, .. }, times) = (*self, times(&batch.columns()[self.time])?);
+        let mut windows = times.iter().zip(0u32..).flat_map(|(time, row)| {
+            let ends = (grid.end_after(*time)..=grid.last_end(*time)).step_by(grid.step as usize);
+            ends.map(move |end| (row, bounds(grid.start_of(end), end, shift_ms)))
+        });
+        loop {
+            let (rows, bounds): (Vec<u32>, Vec<[i64; 3]>) = windows.by_ref().take(BATCH_ROWS).unzip();
+            if rows.is_empty() {
+                return Ok(());
+            }
+            let rows = batch.take(rows)?;
+            let column = |at: usize| -> ArrayRef {
+                Arc::new(TimestampMillisecondArray::from_iter_values(bounds.iter().map(|one| one[at])))
+            };
+            let columns = rows.columns().iter().cloned().chain((0..3).map(column)).collect();
+            out.push(ChangeBatch::new(rows.len(), columns)?.with_kinds(rows.kinds().clone())?)?;
+        }
+    }
+}

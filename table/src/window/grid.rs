@@ -1,0 +1,41 @@
+//! The arithmetic of TUMBLE, HOP and CUMULATE, in milliseconds. Ends are exclusive.
+
+use crate::row::token::put_int;
+
+/// Windows whose ends are `step` apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Grid {
+    pub size: i64,
+    pub step: i64,
+    /// The start of one window.
+    pub offset: i64,
+    /// Whether windows share their start, and grow up to `size`.
+    pub cumulates: bool,
+}
+
+impl Grid {
+    /// The first end after a time. If `step` divides `size`, this also names the time's slice.
+    #[inline]
+    pub fn end_after(&self, time: i64) -> i64 {
+        time - (time - self.offset - self.size).rem_euclid(self.step) + self.step
+    }
+
+    pub fn start_of(&self, end: i64) -> i64 {
+        if self.cumulates { end - 1 - (end - 1 - self.offset).rem_euclid(self.size) } else { end - self.size }
+    }
+
+    /// The end of the last window that starts at or before a time.
+    pub fn last_end(&self, time: i64) -> i64 {
+        time - (time - self.offset).rem_euclid(if self.cumulates { self.size } else { self.step }) + self.size
+    }
+}
+
+/// The values of the three window columns.
+pub fn bounds(start: i64, end: i64, shift_ms: i64) -> [i64; 3] {
+    [start + shift_ms, end + shift_ms, end - 1]
+}
+
+pub fn encode_bounds(bounds: [i64; 3], to: &mut Vec<u8>) {
+    to.clear();
+    bounds.into_iter().for_each(|time| put_int(time, to));
+}

@@ -1,0 +1,14 @@
+//! Window table functions, and aggregates over them.
+//!
+//! Each operator appends `window_start`, `window_end` and `window_time`. The first two are shifted into the
+//! session's time zone.
+
+mod assign;
+mod grid;
+mod session;
+mod sliced;
+
+pub use assign::Assign;
+pub use grid::Grid;
+pub use session::Sessions;
+pub use sliced::Sliced;

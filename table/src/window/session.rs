@@ -1,0 +1,206 @@
+//! Session windows by event time.
+//!
+//! A key's value is the time of its timer, then its open sessions in order: start, end and contents. Rows within
+//! one gap-sized bucket always share a session, so a batch is pre-aggregated by bucket.
+
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
+use flott_dataflow::context::{OperatorContext, count};
+use flott_schema::Result;
+use flott_types::Type;
+
+use super::grid::{bounds, encode_bounds};
+use crate::aggregate::{Accumulators, Call};
+use crate::row::token::{items, put_bytes, put_int, take_bytes, take_int};
+use crate::row::{Encoder, Output, times};
+use crate::state::{Clock, Deadlines, Keys, RecordTable, RowsByKey};
+use crate::stateful::{Spec, Stateful};
+
+/// Emits the keys, the results or else the other columns of each row, and the window columns.
+#[derive(Clone, Debug)]
+pub struct Sessions {
+    pub keys: usize,
+    pub calls: Option<Vec<Call>>,
+    pub gap_ms: i64,
+    pub time: usize,
+    pub shift_ms: i64,
+    pub output: Vec<Type>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Session<'a> {
+    start: i64,
+    end: i64,
+    contents: &'a [u8],
+}
+
+impl<'a> Session<'a> {
+    fn all(mut bytes: &'a [u8]) -> impl Iterator<Item = Self> {
+        std::iter::from_fn(move || {
+            (!bytes.is_empty()).then(|| Session {
+                start: take_int(&mut bytes),
+                end: take_int(&mut bytes),
+                contents: take_bytes(&mut bytes),
+            })
+        })
+    }
+
+    fn put(self, to: &mut Vec<u8>) {
+        put_int(self.start, to);
+        put_int(self.end, to);
+        put_bytes(self.contents, to);
+    }
+}
+
+struct Merging {
+    ctx: OperatorContext,
+    spec: Sessions,
+    accumulators: Option<Accumulators>,
+    open: RecordTable,
+    deadlines: Deadlines,
+    clock: Clock,
+    output: Output,
+}
+
+impl Spec for Sessions {
+    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+        Ok(Box::new(Merging {
+            ctx: ctx.clone(),
+            spec: self.clone(),
+            accumulators: self.calls.as_ref().map(|calls| Accumulators::new(calls, false)),
+            open: RecordTable::open(ctx, "sessions", 1)?,
+            deadlines: Deadlines::open(ctx, "sessions")?,
+            clock: Clock::open(ctx)?,
+            output: Output::new(&self.output),
+        }))
+    }
+}
+
+fn take_timer(value: &mut &[u8]) -> i64 {
+    if value.is_empty() { i64::MAX } else { take_int(value) }
+}
+
+impl Merging {
+    /// Stores a key's sessions. A timer that is too early stays, and is renewed when it fires.
+    fn store(&mut self, slot: u32, timer: i64, sessions: &[u8]) -> Result<()> {
+        let value = self.open.value_mut(slot);
+        value.clear();
+        let Some(due) = Session::all(sessions).next().map(|first| first.end - 1) else { return Ok(()) };
+        value.reserve_exact(sessions.len() + 9);
+        put_int(timer.min(due), value);
+        value.extend_from_slice(sessions);
+        if due < timer { self.deadlines.set(&self.open, slot, due) } else { Ok(()) }
+    }
+
+    /// Merges sessions that touch, and drops those that are late.
+    fn merge<'a>(
+        &self,
+        sorted: impl Iterator<Item = Session<'a>>,
+        watermark: i64,
+        contents: &mut Vec<u8>,
+        to: &mut Vec<u8>,
+    ) -> Result<()> {
+        let mut sorted = sorted.peekable();
+        while let Some(Session { start, mut end, .. }) = sorted.peek().copied() {
+            contents.clear();
+            while let Some(next) = sorted.next_if(|next| next.start <= end) {
+                end = end.max(next.end);
+                match &self.accumulators {
+                    Some(accumulators) => accumulators.merge(contents, next.contents)?,
+                    None => contents.extend_from_slice(next.contents),
+                }
+            }
+            let late = &self.ctx.metrics.late_records_dropped;
+            match self.accumulators {
+                _ if end - 1 > watermark => Session { start, end, contents }.put(to),
+                Some(_) => count(late, Accumulators::rows(contents) as usize),
+                None => count(late, items(contents).count()),
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Stateful for Merging {
+    fn process(&mut self, _input: usize, batch: ChangeBatch, _out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let Sessions { keys, gap_ms, time, .. } = self.spec;
+        let times = times(&batch.columns()[time])?;
+        let numbers: Vec<i64> = times.iter().map(|time| time.div_euclid(gap_ms)).collect();
+        let (mut buckets, mut buffer) = (RecordTable::default(), Vec::new());
+        let slots = Keys::of(&batch, keys, &self.ctx)?.slots_with(&mut buckets, Some(&numbers))?;
+        if let Some(accumulators) = &self.accumulators {
+            accumulators.add(&mut buckets, &slots, &batch, &accumulators.masks(&batch))?;
+        } else {
+            let encoder = Encoder::of_values(&batch.columns()[keys..]);
+            slots
+                .iter()
+                .enumerate()
+                .for_each(|(row, slot)| put_bytes(encoder.row(row, &mut buffer), buckets.value_mut(*slot)));
+        }
+        self.open.begin()?;
+        let (mut parts, mut owners) = (Vec::new(), Vec::new());
+        for (group, mut key, contents) in buckets.slots().map(|slot| buckets.get(slot)) {
+            take_int(&mut key);
+            owners.push(self.open.touch(group, key));
+            parts.push(Session { start: i64::MAX, end: i64::MIN, contents });
+        }
+        for (slot, time) in slots.iter().zip(&times) {
+            let part = &mut parts[*slot as usize];
+            (part.start, part.end) = (part.start.min(*time), part.end.max(time + gap_ms));
+        }
+        self.open.fetch()?;
+        let (owners, mut new, mut merged) =
+            (RowsByKey::new(&owners, self.open.slots().len()), Vec::new(), Vec::new());
+        for slot in self.open.slots() {
+            new.extend(owners.of(slot).iter().map(|part| parts[*part as usize]));
+            new.sort_unstable();
+            let (group, _, mut value) = self.open.get(slot);
+            let timer = take_timer(&mut value);
+            let (mut old, mut new) = (Session::all(value).peekable(), new.drain(..).peekable());
+            let sorted = std::iter::from_fn(move || {
+                old.next_if(|old| new.peek().is_none_or(|new| old.start <= new.start)).or_else(|| new.next())
+            });
+            merged.clear();
+            self.merge(sorted, self.clock.of(group), &mut buffer, &mut merged)?;
+            self.store(slot, timer, &merged)?;
+        }
+        Ok(())
+    }
+
+    fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        if !self.deadlines.load_due(&mut self.open, watermark)? {
+            self.clock.advance(watermark);
+            return self.output.flush(out).map(|()| false);
+        }
+        let (mut window, mut results, mut left) = (Vec::new(), Vec::new(), Vec::new());
+        for slot in self.open.slots() {
+            let (_, key, mut value) = self.open.get(slot);
+            if value.is_empty() || take_timer(&mut value) > watermark {
+                continue;
+            }
+            left.clear();
+            for session in Session::all(value) {
+                if session.end - 1 > watermark {
+                    session.put(&mut left);
+                    continue;
+                }
+                encode_bounds(bounds(session.start, session.end, self.spec.shift_ms), &mut window);
+                let mut emit = |row: &[u8]| self.output.emit(RowKind::Insert, &[key, row, &window], out);
+                results.clear();
+                match &self.accumulators {
+                    Some(accumulators) => {
+                        accumulators.results(session.contents, &mut results).and_then(|()| emit(&results))?
+                    }
+                    None => items(session.contents).try_for_each(emit)?,
+                }
+            }
+            self.store(slot, i64::MAX, &left)?;
+        }
+        Ok(true)
+    }
+
+    fn freeze(&mut self) -> Result<()> {
+        self.open.freeze()?;
+        self.deadlines.freeze()?;
+        self.clock.freeze()
+    }
+}

@@ -1,0 +1,218 @@
+//! Aggregates over aligned windows, without ever looking a key up in the backend.
+//!
+//! Rows are pre-aggregated by slice and key in memory. These partial results go to a time log when memory is
+//! full, at a barrier, or when due. A firing merges a window's slices, one key group at a time.
+
+use std::ops::RangeInclusive;
+
+use hashbrown::HashMap;
+
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
+use flott_dataflow::context::OperatorContext;
+use flott_dataflow::element::MAX_WATERMARK;
+use flott_schema::Result;
+use flott_types::Type;
+
+use super::grid::{Grid, bounds, encode_bounds};
+use crate::aggregate::{Accumulators, Call};
+use crate::row::token::{pairs, put_bytes, take_int};
+use crate::row::{Output, times};
+use crate::state::{Clock, Keys, RecordTable, TimeLog};
+use crate::stateful::{Spec, Stateful};
+
+/// A key group's slice is compacted when it has grown by this factor, from this size on.
+const GROWTH: usize = 8;
+const COMPACTED_BYTES_MIN: usize = 8 << 10;
+/// Slices whose growth is tracked.
+const TRACKED_MAX: usize = 1 << 16;
+
+/// Emits the keys, the results and the window columns. The input is insert-only, and no call is DISTINCT.
+#[derive(Clone, Debug)]
+pub struct Sliced {
+    pub keys: usize,
+    pub calls: Vec<Call>,
+    pub grid: Grid,
+    /// `None` for processing time.
+    pub time: Option<usize>,
+    pub shift_ms: i64,
+    pub output: Vec<Type>,
+}
+
+struct Slicing {
+    ctx: OperatorContext,
+    spec: Sliced,
+    accumulators: Accumulators,
+    partial: RecordTable,
+    first_partial: i64,
+    slices: TimeLog,
+    /// Bytes that each key group and slice may still get before it is compacted.
+    allowance: HashMap<(u16, i64), usize>,
+    must_compact: bool,
+    merged: RecordTable,
+    clock: Clock,
+    /// No window is due before this time.
+    next_due: i64,
+    output: Output,
+}
+
+impl Spec for Sliced {
+    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+        Ok(Box::new(Slicing {
+            ctx: ctx.clone(),
+            spec: self.clone(),
+            accumulators: Accumulators::new(&self.calls, false),
+            partial: RecordTable::default(),
+            first_partial: i64::MAX,
+            slices: TimeLog::open(ctx, "slices")?,
+            allowance: HashMap::new(),
+            must_compact: false,
+            merged: RecordTable::default(),
+            clock: Clock::open(ctx)?,
+            next_due: i64::MIN,
+            output: Output::new(&self.output),
+        }))
+    }
+}
+
+fn log(slices: &mut TimeLog, group: u16, slice: i64, key: &[u8], value: &[u8]) -> Result<()> {
+    slices.push(group, slice, |chunk| [key, value].into_iter().for_each(|part| put_bytes(part, chunk)))
+}
+
+impl Slicing {
+    fn spill(&mut self) -> Result<()> {
+        self.first_partial = i64::MAX;
+        if self.allowance.len() > TRACKED_MAX {
+            self.allowance.clear();
+        }
+        self.partial.drain(|group, mut key, value| {
+            let slice = take_int(&mut key);
+            let left = self.allowance.entry((group, slice)).or_insert(GROWTH * COMPACTED_BYTES_MIN);
+            *left = left.saturating_sub(key.len() + value.len());
+            self.must_compact |= *left == 0;
+            log(&mut self.slices, group, slice, key, value)
+        })
+    }
+
+    fn merge(&mut self, group: u16, slices: RangeInclusive<i64>, remove: Option<i64>) -> Result<()> {
+        self.slices.read(group, slices, remove, |chunk| {
+            for (key, value) in pairs(chunk) {
+                let slot = self.merged.touch(group, key);
+                self.accumulators.merge(self.merged.value_mut(slot), value)?;
+            }
+            Ok(true)
+        })
+    }
+
+    /// Keeps a long window from growing with every spill of the same keys.
+    fn compact(&mut self) -> Result<()> {
+        let full: Vec<_> = self.allowance.extract_if(|_, left| *left == 0).collect();
+        for ((group, slice), _) in full {
+            self.merge(group, slice..=slice, Some(slice))?;
+            let mut bytes = COMPACTED_BYTES_MIN;
+            self.merged.drain(|_, key, value| {
+                bytes += key.len() + value.len();
+                log(&mut self.slices, group, slice, key, value)
+            })?;
+            self.allowance.insert((group, slice), GROWTH * bytes);
+        }
+        Ok(())
+    }
+
+    /// The end of a key group's next window.
+    fn next_end(&self, group: u16) -> Option<i64> {
+        let (first, fired) = (self.slices.first(group)?, self.clock.of(group));
+        Some(if fired < first - 1 { first } else { self.spec.grid.end_after(fired + 1) })
+    }
+
+    fn step(&mut self, until: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        if self.first_partial - 1 <= until {
+            self.spill()?;
+        }
+        let next = self.clock.groups().filter_map(|group| Some((self.next_end(group)?, group))).min();
+        let Some((end, group)) = next.filter(|(end, _)| end - 1 <= until) else {
+            let first = next.map_or(i64::MAX, |(end, _)| end).min(self.first_partial);
+            self.next_due = if first == i64::MAX { first } else { first - 1 };
+            self.clock.advance(until);
+            return self.output.flush(out).map(|()| false);
+        };
+        let grid = self.spec.grid;
+        let (start, next_start) = (grid.start_of(end), grid.start_of(end + grid.step));
+        // A cumulating window carries its result over as one slice.
+        let carries = next_start == start;
+        self.merge(group, i64::MIN..=end, Some(if carries { end } else { next_start }))?;
+        self.allowance.remove(&(group, end));
+        let (mut window, mut results) = (Vec::new(), Vec::new());
+        encode_bounds(bounds(start, end, self.spec.shift_ms), &mut window);
+        self.merged.drain(|_, key, value| {
+            results.clear();
+            self.accumulators.results(value, &mut results)?;
+            self.output.emit(RowKind::Insert, &[key, &results, &window], out)?;
+            if carries { log(&mut self.slices, group, end, key, value) } else { Ok(()) }
+        })?;
+        self.clock.advance_group(group, end - 1);
+        Ok(true)
+    }
+}
+
+impl Stateful for Slicing {
+    fn process(
+        &mut self,
+        _input: usize,
+        mut batch: ChangeBatch,
+        _out: &mut ColumnarOutput<'_>,
+    ) -> Result<()> {
+        let Sliced { keys, grid, .. } = self.spec;
+        let slices = match self.spec.time {
+            None => vec![grid.end_after(self.clock.now_ms()); batch.len()],
+            Some(time) => {
+                let all = times(&batch.columns()[time])?;
+                batch = self.clock.drop_late(batch, keys, &all, |time| grid.last_end(time) - 1)?;
+                // Neighbouring rows mostly share their slice, which saves the division.
+                let mut end = grid.end_after(0);
+                let slice_of = |time: &i64| {
+                    if !(end - grid.step..end).contains(time) {
+                        end = grid.end_after(*time);
+                    }
+                    end
+                };
+                times(&batch.columns()[time])?.iter().map(slice_of).collect()
+            }
+        };
+        self.first_partial = slices.iter().copied().fold(self.first_partial, i64::min);
+        self.next_due = self.next_due.min(self.first_partial - 1);
+        let slots = Keys::of(&batch, keys, &self.ctx)?.slots_with(&mut self.partial, Some(&slices))?;
+        self.accumulators.add(&mut self.partial, &slots, &batch, &self.accumulators.masks(&batch))?;
+        if self.ctx.state.as_ref().is_some_and(|state| self.partial.bytes() > state.budget_bytes() / 2) {
+            self.spill()?;
+        }
+        if std::mem::take(&mut self.must_compact) { self.compact() } else { Ok(()) }
+    }
+
+    fn resume(&mut self, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        let now_ms = self.ctx.task.now_ms();
+        if self.next_deadline_ms() <= now_ms {
+            self.step(now_ms - 1, out)
+        } else {
+            self.output.flush(out).map(|()| false)
+        }
+    }
+
+    fn next_deadline_ms(&self) -> i64 {
+        if self.spec.time.is_none() { self.next_due.saturating_add(1) } else { i64::MAX }
+    }
+
+    fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
+        if self.spec.time.is_some() || watermark == MAX_WATERMARK {
+            self.step(watermark, out)
+        } else {
+            Ok(false)
+        }
+    }
+
+    fn freeze(&mut self) -> Result<()> {
+        self.slices.hold();
+        self.spill()?;
+        self.slices.freeze()?;
+        self.clock.freeze()
+    }
+}
