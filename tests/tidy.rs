@@ -67,7 +67,15 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("flott-expr", &["flott-schema", "flott-dataflow", "flott-types", "flott-syntax"]),
     (
         "flott-planner",
-        &["flott-schema", "flott-dataflow", "flott-types", "flott-table", "flott-syntax", "flott-expr"],
+        &[
+            "flott-schema",
+            "flott-dataflow",
+            "flott-connectors",
+            "flott-types",
+            "flott-table",
+            "flott-syntax",
+            "flott-expr",
+        ],
     ),
     (
         "flott-sql",

@@ -1,0 +1,61 @@
+//! The state of binding one job.
+
+use std::fmt::Display;
+use std::rc::Rc;
+
+use flott_schema::nearest::nearest;
+use flott_schema::{Error, Result};
+use flott_syntax::{Span, located};
+
+use crate::catalog::Planner;
+use crate::logical::Rel;
+use crate::table::Source;
+
+/// Views are expanded where they are used, which can grow exponentially.
+const NODES_MAX: usize = 5000;
+
+pub struct Binder<'a> {
+    pub(super) planner: &'a Planner<'a>,
+    pub(super) sources: Vec<Rc<Source>>,
+    /// The `WITH` queries in scope, innermost last.
+    pub(super) named: Vec<(String, Rel)>,
+    /// Views being expanded.
+    pub(super) depth: usize,
+    nodes: usize,
+}
+
+impl<'a> Binder<'a> {
+    pub fn new(planner: &'a Planner<'a>) -> Self {
+        Binder { planner, sources: Vec::new(), named: Vec::new(), depth: 0, nodes: 0 }
+    }
+
+    pub(super) fn count(&mut self, nodes: usize, span: Span) -> Result<()> {
+        self.nodes += nodes;
+        match self.nodes > NODES_MAX {
+            true => Err(error(
+                span,
+                format!("with its views expanded, the job has more than {NODES_MAX} steps; split it"),
+            )),
+            false => Ok(()),
+        }
+    }
+}
+
+pub fn error(span: Span, message: impl Into<String>) -> Error {
+    located(span, Error::user(message))
+}
+
+pub fn unsupported(span: Span, what: impl Display) -> Error {
+    error(span, format!("{what} is not supported; docs/book/sql.md lists what is"))
+}
+
+pub fn unknown<'a>(span: Span, what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Error {
+    let known: Vec<&str> = known.filter(|other| !other.is_empty()).collect();
+    let same = known.iter().copied().find(|other| other.eq_ignore_ascii_case(name));
+    let hint = match same.or_else(|| nearest(name, known.iter().copied())) {
+        Some(near) => format!("; did you mean '{near}'?"),
+        None if known.is_empty() || known.len() > 20 => String::new(),
+        None => format!("; there are: {}", known.join(", ")),
+    };
+    error(span, format!("unknown {what} '{name}'{hint}"))
+}

@@ -1,0 +1,66 @@
+//! The syntax of the calls that the planner binds itself.
+
+use flott_schema::Result;
+use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned};
+
+use super::binder::unsupported;
+
+pub const RELATIONAL: [&str; 19] = [
+    "COUNT",
+    "SUM",
+    "AVG",
+    "MIN",
+    "MAX",
+    "ROW_NUMBER",
+    "TUMBLE",
+    "HOP",
+    "CUMULATE",
+    "SESSION",
+    "TUMBLE_START",
+    "TUMBLE_END",
+    "TUMBLE_ROWTIME",
+    "HOP_START",
+    "HOP_END",
+    "HOP_ROWTIME",
+    "SESSION_START",
+    "SESSION_END",
+    "SESSION_ROWTIME",
+];
+
+/// The names of all functions, sorted.
+pub fn function_names() -> Vec<&'static str> {
+    let mut names = [&flott_expr::function_names()[..], &RELATIONAL].concat();
+    names.sort_unstable();
+    names
+}
+
+/// The last part of a name.
+pub fn last_name(name: &ast::ObjectName) -> &str {
+    name.0.last().and_then(|part| part.as_ident()).map_or("", |ident| &ident.value)
+}
+
+/// A call with its name in upper case.
+pub fn as_function(expr: &ast::Expr) -> Option<(String, &ast::Function)> {
+    let ast::Expr::Function(function) = expr else { return None };
+    Some((last_name(&function.name).to_uppercase(), function))
+}
+
+pub fn arguments(function: &ast::Function) -> &[FunctionArg] {
+    if let FunctionArguments::List(list) = &function.args { &list.args } else { &[] }
+}
+
+pub fn positional(function: &ast::Function) -> Result<Vec<&ast::Expr>> {
+    let plain = |argument| match argument {
+        &FunctionArg::Unnamed(FunctionArgExpr::Expr(ref expr)) => Ok(expr),
+        other => Err(unsupported(function.name.span(), format!("the argument {other} of {}", function.name))),
+    };
+    arguments(function).iter().map(plain).collect()
+}
+
+pub fn as_path(expr: &ast::Expr) -> Option<&[ast::Ident]> {
+    match expr {
+        ast::Expr::Identifier(name) => Some(std::slice::from_ref(name)),
+        ast::Expr::CompoundIdentifier(path) => Some(path),
+        _ => None,
+    }
+}

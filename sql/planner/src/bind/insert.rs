@@ -1,0 +1,112 @@
+//! Matches the columns of a query with those of its sink.
+
+use flott_expr::{Expr, is_assignable};
+use flott_schema::Result;
+use flott_syntax::ast::Spanned;
+use flott_syntax::{ColumnKind, Insert};
+use flott_types::connector::Changelog;
+
+use super::binder::{Binder, error, unknown};
+use super::names::Names;
+use super::scope::Clause;
+use super::tables::of_table;
+use crate::catalog::Object;
+use crate::logical::Rel;
+use crate::table::Sink;
+
+impl Binder<'_> {
+    /// The sink, and its rows: physical columns, then metadata.
+    pub fn insert(&mut self, insert: &Insert) -> Result<(Sink, Rel)> {
+        let (span, name, planner) = (insert.table.span(), &insert.table, self.planner);
+        let Object::Table(table) = planner.catalog.find(name)? else {
+            return Err(error(span, format!("'{name}' is a view; insert into a table")));
+        };
+        let (info, mut rel) = (self.info(table, &insert.options, true)?, self.result(&insert.query)?);
+        let write = self.connector(&info, span)?.write(&info).map_err(of_table(&info, span))?;
+        if rel.updates && write.changelog() == Changelog::Append {
+            return Err(error(
+                span,
+                format!(
+                    "the query updates its results, but table '{name}' accepts only inserts; aggregate by a window, write a changelog (upsert-kafka, debezium-json), or SET 'execution.runtime-mode' = 'batch'"
+                ),
+            ));
+        }
+        let mut targets = Vec::new();
+        for column in &table.columns {
+            match &column.kind {
+                ColumnKind::Physical { ty, not_null } => {
+                    targets.push((&*column.name.value, ty, Some(*not_null)))
+                }
+                ColumnKind::Metadata { ty, is_virtual: false, .. } => {
+                    targets.push((&*column.name.value, ty, None))
+                }
+                _ => {}
+            }
+        }
+        let mut given: Vec<&str> = Vec::new();
+        for column in insert.partition.iter().map(|(column, _)| column).chain(&insert.columns) {
+            if targets.iter().all(|target| target.0 != column.value) {
+                return Err(unknown(
+                    column.span,
+                    "column",
+                    &column.value,
+                    targets.iter().map(|target| target.0),
+                ));
+            }
+            if given.contains(&&*column.value) {
+                return Err(error(column.span, format!("column '{}' is given twice", column.value)));
+            }
+            given.push(&column.value);
+        }
+        if insert.columns.is_empty() {
+            given.extend(
+                targets
+                    .iter()
+                    .map(|target| target.0)
+                    .filter(|name| insert.partition.iter().all(|(fixed, _)| fixed.value != *name)),
+            );
+        }
+        let wanted = &given[insert.partition.len()..];
+        if wanted.len() != rel.width() {
+            return Err(error(
+                span,
+                format!(
+                    "the query has {} columns, but table '{name}' takes {}: {}",
+                    rel.width(),
+                    wanted.len(),
+                    wanted.join(", ")
+                ),
+            ));
+        }
+        let fixed =
+            insert.partition.iter().map(|(_, value)| Clause::new(self, &Names::default()).scalar(value));
+        let values = [fixed.collect::<Result<_>>()?, rel.columns()].concat();
+        targets.sort_by_key(|(.., not_null)| not_null.is_none());
+        let project =
+            targets.iter().map(|(column, ty, _)| match given.iter().position(|other| other == column) {
+                None => Ok(Expr::null((*ty).clone())),
+                Some(at) if at < insert.partition.len() || is_assignable(&values[at].ty, ty) => {
+                    values[at].clone().cast(ty)
+                }
+                Some(at) => Err(error(
+                    span,
+                    format!(
+                        "column '{column}' of table '{name}' is {ty}, but the query gives {}; add a CAST",
+                        values[at].ty
+                    ),
+                )),
+            });
+        rel = rel.project(project.collect::<Result<_>>()?);
+        let not_null: Vec<usize> = (0..targets.len())
+            .filter(|at| targets[*at].2 == Some(true) || info.primary_key.contains(at))
+            .collect();
+        if planner.settings.drops_nulls {
+            let conditions = not_null
+                .iter()
+                .map(|at| Expr::call("IS NOT NULL", vec![rel.column(*at)]))
+                .collect::<Result<_>>()?;
+            rel = rel.filter(conditions);
+        }
+        Ok((Sink { info, write, not_null }, rel))
+    }
+}

@@ -1,0 +1,16 @@
+//! From syntax to a logical plan: resolves names and checks types.
+
+mod binder;
+mod calls;
+mod from;
+mod insert;
+mod names;
+mod query;
+mod scope;
+mod select;
+mod subquery;
+mod tables;
+mod windows;
+
+pub use binder::Binder;
+pub use calls::function_names;

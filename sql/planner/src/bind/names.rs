@@ -1,0 +1,92 @@
+//! The column names that a clause can see. Names are case-sensitive, as in Flink.
+
+use flott_expr::{Expr, ExprKind};
+use flott_schema::Result;
+use flott_syntax::ast::Ident;
+use flott_types::Type;
+
+use super::binder::{error, unknown};
+use crate::exprs::ExprExt;
+use crate::logical::Rel;
+
+#[derive(Clone)]
+pub struct Name {
+    pub table: String,
+    pub column: String,
+    pub expr: Expr,
+    /// A column of `USING`, which is only found with its table.
+    pub is_merged: bool,
+}
+
+#[derive(Clone, Default)]
+pub struct Names(pub Vec<Name>);
+
+impl Names {
+    pub fn of(table: &str, rel: &Rel) -> Self {
+        let name = |at: usize| Name {
+            table: table.into(),
+            column: rel.fields[at].name.clone(),
+            expr: rel.column(at),
+            is_merged: false,
+        };
+        Names((0..rel.width()).map(name).collect())
+    }
+
+    pub fn shifted(mut self, by: usize) -> Self {
+        self.0.iter_mut().for_each(|name| name.expr = name.expr.remap(|at| at + by));
+        self
+    }
+
+    pub fn has_table(&self, table: &str) -> bool {
+        !table.is_empty() && self.0.iter().any(|name| name.table == table)
+    }
+
+    /// Whether a path starts with a table or column of this scope.
+    pub fn knows(&self, path: &[Ident]) -> bool {
+        path.len() > 1 && self.has_table(&path[0].value)
+            || self.0.iter().any(|name| name.column == path[0].value)
+    }
+
+    /// Resolves `[table.]column[.field...]`.
+    pub fn resolve(&self, path: &[Ident]) -> Result<Expr> {
+        match path {
+            [table, rest @ ..] if !rest.is_empty() && self.has_table(&table.value) => self
+                .find(rest, &|name| name.table == table.value)
+                .or_else(|error| self.find(path, &|name| !name.is_merged).map_err(|_| error)),
+            [table, _, ..] if !self.knows(path) => {
+                let mut tables: Vec<&str> = self.0.iter().map(|name| &*name.table).collect();
+                tables.dedup();
+                Err(unknown(table.span, "table", &table.value, tables.into_iter()))
+            }
+            _ => self.find(path, &|name| !name.is_merged),
+        }
+    }
+
+    fn find(&self, path: &[Ident], is_visible: &dyn Fn(&&Name) -> bool) -> Result<Expr> {
+        let (Ident { value, span, .. }, visible) = (&path[0], self.0.iter().filter(is_visible));
+        let column = match visible.clone().filter(|name| name.column == *value).collect::<Vec<_>>()[..] {
+            [] => return Err(unknown(*span, "column", value, visible.map(|name| &*name.column))),
+            [name] => name.expr.clone(),
+            [one, other, ..] => {
+                let remedy = match one.table == other.table || one.table.is_empty() || other.table.is_empty()
+                {
+                    true => "give the columns or their tables different aliases".into(),
+                    false => format!("write {}.{value} or {}.{value}", one.table, other.table),
+                };
+                return Err(error(*span, format!("column '{value}' is ambiguous; {remedy}")));
+            }
+        };
+        path[1..].iter().try_fold(column, |row, Ident { value, span, .. }| {
+            let Type::Row(fields) = &row.ty else {
+                return Err(error(
+                    *span,
+                    format!("a {} has no field '{value}'; only a ROW has fields", row.ty),
+                ));
+            };
+            let at = fields.iter().position(|field| field.name == *value);
+            let at =
+                at.ok_or_else(|| unknown(*span, "field", value, fields.iter().map(|field| &*field.name)))?;
+            Ok(Expr { ty: fields[at].ty.clone(), kind: ExprKind::Field(Box::new(row), at) })
+        })
+    }
+}

@@ -1,0 +1,218 @@
+//! Binds expressions. Aggregates, row numbers and subqueries become placeholder columns, which the `SELECT`
+//! replaces once it has added the operators that compute them.
+
+use flott_expr::{Expr, Scope, bind};
+use flott_schema::Result;
+use flott_syntax::Span;
+use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned};
+use flott_table::aggregate::Function;
+use flott_types::Type;
+
+use super::binder::{Binder, error, unsupported};
+use super::calls::{RELATIONAL, arguments, as_function, as_path, positional};
+use super::names::Names;
+use crate::exprs::{ExprExt, columns, conjuncts, intern};
+use crate::logical::{Aggregate, Order, Rel};
+
+/// Column numbers from here on are columns of the enclosing query.
+pub const OUTER: usize = 1 << 24;
+/// Column numbers from here on are aggregates.
+pub const AGGREGATE: usize = 2 * OUTER;
+/// Column numbers from here on are [`Deferred`] columns.
+pub const DEFERRED: usize = 3 * OUTER;
+
+/// A column that an operator appends to the rows of a `SELECT`.
+pub enum Deferred {
+    RowNumber {
+        partition: Vec<Expr>,
+        order: Vec<Order>,
+        span: Span,
+    },
+    /// The last column of `rel`, in its one row whose first columns equal `keys`; NULL without such a row.
+    Subquery {
+        rel: Rel,
+        keys: Vec<Expr>,
+    },
+}
+
+pub struct Clause<'a, 'b> {
+    pub binder: &'a mut Binder<'b>,
+    pub names: &'a Names,
+    pub outer: Option<&'a Names>,
+    pub aggregates: Vec<Aggregate>,
+    pub deferred: Vec<Deferred>,
+    /// The call of a window in `GROUP BY`, and its three columns.
+    pub window: Option<(String, Vec<Expr>, Vec<Expr>)>,
+}
+
+impl<'a, 'b> Clause<'a, 'b> {
+    pub fn new(binder: &'a mut Binder<'b>, names: &'a Names) -> Self {
+        Clause { binder, names, outer: None, aggregates: Vec::new(), deferred: Vec::new(), window: None }
+    }
+
+    /// Binds an expression that may only read the current row.
+    pub fn scalar(&mut self, syntax: &ast::Expr) -> Result<Expr> {
+        let expr = bind(syntax, self)?;
+        match columns([&expr]).last() {
+            Some(AGGREGATE..) => Err(error(
+                syntax.span(),
+                "an aggregate, ROW_NUMBER or subquery is not allowed here; compute it in an inner SELECT",
+            )),
+            Some(OUTER..) => Err(unsupported(syntax.span(), "a column of the outer query in this place")),
+            _ => Ok(expr),
+        }
+    }
+
+    pub fn scalars(&mut self, function: &ast::Function) -> Result<Vec<Expr>> {
+        positional(function)?.into_iter().map(|argument| self.scalar(argument)).collect()
+    }
+
+    pub fn defer(&mut self, deferred: Deferred, ty: Type) -> Expr {
+        self.deferred.push(deferred);
+        Expr::column(DEFERRED + self.deferred.len() - 1, ty)
+    }
+
+    /// The conjuncts of a condition.
+    pub fn conditions(&mut self, syntax: Option<&ast::Expr>) -> Result<Vec<Expr>> {
+        match syntax {
+            None => Ok(Vec::new()),
+            Some(ast::Expr::Nested(inner)) => self.conditions(Some(inner)),
+            Some(ast::Expr::BinaryOp { left, op: ast::BinaryOperator::And, right }) => {
+                Ok([self.conditions(Some(left))?, self.conditions(Some(right))?].concat())
+            }
+            // Here unknown and false are the same, which saves two joins.
+            Some(ast::Expr::InSubquery { expr, subquery, negated: false }) => {
+                Ok(vec![self.is_in(expr, subquery, false)?])
+            }
+            Some(syntax) => boolean(bind(syntax, self)?, syntax).map(|expr| conjuncts(&expr)),
+        }
+    }
+
+    fn aggregate(&mut self, function: Function, call: &ast::Function) -> Result<Expr> {
+        let (name, span) = (function.name(), call.name.span());
+        let argument = match arguments(call) {
+            [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)] if function == Function::Count => None,
+            [FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))] => Some(self.scalar(argument)?),
+            _ => return Err(error(span, format!("{name} takes one argument, as in {name}(column)"))),
+        };
+        let is_distinct = match &call.args {
+            FunctionArguments::List(list)
+                if list.clauses.is_empty()
+                    && call.within_group.is_empty()
+                    && call.null_treatment.is_none() =>
+            {
+                list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct)
+                    && !matches!(function, Function::Min | Function::Max)
+            }
+            _ => return Err(unsupported(span, format!("this form of {name}"))),
+        };
+        if is_distinct && argument.is_none() {
+            return Err(error(span, "COUNT(DISTINCT *) is not allowed; name a column"));
+        }
+        let of = argument.as_ref().map_or(&Type::Null, |argument| &argument.ty);
+        let ty = function.result(of).ok_or_else(|| {
+            error(span, format!("{name} does not accept {of}; cast the argument to a number"))
+        })?;
+        let filter = call.filter.as_ref().map(|filter| boolean(self.scalar(filter)?, filter)).transpose()?;
+        let at = intern(
+            &mut self.aggregates,
+            Aggregate { function, argument, is_distinct, filter, ty: ty.clone() },
+        );
+        Ok(Expr::column(AGGREGATE + at, ty))
+    }
+
+    fn function_call(&mut self, name: &str, call: &ast::Function) -> Result<Option<Expr>> {
+        let span = call.name.span();
+        match (&call.over, name.split_once('_')) {
+            (Some(ast::WindowType::WindowSpec(over)), _)
+                if name == "ROW_NUMBER"
+                    && over.window_name.is_none()
+                    && arguments(call).is_empty()
+                    && call.filter.is_none() =>
+            {
+                let partition = over.partition_by.iter().map(|key| bind(key, self)).collect::<Result<_>>()?;
+                let order = over
+                    .order_by
+                    .iter()
+                    .map(|key| order(bind(&key.expr, self)?, key))
+                    .collect::<Result<_>>()?;
+                Ok(Some(self.defer(Deferred::RowNumber { partition, order, span }, Type::BigInt)))
+            }
+            (Some(_), _) => Err(unsupported(span, format!("{name}(..) OVER"))),
+            _ if let Some(function) = Function::ALL.into_iter().find(|function| function.name() == name) => {
+                self.aggregate(function, call).map(Some)
+            }
+            _ if !RELATIONAL.contains(&name) => Ok(None),
+            (_, Some((kind, bound)))
+                if let Some(at) = ["START", "END", "ROWTIME"].iter().position(|one| *one == bound) =>
+            {
+                let own = self.scalars(call)?;
+                match &self.window {
+                    Some((grouped, arguments, bounds)) if grouped == kind && *arguments == own => {
+                        Ok(Some(bounds[at].clone()))
+                    }
+                    _ => Err(error(
+                        span,
+                        format!("{name} needs a GROUP BY {kind}(..) with the same arguments"),
+                    )),
+                }
+            }
+            (_, Some(_)) => Err(error(span, "ROW_NUMBER() needs OVER (PARTITION BY .. ORDER BY ..)")),
+            (_, None) => Err(error(
+                span,
+                format!(
+                    "{name} is a table function; write FROM TABLE({name}(TABLE t, DESCRIPTOR(time), ..))"
+                ),
+            )),
+        }
+    }
+}
+
+impl Scope for Clause<'_, '_> {
+    fn intercept(&mut self, syntax: &ast::Expr) -> Result<Option<Expr>> {
+        let negate =
+            |expr: Expr, negated: bool| if negated { Expr::call("NOT", vec![expr]) } else { Ok(expr) };
+        Ok(Some(match syntax {
+            _ if let Some(path) = as_path(syntax) => match self.outer {
+                Some(outer) if !self.names.knows(path) && outer.knows(path) => {
+                    outer.resolve(path)?.remap(|at| OUTER + at)
+                }
+                _ => self.names.resolve(path)?,
+            },
+            _ if let Some((name, call)) = as_function(syntax) => return self.function_call(&name, call),
+            ast::Expr::Subquery(query) => self.scalar_subquery(query)?,
+            ast::Expr::Exists { subquery, negated } => negate(self.exists(subquery)?, *negated)?,
+            ast::Expr::InSubquery { expr, subquery, negated } => {
+                negate(self.is_in(expr, subquery, true)?, *negated)?
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    fn function(&self, name: &str) -> Option<&'static str> {
+        self.binder.planner.catalog.function(name)
+    }
+
+    fn other_functions(&self) -> &[&'static str] {
+        &RELATIONAL
+    }
+}
+
+pub fn boolean(expr: Expr, syntax: &ast::Expr) -> Result<Expr> {
+    match &expr.ty {
+        Type::Boolean | Type::Null => expr.cast(&Type::Boolean),
+        other => Err(error(
+            syntax.span(),
+            format!("a condition must be BOOLEAN, but this is {other}; compare it with a value"),
+        )),
+    }
+}
+
+/// Nulls are the smallest values unless the key says otherwise.
+pub fn order(expr: Expr, key: &ast::OrderByExpr) -> Result<Order> {
+    if expr.ty.is_nested() || key.with_fill.is_some() {
+        return Err(unsupported(key.expr.span(), format!("ORDER BY {key}, of type {},", expr.ty)));
+    }
+    let descending = key.options.asc == Some(false);
+    Ok(Order { expr, descending, nulls_first: key.options.nulls_first.unwrap_or(!descending) })
+}

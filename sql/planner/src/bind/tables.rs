@@ -1,0 +1,248 @@
+//! Tables and views of the catalog.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use flott_expr::Expr;
+use flott_schema::{Error, Result};
+use flott_syntax::ast::{self, Spanned};
+use flott_syntax::{ColumnKind, Span, TableDefinition, ViewDefinition, located};
+use flott_types::connector::{Changelog, TableConnector, TableInfo};
+use flott_types::{Column, Type};
+
+use super::binder::{Binder, error, unknown};
+use super::calls::last_name;
+use super::from::rename;
+use super::names::Names;
+use super::scope::Clause;
+use crate::catalog::Object;
+use crate::exprs::ExprExt;
+use crate::logical::{Field, Op, Rel, Role};
+use crate::table::{Source, WATERMARK_OPTIONS, strategy};
+
+const VIEW_DEPTH_MAX: usize = 64;
+
+/// A table's declared columns over the columns of its scan.
+struct Declared {
+    scanned: Vec<Field>,
+    project: Vec<Expr>,
+    fields: Vec<Field>,
+    watermark: Option<Expr>,
+}
+
+/// Points an error of a connector at the use of its table.
+pub fn of_table(info: &TableInfo, span: Span) -> impl Fn(Error) -> Error {
+    move |error| located(span, error.at(format!("table '{}'", info.name)))
+}
+
+impl Binder<'_> {
+    pub fn columns(&mut self, object: Object<'_>) -> Result<Vec<Column>> {
+        let fields = match object {
+            Object::Table(table) => {
+                self.info(table, &BTreeMap::new(), false).and_then(|_| self.declared(table))?.fields
+            }
+            Object::View(view) => self.view(view)?.fields,
+        };
+        Ok(fields.into_iter().map(|field| Column::new(field.name, field.ty)).collect())
+    }
+
+    pub(super) fn relation(
+        &mut self,
+        name: &ast::ObjectName,
+        options: BTreeMap<String, String>,
+        is_lookup: bool,
+    ) -> Result<Rel> {
+        let (span, planner) = (name.span(), self.planner);
+        let named = self
+            .named
+            .iter()
+            .rfind(|(other, _)| name.0.len() == 1 && other == last_name(name))
+            .map(|(_, rel)| rel.clone());
+        self.count(named.as_ref().map_or(1, Rel::nodes), span)?;
+        let rel = match named {
+            Some(rel) => rel,
+            None => match planner.catalog.find(name).map_err(|error| located(span, error))? {
+                Object::Table(table) => return self.table(table, &options, is_lookup, span),
+                Object::View(view) => self.view(view)?,
+            },
+        };
+        match is_lookup || !options.is_empty() {
+            true => Err(error(span, format!("'{name}' is a view; FOR SYSTEM_TIME and OPTIONS need a table"))),
+            false => Ok(rel),
+        }
+    }
+
+    fn view(&mut self, view: &ViewDefinition) -> Result<Rel> {
+        if self.depth == VIEW_DEPTH_MAX {
+            return Err(error(
+                view.name.span(),
+                format!(
+                    "views are nested more than {VIEW_DEPTH_MAX} deep; does '{}' refer to itself?",
+                    view.name
+                ),
+            ));
+        }
+        let hidden = std::mem::take(&mut self.named);
+        self.depth += 1;
+        let rel = self.query(&view.query)?;
+        (self.named, self.depth) = (hidden, self.depth - 1);
+        rename(rel, view.columns.iter())
+    }
+
+    pub(super) fn info(
+        &self,
+        table: &TableDefinition,
+        hinted: &BTreeMap<String, String>,
+        is_written: bool,
+    ) -> Result<TableInfo> {
+        let mut info = TableInfo {
+            name: last_name(&table.name).into(),
+            zone: self.planner.settings.zone,
+            ..TableInfo::default()
+        };
+        for (at, column) in table.columns.iter().enumerate() {
+            if table.columns[..at].iter().any(|other| other.name.value == column.name.value) {
+                return Err(error(
+                    column.name.span,
+                    format!("column '{}' is declared twice; rename one", column.name.value),
+                ));
+            }
+            match &column.kind {
+                ColumnKind::Physical { ty, .. } => {
+                    info.columns.push(Column::new(&column.name.value, ty.clone()))
+                }
+                ColumnKind::Metadata { ty, key, is_virtual } if !(is_written && *is_virtual) => {
+                    info.metadata.push(Column::new(key, ty.clone()))
+                }
+                _ => {}
+            }
+        }
+        let position = |name: &ast::Ident| {
+            let names = info.columns.iter().map(|column| &*column.name);
+            names
+                .clone()
+                .position(|other| other == name.value)
+                .ok_or_else(|| unknown(name.span, "physical column", &name.value, names))
+        };
+        info.primary_key = table.primary_key.iter().map(position).collect::<Result<_>>()?;
+        info.partitioned_by = table.partitioned_by.iter().map(position).collect::<Result<_>>()?;
+        info.options = options(table, hinted, false);
+        Ok(info)
+    }
+
+    pub(super) fn connector(&self, info: &TableInfo, span: Span) -> Result<&dyn TableConnector> {
+        let all = self.planner.connectors.iter().map(|connector| &**connector);
+        let missing = || {
+            error(
+                span,
+                format!("table '{}' has no connector; declare it WITH ('connector' = '..')", info.name),
+            )
+        };
+        let name = info.options.get("connector").ok_or_else(missing)?;
+        all.clone()
+            .find(|connector| connector.name() == name)
+            .ok_or_else(|| unknown(span, "connector", name, all.map(|connector| connector.name())))
+    }
+
+    fn declared(&mut self, table: &TableDefinition) -> Result<Declared> {
+        let (mut scanned, mut metadata) = (Vec::new(), Vec::new());
+        for column in &table.columns {
+            match &column.kind {
+                ColumnKind::Physical { ty, .. } => scanned.push(Field::plain(&column.name.value, ty.clone())),
+                ColumnKind::Metadata { ty, .. } => {
+                    metadata.push(Field::plain(&column.name.value, ty.clone()))
+                }
+                ColumnKind::Computed(_) => {}
+            }
+        }
+        scanned.append(&mut metadata);
+        let scan = Rel::leaf(Op::Values(Vec::new()), scanned.clone(), false);
+        let names = Names::of("", &scan);
+        let project = table.columns.iter().map(|column| match &column.kind {
+            ColumnKind::Computed(expr) => Clause::new(self, &names).scalar(expr),
+            _ => names.resolve(std::slice::from_ref(&column.name)),
+        });
+        let project: Vec<Expr> = project.collect::<Result<_>>()?;
+        let mut rel =
+            scan.project(project.clone()).named(table.columns.iter().map(|column| column.name.value.clone()));
+        let mut watermark = None;
+        if let Some((name, syntax)) = &table.watermark {
+            let names = Names::of("", &rel);
+            let (time, expr) = (
+                names.resolve(std::slice::from_ref(name))?,
+                Clause::new(self, &names).scalar(syntax)?.inline(&project),
+            );
+            let ty = match (&time.ty, &expr.ty) {
+                _ if rel.role_of(&time) == Role::ProcessingTime => {
+                    return Err(error(name.span, "a PROCTIME() column needs no watermark; remove it"));
+                }
+                (Type::Timestamp(..=3), Type::Timestamp(_)) => Type::Timestamp(3),
+                (Type::TimestampLtz(..=3), Type::TimestampLtz(_)) => Type::TimestampLtz(3),
+                (of_time, of_expr) => {
+                    return Err(error(
+                        name.span,
+                        format!(
+                            "event time is {of_time} and its watermark {of_expr}; make both TIMESTAMP(3) or both TIMESTAMP_LTZ(3)"
+                        ),
+                    ));
+                }
+            };
+            rel.fields[time.as_column().unwrap_or_default()].role = Role::RowTime;
+            watermark = Some(expr.cast(&ty)?);
+        }
+        Ok(Declared { scanned, project, fields: rel.fields, watermark })
+    }
+
+    fn table(
+        &mut self,
+        table: &TableDefinition,
+        hinted: &BTreeMap<String, String>,
+        is_lookup: bool,
+        span: Span,
+    ) -> Result<Rel> {
+        let (Declared { scanned, project, fields, watermark }, settings) =
+            (self.declared(table)?, self.planner.settings);
+        let (info, is_batch) = (self.info(table, hinted, false)?, settings.is_batch);
+        let connector = self.connector(&info, span)?;
+        let leaf = if is_lookup {
+            Rel::leaf(
+                Op::Lookup(info.name.clone(), connector.lookup(&info).map_err(of_table(&info, span))?),
+                scanned,
+                is_batch,
+            )
+        } else {
+            let source = match self.sources.iter().find(|source| source.info == info) {
+                Some(source) => source.clone(),
+                None => {
+                    let watermark = watermark.filter(|_| !is_batch);
+                    let strategy = strategy(watermark.as_ref(), &options(table, hinted, true), settings)
+                        .map_err(of_table(&info, span))?;
+                    let scan = connector.scan(&info).map_err(of_table(&info, span))?;
+                    self.sources.push_mut(Rc::new(Source { info, scan, watermark, strategy })).clone()
+                }
+            };
+            let (is_bounded, updates) =
+                (source.scan.is_bounded(), source.scan.changelog() != Changelog::Append && !is_batch);
+            if is_batch && !is_bounded {
+                return Err(error(
+                    span,
+                    format!(
+                        "table '{}' is endless; bound it in its options, or SET 'execution.runtime-mode' = 'streaming'",
+                        source.info.name
+                    ),
+                ));
+            }
+            Rel { is_bounded, updates, ..Rel::leaf(Op::Scan(source), scanned, is_batch) }
+        };
+        Ok(Rel::over(Op::Calc { filter: Vec::new(), project }, vec![leaf], fields))
+    }
+}
+
+fn options(
+    table: &TableDefinition,
+    hinted: &BTreeMap<String, String>,
+    of_watermark: bool,
+) -> BTreeMap<String, String> {
+    let all = table.options.clone().into_iter().chain(hinted.clone());
+    all.filter(|(key, _)| key.starts_with(WATERMARK_OPTIONS) == of_watermark).collect()
+}

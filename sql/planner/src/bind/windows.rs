@@ -1,0 +1,169 @@
+//! The arguments of TUMBLE, HOP, CUMULATE and SESSION.
+
+use flott_expr::Expr;
+use flott_schema::Result;
+use flott_syntax::Span;
+use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr};
+use flott_table::window::Grid;
+use flott_types::Type;
+
+use super::binder::{Binder, error, unknown, unsupported};
+use super::calls::{as_function, as_path, positional};
+use super::names::Names;
+use super::scope::Clause;
+use crate::logical::{Rel, Role, Window, Windowing};
+
+const PARAMETERS: [(&str, &[&str]); 4] = [
+    ("TUMBLE", &["DATA", "TIMECOL", "SIZE", "OFFSET"]),
+    ("HOP", &["DATA", "TIMECOL", "SLIDE", "SIZE", "OFFSET"]),
+    ("CUMULATE", &["DATA", "TIMECOL", "STEP", "SIZE", "OFFSET"]),
+    ("SESSION", &["DATA", "TIMECOL", "GAP"]),
+];
+const WINDOWS_PER_ROW_MAX: i64 = 100_000;
+/// A thousand years.
+const INTERVAL_MAX_MS: u64 = 365_000 * 86_400_000;
+
+fn parameters(name: &str, span: Span) -> Result<&'static [&'static str]> {
+    let found = PARAMETERS.iter().find(|(other, _)| *other == name).map(|(_, parameters)| *parameters);
+    found.ok_or_else(|| unknown(span, "table function", name, PARAMETERS.iter().map(|(name, _)| *name)))
+}
+
+impl Binder<'_> {
+    pub(super) fn table_function(
+        &mut self,
+        name: &str,
+        arguments: &[FunctionArg],
+        span: Span,
+    ) -> Result<Rel> {
+        let parameters = parameters(name, span)?;
+        let usage = || {
+            error(span, format!("expected {name}(TABLE t, DESCRIPTOR(time), {})", parameters[2..].join(", ")))
+        };
+        let mut ordered = vec![None; arguments.len()];
+        for (position, argument) in arguments.iter().enumerate() {
+            let (at, value) = match argument {
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => (Some(position), value),
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }
+                | FunctionArg::ExprNamed {
+                    name: ast::Expr::Identifier(name),
+                    arg: FunctionArgExpr::Expr(value),
+                    ..
+                } => (parameters.iter().position(|one| one.eq_ignore_ascii_case(&name.value)), value),
+                _ => return Err(usage()),
+            };
+            *at.and_then(|at| ordered.get_mut(at)).ok_or_else(usage)? = Some(value);
+        }
+        let ordered: Vec<&ast::Expr> = ordered.into_iter().collect::<Option<_>>().ok_or_else(usage)?;
+        let [data, time, intervals @ ..] = &ordered[..] else { return Err(usage()) };
+        let inside = |expr, wanted: &str| {
+            positional(as_function(expr).filter(|(name, _)| name == wanted).ok_or_else(usage)?.1)
+        };
+        let data =
+            if matches!(data, ast::Expr::Subquery(_)) { vec![*data] } else { inside(*data, "$TABLE")? };
+        let ([table, partition @ ..], [time]) = (&data[..], &inside(*time, "DESCRIPTOR")?[..]) else {
+            return Err(usage());
+        };
+        let rel = match table {
+            ast::Expr::Subquery(query) => self.query(query)?,
+            _ => {
+                self.relation(&as_path(table).ok_or_else(usage)?.to_vec().into(), Default::default(), false)?
+            }
+        };
+        let names = Names::of("", &rel);
+        let mut clause = Clause::new(self, &names);
+        let values: Vec<Expr> =
+            [time].into_iter().chain(intervals).map(|value| clause.scalar(value)).collect::<Result<_>>()?;
+        let partition = partition
+            .iter()
+            .flat_map(|key| if let ast::Expr::Tuple(all) = key { all } else { std::slice::from_ref(*key) });
+        let partition = partition.map(|key| clause.scalar(key)).collect::<Result<_>>()?;
+        self.window(rel, name, &values, partition, span)
+    }
+
+    /// `arguments` are the time and the intervals.
+    pub(super) fn window(
+        &self,
+        mut rel: Rel,
+        name: &str,
+        arguments: &[Expr],
+        partition: Vec<Expr>,
+        span: Span,
+    ) -> Result<Rel> {
+        let expected = parameters(name, span)?[2..].join(", ").replace(", OFFSET", " and optionally OFFSET");
+        let usage = || {
+            error(
+                span,
+                format!(
+                    "{name} takes a time column and {expected}: positive intervals from milliseconds to 1000 years of days, such as INTERVAL '10' SECOND"
+                ),
+            )
+        };
+        let (time, intervals) = arguments.split_first().ok_or_else(usage)?;
+        let millis = |value: &Expr| {
+            value
+                .as_i64()
+                .filter(|ms| value.ty == Type::IntervalDayTime && ms.unsigned_abs() <= INTERVAL_MAX_MS)
+        };
+        let intervals: Vec<i64> = intervals.iter().map(millis).collect::<Option<_>>().ok_or_else(usage)?;
+        let (role, settings) = (rel.role_of(time), self.planner.settings);
+        let is_processing_time = role == Role::ProcessingTime;
+        let (ty, shift_ms) = match time.ty {
+            _ if !rel.is_batch && !is_processing_time && !role.is_row_time() => {
+                return Err(error(
+                    span,
+                    format!(
+                        "{name} needs a time attribute; declare a WATERMARK for the column, or use a PROCTIME() column"
+                    ),
+                ));
+            }
+            Type::Timestamp(_) => (Type::Timestamp(3), 0),
+            Type::TimestampLtz(_) => {
+                let changes = || {
+                    error(
+                        span,
+                        format!(
+                            "windows over TIMESTAMP_LTZ need a zone with a constant offset, unlike {}; SET 'table.local-time-zone' = 'UTC'",
+                            settings.zone
+                        ),
+                    )
+                };
+                (Type::TimestampLtz(3), settings.fixed_offset_ms().ok_or_else(changes)?)
+            }
+            _ => return Err(usage()),
+        };
+        let grid = |step: i64, size: i64, offset: &[i64]| match name {
+            _ if offset.len() > 1 || !partition.is_empty() => Err(usage()),
+            "CUMULATE" if size % step != 0 => {
+                Err(error(span, "the size of CUMULATE must be a multiple of its step"))
+            }
+            _ if size / step > WINDOWS_PER_ROW_MAX => Err(error(
+                span,
+                format!("each row would be in more than {WINDOWS_PER_ROW_MAX} windows; use a longer step"),
+            )),
+            _ => Ok(Windowing::Aligned(Grid {
+                size,
+                step,
+                offset: offset.first().unwrap_or(&0) - shift_ms,
+                cumulates: name == "CUMULATE",
+            })),
+        };
+        let windowing = match (name, &intervals[..]) {
+            _ if rel.updates && is_processing_time => {
+                return Err(unsupported(span, "a processing-time window over an updating table"));
+            }
+            ("TUMBLE", [size @ (1..), offset @ ..]) => grid(*size, *size, offset)?,
+            ("HOP" | "CUMULATE", [step @ (1..), size @ (1..), offset @ ..]) => grid(*step, *size, offset)?,
+            ("SESSION", _) if is_processing_time || rel.updates => {
+                return Err(unsupported(span, "SESSION by processing time or over an updating table"));
+            }
+            ("SESSION", [gap_ms @ (1..)]) => Windowing::Session { gap_ms: *gap_ms, partition },
+            _ => return Err(usage()),
+        };
+        if rel.is_batch && !is_processing_time {
+            rel = rel.filter(vec![Expr::call("IS NOT NULL", vec![time.clone()])?]);
+        }
+        Ok(rel
+            .window(Window { windowing, time: time.clone().cast(&ty)?, is_processing_time, shift_ms })
+            .at(span))
+    }
+}

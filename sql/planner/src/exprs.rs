@@ -1,0 +1,129 @@
+//! Inspects and rewrites bound expressions.
+
+use std::collections::BTreeSet;
+
+use flott_expr::{Expr, ExprKind};
+use flott_types::Type;
+
+/// Inlining may double an expression at each step, so it stops at this many nodes.
+pub const INLINED_NODES_MAX: usize = 2000;
+
+pub trait ExprExt {
+    fn children(&self) -> &[Expr];
+    fn as_column(&self) -> Option<usize>;
+    fn as_call(&self) -> Option<(&'static str, &[Expr])>;
+    /// The size, if each column stands for `of_column` nodes.
+    fn nodes(&self, of_column: &dyn Fn(usize) -> usize) -> usize;
+    /// Replaces the outermost subtrees for which `with` has a replacement.
+    fn replace(&self, with: &mut dyn FnMut(&Expr) -> Option<Expr>) -> Expr;
+
+    fn remap(&self, to: impl Fn(usize) -> usize) -> Expr {
+        self.replace(&mut |expr| expr.as_column().map(|at| Expr::column(to(at), expr.ty.clone())))
+    }
+
+    fn inline(&self, columns: &[Expr]) -> Expr {
+        self.replace(&mut |expr| expr.as_column().map(|at| columns[at].clone()))
+    }
+
+    /// Whether inlining keeps the meaning and a reasonable size.
+    fn can_inline(&self, columns: &[Expr]) -> bool {
+        let nodes = |at: usize| {
+            if columns[at].is_deterministic() { columns[at].nodes(&|_| 1) } else { INLINED_NODES_MAX }
+        };
+        self.nodes(&nodes) < INLINED_NODES_MAX
+    }
+}
+
+impl ExprExt for Expr {
+    fn children(&self) -> &[Expr] {
+        match &self.kind {
+            ExprKind::Field(row, _) => std::slice::from_ref(row),
+            ExprKind::Call(_, arguments) => arguments,
+            _ => &[],
+        }
+    }
+
+    fn as_column(&self) -> Option<usize> {
+        if let ExprKind::Column(at) = self.kind { Some(at) } else { None }
+    }
+
+    fn as_call(&self) -> Option<(&'static str, &[Expr])> {
+        if let ExprKind::Call(name, arguments) = &self.kind { Some((name, arguments)) } else { None }
+    }
+
+    fn nodes(&self, of_column: &dyn Fn(usize) -> usize) -> usize {
+        self.as_column().map_or(1, of_column)
+            + self.children().iter().map(|child| child.nodes(of_column)).sum::<usize>()
+    }
+
+    fn replace(&self, with: &mut dyn FnMut(&Expr) -> Option<Expr>) -> Expr {
+        with(self).unwrap_or_else(|| {
+            let kind = match &self.kind {
+                ExprKind::Field(row, at) => ExprKind::Field(Box::new(row.replace(with)), *at),
+                ExprKind::Call(name, arguments) => {
+                    ExprKind::Call(name, arguments.iter().map(|one| one.replace(with)).collect())
+                }
+                leaf => leaf.clone(),
+            };
+            Expr { kind, ty: self.ty.clone() }
+        })
+    }
+}
+
+/// The columns and row fields that expressions read.
+pub fn paths<'a>(exprs: impl IntoIterator<Item = &'a Expr>) -> BTreeSet<Vec<usize>> {
+    fn path(expr: &Expr) -> Option<Vec<usize>> {
+        match &expr.kind {
+            ExprKind::Field(row, at) => Some([path(row)?, vec![*at]].concat()),
+            _ => expr.as_column().map(|at| vec![at]),
+        }
+    }
+    let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(exprs));
+    while let Some(expr) = open.pop() {
+        match path(expr) {
+            Some(path) => _ = found.insert(path),
+            None => open.extend(expr.children()),
+        }
+    }
+    found
+}
+
+/// The columns that expressions read, ascending.
+pub fn columns<'a>(exprs: impl IntoIterator<Item = &'a Expr>) -> Vec<usize> {
+    let mut columns: Vec<usize> = paths(exprs).iter().map(|path| path[0]).collect();
+    columns.dedup();
+    columns
+}
+
+pub fn conjuncts(expr: &Expr) -> Vec<Expr> {
+    match expr.as_call() {
+        Some(("AND", parts)) => parts.iter().flat_map(conjuncts).collect(),
+        _ if *expr == Expr::boolean(true) => Vec::new(),
+        _ => vec![expr.clone()],
+    }
+}
+
+pub fn all_of(conditions: &[Expr]) -> Option<Expr> {
+    match conditions {
+        [] | [_] => conditions.first().cloned(),
+        _ => Some(Expr { kind: ExprKind::Call("AND", conditions.to_vec()), ty: Type::Boolean }),
+    }
+}
+
+/// The position of an item, which is appended if it is new.
+pub fn intern<T: PartialEq>(list: &mut Vec<T>, item: T) -> usize {
+    list.iter().position(|other| *other == item).unwrap_or_else(|| {
+        list.push(item);
+        list.len() - 1
+    })
+}
+
+/// A comparison as `(small, large, is_strict)`; an equality gives both directions.
+pub fn inequalities(expr: &Expr) -> Vec<(&Expr, &Expr, bool)> {
+    match expr.as_call() {
+        Some((name @ ("<" | "<="), [left, right])) => vec![(left, right, name == "<")],
+        Some((name @ (">" | ">="), [left, right])) => vec![(right, left, name == ">")],
+        Some(("=", [left, right])) => vec![(left, right, false), (right, left, false)],
+        _ => Vec::new(),
+    }
+}

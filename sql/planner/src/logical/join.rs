@@ -1,0 +1,166 @@
+//! Analyzes join conditions.
+
+use flott_expr::Expr;
+use flott_table::join::Expiry;
+use flott_types::Type;
+
+use super::rel::{Op, Rel, Role};
+use crate::exprs::{ExprExt, columns, inequalities};
+
+/// Larger offsets from a row time bound nothing, and could overflow.
+const OFFSET_MAX_MS: i64 = 1 << 50;
+
+pub struct JoinKey {
+    /// Each over its own input.
+    pub sides: [Expr; 2],
+    pub null_safe: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Method {
+    Lookup,
+    /// The key that is the window's end, and its delay.
+    Window(usize, i64),
+    /// Times are columns of the inputs.
+    Interval([Expiry; 2]),
+    Regular,
+}
+
+/// How a join runs.
+pub struct Joining {
+    pub keys: Vec<JoinKey>,
+    /// Over the columns of both inputs.
+    pub rest: Vec<Expr>,
+    pub method: Method,
+}
+
+/// The one side that an expression reads, and the expression over that side's columns.
+fn of_one_side(expr: &Expr, left_width: usize) -> Option<(usize, Expr)> {
+    let read = columns([expr]);
+    let side = usize::from(*read.first()? >= left_width);
+    let fits = expr.is_deterministic() && usize::from(*read.last()? >= left_width) == side;
+    fits.then(|| (side, expr.remap(|at| at - side * left_width)))
+}
+
+/// A time column plus a constant.
+fn shifted_column(expr: &Expr) -> Option<(usize, i64)> {
+    match expr.as_call() {
+        Some((sign @ ("+" | "-"), [time, interval])) if interval.ty == Type::IntervalDayTime => {
+            let (column, offset) = shifted_column(time)?;
+            let more = interval.as_i64().filter(|ms| (-OFFSET_MAX_MS..OFFSET_MAX_MS).contains(ms))?;
+            Some((column, if sign == "+" { offset + more } else { offset - more }))
+        }
+        Some(("CAST", [time])) => match (&time.ty, &expr.ty) {
+            (Type::Timestamp(from), Type::Timestamp(to))
+            | (Type::TimestampLtz(from), Type::TimestampLtz(to))
+                if from <= to =>
+            {
+                shifted_column(time)
+            }
+            _ => None,
+        },
+        _ => Some((expr.as_column()?, 0)),
+    }
+}
+
+/// How long the rows of a side can match, if a condition bounds the other side's time by theirs.
+fn expiry(inputs: &[Rel], on: &[Expr], side: usize) -> Option<Expiry> {
+    let time_of = |expr: &Expr, wanted: usize| {
+        let (column, offset) =
+            shifted_column(&of_one_side(expr, inputs[0].width()).filter(|found| found.0 == wanted)?.1)?;
+        inputs[wanted].fields[column].role.is_row_time().then_some((column, offset))
+    };
+    let bounds = on.iter().flat_map(inequalities).filter_map(|(small, large, _)| {
+        let ((_, of_other), (time, of_own)) = (time_of(small, 1 - side)?, time_of(large, side)?);
+        // A row at exactly the watermark still finds its partners.
+        Some(Expiry { time, delay_ms: of_own - of_other + 1 })
+    });
+    bounds.min_by_key(|expiry| expiry.delay_ms)
+}
+
+impl Joining {
+    pub fn of(inputs: &[Rel], on: &[Expr]) -> Self {
+        let key = |condition: &Expr| {
+            let (name @ ("=" | "IS NOT DISTINCT FROM"), [one, other]) = condition.as_call()? else {
+                return None;
+            };
+            match (of_one_side(one, inputs[0].width())?, of_one_side(other, inputs[0].width())?) {
+                ((0, left), (1, right)) | ((1, right), (0, left)) if left.ty.arrow() == right.ty.arrow() => {
+                    Some(JoinKey { sides: [left, right], null_safe: name != "=" })
+                }
+                _ => None,
+            }
+        };
+        let keys: Vec<JoinKey> = on.iter().filter_map(key).collect();
+        let rest = on.iter().filter(|condition| key(condition).is_none()).cloned().collect();
+        let window = |side: usize| {
+            inputs[side].window_in(&keys.iter().map(|key| key.sides[side].clone()).collect::<Vec<_>>())
+        };
+        let method = match (window(0), expiry(inputs, on, 0), expiry(inputs, on, 1)) {
+            _ if inputs[1].is_lookup() => Method::Lookup,
+            _ if inputs.iter().any(|input| input.updates) => Method::Regular,
+            (Some((key, delay_ms)), ..) if window(0) == window(1) => Method::Window(key, delay_ms),
+            (_, Some(left), Some(right)) if !inputs[0].is_batch => Method::Interval([left, right]),
+            _ => Method::Regular,
+        };
+        Joining { keys, rest, method }
+    }
+}
+
+impl Rel {
+    pub fn join(inputs: [Rel; 2], outer: [bool; 2], on: Vec<Expr>) -> Self {
+        Self::filtered_join(inputs, outer, on, Vec::new()).0
+    }
+
+    /// Also returns the conditions of `filter` that must stay above the join.
+    pub(super) fn filtered_join(
+        [left, right]: [Rel; 2],
+        mut outer: [bool; 2],
+        mut on: Vec<Expr>,
+        mut filter: Vec<Expr>,
+    ) -> (Self, Vec<Expr>) {
+        let width = left.width();
+        // A condition that no null passes removes the padded rows.
+        for (name, operands) in filter.iter().filter_map(Expr::as_call) {
+            if matches!(name, "=" | "<>" | "<" | "<=" | ">" | ">=" | "IS NOT NULL") {
+                operands
+                    .iter()
+                    .filter_map(Expr::as_column)
+                    .for_each(|at| outer[usize::from(at < width)] = false);
+            }
+        }
+        if outer == [false; 2] {
+            on.extend(filter.extract_if(.., |condition| condition.is_deterministic()));
+        }
+        let mut pushed = [Vec::new(), Vec::new()];
+        let mut stays = |condition: &Expr, is_blocked: [bool; 2]| {
+            // Below the join it would see rows that have no partner.
+            let movable =
+                of_one_side(condition, width).filter(|(side, _)| !is_blocked[*side] && !condition.can_fail());
+            movable.map(|(side, condition)| pushed[side].push(condition)).is_none()
+        };
+        on.retain(|condition| stays(condition, outer));
+        filter.retain(|condition| stays(condition, [outer[1], outer[0]]));
+        let inputs: Vec<Rel> = [left, right]
+            .into_iter()
+            .zip(pushed)
+            .map(|(input, conditions)| input.filter(conditions))
+            .collect();
+        let method = Joining::of(&inputs, &on).method;
+        let mut fields = Vec::new();
+        for (side, input) in inputs.iter().enumerate() {
+            for (at, mut field) in input.fields.iter().cloned().enumerate() {
+                field.role = match method {
+                    _ if outer[1 - side] => Role::Plain,
+                    Method::Lookup if side == 0 => field.role,
+                    Method::Interval(both) if both[side].time == at => Role::RowTime,
+                    _ => field.role.after_state(matches!(method, Method::Window(..))),
+                };
+                fields.push(field);
+            }
+        }
+        let mut rel = Rel::over(Op::Join { outer, on }, inputs, fields);
+        rel.updates |= method == Method::Regular && !rel.is_batch && outer != [false; 2];
+        (rel, filter)
+    }
+}

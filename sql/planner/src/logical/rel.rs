@@ -1,0 +1,313 @@
+//! A node of the logical plan. Its constructor derives its fields and whether it updates.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use flott_expr::Expr;
+use flott_syntax::Span;
+use flott_table::aggregate::Function;
+use flott_table::window::Grid;
+use flott_types::Type;
+use flott_types::connector::Lookup;
+
+use crate::exprs::ExprExt;
+use crate::table::Source;
+
+/// What a column says about time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Plain,
+    /// Watermarks refer to it.
+    RowTime,
+    ProcessingTime,
+    WindowStart,
+    /// The window closes when the watermark reaches the value plus the delay.
+    WindowEnd {
+        delay_ms: i64,
+    },
+    /// The last millisecond of the window; a row time.
+    WindowTime,
+}
+
+impl Role {
+    pub fn is_row_time(self) -> bool {
+        matches!(self, Role::RowTime | Role::WindowTime)
+    }
+
+    /// The role after an operator that holds rows until their window closes, or else indefinitely.
+    pub fn after_state(self, is_windowed: bool) -> Role {
+        if is_windowed && !matches!(self, Role::RowTime | Role::ProcessingTime) { self } else { Role::Plain }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Field {
+    pub name: String,
+    pub ty: Type,
+    pub role: Role,
+}
+
+impl Field {
+    pub fn plain(name: impl Into<String>, ty: Type) -> Self {
+        Field { name: name.into(), ty, role: Role::Plain }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Aggregate {
+    pub function: Function,
+    pub argument: Option<Expr>,
+    pub is_distinct: bool,
+    pub filter: Option<Expr>,
+    pub ty: Type,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Order {
+    pub expr: Expr,
+    pub descending: bool,
+    pub nulls_first: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Windowing {
+    Aligned(Grid),
+    Session { gap_ms: i64, partition: Vec<Expr> },
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Window {
+    pub windowing: Windowing,
+    /// In milliseconds.
+    pub time: Expr,
+    pub is_processing_time: bool,
+    pub shift_ms: i64,
+}
+
+#[derive(Clone)]
+pub enum Op {
+    Scan(Rc<Source>),
+    /// Only as the right input of a join, under projections and filters.
+    Lookup(String, Arc<dyn Lookup>),
+    Values(Vec<Vec<Expr>>),
+    Calc {
+        filter: Vec<Expr>,
+        project: Vec<Expr>,
+    },
+    Union,
+    /// Appends start, end and time of the window.
+    Window(Window),
+    Group {
+        keys: Vec<Expr>,
+        calls: Vec<Aggregate>,
+    },
+    Join {
+        outer: [bool; 2],
+        on: Vec<Expr>,
+    },
+    /// Appends the row number.
+    Rank {
+        partition: Vec<Expr>,
+        order: Vec<Order>,
+        limit: Option<usize>,
+    },
+    Sort(Vec<Order>),
+}
+
+#[derive(Clone)]
+pub struct Rel {
+    pub op: Op,
+    pub inputs: Vec<Rel>,
+    pub fields: Vec<Field>,
+    /// Whether it has retractions.
+    pub updates: bool,
+    pub is_bounded: bool,
+    pub is_batch: bool,
+    /// For errors.
+    pub span: Span,
+}
+
+impl Rel {
+    pub fn leaf(op: Op, fields: Vec<Field>, is_batch: bool) -> Self {
+        Rel {
+            op,
+            inputs: Vec::new(),
+            fields,
+            updates: false,
+            is_bounded: true,
+            is_batch,
+            span: Span::empty(),
+        }
+    }
+
+    /// A node that updates if an input does.
+    pub fn over(op: Op, inputs: Vec<Rel>, fields: Vec<Field>) -> Self {
+        let (updates, is_bounded) =
+            (inputs.iter().any(|input| input.updates), inputs.iter().all(|input| input.is_bounded));
+        Rel { op, fields, updates, is_bounded, is_batch: inputs[0].is_batch, span: Span::empty(), inputs }
+    }
+
+    pub fn at(self, span: Span) -> Self {
+        Rel { span, ..self }
+    }
+
+    pub fn width(&self) -> usize {
+        self.fields.len()
+    }
+
+    pub fn nodes(&self) -> usize {
+        1 + self.inputs.iter().map(Rel::nodes).sum::<usize>()
+    }
+
+    pub fn column(&self, at: usize) -> Expr {
+        Expr::column(at, self.fields[at].ty.clone())
+    }
+
+    pub fn columns(&self) -> Vec<Expr> {
+        (0..self.width()).map(|at| self.column(at)).collect()
+    }
+
+    pub fn role_of(&self, expr: &Expr) -> Role {
+        match expr.as_call() {
+            Some(("PROCTIME", _)) => Role::ProcessingTime,
+            _ => expr.as_column().map_or(Role::Plain, |at| self.fields[at].role),
+        }
+    }
+
+    fn field_of(&self, expr: &Expr) -> Field {
+        let name = expr.as_column().map_or_else(String::new, |at| self.fields[at].name.clone());
+        Field { name, ty: expr.ty.clone(), role: self.role_of(expr) }
+    }
+
+    pub fn named(mut self, names: impl IntoIterator<Item = String>) -> Self {
+        self.fields.iter_mut().zip(names).for_each(|(field, name)| field.name = name);
+        self
+    }
+
+    pub fn project(self, project: Vec<Expr>) -> Self {
+        if project == self.columns() {
+            return self;
+        }
+        let fields = project.iter().map(|expr| self.field_of(expr)).collect();
+        Rel::over(Op::Calc { filter: Vec::new(), project }, vec![self], fields)
+    }
+
+    /// Keeps the first columns.
+    pub fn truncate(self, width: usize) -> Self {
+        let columns = self.columns()[..width].to_vec();
+        self.project(columns)
+    }
+
+    /// The inputs have the same types.
+    pub fn union(inputs: Vec<Rel>) -> Self {
+        let mut fields = inputs[0].fields.clone();
+        for (at, field) in fields.iter_mut().enumerate() {
+            if inputs.iter().any(|input| input.fields[at].role != field.role) {
+                field.role = Role::Plain;
+            }
+        }
+        Rel::over(Op::Union, inputs, fields)
+    }
+
+    pub fn window(self, window: Window) -> Self {
+        let holds_rows = matches!(window.windowing, Windowing::Session { .. });
+        let mut fields = self.fields.clone();
+        for field in fields
+            .iter_mut()
+            .filter(|field| holds_rows || !matches!(field.role, Role::RowTime | Role::ProcessingTime))
+        {
+            field.role = Role::Plain;
+        }
+        let roles = match window.is_processing_time {
+            true => [Role::Plain; 3],
+            false => {
+                [Role::WindowStart, Role::WindowEnd { delay_ms: -1 - window.shift_ms }, Role::WindowTime]
+            }
+        };
+        let columns = [
+            ("window_start", Type::Timestamp(3)),
+            ("window_end", Type::Timestamp(3)),
+            ("window_time", window.time.ty.clone()),
+        ];
+        fields.extend(columns.into_iter().zip(roles).map(|((name, ty), role)| Field {
+            name: name.into(),
+            ty,
+            role,
+        }));
+        Rel::over(Op::Window(window), vec![self], fields)
+    }
+
+    /// If keys include both bounds of a window: the position of its end, and the delay until it closes.
+    pub fn window_in(&self, keys: &[Expr]) -> Option<(usize, i64)> {
+        keys.iter().find(|key| self.role_of(key) == Role::WindowStart)?;
+        keys.iter().enumerate().find_map(|(at, key)| match self.role_of(key) {
+            Role::WindowEnd { delay_ms } => Some((at, delay_ms)),
+            _ => None,
+        })
+    }
+
+    /// The window that a grouping can be computed with directly, without repeating or buffering rows.
+    pub fn fused_window(&self, keys: &[Expr], calls: &[Aggregate]) -> Option<&Window> {
+        let Op::Window(window) = &self.op else { return None };
+        let width = self.width() - 3;
+        let own: Vec<&Expr> = keys.iter().filter(|key| key.as_column().is_none_or(|at| at < width)).collect();
+        let arguments = calls.iter().flat_map(|call| call.argument.iter().chain(&call.filter));
+        let fits = match &window.windowing {
+            Windowing::Aligned(grid) => grid.size % grid.step == 0,
+            Windowing::Session { partition, .. } => {
+                own.iter().all(|key| partition.contains(key))
+                    && partition.iter().all(|key| own.contains(&key))
+            }
+        };
+        let fuses = fits
+            && !self.updates
+            && calls.iter().all(|call| !call.is_distinct)
+            && [width, width + 1].iter().all(|at| keys.contains(&self.column(*at)))
+            && crate::exprs::columns(arguments.chain(own)).iter().all(|at| *at < width);
+        fuses.then_some(window)
+    }
+
+    pub fn group(self, keys: Vec<Expr>, calls: Vec<Aggregate>) -> Self {
+        let is_windowed = self.window_in(&keys).is_some() || self.fused_window(&keys, &calls).is_some();
+        let of_keys = keys
+            .iter()
+            .map(|key| Field { role: self.role_of(key).after_state(is_windowed), ..self.field_of(key) });
+        let fields = of_keys.chain(calls.iter().map(|call| Field::plain("", call.ty.clone()))).collect();
+        let updates = !self.is_batch && !is_windowed && (self.updates || !calls.is_empty());
+        Rel { updates, ..Rel::over(Op::Group { keys, calls }, vec![self], fields) }
+    }
+
+    pub fn distinct(self) -> Self {
+        let keys = self.columns();
+        self.group(keys, Vec::new())
+    }
+
+    /// Whether an order is that of arrival, so that a row's rank never changes.
+    pub fn is_arrival_order(&self, order: &[Order]) -> bool {
+        order.iter().all(|key| !key.descending && self.role_of(&key.expr) == Role::ProcessingTime)
+    }
+
+    pub fn rank(self, partition: Vec<Expr>, order: Vec<Order>, limit: Option<usize>) -> Self {
+        let is_windowed = self.window_in(&partition).is_some();
+        let passes = !is_windowed && !self.updates && self.is_arrival_order(&order);
+        let mut fields = self.fields.clone();
+        fields
+            .iter_mut()
+            .filter(|_| !passes)
+            .for_each(|field| field.role = field.role.after_state(is_windowed));
+        fields.push(Field::plain("", Type::BigInt));
+        Rel {
+            updates: !self.is_batch && !is_windowed && !passes,
+            ..Rel::over(Op::Rank { partition, order, limit }, vec![self], fields)
+        }
+    }
+
+    pub fn sort(self, order: Vec<Order>) -> Self {
+        let fields = self.fields.clone();
+        Rel { updates: false, ..Rel::over(Op::Sort(order), vec![self], fields) }
+    }
+
+    pub fn is_lookup(&self) -> bool {
+        matches!(self.op, Op::Lookup(..)) || matches!(self.op, Op::Calc { .. }) && self.inputs[0].is_lookup()
+    }
+}

@@ -1,0 +1,153 @@
+//! Adds a plan to a job.
+//!
+//! Every operator has the job's parallelism, and only keyed edges move rows between tasks. A retraction therefore
+//! takes the same path as its row, and cannot overtake it.
+
+use std::collections::BTreeMap;
+
+use flott_connectors::Connectors;
+use flott_dataflow::api::{ChangeStream, StreamEnv};
+use flott_dataflow::batch::Batch;
+use flott_dataflow::columnar::ChangeBatch;
+use flott_expr::{Expr, Program};
+use flott_schema::Result;
+use flott_table::join::LookupJoin;
+use flott_table::state::partition_key;
+use flott_table::stateful::{Runner, Signature};
+use flott_types::Type;
+use flott_types::connector::ScanRequest;
+
+use super::node::{Step, shorten};
+use super::plan::Plan;
+use super::stateless::{Calc, NotNull};
+use crate::exprs::{all_of, paths};
+use crate::table::{Source, wall_clock_ms};
+
+const LINEAGE_BYTES_MAX: usize = 600;
+
+impl Plan {
+    /// Returns the rows of a query, and nothing for inserts.
+    pub fn build(&self, env: &StreamEnv) -> Result<Option<ChangeStream>> {
+        let (mut streams, mut lineages): (Vec<ChangeStream>, Vec<String>) = Default::default();
+        for (at, ((node, inputs), uid)) in self.nodes.iter().zip(self.uids()).enumerate() {
+            let lineage = inputs.iter().map(|input| &*lineages[*input]).collect::<Vec<_>>().join(" and ");
+            let from = if inputs.is_empty() { "" } else { " from " };
+            lineages
+                .push(shorten(format!("{}({}){from}{lineage}", node.kind, node.detail), LINEAGE_BYTES_MAX));
+            let (name, input) = (format!("{}[{at}]", node.kind), || &streams[inputs[0]]);
+            streams.push(match &node.step {
+                Step::Scan(source) => source.scan.build(
+                    env,
+                    ScanRequest { uid, needed: self.needed(at, source), watermarks: source.strategy.clone() },
+                )?,
+                Step::Lookup(_) => unreachable!("its join has absorbed it"),
+                Step::Values(rows) => self.values(env, rows, &uid)?,
+                Step::Calc { filter, project } => {
+                    let program = Program::new(all_of(filter).as_ref(), project, self.settings.zone)?;
+                    input().transform(&name, move |ctx| Ok(Calc(ctx.clone(), program.clone()))).uid(&uid)
+                }
+                Step::Union => {
+                    inputs[1..].iter().fold(input().clone(), |all, other| all.union(&streams[*other]))
+                }
+                &Step::Assign(assign) => input().transform(&name, move |_| Ok(assign)).uid(&uid),
+                Step::LookupJoin(shape, load) => {
+                    let (shape, load) = (shape.clone(), load.clone());
+                    input()
+                        .transform(&name, move |ctx| Ok(LookupJoin::new(ctx, shape.clone(), load.clone())))
+                        .uid(&uid)
+                }
+                Step::Stateful { spec, keys, .. } => {
+                    let key = partition_key(self.nodes[inputs[0]].0.types[..*keys].iter().map(Type::arrow));
+                    let keyed: Vec<ChangeStream> =
+                        inputs.iter().map(|input| streams[*input].key_by(&key)).collect();
+                    let signature = Signature {
+                        layout: self.layout(at),
+                        lineage,
+                        accepts_change: self.settings.accepts_changed_query,
+                    };
+                    let (spec, others) = (spec.clone(), Vec::from_iter(&keyed[1..]));
+                    keyed[0]
+                        .transform_with(&others, &name, move |ctx| {
+                            Ok(Runner::new(ctx, spec.clone(), signature.clone()))
+                        })
+                        .uid(&uid)
+                }
+                Step::Sink(sink) => {
+                    let name = |at: &usize| {
+                        (*at, format!("'{}' of table '{}'", sink.info.columns[*at].name, sink.info.name))
+                    };
+                    let check = NotNull(sink.not_null.iter().map(name).collect());
+                    let rows = if check.0.is_empty() {
+                        input().clone()
+                    } else {
+                        input().transform("NotNull", move |_| Ok(check.clone()))
+                    };
+                    sink.write.build(rows.clone(), &uid)?;
+                    rows
+                }
+            });
+        }
+        Ok(streams.pop().filter(|_| !self.columns().is_empty()))
+    }
+
+    /// Names a scan by its table, and any other node by its sink, its kind and its number among those. Filters,
+    /// projections and parallelism do not change the uids of stateful nodes. Snapshots hold them.
+    fn uids(&self) -> Vec<String> {
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        let uid = |at: usize| {
+            let (node, root) = (&self.nodes[at].0, self.roots[self.roots.partition_point(|root| *root < at)]);
+            let stem = match (&node.step, &self.nodes[root].0.step) {
+                (Step::Scan(source), _) => format!("{}/Scan", source.info.name),
+                (Step::Assign(_), _) => "Assign".into(),
+                (_, Step::Sink(sink)) => format!("{}/{}", sink.info.name, node.kind),
+                _ => node.kind.into(),
+            };
+            format!("{stem}-{}", counts.entry(stem.clone()).and_modify(|count| *count += 1).or_insert(1))
+        };
+        (0..self.nodes.len()).map(uid).collect()
+    }
+
+    /// Everything that decides how a node's state is read.
+    fn layout(&self, at: usize) -> String {
+        let input = |input: &usize| {
+            let input = &self.nodes[*input].0;
+            let columns: Vec<String> =
+                input.names.iter().zip(&input.types).map(|(name, ty)| format!("{name} {ty}")).collect();
+            format!("{} ({})", if input.retracts() { "changes" } else { "inserts" }, columns.join(", "))
+        };
+        let (node, inputs) = &self.nodes[at];
+        format!(
+            "{}({}) over {}",
+            node.kind,
+            node.detail,
+            inputs.iter().map(input).collect::<Vec<_>>().join(" and ")
+        )
+    }
+
+    /// What the readers of a scan use of it.
+    fn needed(&self, scan: usize, source: &Source) -> Vec<Vec<usize>> {
+        let all = || (0..self.nodes[scan].0.types.len()).map(|column| vec![column]).collect();
+        let mut read: Vec<&Expr> = source.watermark.iter().collect();
+        for (reader, _) in self.nodes.iter().filter(|(_, inputs)| inputs.contains(&scan)) {
+            let Step::Calc { filter, project } = &reader.step else { return all() };
+            read.extend(filter.iter().chain(project));
+        }
+        if self.roots.contains(&scan) || self.settings.without_rules {
+            all()
+        } else {
+            paths(read).into_iter().collect()
+        }
+    }
+
+    fn values(&self, env: &StreamEnv, rows: &[Vec<Expr>], uid: &str) -> Result<ChangeStream> {
+        let rows: Vec<Program> =
+            rows.iter().map(|row| Program::new(None, row, self.settings.zone)).collect::<Result<_>>()?;
+        // One record, so that the rows keep their order.
+        Ok(env.from_collection(vec![0u8]).name("Values").uid(uid).to_changes(move |_: Batch<u8>| {
+            let one = ChangeBatch::new(1, Vec::new())?;
+            ChangeBatch::concat(
+                &rows.iter().map(|row| row.run(&one, wall_clock_ms())).collect::<Result<Vec<_>>>()?,
+            )
+        }))
+    }
+}

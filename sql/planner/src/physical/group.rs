@@ -1,0 +1,188 @@
+//! Aggregates and windows.
+
+use std::sync::Arc;
+
+use flott_expr::Expr;
+use flott_schema::{Error, Result};
+use flott_syntax::located;
+use flott_table::aggregate::{Call, Function, Group};
+use flott_table::state::Emit;
+use flott_table::stateful::Spec;
+use flott_table::window::{Assign, Grid, Sessions, Sliced};
+use flott_types::Type;
+
+use super::lower::{Lowering, describe, emission};
+use super::node::{Node, State, Step};
+use crate::exprs::{ExprExt, intern};
+use crate::logical::{Aggregate, Rel, Role, Window, Windowing};
+
+/// Without slices a row is copied for each of its windows.
+const COPIES_MAX: i64 = 1440;
+const WINDOW_NAMES: [&str; 3] = ["window_start", "window_end", "window_time"];
+
+fn describe_window(window: &Window, time: &str) -> String {
+    let shape = match window.windowing {
+        Windowing::Session { gap_ms, .. } => format!("SESSION, gap {gap_ms} ms"),
+        Windowing::Aligned(Grid { size, step, offset, cumulates }) => {
+            let kind = if cumulates {
+                "CUMULATE"
+            } else if size == step {
+                "TUMBLE"
+            } else {
+                "HOP"
+            };
+            format!("{kind}, size {size} ms, step {step} ms, offset {offset} ms")
+        }
+    };
+    format!("window=[{shape}], time=[{time}]")
+}
+
+fn add_window_columns(window: &Window, names: &mut Vec<String>, types: &mut Vec<Type>) {
+    names.extend(WINDOW_NAMES.map(String::from));
+    types.extend([Type::Timestamp(3), Type::Timestamp(3), window.time.ty.clone()]);
+}
+
+/// A filter that is pushed down later may turn an interval join into a window join, which holds rows back.
+fn check_time(rel: &Rel, window: &Window) -> Result<()> {
+    let is_lost =
+        crate::exprs::columns([&window.time]).iter().any(|at| rel.inputs[0].fields[*at].role == Role::Plain);
+    match is_lost && !rel.is_batch {
+        true => Err(located(
+            rel.span,
+            Error::user("the window's column is no longer a time attribute after the join; use window_time"),
+        )),
+        false => Ok(()),
+    }
+}
+
+impl Lowering<'_> {
+    /// A window function whose rows are emitted.
+    pub(super) fn window(&self, rel: &Rel, window: &Window, needed: &[usize]) -> Result<Node> {
+        check_time(rel, window)?;
+        let (from, shift_ms) = (&rel.inputs[0], window.shift_ms);
+        let mut layout = if let Windowing::Session { partition, .. } = &window.windowing {
+            partition.clone()
+        } else {
+            Vec::new()
+        };
+        let (keys, time) = (layout.len(), intern(&mut layout, window.time.clone()));
+        // `needed` ascends, so the layout is complete before the first window column.
+        let position = |at: &usize| match at.checked_sub(from.width()) {
+            Some(bound) => layout.len() + bound,
+            None => intern(&mut layout, from.column(*at)),
+        };
+        let positions: Vec<usize> = needed.iter().map(position).collect();
+        let input = self.input(from, &layout)?;
+        let (mut names, mut types) = (input.names.clone(), input.types.clone());
+        add_window_columns(window, &mut names, &mut types);
+        let step = match window.windowing {
+            Windowing::Aligned(grid) if grid.size / grid.step > COPIES_MAX => {
+                let message = format!(
+                    "each row would be copied for more than {COPIES_MAX} windows; use a longer step, or group directly by window_start, window_end without DISTINCT"
+                );
+                return Err(located(rel.span, Error::user(message)));
+            }
+            Windowing::Aligned(grid) => Step::Assign(Assign { grid, time, shift_ms }),
+            Windowing::Session { gap_ms, .. } => Step::Stateful {
+                spec: Arc::new(Sessions { keys, calls: None, gap_ms, time, shift_ms, output: types.clone() }),
+                keys,
+                state: State::new("the rows of open sessions", true),
+            },
+        };
+        let detail = format!("key=[{}], {}", names[..keys].join(", "), describe_window(window, &names[time]));
+        Ok(Node { names, types, ..Node::new("Window", detail, step, vec![input]) }.select(positions))
+    }
+
+    pub(super) fn group(
+        &self,
+        rel: &Rel,
+        all_keys: &[Expr],
+        all_calls: &[Aggregate],
+        needed: &[usize],
+        with_before: bool,
+    ) -> Result<Node> {
+        let fused = rel.inputs[0]
+            .fused_window(all_keys, all_calls)
+            .filter(|window| window.is_processing_time || !self.settings.without_rules);
+        let from = if fused.is_some() { &rel.inputs[0].inputs[0] } else { &rel.inputs[0] };
+        let bound_of = |key: &Expr| key.as_column()?.checked_sub(from.width());
+        let mut layout: Vec<Expr> = all_keys.iter().filter(|key| bound_of(key).is_none()).cloned().collect();
+        let used: Vec<&Aggregate> =
+            needed.iter().filter_map(|at| all_calls.get(at.checked_sub(all_keys.len())?)).collect();
+        let keys = layout.len();
+        let mut results = keys..;
+        let position = |at: &usize| match all_keys.get(*at) {
+            Some(key) => bound_of(key)
+                .map_or_else(|| intern(&mut layout, key.clone()), |bound| keys + used.len() + bound),
+            None => results.next().unwrap_or_default(),
+        };
+        let positions: Vec<usize> = needed.iter().map(position).collect();
+        let mut calls = Vec::new();
+        for Aggregate { function, argument, is_distinct, filter, .. } in used.iter().copied().cloned() {
+            // The filter also guards an argument that can fail, such as a division.
+            let argument = match (argument, &filter) {
+                (Some(value), Some(filter)) if value.can_fail() => {
+                    Some(Expr::call("CASE", vec![filter.clone(), value.clone(), Expr::null(value.ty)])?)
+                }
+                (argument, _) => argument,
+            };
+            let argument_type = argument.as_ref().map_or(Type::Null, |argument| argument.ty.clone());
+            let [argument, filter] =
+                [argument, filter].map(|expr| expr.map(|expr| intern(&mut layout, expr)));
+            calls.push(Call { function, argument, argument_type, is_distinct, filter, text: String::new() });
+        }
+        let time = fused
+            .filter(|window| !window.is_processing_time)
+            .map(|window| intern(&mut layout, window.time.clone()));
+        let input = self.input(from, &layout)?;
+        for call in &mut calls {
+            let (distinct, argument) = (
+                if call.is_distinct { "DISTINCT " } else { "" },
+                call.argument.map_or("*", |at| &input.names[at]),
+            );
+            let filter =
+                call.filter.map_or_else(String::new, |at| format!(" FILTER (WHERE {})", input.names[at]));
+            call.text = format!("{}({distinct}{argument}){filter}", call.function.name());
+        }
+        let mut names: Vec<String> =
+            input.names[..keys].iter().cloned().chain(calls.iter().map(|call| call.text.clone())).collect();
+        let mut types: Vec<Type> =
+            input.types[..keys].iter().cloned().chain(used.iter().map(|call| call.ty.clone())).collect();
+        let detail = format!("key=[{}], select=[{}]", names[..keys].join(", "), names[keys..].join(", "));
+        let (emit, changelog) = emission(rel, all_keys, with_before);
+        let (kind, timing, spec, state): (_, _, Arc<dyn Spec>, _) = if let Some(window) = fused {
+            check_time(&rel.inputs[0], window)?;
+            add_window_columns(window, &mut names, &mut types);
+            let (shift_ms, output) = (window.shift_ms, types.clone());
+            let spec: Arc<dyn Spec> = match window.windowing {
+                Windowing::Aligned(grid) => Arc::new(Sliced { keys, calls, grid, time, shift_ms, output }),
+                Windowing::Session { gap_ms, .. } => Arc::new(Sessions {
+                    keys,
+                    calls: Some(calls),
+                    gap_ms,
+                    time: time.unwrap_or_default(),
+                    shift_ms,
+                    output,
+                }),
+            };
+            let timing = describe_window(window, time.map_or("PROCTIME()", |at| &input.names[at]));
+            ("WindowAggregate", timing, spec, State::new("accumulators of open windows", true))
+        } else {
+            let has_values = calls.iter().any(|call| {
+                call.is_distinct || input.retracts() && matches!(call.function, Function::Min | Function::Max)
+            });
+            let expires = matches!(emit, Emit::AtWatermark { .. });
+            let state = match (has_values, keys) {
+                (true, _) => State::new("accumulators and distinct values of each key", expires),
+                (false, 0) => State::constant("accumulators"),
+                (false, _) => State::new("accumulators of each key", expires),
+            };
+            let spec =
+                Arc::new(Group { keys, calls, retracts: input.retracts(), emit, output: types.clone() });
+            ("GroupAggregate", describe(emit).into(), spec, state)
+        };
+        let node =
+            Node::new(kind, format!("{detail}, {timing}"), Step::Stateful { spec, keys, state }, vec![input]);
+        Ok(Node { names, types, changelog, ..node }.select(positions))
+    }
+}

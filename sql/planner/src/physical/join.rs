@@ -1,0 +1,144 @@
+//! Joins.
+
+use std::sync::Arc;
+
+use flott_expr::{Expr, Program};
+use flott_schema::{Error, Result};
+use flott_syntax::{Span, located};
+use flott_table::join::{Condition, Load, Shape, StreamingJoin, WindowJoin};
+use flott_table::state::Emit;
+use flott_table::stateful::Spec;
+use flott_types::connector::Changelog;
+
+use super::lower::Lowering;
+use super::node::{Node, State, Step};
+use super::stateless::JoinCondition;
+use crate::exprs::{ExprExt, all_of, columns, intern};
+use crate::logical::{Joining, Method, Op, Rel};
+use crate::table::wall_clock_ms;
+
+/// Whether a relation never has more than a fixed number of rows.
+fn is_small(rel: &Rel) -> bool {
+    rel.is_bounded
+        || match &rel.op {
+            Op::Calc { .. } => is_small(&rel.inputs[0]),
+            Op::Group { keys, .. } | Op::Rank { partition: keys, .. } => keys.is_empty(),
+            _ => false,
+        }
+}
+
+impl Lowering<'_> {
+    pub(super) fn join(&self, rel: &Rel, outer: [bool; 2], on: &[Expr], needed: &[usize]) -> Result<Node> {
+        let Joining { keys, rest, mut method } = Joining::of(&rel.inputs, on);
+        // Joins for subqueries have no position, and one row per key.
+        if method == Method::Regular
+            && keys.is_empty()
+            && !rel.inputs.iter().any(is_small)
+            && rel.span != Span::empty()
+        {
+            let message = "this join of endless streams has no equality and no time bounds, so it would compare every row with all earlier ones; add an equality, or bound both event times with BETWEEN";
+            return Err(located(rel.span, Error::user(message)));
+        }
+        let mut layouts =
+            [0, 1].map(|side| keys.iter().map(|key| key.sides[side].clone()).collect::<Vec<_>>());
+        if let Method::Interval(both) = &mut method {
+            (0..2).for_each(|side| {
+                both[side].time = intern(&mut layouts[side], rel.inputs[side].column(both[side].time))
+            });
+        }
+        let (read, mut positions) = (columns(&rest), vec![0; rel.width()]);
+        for at in (0..rel.width()).filter(|at| needed.contains(at) || read.contains(at)) {
+            positions[at] = match at.checked_sub(rel.inputs[0].width()) {
+                None => intern(&mut layouts[0], rel.inputs[0].column(at)),
+                Some(at) => layouts[0].len() + intern(&mut layouts[1], rel.inputs[1].column(at)),
+            };
+        }
+        let (left, right) =
+            (self.input(&rel.inputs[0], &layouts[0])?, self.input(&rel.inputs[1], &layouts[1])?);
+        let (names, types) =
+            ([&left.names[..], &right.names].concat(), [left.types.clone(), right.types.clone()]);
+        let condition = all_of(&rest).map(|all| all.remap(|at| positions[at]));
+        let equalities = keys.iter().enumerate().map(|(at, key)| {
+            format!("{} {} {}", left.names[at], if key.null_safe { "<=>" } else { "=" }, right.names[at])
+        });
+        let mut detail = format!(
+            "type=[{}], on=[{}]",
+            ["inner", "left", "right", "full"][usize::from(outer[0]) + 2 * usize::from(outer[1])],
+            equalities
+                .chain(condition.as_ref().map(|all| all.show(&names)))
+                .collect::<Vec<_>>()
+                .join(" AND "),
+        );
+        let condition = condition
+            .map(|all| {
+                JoinCondition::new(all, self.settings.zone).map(|one| Arc::new(one) as Arc<dyn Condition>)
+            })
+            .transpose()?;
+        let shape = Shape {
+            null_safe: keys.iter().map(|key| key.null_safe).collect(),
+            types: types.clone(),
+            outer,
+            condition,
+        };
+        let stateful = |spec: Arc<dyn Spec>, contents, expires| Step::Stateful {
+            spec,
+            keys: keys.len(),
+            state: State::new(contents, expires),
+        };
+        let retracts = [left.retracts(), right.retracts()];
+        let (kind, step) = match method {
+            Method::Lookup => ("LookupJoin", Step::LookupJoin(shape, self.load(&right, &mut detail)?)),
+            Method::Window(column, delay_ms) => (
+                "WindowJoin",
+                stateful(
+                    Arc::new(WindowJoin { shape, emit: Emit::AtWatermark { column, delay_ms } }),
+                    "the rows of open windows",
+                    true,
+                ),
+            ),
+            Method::Interval(both) => (
+                "IntervalJoin",
+                stateful(
+                    Arc::new(StreamingJoin { shape, retracts, expiry: Some(both) }),
+                    "the rows within the interval",
+                    true,
+                ),
+            ),
+            Method::Regular if rel.is_batch => (
+                "HashJoin",
+                stateful(Arc::new(WindowJoin { shape, emit: Emit::AtEnd }), "all rows of both inputs", false),
+            ),
+            Method::Regular => (
+                "Join",
+                stateful(
+                    Arc::new(StreamingJoin { shape, retracts, expiry: None }),
+                    "all rows of both inputs",
+                    false,
+                ),
+            ),
+        };
+        let inputs = if method == Method::Lookup { vec![left] } else { vec![left, right] };
+        let changelog = if rel.updates { Changelog::Retract } else { Changelog::Append };
+        let node = Node { names, types: types.concat(), changelog, ..Node::new(kind, detail, step, inputs) };
+        Ok(node.select(needed.iter().map(|at| positions[*at])))
+    }
+
+    /// Reads a lookup table through the calcs above it.
+    fn load(&self, node: &Node, detail: &mut String) -> Result<Load> {
+        *detail += &format!(", {}", node.detail);
+        match &node.step {
+            Step::Lookup(lookup) => {
+                let lookup = lookup.clone();
+                Ok(Arc::new(move |take| lookup.load(take)))
+            }
+            Step::Calc { filter, project } => {
+                let (below, program) = (
+                    self.load(&node.inputs[0], detail)?,
+                    Program::new(all_of(filter).as_ref(), project, self.settings.zone)?,
+                );
+                Ok(Arc::new(move |take| below(&mut |batch| take(program.run(&batch, wall_clock_ms())?))))
+            }
+            _ => Err(Error::internal("a lookup table is read through more than calcs")),
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Chooses operators from the top down, so that each computes and stores only the columns that are read.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use flott_expr::Expr;
+use flott_schema::Result;
+use flott_table::convert::{Conversion, Convert};
+use flott_table::state::Emit;
+use flott_types::connector::Changelog;
+
+use super::node::{Node, State, Step, shorten};
+use crate::exprs::{ExprExt, columns, intern};
+use crate::logical::{Op, Rel};
+use crate::settings::PlannerSettings;
+use crate::table::{Sink, Source};
+
+pub struct Lowering<'a> {
+    pub settings: &'a PlannerSettings,
+}
+
+/// When a keyed operator emits, and the changelog that results.
+pub fn emission(rel: &Rel, keys: &[Expr], with_before: bool) -> (Emit, Changelog) {
+    match rel.inputs[0].window_in(keys) {
+        Some((column, delay_ms)) => (Emit::AtWatermark { column, delay_ms }, Changelog::Append),
+        None if rel.is_batch => (Emit::AtEnd, Changelog::Append),
+        None if !rel.updates => (Emit::Changes { with_before }, Changelog::Append),
+        None => {
+            (Emit::Changes { with_before }, if with_before { Changelog::Retract } else { Changelog::Upsert })
+        }
+    }
+}
+
+pub fn describe(emit: Emit) -> &'static str {
+    match emit {
+        Emit::Changes { .. } => "emit=[changes]",
+        Emit::AtWatermark { .. } => "emit=[window end]",
+        Emit::AtEnd => "emit=[end of input]",
+    }
+}
+
+/// The columns that key the changes of the topmost stateful operator, if only projections follow it.
+/// A key column that is not selected is `None`.
+fn upsert_key(rel: &Rel) -> Option<Vec<Option<usize>>> {
+    match &rel.op {
+        Op::Group { keys, .. } => Some((0..keys.len()).map(Some).collect()),
+        Op::Rank { partition, limit, .. } => {
+            let number = (*limit != Some(1)).then_some(Some(rel.width() - 1));
+            Some(partition.iter().map(Expr::as_column).chain(number).collect())
+        }
+        Op::Calc { filter, project } if filter.is_empty() => {
+            let selected = |column: Option<usize>| {
+                project.iter().position(|expr| column.is_some() && expr.as_column() == column)
+            };
+            Some(upsert_key(&rel.inputs[0])?.into_iter().map(selected).collect())
+        }
+        _ => None,
+    }
+}
+
+impl Lowering<'_> {
+    /// Computes expressions over a relation. Without `with_before`, updates may omit their old rows.
+    pub fn compute(&self, rel: &Rel, filter: &[Expr], project: &[Expr], with_before: bool) -> Result<Node> {
+        let needed = columns(filter.iter().chain(project));
+        let remap = |exprs: &[Expr]| {
+            exprs.iter().map(|expr| expr.remap(|at| needed.partition_point(|other| *other < at))).collect()
+        };
+        Ok(self.lower(rel, &needed, with_before)?.calc(remap(filter), remap(project)))
+    }
+
+    pub fn input(&self, rel: &Rel, project: &[Expr]) -> Result<Node> {
+        self.compute(rel, &[], project, true)
+    }
+
+    /// A node with exactly the needed columns.
+    fn lower(&self, rel: &Rel, needed: &[usize], with_before: bool) -> Result<Node> {
+        let pick = |exprs: &[Expr]| -> Vec<Expr> { needed.iter().map(|at| exprs[*at].clone()).collect() };
+        let leaf = |kind, detail, step| {
+            let (names, types) =
+                rel.fields.iter().map(|field| (field.name.clone(), field.ty.clone())).unzip();
+            Node { names, types, is_bounded: rel.is_bounded, ..Node::new(kind, detail, step, Vec::new()) }
+        };
+        match &rel.op {
+            Op::Scan(source) => Ok(self.scan(
+                source,
+                leaf("Scan", format!("table=[{}]", source.info.name), Step::Scan(source.clone())),
+                needed,
+            )),
+            Op::Lookup(name, lookup) => {
+                Ok(leaf("Lookup", format!("table=[{name}]"), Step::Lookup(lookup.clone()))
+                    .select(needed.iter().copied()))
+            }
+            Op::Values(rows) => {
+                let values: Vec<String> = rows.iter().flatten().map(|value| value.show(&[])).collect();
+                Ok(leaf("Values", shorten(values.join(", "), 80), Step::Values(rows.clone()))
+                    .select(needed.iter().copied()))
+            }
+            Op::Calc { filter, project } => self.compute(&rel.inputs[0], filter, &pick(project), with_before),
+            Op::Union => {
+                let inputs: Vec<Node> =
+                    rel.inputs.iter().map(|input| self.lower(input, needed, true)).collect::<Result<_>>()?;
+                Ok(Node {
+                    names: inputs[0].names.clone(),
+                    types: inputs[0].types.clone(),
+                    ..Node::new("Union", String::new(), Step::Union, inputs)
+                })
+            }
+            Op::Window(window) => self.window(rel, window, needed),
+            Op::Group { keys, calls } => self.group(rel, keys, calls, needed, with_before),
+            Op::Join { outer, on } => self.join(rel, *outer, on, needed),
+            Op::Rank { partition, order, limit } => {
+                self.rank(rel, partition, order, *limit, needed, with_before)
+            }
+            Op::Sort(order) => self.sort(&rel.inputs[0], order, pick(&rel.columns())),
+        }
+    }
+
+    fn scan(&self, source: &Rc<Source>, mut node: Node, needed: &[usize]) -> Node {
+        node.changelog = source.scan.changelog();
+        node = match node.changelog {
+            Changelog::Upsert => convert(node, Conversion::UpsertToRetract, &source.info.primary_key, needed),
+            _ => node.select(needed.iter().copied()),
+        };
+        if self.settings.is_batch { materialize(node) } else { node }
+    }
+
+    pub fn sink(&self, sink: Sink, rel: &Rel) -> Result<Node> {
+        let (key, upserts) =
+            (&sink.info.primary_key, rel.updates && sink.write.changelog() == Changelog::Upsert);
+        let is_same = |own: Vec<Option<usize>>| {
+            key.iter().all(|at| own.contains(&Some(*at)))
+                && own.iter().all(|at| at.is_some_and(|at| key.contains(&at)))
+        };
+        let is_direct = upserts
+            && !self.settings.without_rules
+            && upsert_key(rel).is_some_and(|own| key.is_empty() || is_same(own));
+        let mut node = self.compute(rel, &[], &rel.columns(), !is_direct)?;
+        if upserts && !is_direct && !key.is_empty() {
+            node = convert(node, Conversion::RetractToUpsert, key, &Vec::from_iter(0..rel.width()));
+        }
+        Ok(Node::new("Sink", format!("table=[{}]", sink.info.name), Step::Sink(sink), vec![node]))
+    }
+}
+
+/// The final rows of a bounded changelog.
+pub fn materialize(node: Node) -> Node {
+    let all = Vec::from_iter(0..node.types.len());
+    if node.retracts() { convert(node, Conversion::RetractToAppend, &all, &all) } else { node }
+}
+
+fn convert(node: Node, conversion: Conversion, key: &[usize], needed: &[usize]) -> Node {
+    let (keys, mut layout) = (key.len(), key.to_vec());
+    let positions: Vec<usize> = needed.iter().map(|at| intern(&mut layout, *at)).collect();
+    let input = node.select(layout);
+    let (kind, changelog) = match conversion {
+        Conversion::UpsertToRetract => ("Normalize", Changelog::Retract),
+        Conversion::RetractToUpsert => ("Upsert", Changelog::Upsert),
+        Conversion::RetractToAppend => ("Materialize", Changelog::Append),
+    };
+    let spec = Arc::new(Convert { keys, conversion, output: input.types.clone() });
+    let step = Step::Stateful { spec, keys, state: State::new("the live rows of each key", false) };
+    Node {
+        changelog,
+        ..Node::new(kind, format!("key=[{}]", input.names[..keys].join(", ")), step, vec![input])
+    }
+    .select(positions)
+}

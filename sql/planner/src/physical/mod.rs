@@ -1,0 +1,12 @@
+//! From a logical plan to operators, and from there to a job.
+
+mod build;
+mod group;
+mod join;
+mod lower;
+mod node;
+mod plan;
+mod rank;
+mod stateless;
+
+pub use plan::Plan;

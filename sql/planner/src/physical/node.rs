@@ -1,0 +1,133 @@
+//! A node of the physical plan.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use flott_expr::Expr;
+use flott_table::join::{Load, Shape};
+use flott_table::stateful::Spec;
+use flott_table::window::Assign;
+use flott_types::Type;
+use flott_types::connector::{Changelog, Lookup};
+
+use crate::exprs::{ExprExt, all_of};
+use crate::table::{Sink, Source};
+
+/// A longer column name is cut and ends with a hash, so names do not grow with the depth of the plan.
+const NAME_BYTES_MAX: usize = 80;
+
+pub enum Step {
+    Scan(Rc<Source>),
+    /// Becomes part of a [`Step::LookupJoin`].
+    Lookup(Arc<dyn Lookup>),
+    Values(Vec<Vec<Expr>>),
+    Calc {
+        filter: Vec<Expr>,
+        project: Vec<Expr>,
+    },
+    Union,
+    Assign(Assign),
+    LookupJoin(Shape, Load),
+    /// Its inputs are partitioned by their first `keys` columns.
+    Stateful {
+        spec: Arc<dyn Spec>,
+        keys: usize,
+        state: State,
+    },
+    Sink(Sink),
+}
+
+/// What an operator stores.
+pub struct State {
+    pub contents: &'static str,
+    pub bound: Bound,
+}
+
+/// What limits the size of a state.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Bound {
+    Constant,
+    Time,
+    Input,
+}
+
+impl State {
+    pub fn new(contents: &'static str, expires: bool) -> Self {
+        State { contents, bound: if expires { Bound::Time } else { Bound::Input } }
+    }
+
+    pub fn constant(contents: &'static str) -> Self {
+        State { contents, bound: Bound::Constant }
+    }
+}
+
+pub struct Node {
+    pub step: Step,
+    pub inputs: Vec<Node>,
+    pub kind: &'static str,
+    /// For EXPLAIN. Snapshots hold it to recognize a changed query, so the wording is frozen.
+    pub detail: String,
+    /// What each column is computed from.
+    pub names: Vec<String>,
+    pub types: Vec<Type>,
+    pub changelog: Changelog,
+    pub is_bounded: bool,
+}
+
+pub fn shorten(mut text: String, bytes: usize) -> String {
+    if text.len() > bytes {
+        let hash = flott_dataflow::key::stable_hash(&text);
+        text.truncate(text.floor_char_boundary(bytes - 20));
+        text += &format!("..#{hash:016x}");
+    }
+    text
+}
+
+impl Node {
+    /// A node with the columns and changelog of its inputs.
+    pub fn new(kind: &'static str, detail: String, step: Step, inputs: Vec<Node>) -> Self {
+        Node {
+            step,
+            kind,
+            detail,
+            names: inputs.iter().flat_map(|input| input.names.clone()).collect(),
+            types: inputs.iter().flat_map(|input| input.types.clone()).collect(),
+            changelog: inputs.iter().map(|input| input.changelog).max().unwrap_or(Changelog::Append),
+            is_bounded: inputs.iter().all(|input| input.is_bounded),
+            inputs,
+        }
+    }
+
+    pub fn retracts(&self) -> bool {
+        self.changelog != Changelog::Append
+    }
+
+    /// Filters and projects, merging with a calc below.
+    pub fn calc(mut self, filter: Vec<Expr>, project: Vec<Expr>) -> Self {
+        if filter.is_empty() && project.iter().map(Expr::as_column).eq((0..self.types.len()).map(Some)) {
+            return self;
+        }
+        if let Step::Calc { filter: first, project: below } = &self.step
+            && filter.iter().chain(&project).all(|expr| expr.can_inline(below))
+        {
+            let filter = first.iter().cloned().chain(filter.iter().map(|one| one.inline(below))).collect();
+            let project = project.iter().map(|expr| expr.inline(below)).collect();
+            return self.inputs.remove(0).calc(filter, project);
+        }
+        let name = |expr: &Expr| {
+            expr.as_column()
+                .map_or_else(|| shorten(expr.show(&self.names), NAME_BYTES_MAX), |at| self.names[at].clone())
+        };
+        let (names, types): (Vec<_>, _) = project.iter().map(|expr| (name(expr), expr.ty.clone())).unzip();
+        let condition =
+            all_of(&filter).map_or_else(String::new, |all| format!(", where=[{}]", all.show(&self.names)));
+        let detail = format!("select=[{}]{condition}", names.join(", "));
+        Node { names, types, ..Node::new("Calc", detail, Step::Calc { filter, project }, vec![self]) }
+    }
+
+    /// Picks columns by position.
+    pub fn select(self, columns: impl IntoIterator<Item = usize>) -> Self {
+        let project = columns.into_iter().map(|at| Expr::column(at, self.types[at].clone())).collect();
+        self.calc(Vec::new(), project)
+    }
+}

@@ -1,0 +1,129 @@
+//! The finished plan: a graph in which equal subtrees are one node.
+
+use std::fmt::Write;
+use std::rc::Rc;
+
+use flott_expr::Expr;
+use flott_schema::Result;
+use flott_types::Column;
+use flott_types::connector::Changelog;
+
+use super::lower::Lowering;
+use super::node::{Bound, Node, Step};
+use crate::logical::Rel;
+use crate::settings::PlannerSettings;
+use crate::table::Sink;
+
+pub struct Plan {
+    /// Each node with the positions of its inputs, which come before it.
+    pub(super) nodes: Vec<(Node, Vec<usize>)>,
+    pub(super) roots: Vec<usize>,
+    pub(super) settings: PlannerSettings,
+    columns: Vec<Column>,
+}
+
+impl Plan {
+    pub(crate) fn of_query(rel: &Rel, settings: &PlannerSettings) -> Result<Self> {
+        let columns = rel.fields.iter().map(|field| Column::new(&field.name, field.ty.clone())).collect();
+        Ok(Plan { columns, ..Plan::new(vec![Lowering { settings }.input(rel, &rel.columns())?], settings) })
+    }
+
+    pub(crate) fn of_inserts(inserts: Vec<(Sink, Rel)>, settings: &PlannerSettings) -> Result<Self> {
+        let roots = inserts.into_iter().map(|(sink, rel)| Lowering { settings }.sink(sink, &rel));
+        Ok(Plan::new(roots.collect::<Result<_>>()?, settings))
+    }
+
+    fn new(roots: Vec<Node>, settings: &PlannerSettings) -> Self {
+        let mut plan =
+            Plan { nodes: Vec::new(), roots: Vec::new(), settings: settings.clone(), columns: Vec::new() };
+        plan.roots = roots.into_iter().map(|root| plan.add(root)).collect();
+        plan
+    }
+
+    fn add(&mut self, mut node: Node) -> usize {
+        let inputs: Vec<usize> = node.inputs.drain(..).map(|input| self.add(input)).collect();
+        let is_same = |other: &Step| match (other, &node.step) {
+            (Step::Scan(one), Step::Scan(other)) => Rc::ptr_eq(one, other),
+            _ if self.settings.without_rules => false,
+            (Step::Calc { filter, project }, Step::Calc { filter: other_filter, project: other }) => {
+                (filter, project) == (other_filter, other)
+                    && filter.iter().chain(project).all(Expr::is_deterministic)
+            }
+            (Step::Union, Step::Union) => true,
+            (Step::Assign(one), Step::Assign(other)) => one == other,
+            (Step::Stateful { spec, .. }, Step::Stateful { spec: other, .. }) => {
+                format!("{spec:?}") == format!("{other:?}")
+            }
+            _ => false,
+        };
+        self.nodes.iter().position(|other| other.1 == inputs && is_same(&other.0.step)).unwrap_or_else(|| {
+            self.nodes.push((node, inputs));
+            self.nodes.len() - 1
+        })
+    }
+
+    /// The columns of a query; none for inserts.
+    pub fn columns(&self) -> &[Column] {
+        &self.columns
+    }
+
+    pub fn changelog(&self) -> Changelog {
+        self.roots.iter().map(|root| self.nodes[*root].0.changelog).max().unwrap_or(Changelog::Append)
+    }
+
+    pub fn is_bounded(&self) -> bool {
+        self.nodes.iter().all(|(node, _)| node.is_bounded)
+    }
+
+    /// What the user should know before the job starts.
+    pub fn warnings(&self) -> Vec<String> {
+        let warning = |(node, _): &(Node, _)| match &node.step {
+            Step::Stateful { state, .. } if state.bound == Bound::Input && !node.is_bounded => Some(format!(
+                "{}({}) keeps {} forever, so its state can grow without end; a window or a time interval would bound it",
+                node.kind, node.detail, state.contents
+            )),
+            Step::Calc { filter, project }
+                if node.changelog == Changelog::Retract
+                    && !filter.iter().chain(project).all(Expr::is_deterministic) =>
+            {
+                Some(format!(
+                    "Calc({}) is not deterministic, so its retractions may not match the rows that they retract",
+                    node.detail
+                ))
+            }
+            _ => None,
+        };
+        self.nodes.iter().filter_map(warning).collect()
+    }
+
+    /// The operators as a tree, each with its changelog and its state.
+    pub fn explain(&self) -> String {
+        let (mut text, mut shown) = (String::new(), vec![false; self.nodes.len()]);
+        let mut open: Vec<(usize, usize)> = self.roots.iter().rev().map(|root| (*root, 0)).collect();
+        while let Some((at, depth)) = open.pop() {
+            let ((node, inputs), indent) = (&self.nodes[at], "  ".repeat(depth));
+            if std::mem::replace(&mut shown[at], true) {
+                _ = writeln!(text, "{indent}#{at} {} (shared)", node.kind);
+                continue;
+            }
+            let kinds = match node.changelog {
+                Changelog::Append => "I",
+                Changelog::Upsert => "I,UA,D",
+                Changelog::Retract => "I,UB,UA,D",
+            };
+            _ = write!(text, "{indent}#{at} {}({}) changelog=[{kinds}]", node.kind, node.detail);
+            if let Step::Stateful { state, .. } = &node.step {
+                let bound = match state.bound {
+                    Bound::Constant => "constant",
+                    Bound::Time if !self.settings.is_batch => "bounded by time",
+                    _ if node.is_bounded => "bounded by the input",
+                    _ => "UNBOUNDED",
+                };
+                _ = write!(text, " state=[{}; {bound}]", state.contents);
+            }
+            text.push('\n');
+            open.extend(inputs.iter().rev().map(|input| (*input, depth + 1)));
+        }
+        text
+    }
+}

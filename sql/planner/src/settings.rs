@@ -1,0 +1,84 @@
+//! The `table.*` options.
+
+use std::time::Duration;
+
+use chrono::{DateTime, Offset, TimeZone};
+
+use flott_schema::config::parse_duration;
+use flott_schema::nearest::nearest;
+use flott_schema::{Error, Result};
+use flott_types::Tz;
+
+const KEYS: [&str; 6] = [
+    "table.local-time-zone",
+    "table.exec.source.idle-timeout",
+    "table.exec.accept-changed-query",
+    "table.exec.sink.not-null-enforcer",
+    "table.exec.state.ttl",
+    "table.optimizer.rules-enabled",
+];
+/// Flink's tuning options, which cannot change a final result.
+const IGNORED: [&str; 5] = [
+    "table.exec.mini-batch.",
+    "table.optimizer.",
+    "table.exec.sink.upsert-materialize",
+    "table.dynamic-table-options.",
+    "table.generated-code.",
+];
+
+#[derive(Clone, Debug, Default)]
+pub struct PlannerSettings {
+    /// Whether operators emit only final results.
+    pub is_batch: bool,
+    pub zone: Tz,
+    pub idle_timeout: Duration,
+    pub accepts_changed_query: bool,
+    pub drops_nulls: bool,
+    /// Uses the general operators and shares no subplans, to test the special cases against.
+    pub without_rules: bool,
+}
+
+impl PlannerSettings {
+    pub fn set(&mut self, key: &str, value: &str) -> Result<()> {
+        let invalid = |why: &str| Error::configuration(format!("'{key}' is '{value}': {why}"));
+        let either = |no: &str, yes: &str| {
+            let found = [no, yes].iter().position(|word| word.eq_ignore_ascii_case(value));
+            found.map(|at| at == 1).ok_or_else(|| invalid(&format!("expected {yes} or {no}")))
+        };
+        let duration = || parse_duration(value).map_err(|why| invalid(&why));
+        match key {
+            "table.local-time-zone" => {
+                self.zone =
+                    value.parse().map_err(|_| invalid("expected a zone such as UTC or Asia/Shanghai"))?
+            }
+            "table.exec.source.idle-timeout" => self.idle_timeout = duration()?,
+            "table.exec.accept-changed-query" => self.accepts_changed_query = either("false", "true")?,
+            "table.exec.sink.not-null-enforcer" => self.drops_nulls = either("ERROR", "DROP")?,
+            "table.exec.state.ttl" if duration()?.is_zero() => {}
+            "table.exec.state.ttl" => {
+                return Err(invalid(
+                    "SQL state has no time to live yet; bound it with a window or an interval join",
+                ));
+            }
+            "table.optimizer.rules-enabled" => self.without_rules = !either("false", "true")?,
+            _ if IGNORED.iter().any(|prefix| key.starts_with(prefix)) => {}
+            _ => {
+                let hint = nearest(key, KEYS).map_or_else(
+                    || format!("the options are {}", KEYS.join(", ")),
+                    |near| format!("did you mean '{near}'?"),
+                );
+                return Err(Error::configuration(format!("unknown option '{key}'; {hint}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// The zone's offset from UTC, if it is the same from 2000 to 2040.
+    pub(crate) fn fixed_offset_ms(&self) -> Option<i64> {
+        let months = (360..860).filter_map(|month| DateTime::from_timestamp(month * 30 * 86_400, 0));
+        let mut offsets =
+            months.map(|time| self.zone.offset_from_utc_datetime(&time.naive_utc()).fix().local_minus_utc());
+        let first = offsets.next()?;
+        offsets.all(|offset| offset == first).then_some(i64::from(first) * 1000)
+    }
+}

@@ -1,0 +1,86 @@
+//! Tables that a plan reads or writes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use arrow_array::types::TimestampMillisecondType;
+
+use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::time::WatermarkStrategy;
+use flott_expr::{Expr, Program};
+use flott_schema::config::parse_duration;
+use flott_schema::{Error, Result};
+use flott_types::connector::{Scan, TableInfo, Write};
+
+use crate::settings::PlannerSettings;
+
+pub const WATERMARK_OPTIONS: &str = "scan.watermark.";
+
+pub struct Source {
+    pub info: TableInfo,
+    pub scan: Box<dyn Scan>,
+    /// Over the scan's columns.
+    pub watermark: Option<Expr>,
+    pub strategy: WatermarkStrategy<ChangeBatch>,
+}
+
+pub struct Sink {
+    pub info: TableInfo,
+    pub write: Box<dyn Write>,
+    pub not_null: Vec<usize>,
+}
+
+/// For expressions that run outside an operator.
+pub fn wall_clock_ms() -> i64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64)
+}
+
+/// The watermark is the largest value of its expression so far.
+pub fn strategy(
+    watermark: Option<&Expr>,
+    options: &BTreeMap<String, String>,
+    settings: &PlannerSettings,
+) -> Result<WatermarkStrategy<ChangeBatch>> {
+    let (mut idle, mut group, mut drift, mut interval) =
+        (settings.idle_timeout, None, None, Duration::from_secs(1));
+    for (key, value) in options {
+        let duration = || parse_duration(value).map_err(|why| Error::user(format!("option '{key}': {why}")));
+        match &key[WATERMARK_OPTIONS.len()..] {
+            "idle-timeout" => idle = duration()?,
+            "alignment.group" => group = Some(value),
+            "alignment.max-drift" => drift = Some(duration()?),
+            "alignment.update-interval" => interval = duration()?,
+            _ => {
+                return Err(Error::user(format!(
+                    "unknown option '{key}'; after {WATERMARK_OPTIONS} use idle-timeout, alignment.group, alignment.max-drift or alignment.update-interval"
+                )));
+            }
+        }
+    }
+    let Some(watermark) = watermark else { return Ok(WatermarkStrategy::no_watermarks()) };
+    let program = Program::new(None, std::slice::from_ref(watermark), settings.zone)?;
+    // The monotonous strategy subtracts one again. A failing expression fails the query where it is read.
+    let mut strategy = WatermarkStrategy::monotonous().with_timestamp(move |batch: &ChangeBatch| {
+        let max = program.run(batch, wall_clock_ms()).ok().and_then(|result| {
+            let times = result.columns()[0].as_primitive::<TimestampMillisecondType>();
+            if times.null_count() == 0 {
+                times.values().iter().copied().max()
+            } else {
+                times.iter().flatten().max()
+            }
+        });
+        max.unwrap_or(i64::MIN).saturating_add(1)
+    });
+    if !idle.is_zero() {
+        strategy = strategy.with_idleness(idle);
+    }
+    match (group, drift) {
+        (Some(group), Some(drift)) => Ok(strategy.with_alignment(group, drift, interval)),
+        (None, None) => Ok(strategy),
+        _ => Err(Error::user(
+            "watermark alignment needs both 'scan.watermark.alignment.group' and '.max-drift'",
+        )),
+    }
+}
