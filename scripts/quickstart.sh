@@ -34,4 +34,4 @@ run "$built/flott" run "$built/examples/word_count" --input "$input" --top 20
 say "3 of 3: the auctions with the most bids, by windows of event time"
 run "$built/flott" run "$built/examples/nexmark_windows"
 
-say "done; README.md says what to do next. To use the flott command: export PATH=$built:\$PATH"
+say "done; README.md says what to do next, and scripts/sql.sh adds SQL. To use the flott command: export PATH=$built:\$PATH"

@@ -1,1 +1,24 @@
 //! Flink SQL on Flott: sessions and the `flott sql` shell.
+//!
+//! ```no_run
+//! let outcomes = flott_sql::Session::new().execute("SELECT 1 + 1")?;
+//! assert_eq!(outcomes[0].rows[0].1, [Some("2".to_string())]);
+//! # Ok::<(), flott::Error>(())
+//! ```
+
+mod catalog;
+mod like;
+mod output;
+mod printer;
+mod prompt;
+mod session;
+mod settings;
+#[doc(hidden)]
+pub mod shell;
+mod shipment;
+mod show;
+
+pub use flott_dataflow::columnar::RowKind;
+pub use flott_types::{Column, Type};
+pub use output::Outcome;
+pub use session::Session;

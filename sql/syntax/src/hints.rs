@@ -104,7 +104,7 @@ fn options_of(comment: &str, span: Span) -> Parsed<Vec<TokenWithSpan>> {
                 other => {
                     let advice = match nearest(other, JOIN_STRATEGIES.into_iter().chain(["OPTIONS"])) {
                         Some(near) => format!("; did you mean {near}?"),
-                        None if other == "STATE_TTL" => ": set 'table.exec.state.ttl'".into(),
+                        None if other == "STATE_TTL" => ": bound the state with a window".into(),
                         None => ": remove it".into(),
                     };
                     return fail(name.span, format!("the hint {name} is not supported{advice}"));

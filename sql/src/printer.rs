@@ -1,0 +1,325 @@
+//! Writes results to standard output, as a table or for other programs.
+
+use std::fmt::Write as _;
+use std::io::{IsTerminal, Write as _};
+use std::iter::repeat_n;
+
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use clap::ValueEnum;
+use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::notices::printable;
+use flott_schema::{Error, Result};
+use flott_types::text::write_value;
+use flott_types::{Type, Tz};
+use rustyline::GraphemeClusterMode;
+
+use crate::output::{Heading, Output, is_null};
+
+/// By row kind.
+const OPS: [&str; 4] = ["+I", "-U", "+U", "-D"];
+/// How much text is held before it is written. Tables that are not streams fit their columns to this much.
+const BUFFER_BYTES: usize = 64 << 10;
+/// The most that a column is padded to. Longer values stick out; none is cut.
+const MAX_WIDTH: usize = 80;
+
+#[derive(Clone, Copy, Default, PartialEq, ValueEnum)]
+pub enum Format {
+    #[default]
+    #[value(alias = "tableau")]
+    Table,
+    Tsv,
+    Csv,
+    Json,
+}
+
+#[derive(Default)]
+pub struct Printer {
+    format: Format,
+    is_terminal: bool,
+    /// The reader has left, as `head` does.
+    pub is_closed: bool,
+    heading: Option<Heading>,
+    rows: u64,
+    /// Lines not yet written. For a table, cells are separated by tabs until they are padded.
+    lines: String,
+    /// Empty until the table's head is written.
+    widths: Vec<usize>,
+}
+
+/// Whether a character can command a terminal or reorder the text around it.
+fn is_control(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Replaces `text` with a value. Bytes are written in hex, since a cast to a string may lose some.
+fn spell(values: &dyn Array, ty: &Type, row: usize, zone: Tz, text: &mut String) {
+    text.clear();
+    let Some(bytes) = values.as_binary_view_opt() else { return write_value(values, ty, row, zone, text) };
+    text.push_str("x'");
+    bytes.value(row).iter().for_each(|byte| _ = write!(text, "{byte:02x}"));
+    text.push('\'');
+}
+
+fn width(text: &str) -> usize {
+    match text.is_ascii() || text.len() > 16 * MAX_WIDTH {
+        true => text.len(),
+        false => GraphemeClusterMode::Unicode.width(text).into(),
+    }
+}
+
+fn usual_width(ty: &Type) -> usize {
+    let fraction = |digits: &u8| usize::from(*digits) + usize::from(*digits > 0);
+    match ty {
+        Type::Null | Type::Boolean | Type::TinyInt | Type::SmallInt => 6,
+        Type::Int => 11,
+        Type::BigInt => 20,
+        Type::Decimal(precision, _) => (usize::from(*precision) + 2).max(6),
+        Type::Date => 10,
+        Type::Time(digits) => 8 + fraction(digits),
+        Type::Timestamp(digits) | Type::TimestampLtz(digits) => 19 + fraction(digits),
+        _ => 30,
+    }
+}
+
+impl Printer {
+    pub fn new(format: Option<Format>) -> Self {
+        let is_terminal = std::io::stdout().is_terminal();
+        let format = format.unwrap_or(if is_terminal { Format::Table } else { Format::Tsv });
+        Printer { format, is_terminal, ..Printer::default() }
+    }
+
+    fn has_op(&self, heading: &Heading) -> bool {
+        heading.is_updating || heading.is_stream && self.format == Format::Table
+    }
+
+    fn is_plain(&self, heading: &Heading) -> bool {
+        heading.is_document && matches!(self.format, Format::Table | Format::Tsv)
+    }
+
+    fn cell(&mut self, value: Option<&str>) {
+        let is_csv = self.format == Format::Csv;
+        match (value, self.format) {
+            (None, Format::Table) => self.lines.push_str("<NULL>"),
+            (None, Format::Tsv) => self.lines.push_str("\\N"),
+            (None, _) => {}
+            (Some(text), _) => {
+                let quote =
+                    (is_csv && (text.is_empty() || text.contains([',', '"', '\n', '\r']))).then_some('"');
+                self.lines.extend(quote);
+                for c in text.chars() {
+                    let is_escaped = match self.format {
+                        Format::Tsv if matches!(c, '\\' | '\t' | '\n' | '\r') => true,
+                        format => is_control(c) && (self.is_terminal || format == Format::Table),
+                    };
+                    match c {
+                        '"' if is_csv => self.lines.push_str("\"\""),
+                        _ if is_escaped => self.lines.extend(c.escape_default()),
+                        _ => self.lines.push(c),
+                    }
+                }
+                self.lines.extend(quote);
+            }
+        }
+        self.lines.push(if is_csv { ',' } else { '\t' });
+    }
+
+    /// Replaces the separator after the last cell.
+    fn end_line(&mut self) {
+        self.lines.pop();
+        self.lines.push('\n');
+    }
+
+    fn row(&mut self, heading: &Heading, batch: &ChangeBatch, row: usize, text: &mut String) {
+        let op = self.has_op(heading).then(|| OPS[batch.kinds().get(row) as usize]);
+        if self.format == Format::Json {
+            self.lines.extend(op.into_iter().flat_map(|op| ["{\"op\":\"", op, "\",\"row\":"]));
+            Json { out: &mut self.lines, text, zone: heading.zone }.object(
+                batch.columns(),
+                &heading.columns,
+                row,
+            );
+            return self.lines.push_str(if op.is_some() { "}\n" } else { "\n" });
+        }
+        if op.is_some() {
+            self.cell(op);
+        }
+        for (values, column) in batch.columns().iter().zip(&heading.columns) {
+            spell(values, &column.ty, row, heading.zone, text);
+            if self.is_plain(heading) {
+                self.lines.extend([&printable(&text.trim_end().replace('\t', "    ")), "\n"]);
+            } else {
+                self.cell((!is_null(values, row)).then_some(text));
+            }
+        }
+        self.end_line();
+    }
+
+    fn border(&self) -> String {
+        self.widths.iter().map(|width| "+".to_string() + &"-".repeat(width + 2)).collect::<String>() + "+\n"
+    }
+
+    fn fit(&mut self, heading: &Heading) {
+        let least =
+            heading.columns.iter().map(|one| if heading.is_stream { usual_width(&one.ty) } else { 0 });
+        self.widths = self.has_op(heading).then_some(2).into_iter().chain(least).collect();
+        for line in self.lines.lines() {
+            for (cell, widest) in line.split('\t').zip(&mut self.widths) {
+                *widest = width(cell).min(MAX_WIDTH).max(*widest);
+            }
+        }
+    }
+
+    fn flush(&mut self, heading: &Heading) -> Result<()> {
+        if self.format != Format::Table || heading.is_document {
+            let lines = std::mem::take(&mut self.lines);
+            return self.write(&lines);
+        }
+        let mut border = self.widths.is_empty().then(|| {
+            self.fit(heading);
+            self.border()
+        });
+        let mut padded = border.clone().unwrap_or_default();
+        for line in self.lines.lines() {
+            for (cell, wanted) in line.split('\t').zip(&self.widths) {
+                padded.push('|');
+                padded.extend(repeat_n(' ', 1 + wanted.saturating_sub(width(cell))));
+                padded.extend([cell, " "]);
+            }
+            padded.push_str("|\n");
+            padded.extend(border.take());
+        }
+        self.lines.clear();
+        self.write(&padded)
+    }
+
+    fn write(&mut self, text: &str) -> Result<()> {
+        let mut out = std::io::stdout().lock();
+        out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| {
+            self.is_closed = error.kind() == std::io::ErrorKind::BrokenPipe;
+            Error::io("standard output", error)
+        })
+    }
+}
+
+impl Output for Printer {
+    fn begin(&mut self, heading: Heading) -> Result<()> {
+        *self = Printer::new(Some(self.format));
+        if self.format != Format::Json && !self.is_plain(&heading) {
+            let names = heading.columns.iter().map(|column| column.name.as_str());
+            self.has_op(&heading)
+                .then_some("op")
+                .into_iter()
+                .chain(names)
+                .for_each(|name| self.cell(Some(name)));
+            self.end_line();
+        }
+        if heading.is_stream {
+            self.flush(&heading)?;
+        }
+        self.heading = Some(heading);
+        Ok(())
+    }
+
+    fn rows(&mut self, batch: &ChangeBatch) -> Result<()> {
+        let heading = self.heading.take().ok_or_else(|| Error::internal("rows came before their heading"))?;
+        let mut text = String::new();
+        for row in 0..batch.len() {
+            self.row(&heading, batch, row, &mut text);
+            if self.lines.len() >= BUFFER_BYTES || heading.is_stream && row + 1 == batch.len() {
+                self.flush(&heading)?;
+            }
+        }
+        self.rows += batch.len() as u64;
+        self.heading = Some(heading);
+        Ok(())
+    }
+
+    fn end(&mut self, is_complete: bool) -> Result<()> {
+        let Some(heading) = self.heading.take() else { return Ok(()) };
+        self.flush(&heading)?;
+        if self.format != Format::Table || heading.is_document {
+            return Ok(());
+        }
+        let rows = format!("{} row{}", self.rows, if self.rows == 1 { "" } else { "s" });
+        let border = if self.rows == 0 { String::new() } else { self.border() };
+        self.write(&match (is_complete, heading.is_stream) {
+            (false, _) => format!("{border}Query terminated, received a total of {rows}\n"),
+            (true, true) => format!("{border}Received a total of {rows}\n"),
+            (true, false) => format!("{border}{rows} in set\n"),
+        })
+    }
+}
+
+struct Json<'a> {
+    out: &'a mut String,
+    /// Scratch space.
+    text: &'a mut String,
+    zone: Tz,
+}
+
+fn quote(text: &str, out: &mut String) {
+    out.push('"');
+    for c in text.chars() {
+        match c {
+            '"' | '\\' | '\n' | '\r' | '\t' => out.extend(c.escape_default()),
+            _ if is_control(c) => _ = write!(out, "\\u{:04x}", c as u32),
+            _ => out.push(c),
+        }
+    }
+    out.push('"');
+}
+
+impl Json<'_> {
+    fn each(
+        &mut self,
+        [open, close]: [char; 2],
+        items: std::ops::Range<usize>,
+        item: &dyn Fn(&mut Self, usize),
+    ) {
+        self.out.push(open);
+        for index in items.clone() {
+            self.out.extend((index > items.start).then_some(','));
+            item(self, index);
+        }
+        self.out.push(close);
+    }
+
+    fn object(&mut self, values: &[arrow_array::ArrayRef], fields: &[flott_types::Column], row: usize) {
+        self.each(['{', '}'], 0..fields.len(), &|json, field| {
+            quote(&fields[field].name, json.out);
+            json.out.push(':');
+            json.value(&values[field], &fields[field].ty, row);
+        });
+    }
+
+    fn value(&mut self, values: &dyn Array, ty: &Type, row: usize) {
+        let range = |offsets: &[i32]| offsets[row] as usize..offsets[row + 1] as usize;
+        match ty {
+            _ if is_null(values, row) => self.out.push_str("null"),
+            Type::Boolean => self.out.push_str(if values.as_boolean().value(row) { "true" } else { "false" }),
+            Type::Row(fields) => self.object(values.as_struct().columns(), fields, row),
+            Type::Array(item) => {
+                let list = values.as_list::<i32>();
+                self.each(['[', ']'], range(list.offsets()), &|json, at| json.value(list.values(), item, at));
+            }
+            Type::Map(key, value) => {
+                let map = values.as_map();
+                self.each(['{', '}'], range(map.offsets()), &|json, at| {
+                    spell(map.keys(), key, at, json.zone, json.text);
+                    quote(json.text, json.out);
+                    json.out.push(':');
+                    json.value(map.values(), value, at);
+                });
+            }
+            _ => {
+                spell(values, ty, row, self.zone, self.text);
+                // JSON has no NaN or Infinity.
+                match ty.is_numeric() && self.text.ends_with(|c: char| c.is_ascii_digit()) {
+                    true => self.out.push_str(self.text),
+                    false => quote(self.text, self.out),
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! What `SET`, `RESET` and `-D` change.
+
+use flott::internal::storage;
+use flott_dataflow::api::StreamEnv;
+use flott_dataflow::columnar::ROWS_MAX;
+use flott_dataflow::program::RuntimeMode;
+use flott_planner::PlannerSettings;
+use flott_schema::config::{Configuration, options};
+use flott_schema::{Error, Result};
+
+const BATCH_SIZE: &str = "table.exec.batch-size";
+const DEFAULT_BATCH_SIZE: usize = 4096;
+const DML_SYNC: &str = "table.dml-sync";
+
+/// Keys and values. Later ones win.
+pub type Pairs = Vec<(String, String)>;
+
+#[derive(Clone, Default)]
+pub struct Settings {
+    /// From the command line; `RESET` returns to these.
+    pub initial: Pairs,
+    changed: Pairs,
+    /// From `-s`. It overrides a path in the script, which is likely to be older.
+    pub savepoint: Option<String>,
+}
+
+/// The settings in effect, including those of the process environment.
+pub struct Resolved {
+    pub planner: PlannerSettings,
+    pub engine: Configuration,
+    /// What executors need, besides `engine`, to make the same plan.
+    pub for_planning: Pairs,
+    batch_size: usize,
+}
+
+/// Whether two keys name the same option.
+fn is_same(one: &str, other: &str) -> bool {
+    one == other
+        || options::all().any(|option| [one, other].iter().all(|key| option.keys().any(|name| name == *key)))
+}
+
+/// Says so if a valid setting is ignored.
+pub fn warning(key: &str, value: &str) -> Option<String> {
+    let mut alone = Configuration::new();
+    alone.set(key, value).ok()?;
+    let reason = match key {
+        DML_SYNC => "the shell waits for each INSERT unless it was started with -d",
+        _ if key.starts_with("table.") || storage::is_key(key) => return None,
+        "sql-client.execution.result-mode" if value.eq_ignore_ascii_case("tableau") => return None,
+        _ if alone.ineffective_keys().next().is_some() => "Flott ignores this key of Flink",
+        _ => alone.keys_without_effect().next()?.1,
+    };
+    Some(format!("{key} has no effect: {reason}"))
+}
+
+impl Settings {
+    /// Changes nothing if the key or value is wrong.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<()> {
+        let mut next = self.clone();
+        next.changed.retain(|(old, _)| !is_same(old, key));
+        next.changed.push((key.into(), value.into()));
+        next.resolve()?;
+        *self = next;
+        Ok(())
+    }
+
+    pub fn reset(&mut self, key: Option<&str>) -> Result<()> {
+        let before = self.changed.len();
+        self.changed.retain(|(old, _)| key.is_some_and(|key| !is_same(old, key)));
+        match key {
+            Some(key) if is_same(key, options::RECOVERY_PATH.key()) => self.savepoint = None,
+            // A typo would leave the intended key set.
+            Some(key)
+                if self.changed.len() == before
+                    && key != BATCH_SIZE
+                    && !flott_schema::config::is_known_key(key) =>
+            {
+                let near = flott_schema::config::nearest_known_key(key);
+                return Err(Error::user(format!("'{key}' is not set; did you mean '{near}'?")));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub fn pairs(&self) -> Result<Pairs> {
+        Ok([flott::process_configuration()?.flattened(), self.initial.clone(), self.changed.clone()].concat())
+    }
+
+    pub fn resolve(&self) -> Result<Resolved> {
+        let mut planner = PlannerSettings::default();
+        let (mut engine, mut for_planning) = (Configuration::new(), Pairs::new());
+        let mut batch_size = DEFAULT_BATCH_SIZE;
+        for (key, value) in self.pairs()? {
+            if !key.starts_with("table.") || key == DML_SYNC {
+                engine.set(&key, &value)?;
+                continue;
+            }
+            if key == BATCH_SIZE {
+                batch_size =
+                    value.parse().ok().filter(|rows| (1..=ROWS_MAX).contains(rows)).ok_or_else(|| {
+                        Error::configuration(format!("{key} must be a number of rows from 1 to {ROWS_MAX}"))
+                    })?;
+            } else {
+                planner.set(&key, &value)?;
+            }
+            for_planning.push((key, value));
+        }
+        let key = options::RUNTIME_MODE.key();
+        planner.is_batch = match engine.get(&options::RUNTIME_MODE)? {
+            RuntimeMode::Streaming => false,
+            RuntimeMode::Batch => true,
+            _ => return Err(Error::configuration(format!("for SQL, {key} must be 'streaming' or 'batch'"))),
+        };
+        for_planning.push((key.into(), if planner.is_batch { "BATCH" } else { "STREAMING" }.into()));
+        // Batch mode is a property of the plan, so that state spills in one way only.
+        engine.set_option(&options::RUNTIME_MODE, RuntimeMode::Streaming)?;
+        Ok(Resolved { planner, engine, for_planning, batch_size })
+    }
+}
+
+impl Resolved {
+    pub fn env(&self) -> Result<StreamEnv> {
+        // Connectors may look at files while the job is built.
+        storage::configure(&storage::keys_of(&self.engine))?;
+        let env = flott::env_with(self.engine.clone())?;
+        env.configure(|options| options.settings.batch_size = self.batch_size);
+        Ok(env)
+    }
+}

@@ -1,0 +1,85 @@
+//! What a client sends to executors, so that they plan the same job.
+//!
+//! It travels in the job's configuration, since other users of a host can read a program's arguments.
+//! Both sides are the same binary, so the format is free to change.
+
+use std::collections::BTreeMap;
+
+use flott::internal::PreparedJob;
+use flott_schema::config::Configuration;
+use flott_schema::{Error, Result};
+use flott_syntax::{NewObject, StatementKind};
+use serde::{Deserialize, Serialize};
+
+use crate::catalog::{Definition, Entry, MemoryCatalog};
+use crate::like;
+use crate::session::{Session, inserts_of, job_name};
+use crate::settings::{Pairs, Resolved};
+
+/// The word `secret` masks the value wherever configuration is shown.
+const KEY: &str = "pipeline.global-job-parameters.sql-with-secrets";
+/// Executors get their configuration in one environment variable, which Linux limits to 128 KiB.
+const MAX_BYTES: usize = 120 << 10;
+
+#[derive(Serialize, Deserialize)]
+struct Shipment {
+    settings: Pairs,
+    /// Only the tables and views that the job uses.
+    entries: BTreeMap<String, Vec<String>>,
+    functions: BTreeMap<String, String>,
+    statement: String,
+}
+
+/// Adds the statement that was just planned to the job's configuration.
+pub fn pack(statement: &str, catalog: &MemoryCatalog, settings: &mut Resolved) -> Result<()> {
+    let used = catalog.entries.iter().filter(|(name, _)| catalog.used.borrow().contains(*name));
+    let shipment = Shipment {
+        settings: settings.for_planning.clone(),
+        entries: used.map(|(name, entry)| (name.clone(), entry.texts.clone())).collect(),
+        functions: catalog.functions.clone(),
+        statement: statement.into(),
+    };
+    settings.engine.set(KEY, &serde_json::to_string(&shipment)?)?;
+    match serde_json::to_string(&settings.engine.flattened())?.len() {
+        ..=MAX_BYTES => Ok(()),
+        bytes => Err(Error::user(format!(
+            "the job's SQL and settings take {} KiB, but a cluster accepts {} KiB: move long lists into \
+             tables, or split the statement set",
+            bytes.div_ceil(1 << 10),
+            MAX_BYTES >> 10
+        ))),
+    }
+}
+
+/// Plans the job of this executor.
+pub fn unpack(configuration: &Configuration) -> Result<PreparedJob> {
+    let damaged = || Error::internal("the job's configuration holds no SQL of this program");
+    let shipment: Shipment =
+        configuration.text(KEY).and_then(|text| serde_json::from_str(text).ok()).ok_or_else(damaged)?;
+    let mut session = Session::new();
+    let mut parse = |text: &str| session.sources.parse("job", text)?.pop().ok_or_else(damaged);
+    for (name, texts) in shipment.entries {
+        let mut entry = None;
+        for text in texts {
+            let StatementKind::Create { object, .. } = parse(&text)?.kind else { return Err(damaged()) };
+            entry = Some(match (*object, entry) {
+                (NewObject::TableLike(table, clause), Some(source)) => {
+                    like::resolve(table, &clause, &source, &text)?
+                }
+                (NewObject::Table(table), _) => {
+                    Entry { definition: Definition::Table(table.into()), texts: vec![text] }
+                }
+                (NewObject::View(view), _) => Entry { definition: Definition::View(view), texts: vec![text] },
+                _ => return Err(damaged()),
+            });
+        }
+        session.catalog.entries.insert(name, entry.ok_or_else(damaged)?);
+    }
+    let inserts = inserts_of(&parse(&shipment.statement)?.kind).ok_or_else(damaged)?;
+    session.catalog.functions = shipment.functions;
+    session.settings.initial = shipment.settings;
+    let settings = session.settings.resolve()?;
+    let env = settings.env()?;
+    session.planner(&settings).inserts(&inserts)?.build(&env)?;
+    PreparedJob::new(&env, &job_name(&inserts))
+}
