@@ -254,7 +254,15 @@ fn as_call(node: &ast::Expr) -> Option<(&'static str, Vec<&ast::Expr>, bool)> {
     fn given<'a>(first: &[&'a E], optional: &'a Option<Box<E>>) -> Vec<&'a E> {
         first.iter().copied().chain(optional.as_deref()).collect()
     }
+    let is_row = |expr: &E| match expr {
+        E::Function(call) => call.name.to_string().eq_ignore_ascii_case("ROW"),
+        _ => matches!(expr, E::Tuple(_)),
+    };
     Some(match node {
+        // Two constructors compare field by field, as in a list. Other rows treat nulls as equal.
+        E::BinaryOp { left, op: ast::BinaryOperator::Eq, right } if is_row(left) && is_row(right) => {
+            ("IN", vec![left, right], false)
+        }
         E::BinaryOp { left, op, right } => (functions::find(&op.to_string())?.name, vec![left, right], false),
         E::UnaryOp { op: ast::UnaryOperator::Not, expr } => ("NOT", vec![expr], false),
         E::UnaryOp { op: ast::UnaryOperator::Plus, expr } => ("$+", vec![expr], false),

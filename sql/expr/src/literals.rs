@@ -51,7 +51,7 @@ pub(crate) fn number(text: &str) -> Result<Expr> {
         ));
     }
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let precision = whole.trim_start_matches(['-', '0']).len().max(1) + fraction.len();
+    let precision = whole.trim_start_matches('-').len() + fraction.len();
     if fraction.len() > DIGITS_MAX.into() {
         return Err(bad());
     }
@@ -84,12 +84,19 @@ pub(crate) fn typed(literal: &ast::TypedString) -> Result<Expr> {
 
 pub(crate) fn interval(interval: &ast::Interval) -> Result<Expr> {
     read_interval(interval).ok_or_else(|| {
-        Error::user(format!("{interval} is not a valid interval; write it like INTERVAL '10' SECOND or INTERVAL '1 02:30' DAY TO MINUTE"))
+        Error::user(format!(
+            "{interval} is not a valid interval; write it like INTERVAL '10' SECOND \
+             or INTERVAL '1 02:30' DAY TO MINUTE"
+        ))
     })
 }
 
 fn read_interval(interval: &ast::Interval) -> Option<Expr> {
-    let ast::Expr::Value(literal) = &*interval.value else { return None };
+    let (value, is_negated) = match &*interval.value {
+        ast::Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr } => (&**expr, true),
+        value => (value, false),
+    };
+    let ast::Expr::Value(literal) = value else { return None };
     let (ast::Value::SingleQuotedString(text) | ast::Value::Number(text, _)) = &literal.value else {
         return None;
     };
@@ -114,7 +121,8 @@ fn read_interval(interval: &ast::Interval) -> Option<Expr> {
             + i128::from(parse_time(&format!("0:0:0.{fraction}"), 3)?);
         total += Some(amount).filter(|amount| *amount < limit)?;
         if separator.is_none() {
-            let total = i64::try_from(if text.starts_with('-') { -total } else { total }).ok()?;
+            let total =
+                i64::try_from(if text.starts_with('-') != is_negated { -total } else { total }).ok()?;
             return (ty == Type::IntervalDayTime || i32::try_from(total).is_ok())
                 .then(|| Expr::number(total, ty));
         }

@@ -23,6 +23,8 @@ use crate::kernel::{Call, Fault, Prepared};
 use crate::show::show_value;
 use crate::{Expr, ExprKind};
 
+/// Evaluation recurses on the stack of a task.
+const DEPTH_MAX: usize = 512;
 /// Characters of an expression or a value in an error.
 const SHOWN_CHARS_MAX: usize = 200;
 
@@ -55,8 +57,14 @@ struct Compiler {
 }
 
 impl Compiler {
-    fn add(&mut self, expr: &Expr) -> Result<usize> {
-        let inputs = expr.operands().iter().map(|one| self.add(one)).collect::<Result<Vec<_>>>()?;
+    fn add(&mut self, expr: &Expr, depth: usize) -> Result<usize> {
+        if depth > DEPTH_MAX {
+            return Err(Error::user(format!(
+                "an expression is nested more than {DEPTH_MAX} deep; simplify it"
+            )));
+        }
+        let inputs =
+            expr.operands().iter().map(|one| self.add(one, depth + 1)).collect::<Result<Vec<_>>>()?;
         let function = expr.function();
         let (label, is_path) = match &expr.kind {
             ExprKind::Call(name, _) if function.is_none() => return Err(functions::unknown(name, &[])),
@@ -98,10 +106,10 @@ impl Program {
             Some(filter) if !matches!(filter.ty, Type::Boolean | Type::Null) => {
                 return Err(Error::user(format!("a condition must be BOOLEAN, not {}", filter.ty)));
             }
-            Some(filter) => Some(compiler.add(&filter.clone().cast(&Type::Boolean)?)?),
+            Some(filter) => Some(compiler.add(&filter.clone().cast(&Type::Boolean)?, 0)?),
             None => None,
         };
-        let project = project.iter().map(|expr| compiler.add(expr)).collect::<Result<_>>()?;
+        let project = project.iter().map(|expr| compiler.add(expr, 0)).collect::<Result<_>>()?;
         Ok(Program { nodes: compiler.nodes.into(), filter, project, zone, names: Arc::default() })
     }
 

@@ -35,7 +35,11 @@ pub fn write_value(column: &dyn Array, ty: &Type, row: usize, zone: Tz, text: &m
         Type::String => text.push_str(column.as_string_view().value(row)),
         Type::Bytes => text.push_str(&String::from_utf8_lossy(column.as_binary_view().value(row))),
         Type::Date => write_date(at::<Date32Type>(column, row), text),
-        Type::Time(precision) => write_time(at::<Time32MillisecondType>(column, row), *precision, text),
+        Type::Time(precision) => {
+            // Unlike a timestamp, a time drops trailing zeros after its first fractional digit.
+            let ms = at::<Time32MillisecondType>(column, row);
+            write_time(ms, (1 + u8::from(ms % 100 != 0) + u8::from(ms % 10 != 0)).min(*precision), text);
+        }
         Type::Timestamp(precision) | Type::TimestampLtz(precision) => {
             let value = match precision {
                 0..=3 => at::<TimestampMillisecondType>(column, row),

@@ -39,7 +39,7 @@ fn is_possible(from: &Type, to: &Type) -> bool {
         | (BigInt, IntervalDayTime)
         | (IntervalYearMonth, Int | BigInt)
         | (Int, IntervalYearMonth) => true,
-        (_, Boolean) => from.is_integer() || *from == Boolean,
+        (_, Boolean) => from.is_numeric() || *from == Boolean,
         _ if to.is_numeric() => from.is_numeric() || *from == Boolean,
         _ if is_time_point(to) => is_time_point(from),
         _ => parts(from, to).map_or(from == to, |parts| parts.iter().all(|(from, to)| is_possible(from, to))),
@@ -51,7 +51,7 @@ pub(crate) fn check(from: &Type, to: &Type) -> Result<()> {
         _ if is_possible(from, to) => return Ok(()),
         _ if from.is_numeric() && is_timestamp(to) => "; use TO_TIMESTAMP_LTZ(number, precision)",
         _ if is_timestamp(from) && to.is_numeric() => "; use UNIX_TIMESTAMP(CAST(value AS STRING))",
-        Type::Boolean if from.is_numeric() => "; compare it with 0",
+
         _ => "",
     };
     Err(Error::user(format!("cannot cast {from} to {to}{remedy}")))
@@ -88,8 +88,12 @@ fn cast(call: &Call) -> Output {
         (Type::String, _) => parse(call),
         _ if to.is_nested() => cast_parts(call),
         _ if is_time_point(to) => cast_time(call),
+        (Type::Float | Type::Double, Type::Boolean) => {
+            let value = call.number::<f64>(0);
+            call.booleans(|row| Ok(Some(value(row) != 0.0)))
+        }
         (_, Type::Boolean) => {
-            let value = call.number::<i64>(0);
+            let value = call.number::<i128>(0);
             call.booleans(|row| Ok(Some(value(row) != 0)))
         }
         (Type::Float | Type::Double, &Type::Decimal(precision, scale)) => {
@@ -150,11 +154,17 @@ fn parse(call: &Call) -> Output {
         }),
         Type::Float => call.numbers(|row| parse_float(raw(row)).map(f64::from).ok_or(INVALID).map(Some)),
         Type::Double => call.numbers(|row| parse_double(raw(row)).ok_or(INVALID).map(Some)),
-        Type::Decimal(precision, scale) => call
-            .numbers(|row| parse_decimal(raw(row).trim_ascii(), precision, scale).ok_or(INVALID).map(Some)),
+        Type::Decimal(precision, scale) => call.numbers(|row| {
+            let text = raw(row).trim_ascii();
+            // A number that is too large is null, like every decimal that overflows.
+            match parse_decimal(text, precision, scale) {
+                None if !text.parse().is_ok_and(f64::is_finite) => Err(INVALID),
+                value => Ok(value),
+            }
+        }),
         Type::Date => call.numbers(|row| parse_loose_date(raw(row)).ok_or(INVALID).map(Some)),
         Type::Time(precision) => {
-            call.numbers(|row| parse_time(text(row), precision).map(i64::from).ok_or(INVALID).map(Some))
+            call.numbers(|row| parse_loose_time(text(row), precision).ok_or(INVALID).map(Some))
         }
         Type::Timestamp(precision) => {
             call.numbers(|row| parse_timestamp(text(row), precision).ok_or(INVALID).map(Some))
@@ -178,6 +188,12 @@ fn parse_integer(text: &str) -> Option<i64> {
         ("" | "-" | "+", _) => Some(0),
         (whole, _) => whole.parse().ok(),
     })
+}
+
+/// Also reads an hour alone.
+fn parse_loose_time(text: &str, precision: u8) -> Option<i64> {
+    let hour = || text.parse::<i64>().ok().filter(|hour| (0..24).contains(hour));
+    parse_time(text, precision).map(i64::from).or_else(|| Some(hour()? * 3_600_000))
 }
 
 /// Ignores what follows a space; the month and the day are optional.

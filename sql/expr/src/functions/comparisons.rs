@@ -51,13 +51,18 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
 ];
 
-fn comparable(args: &mut [Expr]) -> Option<Type> {
-    for (text, other) in [(0, 1), (1, 0)] {
-        let ty = args[other].ty.clone();
-        if args[text].ty == Type::String && (is_time_point(&ty) || ty == Type::Boolean) {
-            coerce(&mut args[text], &ty)?;
+/// Casts a string to the type of the other operand.
+fn parse_operand(args: &mut [Expr], is_parsed: fn(&Type) -> bool) -> Option<()> {
+    match args {
+        [text, other] | [other, text] if text.ty == Type::String && is_parsed(&other.ty) => {
+            coerce(text, &other.ty)
         }
+        _ => Some(()),
     }
+}
+
+fn comparable(args: &mut [Expr]) -> Option<Type> {
+    parse_operand(args, |ty| is_time_point(ty) || *ty == Type::Boolean)?;
     if let (Some((p1, s1)), Some((p2, s2))) = (digits(&args[0].ty), digits(&args[1].ty))
         && (p1 - s1).max(p2 - s2) + s1.max(s2) > DIGITS_MAX
     {
@@ -77,7 +82,9 @@ pub(super) fn has_map(ty: &Type) -> bool {
     }
 }
 
+/// Flink orders a number against a string, although it refuses to test them for equality.
 fn ordered(args: &mut [Expr]) -> Option<Type> {
+    parse_operand(args, Type::is_numeric)?;
     comparable(args).filter(|_| !args[0].ty.is_nested())
 }
 
@@ -197,6 +204,7 @@ fn expand_list(args: &mut Vec<Expr>) -> Result<Option<Expr>> {
             };
             Expr::call("AND", (0..left.len()).map(pair).collect::<Result<_>>()?)
         }
+        (ty, Type::String) if ty.is_numeric() => Expr::call("=", vec![value.clone(), item.cast(ty)?]),
         _ => Expr::call("=", vec![value.clone(), item]),
     };
     Expr::call("OR", args.drain(..).map(equals).collect::<Result<_>>()?).map(Some)

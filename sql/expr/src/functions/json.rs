@@ -28,7 +28,11 @@ struct Path(Vec<Step>);
 
 impl Pattern for Path {
     fn compile(text: &str, _: &[Expr]) -> Result<Self, String> {
-        Path::parse(text.trim()).ok_or_else(|| "a JSON path is $ followed by .name, ['name'] or [index]; wildcards and filters are not supported".into())
+        Path::parse(text.trim()).ok_or_else(|| {
+            "a JSON path is $ followed by .name, ['name'] or [index]; \
+             wildcards and filters are not supported"
+                .into()
+        })
     }
 }
 

@@ -29,7 +29,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("TRUNCATE", "NUMERIC, INTEGER?", |call| round(call, false))
         .rule(rounded_type)
         .prepare(check_places),
-    function("POWER", "DOUBLE, DOUBLE -> DOUBLE", |call| call.zip(f64::powf)),
+    function("POWER", "DOUBLE, DOUBLE -> DOUBLE", |call| {
+        call.zip(|base: f64, exponent| if exponent == 2.0 { base * base } else { base.powf(exponent) })
+    }),
     function("ATAN2", "DOUBLE, DOUBLE -> DOUBLE", |call| call.zip(f64::atan2)),
     function("SQRT", UNARY, |call| call.map(f64::sqrt)),
     function("EXP", UNARY, |call| call.map(f64::exp)),

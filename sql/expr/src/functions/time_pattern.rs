@@ -59,7 +59,8 @@ impl<const IS_LEGACY: bool> Pattern for TimePattern<IS_LEGACY> {
                 if count > most {
                     let field = one.to_string().repeat(count);
                     return Err(format!(
-                        "'{field}' is not supported; use the letters y Y Q M w d D E a H h k K m s S X Z, and quote other text"
+                        "'{field}' is not supported; use the letters y Y Q M w d D E a H h k K m s S X Z, \
+                         and quote other text"
                     ));
                 }
                 pieces.push(Piece::Field(one, count));

@@ -24,17 +24,14 @@ pub(super) const FUNCTIONS: &[Function] = &[
         .pattern::<TimePattern<false>>()
         .rewrite(|args| {
             if args[0].ty == Type::String {
-                args[0] = args[0].clone().cast_by("TRY_CAST", &Type::Timestamp(0))?;
+                args[0] = Expr::call("$TO_TIMESTAMP", vec![args[0].clone()])?;
             }
             Ok(None)
         }),
-    function("FROM_UNIXTIME", "NUMERIC, STRING? -> STRING", |call| format::<true>(call, call.zone, 1))
+    function("$TO_TIMESTAMP", "STRING -> TIMESTAMP", read_leniently).pattern::<Readable<true>>(),
+    function("FROM_UNIXTIME", "INTEGER, STRING? -> STRING", |call| format::<true>(call, call.zone, 1))
         .pattern::<TimePattern<true>>()
-        .depends(Depends::Zone)
-        .rewrite(|args| {
-            args[0] = args[0].clone().cast(&Type::BigInt)?;
-            Ok(None)
-        }),
+        .depends(Depends::Zone),
     function("UNIX_TIMESTAMP", "STRING?, STRING? -> BIGINT", unix_timestamp)
         .pattern::<Readable<true>>()
         .depends(Depends::Zone)
@@ -70,8 +67,10 @@ fn check_zones<'a>(args: impl Iterator<Item = &'a Expr>) -> Result<()> {
     })
 }
 
-fn instant((seconds, nanos): Local, (zone, offset): (Tz, i64), precision: u8) -> Option<i64> {
-    Clock::Timestamp(precision, zone).write((seconds - offset, nanos))
+/// Seconds since 1970. Unlike a cast, `SimpleDateFormat` takes the second pass of a repeated hour.
+fn legacy_instant(local: i64, (zone, offset): (Tz, i64)) -> i64 {
+    let after = zone_offset(local + DAY, zone);
+    local - offset - zone_offset(local - after, zone)
 }
 
 fn date_format(call: &Call) -> Output {
@@ -114,19 +113,25 @@ fn unix_timestamp(call: &Call) -> Output {
     let (text, mut patterns) = (call.text(0), call.patterns::<Readable<true>>(1));
     call.numbers(|row| {
         let read = patterns.get(row)?.read(text(row));
-        let ms = read.and_then(|(time, offset)| {
-            instant(time, offset.map_or((call.zone, 0), |offset| (Tz::UTC, offset)), 3)
-        });
-        Ok(Some(ms.map_or(i64::MIN, |ms| ms / 1000)))
+        Ok(Some(read.map_or(i64::MIN, |((local, _), offset)| {
+            legacy_instant(local, offset.map_or((call.zone, 0), |offset| (Tz::UTC, offset)))
+        })))
     })
 }
 
 fn to_date(call: &Call) -> Output {
-    let (text, mut patterns) = (call.text(0), call.patterns::<Readable<true>>(1));
-    call.numbers(|row| match call.args.len() {
-        1 => Ok(parse_loose_date(text(row))),
-        _ => Ok(patterns.get(row)?.read(text(row)).and_then(|(time, _)| Clock::Date.write(time))),
-    })
+    let text = call.text(0);
+    if call.args.len() == 1 {
+        call.numbers(|row| Ok(parse_loose_date(text(row))))
+    } else {
+        read_leniently(call)
+    }
+}
+
+fn read_leniently(call: &Call) -> Output {
+    let (text, mut patterns, clock) =
+        (call.text(0), call.patterns::<Readable<true>>(1), Clock::new(call.ty, Tz::UTC));
+    call.numbers(|row| Ok(patterns.get(row)?.read(text(row)).and_then(|(time, _)| clock.write(time))))
 }
 
 /// Like Flink, ignores an offset and falls back to the standard form if the pattern does not match.
@@ -158,7 +163,8 @@ fn to_instant(call: &Call) -> Output {
     let (text, mut patterns, name) = (call.text(0), call.patterns(1), call.text_or(2, "UTC"));
     call.numbers(|row| {
         let Some(time) = read_local(patterns.get(row)?, text(row)) else { return Ok(None) };
-        instant(time, zone(name(row))?, scale(call.ty)).ok_or(OUT_OF_RANGE).map(Some)
+        let (zone, offset) = zone(name(row))?;
+        Clock::Timestamp(scale(call.ty), zone).write((time.0 - offset, time.1)).ok_or(OUT_OF_RANGE).map(Some)
     })
 }
 
@@ -190,15 +196,17 @@ fn from_epoch(call: &Call) -> Output {
         let value = call.number::<f64>(0);
         return call.numbers(|row| {
             match value(row) * 10f64.powi(i32::from(precision) - i32::from(digits(row)?)) {
-                count if count.is_finite() => finish(count as i128),
+                count if count.is_finite() => finish(count.floor() as i128),
                 _ => Ok(None),
             }
         });
     }
-    let value = call.number::<i128>(0);
-    call.numbers(|row| match digits(row)? + scale(ty) {
+    // Flink drops the fraction of a decimal.
+    let unscaled = call.number::<i128>(0);
+    let value = |row| unscaled(row) / power(scale(ty));
+    call.numbers(|row| match digits(row)? {
         given if given <= precision => finish(value(row).saturating_mul(power(precision - given))),
-        given => finish(value(row) / power((given - precision).min(38))),
+        given => finish(value(row).div_euclid(power(given - precision))),
     })
 }
 
@@ -207,7 +215,7 @@ fn convert_zone(call: &Call) -> Output {
         (call.text(0), call.text(1), call.text(2), call.patterns::<Readable<true>>(1));
     call.texts(|row, out| {
         let (pattern, from, (to, offset)) = (patterns.get(row)?, zone(from(row))?, zone(to(row))?);
-        let ms = pattern.read(text(row)).and_then(|(time, _)| instant(time, from, 0));
-        Ok(ms.map(|ms| pattern.0.write((Clock::Timestamp(0, to).read(ms).0 + offset, 0), 0, out)))
+        let instant = pattern.read(text(row)).map(|((local, _), _)| legacy_instant(local, from));
+        Ok(instant.map(|instant| pattern.0.write((instant + zone_offset(instant, to) + offset, 0), 0, out)))
     })
 }

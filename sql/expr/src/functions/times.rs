@@ -207,7 +207,7 @@ fn extract(call: &Call) -> Output {
         "MILLISECOND" => return fraction(1_000_000),
         "MICROSECOND" => return fraction(1000),
         "NANOSECOND" => return fraction(1),
-        "EPOCH" => return call.map(|value| Clock::new(ty, Tz::UTC).read(value).0),
+        "EPOCH" => return call.map(|value| clock.read(value).0),
         "MILLENNIUM" => |days| (split_date(days).0 + 999) / 1000,
         "CENTURY" => |days| (split_date(days).0 + 99) / 100,
         "DECADE" => |days| split_date(days).0 / 10,

@@ -1,0 +1,64 @@
+//! What errors and plans tell the user.
+
+use super::*;
+
+#[test]
+fn errors_name_the_cause_and_the_remedy() {
+    let table = Table::of_texts(vec!["1", "(x"]);
+    for (sql, message) in [
+        ("lowr(s)", "unknown function 'lowr'; did you mean 'LOWER'?"),
+        ("COUNTT(s)", "did you mean 'COUNT'?"),
+        ("LEFT(s)", "cannot be applied to (STRING); it accepts (STRING, INTEGER)"),
+        ("s = 1", "add a CAST"),
+        ("UPPER(DISTINCT s)", "takes no DISTINCT"),
+        ("CAST(1 AS TIMESTAMP)", "use TO_TIMESTAMP_LTZ"),
+        ("DATE_FORMAT(NOW(), 'yyyyTHH')", "'T' is not supported"),
+        ("INTERVAL '1:60' HOUR TO MINUTE", "not a valid interval"),
+        ("(CAST(ROW(s) AS ROW<price STRING>)).prize", "did you mean 'price'?"),
+        ("CAST(s AS INT) + 1", "cannot compute CAST(s AS INT) for s = '(x'"),
+        ("7 / (CHAR_LENGTH(s) - 2)", "for CHAR_LENGTH(s) - 2 = 0: division by zero"),
+        ("REGEXP('a', s)", "for s = '(x': the pattern is invalid"),
+        ("REPEAT(s, 2000000000)", "exceeds 16 MiB"),
+        ("CAST(DATE '9999-01-01' AS TIMESTAMP(9))", "out of range"),
+        (&format!("{}s{}", "NULLIF(".repeat(17), ", 'a')".repeat(17)), "more than 100000 parts"),
+    ] {
+        let error = table.select(sql, "TRUE").unwrap_err().to_string();
+        assert!(error.contains(message), "{sql}: {error}");
+    }
+}
+
+#[test]
+fn errors_point_at_the_innermost_expression() {
+    let error = Table::of_texts(vec!["a"]).bind("s ||\n  UPPER(lowr(s))").unwrap_err();
+    let position = format!("{:?}", error.source());
+    assert!(position.contains("Location(2,9)"), "{position}");
+}
+
+#[test]
+fn expressions_show_as_sql() {
+    let table = Table::of_texts(vec!["a"]);
+    for (sql, shown) in [
+        ("(ASCII(s) + 1) * (2 + 3)", "(ASCII(s) + 1) * 5"),
+        (
+            "s BETWEEN 'a' AND 'b' AND s IN ('x', 'it''s')",
+            "s >= 'a' AND s <= 'b' AND (s = 'x' OR s = 'it''s')",
+        ),
+        ("IF(s IS NULL, 1, 2.5)", "CASE WHEN s IS NULL THEN 1.0 ELSE 2.5 END"),
+        ("HOUR(PROCTIME() - INTERVAL '1' MINUTE)", "EXTRACT(HOUR FROM PROCTIME() - INTERVAL '60' SECOND)"),
+    ] {
+        assert_eq!(table.bind(sql).unwrap().show(&table.names), shown);
+    }
+}
+
+#[test]
+fn the_book_lists_every_function() {
+    let book =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/book/sql-functions.md"))
+            .unwrap();
+    for name in flott_expr::function_names() {
+        assert!(
+            book.split(|one: char| !one.is_alphanumeric() && one != '_').any(|word| word == name),
+            "{name}"
+        );
+    }
+}

@@ -1,0 +1,96 @@
+//! Fast paths agree with plain ones, and parsers take any text.
+
+use flott_types::text::*;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use super::*;
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: 48,
+        rng_seed: RngSeed::Fixed(15),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn string_shortcuts_are_exact(texts in vec("[/@AZaz\\[`{]{0,14}|[/a-kÖ]{0,150}", 40), index in 0..9usize) {
+        let table = Table::of_texts(texts.clone());
+        let parts = table.values(&format!("SPLIT_INDEX(s, '/', {index})"));
+        for ((text, part), lower) in texts.iter().zip(parts).zip(table.values("LOWER(s)")) {
+            prop_assert_eq!(part, text.split('/').nth(index).filter(|_| !text.is_empty()).unwrap_or("NULL"));
+            prop_assert_eq!(lower, text.to_lowercase());
+        }
+    }
+
+    #[test]
+    fn the_key_value_shortcut_agrees_with_the_engine(
+        pattern in r"(|\^|\[&=\]|\(\?:&\|\^\)|\\W)(a=|aa|&a)\((\[\^&\]|\\d|\.)[*+]\)",
+        texts in vec("(a|a=|&|1|ö|\n){0,10}", 100),
+    ) {
+        let table = Table::of_texts(texts);
+        let extract = |pattern| table.values(&format!("REGEXP_EXTRACT(s, '{pattern}', 1)"));
+        prop_assert_eq!(extract(format!("(?:{pattern})")), extract(pattern));
+    }
+
+    #[test]
+    fn division_by_a_constant_is_exact(values in vec(-9..1i64 << 33, 50), divisor in 2..1i64 << 33, shift in 0..32u8) {
+        let divisor = (divisor >> shift).max(1);
+        let table = Table::of_texts(values.iter().map(i64::to_string).collect::<Vec<_>>());
+        let expected: Vec<_> = values.iter().map(|value| (value % divisor).to_string()).collect();
+        prop_assert_eq!(table.values(&format!("MOD(CAST(s AS BIGINT), {divisor})")), expected);
+    }
+
+    #[test]
+    fn formatted_times_are_reused_only_within_their_unit(values in vec((-2..3i64, -1..2i64), 50)) {
+        let texts: Vec<_> = values.iter().map(|(minutes, ms)| (minutes * 60_000 + ms).to_string()).collect();
+        let (table, time) = (Table::of_texts(texts), "TO_TIMESTAMP_LTZ(CAST(s AS BIGINT), 3)");
+        let formatted = table.values(&format!("DATE_FORMAT({time}, 'yyyy-MM-dd HH:mm')"));
+        prop_assert_eq!(formatted, table.values(&format!("LEFT(CAST({time} AS STRING), 16)")));
+    }
+
+    #[test]
+    fn values_survive_their_text(values in vec((any::<i128>(), 0..39u8, any::<f64>()), 100)) {
+        let written = |write: &dyn Fn(&mut String)| {
+            let mut text = String::new();
+            write(&mut text);
+            text
+        };
+        for (number, scale, double) in values {
+            let (decimal, ms) = (number >> (1 + 3 * scale), (number % 62_000_000_000_000) as i64);
+            let text = written(&|out| write_decimal(decimal, scale, out));
+            prop_assert_eq!(parse_decimal(&text, 38, scale), Some(decimal));
+            for double in [double, parse_double(&text).unwrap()] {
+                prop_assert_eq!(parse_double(&written(&|out| write_double(double, out))), Some(double));
+            }
+            prop_assert_eq!(parse_timestamp(&written(&|out| write_timestamp(ms, 3, 'T', out)), 3), Some(ms));
+        }
+    }
+
+    #[test]
+    fn any_text_is_a_value_or_null(
+        texts in vec(r#"(2024-1-1 |1:1:1\.)?[-+0-9.:eö ]{0,12}|[0-9]{30,45}|([\[\]{}:,1 ]|"a"|"\\""){0,8}"#, 100),
+    ) {
+        let table = Table::of_texts(texts);
+        for ty in ["INT", "DECIMAL(38, 3)", "DOUBLE", "DATE", "TIME(3)", "TIMESTAMP(9)"] {
+            prop_assert_eq!(table.values(&format!("TRY_CAST(s AS {ty})")).len(), 100);
+        }
+        for sql in ["UNIX_TIMESTAMP(s, 'yMdX')", "TO_TIMESTAMP(s)", "JSON_VALUE(s, '$[0]')", "JSON_QUERY(s, '$')"] {
+            prop_assert_eq!(table.values(sql).len(), 100);
+        }
+    }
+
+    #[test]
+    fn any_pattern_works_or_is_refused(patterns in vec(r"\$?([\[\]()?.*%_\\^$:QEMdSsö1-]|''|\(\?){0,6}", 4)) {
+        let table = Table::of_texts(vec!["[1]", "ö\n", "2024-01-01 00:00:00"]);
+        for pattern in patterns {
+            for start in ["REGEXP_COUNT(s,", "JSON_VALUE(s,", "DATE_FORMAT(s,", "TO_DATE(s,", "(s SIMILAR TO"] {
+                if let Err(error) = table.select(&format!("{start} '{pattern}')"), "TRUE") {
+                    prop_assert!(error.message().contains("cannot use the pattern"), "{}", error);
+                }
+            }
+        }
+    }
+}
