@@ -75,7 +75,23 @@ pub(crate) fn tokenize(text: &str, start: Location) -> Parsed<Vec<TokenWithSpan>
             tokens.push(TokenWithSpan::new(Token::SingleQuotedString(" ".into()), span));
         }
         let is_name = is_word(&next, PLAIN_NAMES) || tokens.last().is_some_and(|last| *last == Token::Period);
+        let last = tokens.last().map(|last| (&last.token, last.span.end == span.start));
         match &mut next.token {
+            // The library would read the second part as an alias, and silently give another value.
+            Token::Word(word)
+                if word.value.starts_with('_') && matches!(last, Some((Token::Number(..), true))) =>
+            {
+                return fail(span, "write numbers without underscores");
+            }
+            Token::SingleQuotedString(_) if matches!(last, Some((Token::SingleQuotedString(_), _))) => {
+                return fail(span, "a comma, = or || is missing before this string");
+            }
+            // `0x1f`, which is one shorter than `x'1f'`.
+            Token::HexStringLiteral(digits)
+                if span.end.column == span.start.column + digits.len() as u64 + 2 =>
+            {
+                return fail(span, "write numbers in decimal, and bytes as x'1f'");
+            }
             Token::Whitespace(Whitespace::MultiLineComment(text)) if text.starts_with('+') => {}
             Token::Whitespace(_) => continue,
             Token::Word(word) if is_name => word.keyword = Keyword::NoKeyword,

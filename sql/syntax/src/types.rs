@@ -93,7 +93,9 @@ fn named(p: &mut Parser, depth: usize) -> Parsed<Type> {
         "STRING" => Type::String,
         "BYTES" => Type::Bytes,
         "CHAR" | "CHARACTER" | "VARCHAR" | "BINARY" | "VARBINARY" => {
-            p.eat("VARYING");
+            if name.starts_with("CHAR") {
+                p.eat("VARYING");
+            }
             size(p, 1, 1..=i32::MAX as u64)?;
             if name.ends_with("BINARY") { Type::Bytes } else { Type::String }
         }
