@@ -26,4 +26,6 @@ if needs_flott "$@"; then
   (cd "$FLOTT_ROOT" && cargo build --locked --release -p flott-sql)
   set -- --flott "$CARGO_TARGET_DIR/release/flott-sql" "$@"
 fi
+# The jobs must run in the measured process.
+unset FLOTT_COORDINATOR
 exec python3 -B "$SCRIPTS/../benches/nexmark/main.py" "$@"

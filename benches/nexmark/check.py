@@ -13,7 +13,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
-from suite import FLINK, Failure, Suite, for_flink
+from suite import BASE_TIME, FLINK, Failure, Suite, for_flink
 
 EVENTS = 100_000
 # One event a millisecond: ten windows, and no ties in time.
@@ -39,7 +39,8 @@ def script(suite: Suite, name: str, events: Path) -> str:
     output = suite.work / "data/output"
     if name == "generator":
         sink = event_table(suite, output).replace("TABLE datagen", "TABLE written")
-        return suite.text("ddl_gen") + sink + "INSERT INTO written SELECT event_type, person, auction, bid FROM datagen;\n"
+        source = suite.text("ddl_gen").replace("'connector'", f"{BASE_TIME}, 'connector'")
+        return source + sink + "INSERT INTO written SELECT event_type, person, auction, bid FROM datagen;\n"
     query = suite.text("ddl_views", name).replace("'connector' = 'blackhole'", files(output, "debezium-json"))
     return event_table(suite, events) + query
 

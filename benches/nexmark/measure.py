@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from suite import FLINK, Failure, Suite, for_flink
+from suite import BASE_TIME, FLINK, Failure, Suite, for_flink
 
 FLINK_SETTINGS = {
     "pipeline.object-reuse": "true",
@@ -77,14 +77,14 @@ def jvm_cpu_seconds(pid: int) -> tuple[float, float]:
 
 def flott(suite: Suite, query: str, is_plain: bool, args: Namespace) -> Result:
     """Counts the whole process. A run that exceeds the time limit is repeated with a quarter of the events."""
-    plain = suite.work / "plain.sql"
-    plain.write_text("CREATE TABLE plain WITH ('scan.push-down' = 'false') LIKE datagen;\n")
-    variables = suite.variables() | ({"NEXMARK_TABLE": "plain"} if is_plain else {})
+    source, push_down = suite.work / "source.sql", "false" if is_plain else "true"
+    source.write_text(f"CREATE TABLE events WITH ({BASE_TIME}, 'scan.push-down' = '{push_down}') LIKE datagen;\n")
+    variables = suite.variables() | {"NEXMARK_TABLE": "events"}
     command = [args.flott]
     for flag, pairs in (("-D", shared_settings(suite, args) | dict(args.D)), ("--var", variables)):
         for key, value in pairs.items():
             command += [flag, f"{key}={value}"]
-    for path in [suite.path("ddl_gen"), *([plain] if is_plain else []), suite.path("ddl_views"), suite.path(query)]:
+    for path in [suite.path("ddl_gen"), source, suite.path("ddl_views"), suite.path(query)]:
         command += ["-f", path]
     log, start = suite.work / "log", time.monotonic()
     memory: list[int] = []

@@ -6,6 +6,8 @@ from pathlib import Path
 
 FLINK = Path(__file__).resolve().parents[2] / "scripts/lib/flink-sql.sh"
 QUERIES = [f"q{number}" for number in range(24) if number != 6]
+# As in flink/Events.java, so that windows hold the same events in every run.
+BASE_TIME = "'base-time' = '1436918400000'"
 SIDE_INPUT_ROWS = 10_000
 
 

@@ -20,7 +20,7 @@ const FAST_ROWS_PER_SECOND: usize = 1_000_000;
 const ROCKSDB: Way = Way {
     name: "rocksdb, 2 to 3 tasks",
     tasks: 3,
-    batch_rows: 32,
+    batch_rows: 16,
     more: "SET 'state.backend.type' = 'rocksdb'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '64 kb';",
     ..STREAMING
 };
@@ -88,13 +88,14 @@ fn inserts(query: &str) -> String {
 }
 
 impl Job {
+    /// A task that takes over two splits reads them in turns; the watermark's delay covers that disorder.
     fn tables(&self, rows_per_second: usize) -> String {
         let folder = self.0.path().display();
         format!(
             "CREATE TABLE t (
                id BIGINT, n AS MOD(id * id * 31, 1009), k AS MOD(MOD(id * id, 997), 41),
                s AS 'a rather long café ' || CAST(NULLIF(MOD(id, 5), 0) AS STRING),
-               ts AS CAST(TO_TIMESTAMP_LTZ(id * 1000, 3) AS TIMESTAMP(3)), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND
+               ts AS CAST(TO_TIMESTAMP_LTZ(id * 1000, 3) AS TIMESTAMP(3)), WATERMARK FOR ts AS ts - INTERVAL '2' MINUTE
              ) WITH ('connector' = 'datagen', 'rows-per-second' = '{rows_per_second}',
                'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{ROWS}');
              CREATE VIEW totals AS SELECT k, SUM(n) AS total, MIN(s) AS s FROM t GROUP BY k;
@@ -211,7 +212,7 @@ fn changed_queries_refuse_the_old_state() {
             for (old, new) in *changes {
                 let changed = inserts(&query.replace(old, new));
                 match way.execute(&recovery, &changed)? {
-                    Err(message) if message.replace("statement", "").contains("state") => {}
+                    Err(message) if message.contains("the query has changed") => {}
                     Err(message) => return Err(format!("with {new} for {old}, another error: {message}")),
                     Ok(_) => return Err(format!("restored with {new} for {old}")),
                 }
