@@ -18,7 +18,7 @@ pub(crate) trait Number: ArrowNativeType {
     /// Copies only if the column is narrower.
     fn read(column: &dyn Array) -> ScalarBuffer<Self>;
 
-    /// Integers wrap around if the type is narrower.
+    /// The caller checks that the values of valid rows fit the type.
     fn build(ty: &Type, values: Vec<Self>, nulls: Option<NullBuffer>) -> ArrayRef;
 }
 

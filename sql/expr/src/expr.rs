@@ -172,9 +172,11 @@ impl Expr {
             && self.operands().iter().all(Expr::is_deterministic)
     }
 
-    /// Whether some row may raise an error.
+    /// Whether some row may raise an error. Timestamps within a constant interval of the end of their
+    /// range, 292 million years away, do not count.
     pub fn can_fail(&self) -> bool {
         self.function().is_some_and(|one| (one.can_fail)(self.operands(), &self.ty))
+            && !functions::times::is_small_shift(self)
             || self.operands().iter().any(Expr::can_fail)
     }
 }

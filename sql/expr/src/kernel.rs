@@ -110,6 +110,54 @@ impl<'a> Call<'a> {
         Ok(T::build(self.ty, values, self.nulls.clone()))
     }
 
+    /// Like [`Self::map`], where `each` also flags an overflow. Only a batch with a flag is read again,
+    /// row by row, since the flag may come from a skipped row.
+    pub fn map_checked<A: Number, T: Number>(
+        &self,
+        reason: &'static str,
+        each: impl Fn(A) -> (T, bool),
+    ) -> Output {
+        let values = A::read(&self.columns[0]);
+        match self.unflagged(values.iter().map(|value| each(*value))) {
+            Some(column) => Ok(column),
+            None => self.recheck(reason, |row| each(values[row])),
+        }
+    }
+
+    /// Like [`Self::map_checked`] for two arguments.
+    pub fn zip_checked<A: Number, T: Number>(
+        &self,
+        reason: &'static str,
+        each: impl Fn(A, A) -> (T, bool),
+    ) -> Output {
+        let (left, right) = (A::read(&self.columns[0]), A::read(&self.columns[1]));
+        let column = match (&*left, &*right) {
+            (left, &[right]) => self.unflagged(left.iter().map(|left| each(*left, right))),
+            (&[left], right) => self.unflagged(right.iter().map(|right| each(left, *right))),
+            (left, right) => self.unflagged(left.iter().zip(right).map(|(left, right)| each(*left, *right))),
+        };
+        let masks = (self.mask(0), self.mask(1));
+        column.map_or_else(|| self.recheck(reason, |row| each(left[row & masks.0], right[row & masks.1])), Ok)
+    }
+
+    #[inline]
+    fn unflagged<T: Number>(&self, results: impl Iterator<Item = (T, bool)>) -> Option<ArrayRef> {
+        let (mut values, mut is_any_over) = (vec![T::default(); self.rows], false);
+        for (slot, (value, is_over)) in values.iter_mut().zip(results) {
+            *slot = value;
+            is_any_over |= is_over;
+        }
+        (!is_any_over).then(|| T::build(self.ty, values, self.nulls.clone()))
+    }
+
+    #[cold]
+    fn recheck<T: Number>(&self, reason: &'static str, each: impl Fn(usize) -> (T, bool)) -> Output {
+        self.numbers(|row| match each(row) {
+            (value, false) => Ok(Some(value)),
+            _ => Err(reason),
+        })
+    }
+
     fn live_words(&self) -> Vec<u64> {
         let live = self.nulls.clone().unwrap_or_else(|| NullBuffer::new_valid(self.rows));
         live.inner().bit_chunks().iter_padded().collect()

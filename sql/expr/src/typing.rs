@@ -18,6 +18,11 @@ pub(crate) fn digits(ty: &Type) -> Option<(u8, u8)> {
     }
 }
 
+/// The digits before the point of an exact number, or the one of a boolean.
+pub(crate) fn whole_digits(ty: &Type) -> u8 {
+    digits(ty).map_or(1, |(precision, scale)| precision - scale)
+}
+
 /// The fractional digits of a decimal or a time; otherwise 0.
 pub(crate) fn scale(ty: &Type) -> u8 {
     match ty {

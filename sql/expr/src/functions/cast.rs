@@ -10,15 +10,18 @@ use flott_types::text::*;
 
 use super::collections::{self, Items};
 use super::decimals::{self, power};
+use super::overflow::{self, IN_CAST, largest};
 use super::times::{Clock, OUT_OF_RANGE};
 use super::{Function, function};
 use crate::Expr;
 use crate::columns::valid_rows;
 use crate::kernel::{Call, Output};
-use crate::typing::{is_float, is_interval, is_time_point, is_timestamp, parts, scale};
+use crate::typing::{is_float, is_interval, is_time_point, is_timestamp, parts, scale, whole_digits};
 use crate::views::check_length;
 
 const INVALID: &str = "the value is not valid for the type; TRY_CAST gives NULL instead";
+const INVALID_PART: &str =
+    "a part of the value is not valid or does not fit its type; TRY_CAST gives NULL instead";
 
 pub(super) const FUNCTIONS: &[Function] = &[
     function("CAST", "value AS type", cast).fails_if(|args, to| can_fail(&args[0].ty, to)),
@@ -59,11 +62,17 @@ pub(crate) fn check(from: &Type, to: &Type) -> Result<()> {
 
 fn can_fail(from: &Type, to: &Type) -> bool {
     match (from, to) {
-        _ if from == to => false,
+        _ if from == to || *from == Type::Null => false,
         (Type::String, _) => *to != Type::Bytes,
-        (Type::Float | Type::Double, Type::Decimal(..)) => true,
+        (Type::Float | Type::Double, Type::Decimal(..)) | (Type::Double, Type::Float) => true,
+        // Rounding may carry into one more digit.
+        (_, Type::Decimal(..)) => whole_digits(from) + u8::from(scale(to) < scale(from)) > whole_digits(to),
+        (Type::Decimal(..), _) if to.is_integer() => whole_digits(from) >= whole_digits(to),
+        _ if to.is_integer() => is_float(from) || largest(from) > largest(to),
+        // Milliseconds in 64 bits reach further than days in 32.
+        (_, Type::Date) => scale(from) <= 3,
         (Type::Map(from, _), Type::Map(to, _)) if from != to => true,
-        _ if is_timestamp(to) => units_per_second(scale(to)) > units_per_second(scale(from)),
+        _ if is_timestamp(to) => scale(to) > 6 || units_per_second(scale(to)) > units_per_second(scale(from)),
         _ => parts(from, to).is_some_and(|parts| parts.iter().any(|(from, to)| can_fail(from, to))),
     }
 }
@@ -101,7 +110,7 @@ fn cast(call: &Call) -> Output {
             call.numbers(|row| {
                 text.clear();
                 write_double(value(row), &mut text);
-                if value(row).is_finite() { Ok(parse_decimal(&text, precision, scale)) } else { Err(INVALID) }
+                parse_decimal(&text, precision, scale).ok_or(IN_CAST).map(Some)
             })
         }
         (_, Type::Decimal(..)) => decimals::rescale(call),
@@ -117,12 +126,23 @@ fn cast(call: &Call) -> Output {
                 Ok(parse_double(&text))
             })
         }
-        (&Type::Decimal(_, scale), _) => call.map(|value: i128| (value / power(scale)) as i64),
+        (&Type::Decimal(_, scale), _) => {
+            let (fits, divisor) = (decimals::fits(to), power(scale));
+            call.map_checked(IN_CAST, |value: i128| {
+                let whole = value / divisor;
+                (whole as i64, !fits(&whole))
+            })
+        }
+        (Type::Double, Type::Float) => {
+            call.map_checked(IN_CAST, |value: f64| (value, value.is_finite() & (value as f32).is_infinite()))
+        }
         (Type::BigInt, Type::Float) => call.map(|value: i64| f64::from(value as f32)),
         _ if is_float(to) => call.map(|value: f64| value),
-        (Type::Float | Type::Double, Type::BigInt) => call.map(|value: f64| value as i64),
-        // Java saturates to an INT, and wraps around from there.
-        _ if is_float(from) => call.map(|value: f64| i64::from(value as i32)),
+        _ if is_float(from) => call.map_checked(IN_CAST, overflow::truncate(to)),
+        _ if can_fail(from, to) => {
+            let narrow = overflow::narrow(to);
+            call.map_checked(IN_CAST, |value: i64| narrow((value, false)))
+        }
         _ => call.map(|value: i64| value),
     }
 }
@@ -145,6 +165,12 @@ fn cast_time(call: &Call) -> Output {
 fn parse(call: &Call) -> Output {
     let raw = call.text(0);
     let text = |row| raw(row).trim_matches(' ');
+    let float = |row: usize, value: Option<f64>| match value {
+        Some(value) if value.is_infinite() && raw(row).bytes().any(|byte| byte.is_ascii_digit()) => {
+            Err(IN_CAST)
+        }
+        _ => value.ok_or(INVALID).map(Some),
+    };
     match *call.ty {
         Type::Bytes => Ok(Arc::new(call.columns[0].as_string_view().clone().to_binary_view())),
         Type::Boolean => call.booleans(|row| {
@@ -152,14 +178,13 @@ fn parse(call: &Call) -> Output {
             let is_true = is_among(["true", "t", "yes", "y", "1"]);
             if is_true || is_among(["false", "f", "no", "n", "0"]) { Ok(Some(is_true)) } else { Err(INVALID) }
         }),
-        Type::Float => call.numbers(|row| parse_float(raw(row)).map(f64::from).ok_or(INVALID).map(Some)),
-        Type::Double => call.numbers(|row| parse_double(raw(row)).ok_or(INVALID).map(Some)),
+        Type::Float => call.numbers(|row| float(row, parse_float(raw(row)).map(f64::from))),
+        Type::Double => call.numbers(|row| float(row, parse_double(raw(row)))),
         Type::Decimal(precision, scale) => call.numbers(|row| {
             let text = raw(row).trim_ascii();
-            // A number that is too large is null, like every decimal that overflows.
             match parse_decimal(text, precision, scale) {
                 None if !text.parse().is_ok_and(f64::is_finite) => Err(INVALID),
-                value => Ok(value),
+                value => value.ok_or(IN_CAST).map(Some),
             }
         }),
         Type::Date => call.numbers(|row| parse_loose_date(raw(row)).ok_or(INVALID).map(Some)),
@@ -170,12 +195,14 @@ fn parse(call: &Call) -> Output {
             call.numbers(|row| parse_timestamp(text(row), precision).ok_or(INVALID).map(Some))
         }
         Type::TimestampLtz(precision) => call.numbers(|row| {
-            Ok(Some(to_instant(parse_timestamp(text(row), precision).ok_or(INVALID)?, precision, call.zone)))
+            let local = split_timestamp(parse_timestamp(text(row), precision).ok_or(INVALID)?, precision);
+            Clock::Timestamp(precision, call.zone).write(local).ok_or(OUT_OF_RANGE).map(Some)
         }),
         _ => {
-            let max = i64::MAX >> (64 - 8 * call.ty.arrow().primitive_width().unwrap_or(8));
+            let max = largest(call.ty);
             call.numbers(|row| {
-                parse_integer(text(row)).filter(|value| (!max..=max).contains(value)).ok_or(INVALID).map(Some)
+                let value = parse_integer(text(row)).ok_or(INVALID)?;
+                if (!max..=max).contains(&value) { Ok(Some(value)) } else { Err(IN_CAST) }
             })
         }
     }
@@ -185,7 +212,7 @@ fn parse(call: &Call) -> Output {
 fn parse_integer(text: &str) -> Option<i64> {
     text.parse().ok().or_else(|| match text.split_once('.')? {
         (_, fraction) if !fraction.bytes().all(|byte| byte.is_ascii_digit()) => None,
-        ("" | "-" | "+", _) => Some(0),
+        ("" | "-" | "+", fraction) => (!fraction.is_empty()).then_some(0),
         (whole, _) => whole.parse().ok(),
     })
 }
@@ -230,7 +257,7 @@ fn cast_parts(call: &Call) -> Output {
         results.push(result);
     }
     let check =
-        |at: usize| if losses.iter().any(|lost| lost.value(at)) { Err(INVALID) } else { Ok(Some(())) };
+        |at: usize| if losses.iter().any(|lost| lost.value(at)) { Err(INVALID_PART) } else { Ok(Some(())) };
     let Some(items) = items else {
         return collections::rows_of(call.ty, results, call.rows, call.collect(check)?.1);
     };

@@ -1,4 +1,4 @@
-//! Decimal arithmetic. Results round half up, and are null if they exceed their precision, as in Flink.
+//! Decimal arithmetic. Results round half up, and are an error if they exceed their precision.
 //!
 //! Below 38 digits the result's type always holds a sum or product, so those need no check and no division.
 
@@ -7,9 +7,10 @@ use flott_types::Type;
 use flott_types::text::POWERS_OF_TEN;
 
 use super::arithmetic::DIVISION_BY_ZERO;
+use super::overflow::{IN_CAST, largest, reason};
 use crate::columns::{Number, primitive};
 use crate::kernel::{Call, Cell, Output};
-use crate::typing::{DIGITS_MAX, digits, scale};
+use crate::typing::{DIGITS_MAX, digits, scale, whole_digits};
 
 pub(super) fn power(exponent: u8) -> i128 {
     POWERS_OF_TEN[usize::from(exponent)]
@@ -28,10 +29,11 @@ fn precision(ty: &Type) -> u8 {
     digits(ty).map_or(DIGITS_MAX, |(precision, _)| precision)
 }
 
-/// Tests whether a value is within the type's precision.
+/// Tests whether a value is within the range of a decimal or an integer type.
 pub(super) fn fits(ty: &Type) -> impl Fn(&i128) -> bool + Copy + use<> {
-    let limit = power(precision(ty)) as u128;
-    move |value| value.unsigned_abs() < limit
+    let max = if ty.is_integer() { i128::from(largest(ty)) } else { power(precision(ty)) - 1 };
+    let min = -max - i128::from(ty.is_integer());
+    move |value| value.wrapping_sub(min) as u128 <= max.abs_diff(min)
 }
 
 /// Rounds half away from zero. Most values fit 64 bits, where division is one instruction.
@@ -63,9 +65,11 @@ fn scales(call: &Call) -> (u8, u8, u8) {
     (scale(&call.args[0].ty), scale(&call.args[1].ty), scale(call.ty))
 }
 
+/// `each` gives `None` for a result beyond 128 bits.
 fn checked(call: &Call, each: impl Fn(i128, i128) -> Cell<i128>) -> Output {
     let (left, right, fits) = (call.number(0), call.number(1), fits(call.ty));
-    call.numbers(|row| Ok(each(left(row), right(row))?.filter(fits)))
+    let reason = reason(call.ty);
+    call.numbers(|row| each(left(row), right(row))?.filter(fits).ok_or(reason).map(Some))
 }
 
 pub(super) fn add(call: &Call, sign: i64) -> Output {
@@ -135,20 +139,23 @@ pub(super) fn remainder(call: &Call) -> Output {
 /// Casts an integer or a decimal to a decimal.
 pub(super) fn rescale(call: &Call) -> Output {
     let (from, to) = (&call.args[0].ty, call.ty);
-    let (values, fits, factor) =
-        (i128::read(&call.columns[0]), fits(to), power(scale(from).abs_diff(scale(to))));
-    let is_wider = precision(from) - scale(from) <= precision(to) - scale(to);
-    if factor == 1 && (is_wider || values.iter().all(fits)) {
-        Ok(primitive(to, values.into_inner(), call.nulls.clone()))
-    } else if scale(to) < scale(from) {
-        call.numbers(|row| Ok(Some(divide_rounded(values[row], factor)).filter(fits)))
+    let (fits, factor) = (fits(to), power(scale(from).abs_diff(scale(to))));
+    let is_wider = whole_digits(from) <= whole_digits(to);
+    if factor == 1 {
+        let values = i128::read(&call.columns[0]);
+        if is_wider || values.iter().fold(true, |all, value| all & fits(value)) {
+            return Ok(primitive(to, values.into_inner(), call.nulls.clone()));
+        }
+    }
+    if scale(to) < scale(from) {
+        call.map_checked(IN_CAST, |value: i128| {
+            let rounded = divide_rounded(value, factor);
+            (rounded, !fits(&rounded))
+        })
     } else if is_wider {
-        Ok(i128::build(
-            to,
-            values.iter().map(|value| value.wrapping_mul(factor)).collect(),
-            call.nulls.clone(),
-        ))
+        call.map(|value: i128| value.wrapping_mul(factor))
     } else {
-        call.numbers(|row| Ok(values[row].checked_mul(factor).filter(fits)))
+        let limit = power(whole_digits(to) + scale(from)) as u128;
+        call.map_checked(IN_CAST, |value: i128| (value.wrapping_mul(factor), value.unsigned_abs() >= limit))
     }
 }

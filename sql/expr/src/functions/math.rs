@@ -8,10 +8,12 @@ use flott_schema::{Error, Result};
 use flott_types::Type;
 use flott_types::text::write_integer;
 
+use super::arithmetic::{change_sign, negation_can_fail};
 use super::decimals::{divide_rounded, fits, power};
+use super::overflow::reason;
 use super::{Depends, Function, function};
 use crate::kernel::{Call, Output, Prepared};
-use crate::typing::{DIGITS_MAX, is_float, scale};
+use crate::typing::{DIGITS_MAX, is_float, scale, whole_digits};
 use crate::{Expr, ExprKind};
 
 const UNARY: &str = "DOUBLE -> DOUBLE";
@@ -20,12 +22,16 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("ABS", "NUMERIC -> SAME | INTERVAL -> SAME", |call| match call.ty {
         Type::Decimal(..) => call.map(i128::wrapping_abs),
         ty if is_float(ty) => call.map(f64::abs),
-        _ => call.map(i64::wrapping_abs),
-    }),
-    function("SIGN", "NUMERIC -> SAME", sign),
+        _ => change_sign(call, i64::overflowing_abs),
+    })
+    .fails_if(negation_can_fail),
+    function("SIGN", "NUMERIC -> SAME", sign).fails_if(|_, ty| whole_digits(ty) == 0),
     function("FLOOR", "NUMERIC", |call| to_whole(call, 1)).rule(whole_type),
     function("CEIL", "NUMERIC", |call| to_whole(call, -1)).rule(whole_type),
-    function("ROUND", "NUMERIC, INTEGER?", |call| round(call, true)).rule(rounded_type).prepare(check_places),
+    function("ROUND", "NUMERIC, INTEGER?", |call| round(call, true))
+        .rule(rounded_type)
+        .prepare(check_places)
+        .fails_if(round_can_fail),
     function("TRUNCATE", "NUMERIC, INTEGER?", |call| round(call, false))
         .rule(rounded_type)
         .prepare(check_places),
@@ -77,8 +83,8 @@ fn sign(call: &Call) -> Output {
     if is_float(call.ty) {
         return call.map(|value: f64| if value == 0.0 { value } else { value.signum() });
     }
-    let (value, one, fits) = (call.number::<i128>(0), power(scale(call.ty)), fits(call.ty));
-    call.numbers(|row| Ok(Some(value(row).signum() * one).filter(fits)))
+    let (one, has_no_room) = (power(scale(call.ty)), whole_digits(call.ty) == 0);
+    call.map_checked(reason(call.ty), |value: i128| (value.signum() * one, has_no_room & (value != 0)))
 }
 
 fn whole_type(args: &mut [Expr]) -> Option<Type> {
@@ -112,6 +118,12 @@ fn rounded_type(args: &mut [Expr]) -> Option<Type> {
     })
 }
 
+/// Rounding to tens or more may carry into a digit that the type lacks.
+fn round_can_fail(args: &[Expr], ty: &Type) -> bool {
+    args.get(1).is_some_and(|places| places.as_i64().is_none_or(|places| places < 0))
+        && whole_digits(ty) <= whole_digits(&args[0].ty)
+}
+
 fn check_places(args: &[Expr]) -> Result<Prepared> {
     match args {
         [Expr { ty: Type::Decimal(..), .. }, places] if !matches!(places.kind, ExprKind::Literal(_)) => {
@@ -124,7 +136,7 @@ fn check_places(args: &[Expr]) -> Result<Prepared> {
 }
 
 fn round(call: &Call, is_half_up: bool) -> Output {
-    let places = call.integer_or(1, 0);
+    let (places, reason) = (call.integer_or(1, 0), reason(call.ty));
     let places = |row| places(row).clamp(-1000, 1000);
     let shorten = |value: i128, count: i64| match count {
         39.. => 0,
@@ -134,13 +146,15 @@ fn round(call: &Call, is_half_up: bool) -> Output {
     if is_float(call.ty) {
         // Flink rounds the shortest decimal text, so 1.005 becomes 1.01 although the double is below it.
         let (value, mut text) = (call.number::<f64>(0), String::new());
+        let is_double = *call.ty == Type::Double;
+        let fits = |value: &f64| if is_double { value.is_finite() } else { (*value as f32).is_finite() };
         return call.numbers(|row| match shortest_digits(value(row), &mut text) {
             Some((digits, scale)) if scale > places(row) => {
                 text.clear();
                 write_integer(shorten(digits.into(), scale - places(row)) as i64, &mut text);
                 text.push('e');
                 write_integer(-places(row), &mut text);
-                Ok(text.parse().ok())
+                text.parse::<f64>().ok().filter(fits).ok_or(reason).map(Some)
             }
             _ => Ok(Some(value(row) + 0.0)),
         });
@@ -149,7 +163,8 @@ fn round(call: &Call, is_half_up: bool) -> Output {
     let (from, to) = (i64::from(scale(&call.args[0].ty)), i64::from(scale(call.ty)));
     call.numbers(|row| {
         let places = places(row).min(from);
-        Ok(shorten(value(row), from - places).checked_mul(power((to - places).min(38) as u8)).filter(fits))
+        let rounded = shorten(value(row), from - places).checked_mul(power((to - places).min(38) as u8));
+        rounded.filter(fits).ok_or(reason).map(Some)
     })
 }
 

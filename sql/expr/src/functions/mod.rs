@@ -11,6 +11,7 @@ mod java_regex;
 mod json;
 mod matching;
 mod math;
+mod overflow;
 mod strings;
 mod time_pattern;
 mod time_text;
@@ -156,7 +157,15 @@ pub(crate) fn find(name: &str) -> Option<&'static Function> {
 
 pub(crate) fn unknown(name: &str, others: &[&'static str]) -> Error {
     let upper = name.to_uppercase();
-    Error::user(match nearest(&upper, function_names().into_iter().chain(others.iter().copied())) {
+    let letters = |name: &str| {
+        let mut letters = name.as_bytes().to_vec();
+        letters.sort_unstable();
+        letters
+    };
+    let names = || function_names().into_iter().chain(others.iter().copied());
+    // Swapped letters are a likelier slip than wrong ones.
+    let swapped = names().filter(|name| letters(name) == letters(&upper)).min_by_key(|name| *name != upper);
+    Error::user(match swapped.or_else(|| nearest(&upper, names())) {
         Some(same) if same == upper => format!("{same} is not a scalar function and cannot be used here"),
         Some(near) => format!("unknown function '{name}'; did you mean '{near}'?"),
         None => format!("unknown function '{name}'; SHOW FUNCTIONS lists the known ones"),

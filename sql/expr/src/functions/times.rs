@@ -4,13 +4,13 @@ use flott_schema::{Error, Result};
 use flott_types::text::*;
 use flott_types::{Type, Tz};
 
-use super::{Depends, Function, form, function};
-use crate::Expr;
+use super::{Depends, Function, form, function, overflow};
 use crate::kernel::{Call, Output, Prepared};
 use crate::typing::{is_interval, is_timestamp, scale};
+use crate::{Expr, ExprKind};
 
-pub(super) const OUT_OF_RANGE: &str =
-    "the time is out of range; with more than 6 fractional digits it must lie in the years 1678 to 2261";
+pub(super) const OUT_OF_RANGE: &str = "the time is out of range, which is the years 1678 to 2261 with more than 6 \
+    fractional digits; CAST to fewer digits, or rule out such rows with WHERE or CASE";
 pub(super) const DAY: i64 = 86_400;
 const NANOS: i64 = 1_000_000_000;
 const OF_TIME: &str = "DATETIME -> BIGINT | INTERVAL -> BIGINT";
@@ -42,7 +42,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         .prepare(check_unit)
         .fallible(),
     form("TIMESTAMPADD", "UNIT, INTEGER, DATETIME -> SAME").rewrite(add_units),
-    function("TIMESTAMPDIFF", "UNIT, DATETIME, DATETIME -> INT", difference).prepare(check_unit),
+    function("TIMESTAMPDIFF", "UNIT, DATETIME, DATETIME -> INT", difference).prepare(check_unit).fallible(),
 ];
 
 /// A wall-clock time: seconds since 1970 and nanoseconds.
@@ -85,7 +85,9 @@ impl Clock {
             Clock::Time(precision) => join_timestamp(seconds.rem_euclid(DAY), nanos, precision),
             Clock::Timestamp(precision, Tz::UTC) => join_timestamp(seconds, nanos, precision),
             Clock::Timestamp(precision, zone) => {
+                // `to_instant` saturates, and only nanoseconds end in years that have offsets.
                 Some(to_instant(join_timestamp(seconds, nanos, precision)?, precision, zone))
+                    .filter(|instant| precision <= 6 || !matches!(*instant, i64::MIN | i64::MAX))
             }
         }
     }
@@ -291,19 +293,28 @@ fn is_plain_sum(args: &[Expr], ty: &Type) -> bool {
         && (scale(ty) == 3 || scale(ty) < 3 && args[1].as_i64().is_some_and(|ms| ms % 1000 == 0))
 }
 
-pub(super) fn shift_can_fail(args: &[Expr], ty: &Type) -> bool {
-    (is_timestamp(ty) || *ty == Type::Date) && !is_plain_sum(args, ty)
+/// A millisecond timestamp plus or minus a constant below 35,000 years.
+pub(crate) fn is_small_shift(expr: &Expr) -> bool {
+    let ExprKind::Call("+" | "-", args) = &expr.kind else { return false };
+    is_plain_sum(args, &expr.ty) && args[1].as_i64().is_some_and(|ms| ms.unsigned_abs() < 1 << 50)
 }
 
 /// Adds or subtracts an interval. As in Flink, an instant moves in UTC and a date by whole days.
 pub(super) fn shift(call: &Call, sign: i64) -> Output {
     if is_plain_sum(call.args, call.ty) {
-        return if sign > 0 { call.zip(i64::wrapping_add) } else { call.zip(i64::wrapping_sub) };
+        let reason = overflow::reason(call.ty);
+        return if sign > 0 {
+            call.zip_checked(reason, overflow::sum)
+        } else {
+            call.zip_checked(reason, overflow::difference)
+        };
     }
     let (value, amount, clock) = (call.number(0), call.number::<i64>(1), Clock::new(call.ty, Tz::UTC));
     let is_months = call.args[1].ty == Type::IntervalYearMonth;
     call.numbers(|row| {
-        let (time, amount) = (clock.read(value(row)), amount(row).wrapping_mul(sign));
+        // A time of day goes round the clock.
+        let amount = if matches!(clock, Clock::Time(_)) { amount(row) % DAY_MS } else { amount(row) };
+        let (time, amount) = (clock.read(value(row)), amount.checked_mul(sign).ok_or(OUT_OF_RANGE)?);
         let moved = match clock {
             _ if is_months => add_months(time, amount),
             Clock::Date => add_ms(time, amount - amount % DAY_MS),
@@ -326,6 +337,8 @@ fn add_units(args: &mut Vec<Expr>) -> Result<Option<Expr>> {
 }
 
 fn difference(call: &Call) -> Output {
+    const TOO_FAR: &str =
+        "the result does not fit INT; use a larger unit, or subtract values of EXTRACT(EPOCH FROM time)";
     let are_instants = call.args[1..].iter().all(|arg| matches!(arg.ty, Type::TimestampLtz(_)));
     let [from, to] = [1, 2].map(|at| {
         let (value, clock) =
@@ -333,16 +346,17 @@ fn difference(call: &Call) -> Output {
         move |row| clock.read(value(row))
     });
     let unit = Unit::of(call.args);
-    let ms = |(seconds, nanos): Local| seconds.wrapping_mul(1000).wrapping_add((nanos / 1_000_000).into());
+    let ms = |(seconds, nanos): Local| i128::from(seconds) * 1000 + i128::from(nanos / 1_000_000);
     call.numbers(|row| {
         let (from, to) = (from(row), to(row));
-        Ok(Some(match unit? {
-            Unit::Ms(size) => ms(to).wrapping_sub(ms(from)) / size,
+        let count = match unit? {
+            Unit::Ms(size) => i64::try_from(ms(to) - ms(from)).map_err(|_| TOO_FAR)? / size,
             Unit::Months(size) => {
                 let (early, late) = (from.min(to), from.max(to));
                 let months = month_of(late.0) - month_of(early.0);
                 (months - i64::from(add_months(early, months) > late)) / if from > to { -size } else { size }
             }
-        }))
+        };
+        i32::try_from(count).map(|_| Some(count)).map_err(|_| TOO_FAR)
     })
 }

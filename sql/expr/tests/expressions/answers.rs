@@ -9,6 +9,7 @@ use regex::Regex;
 use super::*;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/functions");
+const OVERFLOWS: &str = "  overflows: ";
 const ROWS: usize = 7;
 /// Enough copies of the rows to fill more than one word of a bitmap.
 const COPIES: usize = 10;
@@ -19,6 +20,10 @@ fn inputs(zone: Tz) -> (Table, Vec<Table>) {
         serde_json::from_str(include_str!("../functions/columns.json")).unwrap();
     let empty = Table { zone, ..Table::default() };
     let mut rows = vec![empty.clone(); ROWS];
+    for (id, row) in (0..).zip(&mut rows) {
+        row.names.push("id".into());
+        row.exprs.push(Expr::bigint(id));
+    }
     let mut table =
         empty.with("id", Type::Int, Arc::new(Int32Array::from_iter_values(0..(ROWS * COPIES) as i32)));
     for (name, (ty, values)) in columns {
@@ -54,6 +59,28 @@ fn answer(sql: &str, (table, rows): &(Table, Vec<Table>)) -> Result<(String, Tex
     assert!(branch.iter().step_by(3).eq(&thirds), "{sql} in a branch");
     assert_eq!(table.select(sql, "id < 0").unwrap().1, [], "{sql} on no rows");
     Ok((ty.to_string(), folded))
+}
+
+/// The rows that overflow, and the expression with those ruled out. Each must also fail within a column.
+fn without_overflows(sql: &str, (table, rows): &(Table, Vec<Table>)) -> (Vec<usize>, String) {
+    let overflows = |table: &Table, sql: &str| {
+        table.select(sql, "TRUE").is_err_and(|error| error.message().contains("does not fit"))
+    };
+    let found: Vec<usize> = (0..ROWS).filter(|row| overflows(&rows[*row], sql)).collect();
+    if found.is_empty() {
+        return (found, sql.into());
+    }
+    assert!(table.bind(sql).unwrap().can_fail(), "{sql} claims that it cannot fail");
+    for row in &found {
+        assert!(overflows(table, &format!("CASE WHEN id % {ROWS} = {row} THEN {sql} END")), "{sql}: {row}");
+    }
+    let others = found.iter().map(|row| format!("id % {ROWS} <> {row}")).collect::<Vec<_>>().join(" AND ");
+    let guarded = format!("CASE WHEN {others} THEN {sql} END");
+    assert_eq!(table.values_where(sql, &others), table.values_where(&guarded, &others), "{sql}");
+    if sql.starts_with("CAST(") {
+        assert_eq!(table.values(&format!("TRY_{sql}")), table.values(&guarded), "TRY_{sql}");
+    }
+    (found, guarded)
 }
 
 /// An array index below 1 gives null from a column, but is refused as a constant.
@@ -94,8 +121,21 @@ fn types_and_values_are_flinks() {
                 assert_ne!(parse(ours), parse(expected), "{sql} does not differ");
                 expected = ours;
             }
-            let found = answer(sql, &tables);
-            if found.as_ref().ok() != parse(expected).as_ref() {
+            let marked: Vec<usize> = lines
+                .next_if(|next| next.starts_with(OVERFLOWS))
+                .map_or(Vec::new(), |line| serde_json::from_str(&line[OVERFLOWS.len()..]).expect(line));
+            let mut wanted = parse(expected);
+            let (overflows, guarded) = match &mut wanted {
+                Some((_, values)) => {
+                    marked.iter().for_each(|row| values[*row] = None);
+                    without_overflows(sql, &tables)
+                }
+                None => (Vec::new(), sql.to_string()),
+            };
+            let found = answer(&guarded, &tables);
+            if overflows != marked {
+                wrong.push(format!("{sql} overflows in rows {overflows:?}, not {marked:?}"));
+            } else if found.as_ref().ok() != wanted.as_ref() {
                 let found = found.map_or_else(
                     |error| format!("error: {}", error.message()),
                     |(ty, values)| format!("{ty} {}", serde_json::json!(values)),

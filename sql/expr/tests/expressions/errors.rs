@@ -8,6 +8,12 @@ fn errors_name_the_cause_and_the_remedy() {
     for (sql, message) in [
         ("lowr(s)", "unknown function 'lowr'; did you mean 'LOWER'?"),
         ("COUNTT(s)", "did you mean 'COUNT'?"),
+        ("CONUT(s)", "did you mean 'COUNT'?"),
+        ("CAST('.' AS INT)", "not valid"),
+        (
+            "ASCII(s) * 50000000",
+            "ASCII(s) * 50000000 for ASCII(s) = 49: the result does not fit INT; CAST an operand to BIGINT",
+        ),
         ("LEFT(s)", "cannot be applied to (STRING); it accepts (STRING, INTEGER)"),
         ("s = 1", "add a CAST"),
         ("UPPER(DISTINCT s)", "takes no DISTINCT"),

@@ -3,6 +3,7 @@
 
 A line is `EXPRESSION => TYPE [VALUES]`, with a value for each row of columns.json, or `EXPRESSION => error: ..`.
 A following `  differs: REASON => ANSWER` is Flott's deliberate answer. `zone NAME` sets the session's time zone.
+A following `  overflows: [ROWS]` lists the rows, from 0, where Flott deliberately fails; the others must agree.
 
 Expressions share a SELECT. If it fails, they are marked `=> retry`, and the next run asks each alone.
 """
