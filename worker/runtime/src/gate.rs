@@ -325,6 +325,9 @@ impl InputGate {
     fn combine_time(&mut self) {
         let live = self.channels.iter().filter(|channel| !channel.ended);
         let active = live.clone().filter(|channel| !channel.idle).map(|channel| channel.watermark).min();
+        // A finishing channel must not end event time for idle ones, which may resume.
+        let active =
+            active.filter(|time| *time < i64::MAX || live.clone().all(|channel| channel.watermark == *time));
         if active.is_none() && live.count() > 0 {
             if !std::mem::replace(&mut self.idle, true) {
                 self.out.push_back(Input::Signal(Signal::Idle(true)));

@@ -71,6 +71,19 @@ fn the_watermark_is_the_minimum_over_active_channels() {
 }
 
 #[test]
+fn a_finishing_channel_does_not_end_time_for_an_idle_one() {
+    let (mut gate, mut writers) = gate(&[0, 0]);
+    signal(&mut writers[1], Signal::Idle(true));
+    assert!(drain(&mut gate).is_empty());
+    signal(&mut writers[0], Signal::Watermark(i64::MAX));
+    signal(&mut writers[0], Signal::EndOfInput);
+    assert_eq!(drain(&mut gate), ["idle true"]);
+    signal(&mut writers[1], Signal::Idle(false));
+    signal(&mut writers[1], Signal::Watermark(7));
+    assert_eq!(drain(&mut gate), ["idle false", "watermark 7"]);
+}
+
+#[test]
 fn a_channel_that_ended_does_not_hold_back_time() {
     let (mut gate, mut writers) = gate(&[0, 0]);
     signal(&mut writers[0], Signal::Watermark(i64::MAX));
