@@ -15,16 +15,25 @@ const MARGIN: u32 = 4;
 pub struct Pace {
     /// Records per piece; `None` if the task is fast enough for whole batches.
     records: Option<usize>,
+    /// Size and time of the first of the current run of slow pieces.
+    slow: Option<(usize, Duration)>,
 }
 
 impl Pace {
     /// Takes the processing time of `records` records. Returns the new piece size, if it changed.
     pub fn after(&mut self, records: usize, took: Duration) -> Option<usize> {
         if took > PIECE {
+            // If a much smaller piece takes as long, the cost is per call, and splitting only multiplies it.
+            let (first, first_took) = *self.slow.get_or_insert((records, took));
+            if records < first / 4 && (first_took * 3 / 4..first_took * 2).contains(&took) {
+                (self.records, self.slow) = (Some(first), None);
+                return self.records;
+            }
             let fit = records as u128 * PIECE.as_nanos() / took.as_nanos().max(1);
             let fit = usize::try_from(fit).unwrap_or(usize::MAX).max(1);
             return (self.records.replace(fit) != Some(fit)).then_some(fit);
         }
+        self.slow = None;
         let limit = self.records?;
         if records < limit || took * MARGIN > PIECE {
             return None;
@@ -48,6 +57,18 @@ mod tests {
         let mut pace = Pace::default();
         assert_eq!(pace.after(1_024, ms(1)), None);
         assert_eq!(pace.after(1, ms(19)), None);
+    }
+
+    #[test]
+    fn a_fixed_cost_per_call_does_not_shrink_pieces_to_one_record() {
+        for cost in [21, 100, 5_000] {
+            let (mut pace, mut piece, mut done) = (Pace::default(), 4_096, 0);
+            for _ in 0..1_000 {
+                done += piece;
+                piece = pace.after(piece, ms(cost)).unwrap_or(piece);
+            }
+            assert!(done > 1_000_000, "{done} records at {cost} ms");
+        }
     }
 
     #[test]
