@@ -63,12 +63,12 @@ impl Ledger {
                     at_ms: now.wall_ms,
                 }));
             }
-            self.look(record, now);
+            self.job_changed(record, now);
         }
     }
 
     /// A job has changed.
-    pub fn look(&mut self, record: &JobRecord, now: Now) {
+    pub fn job_changed(&mut self, record: &JobRecord, now: Now) {
         let job = record.id();
         let Ledger { places, jobs, actions, .. } = self;
         if record.state().is_terminal() {
@@ -91,6 +91,17 @@ impl Ledger {
             JobLedger::new(record, folder, now, actions)
         });
         ledger.look(record, now);
+    }
+
+    /// For callers of `apply`, which returns no decisions: infers them from the job.
+    #[deprecated = "use `follow` and `job_changed`"]
+    pub fn look(&mut self, record: &JobRecord, now: Now) {
+        if let Some(ledger) = self.jobs.get_mut(&record.id()) {
+            for effect in ledger.inferred(record) {
+                ledger.follow(record, effect, now, &mut self.actions);
+            }
+        }
+        self.job_changed(record, now);
     }
 
     /// Follows the machine's decisions. Call it after each event, with the state that the event left.

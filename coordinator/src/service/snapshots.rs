@@ -238,7 +238,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
         let now = self.now();
         for record in changed.into_iter().filter_map(|job| self.state.job(job)) {
-            self.ledger.look(record, now);
+            self.ledger.job_changed(record, now);
         }
         let (timers, link) = (&self.timers, &self.link);
         self.ledger.tick(&self.state, now, |worker| timers.expects(worker) || link.is_behind(worker));

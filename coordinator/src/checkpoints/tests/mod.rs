@@ -97,7 +97,7 @@ impl Leader {
         let (effects, now) = (transition(&mut self.state, event).checkpoints, self.now());
         self.ledger.follow(&self.state, &effects, now);
         if let Some(record) = self.state.job(JOB) {
-            self.ledger.look(record, now);
+            self.ledger.job_changed(record, now);
         }
     }
 
