@@ -156,6 +156,8 @@ impl<K: Key> KeyedState<K> {
         self.store.set_now_ms(now_ms);
         if fetching.singles.is_multiple_of(SINGLES_AT_ONCE) {
             self.end();
+            // Nothing is evicted while a snapshot drains, and the caller may loop for long.
+            self.drain_some(SINGLES_AT_ONCE);
             self.bound_timers()?;
             self.make_room(SINGLES_AT_ONCE)?;
         }

@@ -172,6 +172,7 @@ mod tests {
         keyed.attach(&OperatorContext::new(Rc::new(task), "operator", "uid"), "").unwrap();
         let map = LargeMapState::register(keyed.store(), "map").unwrap();
         let list = LargeListState::register(keyed.store(), "list").unwrap();
+        assert!(keyed.store().refuse_large("this").unwrap_err().to_string().contains("state 'map'"));
         keyed.restore().unwrap();
         (keyed, map, list)
     }

@@ -118,6 +118,15 @@ impl StateStore {
         Ok(())
     }
 
+    /// Refuses large states in an operator that visits all keys: their keys are not in memory.
+    pub(crate) fn refuse_large(&self, operator: &str) -> Result<()> {
+        self.large.first().map_or(Ok(()), |(name, _)| {
+            Err(Error::user(format!(
+                "state '{name}': {operator} cannot have a large map or list; use `map_state` or `list_state`"
+            )))
+        })
+    }
+
     /// Registers a state with one row per key and subkey.
     pub(super) fn register_large(&mut self, name: &str, subkey: Shape, value: &Shape) -> Result<usize> {
         self.check_name(name)?;

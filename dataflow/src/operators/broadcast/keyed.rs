@@ -128,6 +128,7 @@ impl<K: Key, O: 'static> KeyedBroadcastContext<'_, K, O> {
         &mut self,
         mut apply: impl FnMut(&K, &mut OtherKeyContext<'_, '_, O>) -> Result<()>,
     ) -> Result<()> {
+        self.keyed.store().refuse_large("a function that calls `apply_to_keyed_state`")?;
         let mut result = Ok(());
         self.keyed.for_each_key(|key, store| {
             if result.is_ok() {
