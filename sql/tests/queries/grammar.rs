@@ -77,7 +77,7 @@ impl Grammar {
                     ),
                     1 => format!("n >= (SELECT {}(n) FROM {other} b)", self.pick(&["MAX", "AVG", "MIN"])),
                     _ => format!(
-                        "{} (SELECT * FROM {other} b WHERE a.k = b.k AND b.n > 2)",
+                        "{} (SELECT * FROM {other} b WHERE a.k = b.k AND a.n < b.n)",
                         self.pick(&["EXISTS", "NOT EXISTS"])
                     ),
                 };
