@@ -28,7 +28,14 @@ pub struct Rank {
     pub output: Vec<Type>,
 }
 
+/// A longer final top is sorted once when it is due, instead of merged with each batch.
+const MERGED_ROWS_MAX: usize = 10_000;
+
 impl Rank {
+    fn sorts_when_due(&self) -> bool {
+        self.limit > MERGED_ROWS_MAX && !self.retracts && !matches!(self.emit, Emit::Changes { .. })
+    }
+
     /// Rows need not be stored if none is ever emitted again.
     pub fn stores_rows(&self) -> bool {
         let Emit::Changes { with_before } = self.emit else { return true };
@@ -186,7 +193,13 @@ impl Stateful for Ranking {
             let mut keep = |order: &[u8], row: &[u8]| {
                 [order, row].into_iter().for_each(|part| put_bytes(part, &mut new))
             };
-            if self.spec.retracts {
+            if self.spec.sorts_when_due() {
+                rows.of(slot)
+                    .iter()
+                    .for_each(|row| keep(orders.of(*row), encoder.row(*row as usize, &mut buffer)));
+                self.tops.value_mut(slot).append(&mut new);
+                continue;
+            } else if self.spec.retracts {
                 for row in rows.of(slot) {
                     let (encoded, kind) =
                         (encoder.row(*row as usize, &mut buffer), batch.kinds().get(*row as usize));
@@ -222,7 +235,16 @@ impl Stateful for Ranking {
             return self.output.flush(out).map(|()| false);
         }
         for slot in self.tops.slots() {
-            let top = std::mem::take(self.tops.value_mut(slot));
+            let mut top = std::mem::take(self.tops.value_mut(slot));
+            if self.spec.sorts_when_due() {
+                let all = std::mem::take(&mut top);
+                let mut rows: Vec<_> = pairs(&all).collect();
+                rows.sort_by_key(|(order, _)| *order);
+                rows.into_iter()
+                    .take(self.spec.limit)
+                    .flat_map(<[_; 2]>::from)
+                    .for_each(|part| put_bytes(part, &mut top));
+            }
             self.emit(slot, &[], &top, false, out)?;
             if self.spec.retracts {
                 let (group, key, _) = self.tops.get(slot);

@@ -6,7 +6,7 @@ use flott_expr::{Expr, ExprKind};
 use flott_types::Type;
 
 /// Inlining may double an expression at each step, so it stops at this many nodes.
-pub const INLINED_NODES_MAX: usize = 2000;
+pub const INLINED_NODES_MAX: usize = 500;
 
 pub trait ExprExt {
     fn children(&self) -> &[Expr];

@@ -9,7 +9,8 @@ use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
 use flott_types::Tz;
 
-const KEYS: [&str; 6] = [
+const KEYS: [&str; 7] = [
+    "table.exec.source.cdc-events-duplicate",
     "table.local-time-zone",
     "table.exec.source.idle-timeout",
     "table.exec.accept-changed-query",
@@ -34,6 +35,8 @@ pub struct PlannerSettings {
     pub idle_timeout: Duration,
     pub accepts_changed_query: bool,
     pub drops_nulls: bool,
+    /// Whether changelog sources are repaired by their primary key.
+    pub normalizes_changelogs: bool,
     /// Uses the general operators and shares no subplans, to test the special cases against.
     pub without_rules: bool,
 }
@@ -52,6 +55,7 @@ impl PlannerSettings {
                     value.parse().map_err(|_| invalid("expected a zone such as UTC or Asia/Shanghai"))?
             }
             "table.exec.source.idle-timeout" => self.idle_timeout = duration()?,
+            "table.exec.source.cdc-events-duplicate" => self.normalizes_changelogs = either("false", "true")?,
             "table.exec.accept-changed-query" => self.accepts_changed_query = either("false", "true")?,
             "table.exec.sink.not-null-enforcer" => self.drops_nulls = either("ERROR", "DROP")?,
             "table.exec.state.ttl" if duration()?.is_zero() => {}

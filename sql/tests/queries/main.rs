@@ -1,6 +1,7 @@
 //! Whole queries through a session: against Flink's answers, against each other, and across restarts.
 
 mod answers;
+mod cases;
 mod grammar;
 mod harness;
 mod random;

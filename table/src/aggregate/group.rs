@@ -64,7 +64,10 @@ impl Spec for Group {
             deadlines: Deadlines::open(ctx, "groups")?,
             clock: Clock::open(ctx)?,
             output: Output::new(&self.output),
-            global: Keys::global_group(ctx).filter(|_| self.keys == 0),
+            global: match Keys::global_group(ctx) {
+                Some(group) if self.keys == 0 && !Clock::had_finished(ctx, group)? => Some(group),
+                _ => None,
+            },
         }))
     }
 }

@@ -12,7 +12,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
 
 use super::pairs::{Probe, Shape, Stored};
-use crate::row::token::{items, put_bytes, put_int, remove_item, take_bytes, take_int};
+use crate::row::token::{items, put_bytes, put_int, remove_items, take_bytes, take_int};
 use crate::row::{BATCH_ROWS, Encoder, Output, is_added, times};
 use crate::state::{Deadlines, Keys, RecordTable, RowsByKey};
 use crate::stateful::{Spec, Stateful};
@@ -152,7 +152,8 @@ impl Joining {
             spec.shape.null_keys(batch.columns()).filter(|_| expiry.is_none() || !spec.shape.outer[side]);
         let (rows, header, granule) =
             (RowsByKey::new(slots, table.slots().len()), spec.count_bytes(side), spec.granule_ms());
-        let (mut item, mut added, mut timers) = (Vec::new(), Vec::new(), HashSet::new());
+        let (mut item, mut added, mut removed, mut timers) =
+            (Vec::new(), Vec::new(), Vec::new(), HashSet::new());
         for slot in table.slots() {
             let list = table.value_mut(slot);
             for row in rows.of(slot).iter().map(|row| *row as usize) {
@@ -172,11 +173,12 @@ impl Joining {
                 if is_added(batch.kinds().get(row)) {
                     put_bytes(&item, &mut added);
                 } else {
-                    list.append(&mut added);
-                    remove_item(list, header, &item[header..]);
+                    put_bytes(&item[header..], &mut removed);
                 }
             }
             list.append(&mut added);
+            remove_items(list, header, &removed);
+            removed.clear();
         }
         timers.into_iter().try_for_each(|(slot, time)| self.deadlines[side].set(table, slot, time))
     }

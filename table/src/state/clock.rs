@@ -36,6 +36,17 @@ impl Clock {
         Ok(clock)
     }
 
+    /// Whether the task of a key group had already finished in the restored snapshot, and so left no state.
+    pub fn had_finished(ctx: &OperatorContext, group: u16) -> Result<bool> {
+        let items = ctx.state.as_ref().map_or(Ok(Vec::new()), |state| state.list(LIST))?;
+        let saved: Vec<(u16, Vec<i64>)> =
+            items.iter().map(|item| decode_value(item)).collect::<Result<_>>()?;
+        let is_open = |(start, times): &(u16, Vec<i64>)| {
+            group.checked_sub(*start).is_some_and(|at| usize::from(at) < times.len())
+        };
+        Ok(!saved.is_empty() && !saved.iter().any(is_open))
+    }
+
     /// The task's key groups.
     pub fn groups(&self) -> Range<u16> {
         let groups = self.ctx.task.key_groups();

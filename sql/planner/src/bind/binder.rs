@@ -12,7 +12,7 @@ use crate::logical::Rel;
 use crate::table::Source;
 
 /// Views are expanded where they are used, which can grow exponentially.
-const NODES_MAX: usize = 5000;
+pub const NODES_MAX: usize = 5000;
 
 pub struct Binder<'a> {
     pub(super) planner: &'a Planner<'a>,

@@ -99,7 +99,14 @@ impl Binder<'_> {
                     None => order(Clause::new(self, &Names::of("", &rel)).scalar(&key.expr)?, key),
                 };
                 let order = order_by.iter().map(key).collect::<Result<_>>()?;
-                Selected { width: rel.width(), rel, order, correlation: Vec::new(), of_no_rows: None }
+                Selected {
+                    width: rel.width(),
+                    rel,
+                    order,
+                    correlation: Vec::new(),
+                    residual: Vec::new(),
+                    of_no_rows: None,
+                }
             }
         };
         self.named.truncate(enclosing);
@@ -130,7 +137,7 @@ impl Binder<'_> {
         if limit.is_none() && offset == 0 {
             return Ok(selected);
         }
-        if !selected.correlation.is_empty() {
+        if !selected.correlation.is_empty() || !selected.residual.is_empty() {
             return Err(unsupported(query.span(), "LIMIT in a correlated subquery"));
         }
         let (width, limit) = (selected.rel.width(), limit.map(|limit| limit as usize + offset as usize));

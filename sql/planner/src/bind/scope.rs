@@ -23,6 +23,12 @@ pub const DEFERRED: usize = 3 * OUTER;
 
 /// A column that an operator appends to the rows of a `SELECT`.
 pub enum Deferred {
+    /// TRUE if `on` holds for a row of `rel` followed by `values`; NULL otherwise.
+    Match {
+        rel: Rel,
+        values: Vec<Expr>,
+        on: Vec<Expr>,
+    },
     RowNumber {
         partition: Vec<Expr>,
         order: Vec<Order>,

@@ -6,11 +6,11 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, SelectItem, Spanned};
 use flott_table::aggregate::Function;
 
-use super::binder::{Binder, error, unknown, unsupported};
+use super::binder::{Binder, NODES_MAX, error, unknown, unsupported};
 use super::calls::{as_function, as_path, last_name};
 use super::names::Names;
 use super::scope::{AGGREGATE, Clause, DEFERRED, Deferred, OUTER, order};
-use super::subquery::{attach, decorrelate};
+use super::subquery::{attach, decorrelate, matched};
 use crate::exprs::{ExprExt, columns, conjuncts, intern};
 use crate::logical::{Order, Rel};
 
@@ -23,6 +23,8 @@ pub struct Selected {
     pub order: Vec<Order>,
     /// Values of the outer query that the correlation columns must equal.
     pub correlation: Vec<Expr>,
+    /// Other conditions on outer columns, over these and the columns of `rel`.
+    pub residual: Vec<Expr>,
     /// If there is always exactly one row: its first value for empty input.
     pub of_no_rows: Option<Expr>,
 }
@@ -166,10 +168,9 @@ impl Stage {
                 (Some(at @ DEFERRED..), _) => Ok(self.computed[at - DEFERRED]),
                 (Some(at @ AGGREGATE..), Some(keys)) => Ok(keys.len() + at - AGGREGATE),
                 (Some(AGGREGATE..), None) => Err("an aggregate is not allowed in WHERE; use HAVING".into()),
-                (Some(OUTER..), _) => Err(
-                    "a subquery may use outer columns only in equalities of its WHERE; rewrite it as a join"
-                        .into(),
-                ),
+                (Some(OUTER..), _) => {
+                    Err("a subquery may use outer columns only in its WHERE; rewrite it as a join".into())
+                }
                 (Some(at), Some(_)) => Err(format!(
                     "column '{}' is neither grouped nor aggregated; add it to GROUP BY, or use an aggregate",
                     self.input_names[at]
@@ -191,9 +192,22 @@ impl Stage {
         deferred: impl IntoIterator<Item = Deferred>,
         conditions: &[Expr],
     ) -> Result<Rel> {
+        let base = rel.clone();
         for one in deferred {
             rel = match one {
-                Deferred::Subquery { rel: other, keys } => attach(rel, other, self.rewrite_all(&keys)?)?,
+                Deferred::Subquery { rel: other, keys } => attach(rel, other, self.rewrite_all(&keys)?, "=")?,
+                Deferred::Match { rel: other, values, on } => {
+                    let values = self.rewrite_all(&values)?;
+                    if columns(&values).last() >= Some(&base.width()) || rel.nodes() > NODES_MAX {
+                        return Err(unsupported(self.span, "this nesting of correlated subqueries"));
+                    }
+                    attach(
+                        rel,
+                        matched(other, base.clone().project(values.clone()), on, self.span),
+                        values,
+                        "IS NOT DISTINCT FROM",
+                    )?
+                }
                 Deferred::RowNumber { partition, mut order, span } => {
                     order
                         .iter_mut()
@@ -213,7 +227,7 @@ fn refuse_row_numbers(deferred: &[Deferred]) -> Result<()> {
             *span,
             "ROW_NUMBER is not allowed here; select it in an inner query and filter on its alias",
         )),
-        Deferred::Subquery { .. } => Ok(()),
+        _ => Ok(()),
     })
 }
 
@@ -239,6 +253,9 @@ impl Binder<'_> {
         let mut conditions = clause.conditions(select.selection.as_ref())?;
         refuse_row_numbers(&clause.deferred)?;
         let (correlated, correlation) = decorrelate(&mut conditions);
+        let mut residual: Vec<Expr> = conditions
+            .extract_if(.., |one| matches!(columns([&*one]).last(), Some(OUTER..AGGREGATE)))
+            .collect();
         let rel = stage.apply(rel, clause.deferred.drain(..), &conditions)?;
         stage.computed.clear();
 
@@ -250,6 +267,13 @@ impl Binder<'_> {
         let qualify = clause.conditions(select.qualify.as_ref())?;
         let width = items.len();
         items.extend(correlated.iter().map(|key| (String::new(), key.clone(), span)));
+        for condition in &mut residual {
+            *condition = condition.replace(&mut |part| {
+                part.as_column().filter(|at| *at < OUTER)?;
+                items.push((String::new(), part.clone(), span));
+                Some(Expr::column(items.len() - 1, part.ty.clone()))
+            });
+        }
         let (is_distinct, mut sort) = (select.distinct == Some(ast::Distinct::Distinct), Vec::new());
         for key in order_by {
             let expr = match output_column(&key.expr, items[..width].iter().map(|item| &item.0))? {
@@ -269,8 +293,16 @@ impl Binder<'_> {
 
         let Clause { aggregates, mut deferred, window, .. } = clause;
         let is_grouped = !group_by.is_empty() || !aggregates.is_empty() || select.having.is_some();
-        let (is_global, is_filtered) =
-            (is_grouped && keys.is_empty(), !having.is_empty() || !deferred.is_empty());
+        let (is_global, is_filtered) = (
+            is_grouped && keys.is_empty(),
+            !having.is_empty() || !qualify.is_empty() || !deferred.is_empty(),
+        );
+        if !residual.is_empty() && (is_grouped || is_filtered) {
+            return Err(error(
+                span,
+                "a subquery that aggregates may compare outer columns only with =; rewrite it as a join",
+            ));
+        }
         if !correlated.is_empty()
             && (is_global && is_filtered || window.is_some() || refuse_row_numbers(&deferred).is_err())
         {
@@ -302,6 +334,7 @@ impl Binder<'_> {
             width,
             order: sort,
             correlation,
+            residual,
             of_no_rows,
         })
     }

@@ -2,13 +2,14 @@
 
 use flott_expr::{Expr, bind};
 use flott_schema::Result;
+use flott_syntax::Span;
 use flott_syntax::ast::{self, Spanned};
 use flott_types::Type;
 
 use super::binder::error;
 use super::scope::{AGGREGATE, Clause, Deferred, OUTER};
 use super::select::Selected;
-use crate::exprs::{ExprExt, columns};
+use crate::exprs::{ExprExt, columns, intern};
 use crate::logical::{Op, Rel};
 
 /// Removes the equalities between inner and outer values, and returns both lists.
@@ -27,10 +28,20 @@ pub fn decorrelate(conditions: &mut Vec<Expr>) -> (Vec<Expr>, Vec<Expr>) {
     found
 }
 
-pub fn attach(rel: Rel, other: Rel, keys: Vec<Expr>) -> Result<Rel> {
-    let equal = |(key, column): (Expr, Expr)| Expr::call("=", vec![key, column.remap(|at| at + rel.width())]);
+/// Joins `other` by its first columns.
+pub fn attach(rel: Rel, other: Rel, keys: Vec<Expr>, comparison: &str) -> Result<Rel> {
+    let equal =
+        |(key, column): (Expr, Expr)| Expr::call(comparison, vec![key, column.remap(|at| at + rel.width())]);
     let on = keys.into_iter().zip(other.columns()).map(equal).collect::<Result<_>>()?;
     Ok(Rel::join([rel, other], [true, false], on))
+}
+
+/// The distinct rows of `values` that have a partner in `other`, each followed by TRUE.
+pub fn matched(other: Rel, values: Rel, on: Vec<Expr>, span: Span) -> Rel {
+    let width = other.width();
+    let pairs = Rel::join([other, values.distinct()], [false; 2], on).at(span);
+    let columns = [&pairs.columns()[width..], &[Expr::boolean(true)]].concat();
+    pairs.project(columns).distinct()
 }
 
 fn has_one_row(rel: &Rel) -> bool {
@@ -50,65 +61,86 @@ impl Selected {
 }
 
 impl Clause<'_, '_> {
-    fn subquery(&mut self, query: &ast::Query, is_value: bool) -> Result<Selected> {
+    fn subquery(&mut self, query: &ast::Query, width: Option<usize>) -> Result<Selected> {
         let selected = self.binder.query_in(query, Some(self.names))?;
         // It may be joined up to three times.
         self.binder.count(selected.rel.nodes(), query.span())?;
-        match is_value && selected.width != 1 {
-            true => Err(error(
+        match width.filter(|width| *width != selected.width) {
+            Some(width) => Err(error(
                 query.span(),
-                format!("this subquery must select one column, not {}", selected.width),
+                format!("this subquery selects {} columns; select {width}", selected.width),
             )),
-            false => Ok(selected),
+            None => Ok(selected),
         }
     }
 
-    /// Whether the subquery has a row that passes `filter`, and in which the two values of `equal` agree.
-    fn has_row(
-        &mut self,
-        selected: &Selected,
-        filter: Vec<Expr>,
-        equal: Option<(Expr, Expr)>,
-    ) -> Result<Expr> {
-        let mut keys = (selected.correlation.clone(), selected.correlated());
-        keys.extend(equal);
-        keys.1.push(Expr::boolean(true));
-        let rel = selected.rel.clone().filter(filter).project(keys.1).distinct();
-        Expr::call("IS NOT NULL", vec![self.defer(Deferred::Subquery { rel, keys: keys.0 }, Type::Boolean)])
+    /// Whether the subquery has a row that passes `filter`, and whose value equals the outer one in each pair.
+    fn has_row(&mut self, selected: &Selected, filter: Vec<Expr>, equal: Vec<(Expr, Expr)>) -> Result<Expr> {
+        let mut pairs = (selected.correlation.clone(), selected.correlated());
+        pairs.extend(equal);
+        let (rel, (mut values, mut inner)) = (selected.rel.clone().filter(filter), pairs);
+        let deferred = if selected.residual.is_empty() {
+            inner.push(Expr::boolean(true));
+            Deferred::Subquery { rel: rel.project(inner).distinct(), keys: values }
+        } else {
+            let keys = values.clone();
+            let mut of_outer =
+                |value: Expr| Expr::column(rel.width() + intern(&mut values, value.clone()), value.ty);
+            let mut on: Vec<Expr> = keys
+                .into_iter()
+                .zip(inner)
+                .map(|(key, inner)| Expr::call("=", vec![inner, of_outer(key)]))
+                .collect::<Result<_>>()?;
+            for condition in &selected.residual {
+                on.push(condition.replace(&mut |part| {
+                    Some(of_outer(Expr::column(part.as_column()?.checked_sub(OUTER)?, part.ty.clone())))
+                }));
+            }
+            Deferred::Match { rel, values, on }
+        };
+        Expr::call("IS NOT NULL", vec![self.defer(deferred, Type::Boolean)])
     }
 
     pub fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
-        let selected = self.subquery(query, false)?;
+        let selected = self.subquery(query, None)?;
         if selected.of_no_rows.is_some() {
             Ok(Expr::boolean(true))
         } else {
-            self.has_row(&selected, Vec::new(), None)
+            self.has_row(&selected, Vec::new(), Vec::new())
         }
     }
 
     /// `IN`. Without `tells_unknown`, the result is false where SQL says unknown.
     pub fn is_in(&mut self, syntax: &ast::Expr, query: &ast::Query, tells_unknown: bool) -> Result<Expr> {
-        let (value, selected) = (bind(syntax, self)?, self.subquery(query, true)?);
+        let parts = if let ast::Expr::Tuple(all) = syntax { all } else { std::slice::from_ref(syntax) };
+        let values: Vec<Expr> = parts.iter().map(|part| bind(part, self)).collect::<Result<_>>()?;
+        let selected = self.subquery(query, Some(values.len()))?;
+        let (value, column) = (values[0].clone(), selected.rel.column(0));
+        if values.len() > 1 && (tells_unknown || selected.of_no_rows.is_some()) {
+            return Err(error(
+                syntax.span(),
+                "IN with several columns is supported only as a plain condition of WHERE; use EXISTS",
+            ));
+        }
         if selected.of_no_rows.is_some() {
             return Expr::call("=", vec![value, self.value_of(selected)?]);
         }
-        let column = selected.rel.column(0);
-        let ty = flott_expr::common_type(&value.ty, &column.ty);
-        let ty = ty.ok_or_else(|| {
-            error(
+        let pair = |(value, column): (Expr, Expr)| match flott_expr::common_type(&value.ty, &column.ty) {
+            Some(ty) => Ok((value.cast(&ty)?, column.cast(&ty)?)),
+            None => Err(error(
                 syntax.span(),
                 format!("cannot compare {} with the subquery's {}; cast one of them", value.ty, column.ty),
-            )
-        })?;
-        let found =
-            self.has_row(&selected, Vec::new(), Some((value.clone().cast(&ty)?, column.clone().cast(&ty)?)))?;
+            )),
+        };
+        let pairs = values.into_iter().zip(selected.rel.columns()).map(pair).collect::<Result<_>>()?;
+        let found = self.has_row(&selected, Vec::new(), pairs)?;
         if !tells_unknown {
             return Ok(found);
         }
-        let has_null = self.has_row(&selected, vec![Expr::call("IS NULL", vec![column])?], None)?;
+        let has_null = self.has_row(&selected, vec![Expr::call("IS NULL", vec![column])?], Vec::new())?;
         let is_null = Expr::call(
             "AND",
-            vec![Expr::call("IS NULL", vec![value])?, self.has_row(&selected, Vec::new(), None)?],
+            vec![Expr::call("IS NULL", vec![value])?, self.has_row(&selected, Vec::new(), Vec::new())?],
         )?;
         let is_unknown = Expr::call("OR", vec![has_null, is_null])?;
         Expr::call(
@@ -118,8 +150,8 @@ impl Clause<'_, '_> {
     }
 
     pub fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Expr> {
-        let selected = self.subquery(query, true)?;
-        if selected.of_no_rows.is_none() && !has_one_row(&selected.rel) {
+        let selected = self.subquery(query, Some(1))?;
+        if selected.of_no_rows.is_none() && !has_one_row(&selected.rel) || !selected.residual.is_empty() {
             return Err(error(
                 query.span(),
                 "a subquery that is used as a value must have at most one row; aggregate it, for example with MAX, or add LIMIT 1",
@@ -134,8 +166,14 @@ impl Clause<'_, '_> {
         let rel = selected.rel.clone().project([selected.correlated(), vec![column]].concat());
         let value = self.defer(Deferred::Subquery { rel, keys }, ty.clone());
         // A count over no rows is 0, but has no group to join with.
-        match selected.of_no_rows.clone().filter(|empty| *empty != Expr::null(ty)) {
-            Some(empty) => Expr::call("CASE", vec![self.has_row(&selected, Vec::new(), None)?, value, empty]),
+        match selected
+            .of_no_rows
+            .clone()
+            .filter(|empty| *empty != Expr::null(ty) && !selected.correlation.is_empty())
+        {
+            Some(empty) => {
+                Expr::call("CASE", vec![self.has_row(&selected, Vec::new(), Vec::new())?, value, empty])
+            }
             None => Ok(value),
         }
     }

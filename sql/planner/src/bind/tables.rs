@@ -223,6 +223,15 @@ impl Binder<'_> {
             };
             let (is_bounded, updates) =
                 (source.scan.is_bounded(), source.scan.changelog() != Changelog::Append && !is_batch);
+            if settings.normalizes_changelogs
+                && source.scan.changelog() != Changelog::Append
+                && source.info.primary_key.is_empty()
+            {
+                return Err(error(
+                    span,
+                    "'table.exec.source.cdc-events-duplicate' needs a key; declare a PRIMARY KEY for this table",
+                ));
+            }
             if is_batch && !is_bounded {
                 return Err(error(
                     span,

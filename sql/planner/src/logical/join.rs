@@ -1,11 +1,11 @@
 //! Analyzes join conditions.
 
-use flott_expr::Expr;
+use flott_expr::{Expr, ExprKind};
 use flott_table::join::Expiry;
 use flott_types::Type;
 
 use super::rel::{Op, Rel, Role};
-use crate::exprs::{ExprExt, columns, inequalities};
+use crate::exprs::{ExprExt, all_of, columns, inequalities};
 
 /// Larger offsets from a row time bound nothing, and could overflow.
 const OFFSET_MAX_MS: i64 = 1 << 50;
@@ -91,7 +91,19 @@ impl Joining {
                 _ => None,
             }
         };
-        let keys: Vec<JoinKey> = on.iter().filter_map(key).collect();
+        // Keys are computed for all rows, so one that can fail is a last resort, guarded by its side's conditions.
+        let has_safe_key = on.iter().any(|condition| !condition.can_fail() && key(condition).is_some());
+        let key = |condition: &Expr| key(condition).filter(|_| !has_safe_key || !condition.can_fail());
+        let mut keys: Vec<JoinKey> = on.iter().filter_map(key).collect();
+        for (side, value) in keys.iter_mut().flat_map(|key| key.sides.iter_mut().enumerate()) {
+            let guards =
+                on.iter().filter_map(|one| of_one_side(one, inputs[0].width())).filter(|one| one.0 == side);
+            if let Some(guard) =
+                all_of(&guards.map(|one| one.1).collect::<Vec<_>>()).filter(|_| value.can_fail())
+            {
+                value.kind = ExprKind::Call("CASE", vec![guard, value.clone(), Expr::null(value.ty.clone())]);
+            }
+        }
         let rest = on.iter().filter(|condition| key(condition).is_none()).cloned().collect();
         let window = |side: usize| {
             inputs[side].window_in(&keys.iter().map(|key| key.sides[side].clone()).collect::<Vec<_>>())
@@ -105,6 +117,10 @@ impl Joining {
         };
         Joining { keys, rest, method }
     }
+}
+
+fn has_cross_join(rel: &Rel) -> bool {
+    matches!(&rel.op, Op::Join { on, .. } if Joining::of(&rel.inputs, on).keys.is_empty() || rel.inputs.iter().any(has_cross_join))
 }
 
 impl Rel {
@@ -134,9 +150,10 @@ impl Rel {
         }
         let mut pushed = [Vec::new(), Vec::new()];
         let mut stays = |condition: &Expr, is_blocked: [bool; 2]| {
-            // Below the join it would see rows that have no partner.
-            let movable =
-                of_one_side(condition, width).filter(|(side, _)| !is_blocked[*side] && !condition.can_fail());
+            // Below the join it would see rows that have no partner. Only a missing key is worth that risk.
+            let movable = of_one_side(condition, width).filter(|(side, _)| {
+                !is_blocked[*side] && (!condition.can_fail() || has_cross_join([&left, &right][*side]))
+            });
             movable.map(|(side, condition)| pushed[side].push(condition)).is_none()
         };
         on.retain(|condition| stays(condition, outer));

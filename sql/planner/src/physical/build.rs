@@ -3,7 +3,7 @@
 //! Every operator has the job's parallelism, and only keyed edges move rows between tasks. A retraction therefore
 //! takes the same path as its row, and cannot overtake it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flott_connectors::Connectors;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
@@ -43,7 +43,8 @@ impl Plan {
                 Step::Lookup(_) => unreachable!("its join has absorbed it"),
                 Step::Values(rows) => self.values(env, rows, &uid)?,
                 Step::Calc { filter, project } => {
-                    let program = Program::new(all_of(filter).as_ref(), project, self.settings.zone)?;
+                    let program = Program::new(all_of(filter).as_ref(), project, self.settings.zone)?
+                        .with_names(&self.nodes[inputs[0]].0.names);
                     input().transform(&name, move |ctx| Ok(Calc(ctx.clone(), program.clone()))).uid(&uid)
                 }
                 Step::Union => {
@@ -116,8 +117,17 @@ impl Plan {
             format!("{} ({})", if input.retracts() { "changes" } else { "inserts" }, columns.join(", "))
         };
         let (node, inputs) = &self.nodes[at];
+        // Window columns have the same names for any size of window.
+        let (mut open, mut windows) = (BTreeSet::from_iter(inputs), String::new());
+        while let Some(earlier) = open.pop_last() {
+            let (earlier, inputs) = &self.nodes[*earlier];
+            if matches!(earlier.kind, "Window" | "WindowAggregate") {
+                windows += &format!(" after {}", earlier.detail);
+            }
+            open.extend(inputs);
+        }
         format!(
-            "{}({}) over {}",
+            "{}({}) over {}{windows}",
             node.kind,
             node.detail,
             inputs.iter().map(input).collect::<Vec<_>>().join(" and ")

@@ -14,7 +14,7 @@ use flott_types::Type;
 use super::lower::{Lowering, describe, emission};
 use super::node::{Node, State, Step};
 use crate::exprs::{ExprExt, intern};
-use crate::logical::{Aggregate, Rel, Role, Window, Windowing};
+use crate::logical::{Aggregate, Op, Rel, Role, Window, Windowing};
 
 /// Without slices a row is copied for each of its windows.
 const COPIES_MAX: i64 = 1440;
@@ -104,6 +104,13 @@ impl Lowering<'_> {
         let fused = rel.inputs[0]
             .fused_window(all_keys, all_calls)
             .filter(|window| window.is_processing_time || !self.settings.without_rules);
+        if fused.is_none()
+            && !rel.is_bounded
+            && matches!(&rel.inputs[0].op, Op::Window(window) if window.is_processing_time)
+        {
+            let message = "a processing-time window must be grouped by window_start and window_end, without DISTINCT, and its size must be a multiple of its step; use event time otherwise";
+            return Err(located(rel.inputs[0].span, Error::user(message)));
+        }
         let from = if fused.is_some() { &rel.inputs[0].inputs[0] } else { &rel.inputs[0] };
         let bound_of = |key: &Expr| key.as_column()?.checked_sub(from.width());
         let mut layout: Vec<Expr> = all_keys.iter().filter(|key| bound_of(key).is_none()).cloned().collect();

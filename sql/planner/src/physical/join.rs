@@ -55,11 +55,22 @@ impl Lowering<'_> {
         }
         let (left, right) =
             (self.input(&rel.inputs[0], &layouts[0])?, self.input(&rel.inputs[1], &layouts[1])?);
-        let (names, types) =
-            ([&left.names[..], &right.names].concat(), [left.types.clone(), right.types.clone()]);
+        let (mut names, types) = (left.names.clone(), [left.types.clone(), right.types.clone()]);
+        for mut name in right.names.iter().cloned() {
+            // Names identify columns in snapshots, so the sides must differ.
+            while names.contains(&name) {
+                name.push('\'');
+            }
+            names.push(name);
+        }
         let condition = all_of(&rest).map(|all| all.remap(|at| positions[at]));
         let equalities = keys.iter().enumerate().map(|(at, key)| {
-            format!("{} {} {}", left.names[at], if key.null_safe { "<=>" } else { "=" }, right.names[at])
+            format!(
+                "{} {} {}",
+                left.names[at],
+                if key.null_safe { "<=>" } else { "=" },
+                names[left.names.len() + at]
+            )
         });
         let mut detail = format!(
             "type=[{}], on=[{}]",
@@ -71,7 +82,8 @@ impl Lowering<'_> {
         );
         let condition = condition
             .map(|all| {
-                JoinCondition::new(all, self.settings.zone).map(|one| Arc::new(one) as Arc<dyn Condition>)
+                JoinCondition::new(all, &names, self.settings.zone)
+                    .map(|one| Arc::new(one) as Arc<dyn Condition>)
             })
             .transpose()?;
         let shape = Shape {
@@ -134,7 +146,8 @@ impl Lowering<'_> {
             Step::Calc { filter, project } => {
                 let (below, program) = (
                     self.load(&node.inputs[0], detail)?,
-                    Program::new(all_of(filter).as_ref(), project, self.settings.zone)?,
+                    Program::new(all_of(filter).as_ref(), project, self.settings.zone)?
+                        .with_names(&node.inputs[0].names),
                 );
                 Ok(Arc::new(move |take| below(&mut |batch| take(program.run(&batch, wall_clock_ms())?))))
             }

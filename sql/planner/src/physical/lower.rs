@@ -117,6 +117,9 @@ impl Lowering<'_> {
 
     fn scan(&self, source: &Rc<Source>, mut node: Node, needed: &[usize]) -> Node {
         node.changelog = source.scan.changelog();
+        if node.retracts() && self.settings.normalizes_changelogs {
+            node.changelog = Changelog::Upsert;
+        }
         node = match node.changelog {
             Changelog::Upsert => convert(node, Conversion::UpsertToRetract, &source.info.primary_key, needed),
             _ => node.select(needed.iter().copied()),

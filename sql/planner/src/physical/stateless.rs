@@ -43,10 +43,10 @@ pub struct JoinCondition {
 }
 
 impl JoinCondition {
-    pub fn new(expr: Expr, zone: Tz) -> Result<Self> {
+    pub fn new(expr: Expr, names: &[String], zone: Tz) -> Result<Self> {
         Ok(JoinCondition {
             read: columns([&expr]),
-            program: Program::new(None, std::slice::from_ref(&expr), zone)?,
+            program: Program::new(None, std::slice::from_ref(&expr), zone)?.with_names(names),
             expr,
         })
     }

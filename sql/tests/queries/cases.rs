@@ -1,0 +1,49 @@
+//! Answers worked out by hand: for deliberate differences from Flink, and for input that is too large to record.
+
+use crate::harness::{BATCH, STREAMING, Way, check_all, in_each_way, same_rows};
+
+const TABLES: &str = "
+    CREATE TABLE t (i BIGINT, arrived AS PROCTIME(),
+      ts AS CAST(TO_TIMESTAMP_LTZ(i, 3) AS TIMESTAMP(3)), WATERMARK FOR ts AS ts - INTERVAL '20' SECOND
+    ) WITH ('connector' = 'datagen', 'rows-per-second' = '10000000',
+      'fields.i.kind' = 'sequence', 'fields.i.start' = '1', 'fields.i.end' = '20000');
+    CREATE VIEW mixed AS SELECT * FROM (VALUES ('n', '1'), ('s', 'x')) AS v(kind, text);";
+
+/// Few key groups, so that each outgrows its pages and chunks.
+const SPILLING: Way = Way {
+    name: "spilling",
+    batch_rows: 500,
+    more: "SET 'pipeline.max-parallelism' = '2'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '512 kb';",
+    ..STREAMING
+};
+
+const CASES: [(&str, &str); 12] = [
+    ("SELECT SUM(n) FROM (SELECT COUNT(*) n FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(arrived), INTERVAL '99' DAY)) GROUP BY window_start, window_end)", "20000"),
+    ("SELECT COUNT(*), SUM(i) FROM t WHERE i < 0", "0 | NULL"),
+    ("SELECT 40000 / (SELECT COUNT(*) FROM t)", "2"),
+    ("SELECT COUNT(i), COUNT(*) FROM mixed LEFT JOIN t ON kind = 'n' AND CAST(text AS BIGINT) = i", "1 | 2"),
+    ("SELECT COUNT(*) FROM t a, t b, t c WHERE a.i + 1 = b.i AND b.i = c.i", "19999"),
+    ("SELECT MIN(r + i), MAX(r + i) FROM (SELECT i, ROW_NUMBER() OVER (PARTITION BY window_start, window_end ORDER BY i DESC) r
+      FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' HOUR)))", "20001 | 20001"),
+    ("SELECT COUNT(DISTINCT i / 2 - 5000), COUNT(DISTINCT MOD(i, 7000) * 1000), COUNT(DISTINCT CAST(MOD(i, 9000) AS STRING)) FROM t", "10001 | 7000 | 9000"),
+    ("SELECT COUNT(*), SUM(n) FROM (SELECT COUNT(*) n FROM t GROUP BY MOD(i, 3000), HOP(ts, INTERVAL '1' HOUR, INTERVAL '2' HOUR))", "6000 | 40000"),
+    ("SELECT COUNT(*), SUM(n) FROM (SELECT COUNT(*) n FROM t GROUP BY MOD(i, 5000), SESSION(ts, INTERVAL '1' HOUR))", "5000 | 20000"),
+    ("SELECT COUNT(*) FROM t a JOIN t b ON MOD(a.i, 4000) = MOD(b.i, 4000)", "100000"),
+    ("SELECT COUNT(*), SUM(n) FROM (SELECT MOD(i, 1000) k, COUNT(*) n FROM t GROUP BY MOD(i, 1000)) JOIN t ON k / 500 + 1 = i", "1000 | 20000"),
+    ("SELECT COUNT(*), SUM(n) FROM (SELECT COUNT(*) n FROM t GROUP BY ARRAY[MOD(i, 3), NULL], ROW(MOD(i, 2), 'é'))", "6 | 20000"),
+];
+
+#[test]
+fn queries_give_the_answers_worked_out_by_hand() {
+    check_all("cases", &CASES, |(query, wanted)| {
+        in_each_way(query, &[&BATCH, &SPILLING], &|way| {
+            same_rows(&[wanted.to_string()], &way.table(TABLES, query)?[1..])
+        })
+    });
+}
+
+#[test]
+fn a_sum_that_overflows_fails() {
+    let error = STREAMING.table(TABLES, "SELECT SUM(CAST(i AS SMALLINT)) FROM t").unwrap_err();
+    assert!(error.contains("overflows SMALLINT; cast its argument"), "{error}");
+}
