@@ -11,6 +11,7 @@ esac
 
 # shellcheck source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
+install_openssl_headers
 
 if [ $# -gt 1 ] || ! [[ ${1:-1} =~ ^[1-9][0-9]*$ ]]; then
   echo "usage: scripts/kafka-example.sh [ORDERS]" >&2
