@@ -58,6 +58,7 @@ struct Kind {
     /// One bit per row, for this batch and the previous one.
     present: Vec<u64>,
     previous: Vec<u64>,
+    filled: Vec<usize>,
     stale: Vec<usize>,
     pool: &'static [u8],
 }
@@ -81,7 +82,8 @@ impl Kind {
 
     #[inline(always)]
     fn text(&mut self, row: usize, field: usize, text: &str) {
-        self.texts[field].set(row, || view(self.pool, text));
+        let offset = text.as_ptr().addr().wrapping_sub(self.pool.as_ptr().addr());
+        self.texts[field].set(row, || text.len() as u128 | (offset as u128) << 96);
     }
 
     fn finish(&mut self, rows: usize, buffers: &Arc<[Buffer]>) -> Result<ArrayRef> {
@@ -89,22 +91,20 @@ impl Kind {
             return Ok(Arc::new(NullArray::new(rows)));
         }
         // Old strings under nulls would count towards the size of the batch.
-        self.stale.clear();
-        for (at, (previous, present)) in self.previous.iter().zip(&self.present).enumerate() {
-            let mut stale = previous & !present;
-            while stale != 0 {
-                self.stale.push(at * 64 + stale.trailing_zeros() as usize);
-                stale &= stale - 1;
-            }
-        }
+        set_bits(
+            self.previous.iter().zip(&self.present).map(|(previous, present)| previous & !present),
+            &mut self.stale,
+        );
+        set_bits(self.present.iter().copied(), &mut self.filled);
         let bits = Buffer::from_iter(self.present.iter().map(|word| word.to_le()));
         let nulls = Some(NullBuffer::new(BooleanBuffer::new(bits, 0, rows)));
         let columns = self.fields.iter().enumerate().map(|(at, field)| -> ArrayRef {
             match field.data_type() {
                 DataType::Null => Arc::new(NullArray::new(rows)),
                 DataType::Utf8View => {
+                    complete(&mut self.texts[at].values, &self.filled, self.pool);
                     let views = self.texts[at].finish(&self.stale);
-                    // SAFETY: each view is zero or from `view`, of a slice of the ASCII text that is buffer 0.
+                    // SAFETY: each view is zero or from `complete`, of a slice of the ASCII text that is buffer 0.
                     Arc::new(unsafe { StringViewArray::new_unchecked(views, buffers.clone(), nulls.clone()) })
                 }
                 DataType::Int64 => {
@@ -132,19 +132,29 @@ static MASKS: [u128; 13] = {
     masks
 };
 
-/// The view of `text`, which is a slice of `pool`. One load serves all lengths.
-#[inline(always)]
-fn view(pool: &[u8], text: &str) -> u128 {
-    let offset = text.as_ptr().addr().wrapping_sub(pool.as_ptr().addr());
-    let Some(head) = pool[offset..].first_chunk() else {
-        return make_view(text.as_bytes(), 0, offset as u32);
-    };
-    let head = u128::from_le_bytes(*head);
-    let rest = match MASKS.get(text.len()) {
-        Some(mask) => head & mask,
-        None => u128::from(head as u32) | (offset as u128) << 64,
-    };
-    u128::from(text.len() as u32) | rest << 32
+fn set_bits(words: impl Iterator<Item = u64>, rows: &mut Vec<usize>) {
+    rows.clear();
+    for (at, mut word) in words.enumerate() {
+        while word != 0 {
+            rows.push(at * 64 + word.trailing_zeros() as usize);
+            word &= word - 1;
+        }
+    }
+}
+
+/// Adds the first bytes to views that have only a length and an offset. In a loop this short, the cache misses
+/// on the text overlap.
+#[inline(never)]
+fn complete(views: &mut [u128], rows: &[usize], pool: &[u8]) {
+    for row in rows {
+        let Some(view) = views.get_mut(*row) else { return };
+        let (len, offset) = (*view as u32 as usize, (*view >> 96) as usize);
+        *view = match (pool[offset..].first_chunk().copied().map(u128::from_le_bytes), MASKS.get(len)) {
+            (Some(head), Some(mask)) => len as u128 | (head & mask) << 32,
+            (Some(head), None) => *view | u128::from(head as u32) << 32,
+            (None, _) => make_view(&pool[offset..][..len], 0, offset as u32),
+        };
+    }
 }
 
 pub struct Events {
