@@ -72,7 +72,7 @@ impl Fetched {
         let keyed = match of_operator.parts.is_empty() {
             true => None,
             false => {
-                let keyed = open_keyed(service, task, restored, memory, operator, &of_operator);
+                let keyed = open_keyed(service, task, restored, memory, operator, &of_operator, "");
                 Some(keyed.at(|| format!("operator {operator}"))?)
             }
         };
@@ -98,8 +98,12 @@ fn open_keyed(
     memory: &Arc<TaskMemory>,
     operator: OperatorId,
     of_operator: &RestoredOperator,
+    holds: &str,
 ) -> Result<Keyed> {
-    let place = Arc::new(OperatorFiles::new(service, task, operator)?);
+    // SQL operators filter their lookups, and mostly write.
+    let is_write_heavy =
+        of_operator.tables.values().map(|table| &*table.holds).chain([holds]).any(|holds| holds == "sql");
+    let place = Arc::new(OperatorFiles::new(service, task, operator, is_write_heavy)?);
     let from = restored.map(|restored| (&restored.from, of_operator.parts.clone()));
     memory.add_operator();
     Keyed::open(place, from, memory.clone())
@@ -185,12 +189,18 @@ impl OperatorState {
     }
 
     fn keyed(&self) -> Result<&Keyed> {
+        self.keyed_for("")
+    }
+
+    /// Opens the store at the first call, tuned for what the first table holds.
+    fn keyed_for(&self, holds: &str) -> Result<&Keyed> {
         if let Some(keyed) = self.keyed.get() {
             return Ok(keyed);
         }
         self.check()?;
         let Shared { service, task, restored, memory, .. } = &*self.shared;
-        let keyed = open_keyed(service, task, restored.as_ref(), memory, self.operator, &self.restored);
+        let keyed =
+            open_keyed(service, task, restored.as_ref(), memory, self.operator, &self.restored, holds);
         let keyed = keyed.at(|| self.place())?;
         Ok(self.keyed.get_or_init(|| keyed))
     }
@@ -336,7 +346,7 @@ impl OperatorState {
 
 impl StateBackend for OperatorState {
     fn table(&self, spec: TableSpec) -> Result<TableId> {
-        let keyed = self.keyed()?;
+        let keyed = self.keyed_for(spec.holds)?;
         let mut tables = self.tables.borrow_mut();
         if tables.contains_key(&spec.name) {
             return Err(Error::user(format!("table '{}' is registered twice", spec.name)).at(self.place()));

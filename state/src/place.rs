@@ -27,6 +27,7 @@ pub(crate) struct OperatorFiles {
     pub(crate) backup: PathBuf,
     /// The key groups of the whole task.
     of_task: KeyGroupRange,
+    pub(crate) is_write_heavy: bool,
 }
 
 impl OperatorFiles {
@@ -34,6 +35,7 @@ impl OperatorFiles {
         service: &Arc<StateService>,
         task: &TaskIdentity,
         operator: OperatorId,
+        is_write_heavy: bool,
     ) -> Result<Self> {
         Ok(OperatorFiles {
             service: service.clone(),
@@ -43,6 +45,7 @@ impl OperatorFiles {
             directory: service.work_directory(&task.file_stem(operator))?,
             backup: service.backup(task.job, task.attempt.task, operator, task.key_groups()),
             of_task: task.key_groups(),
+            is_write_heavy,
         })
     }
 
@@ -57,6 +60,7 @@ impl OperatorFiles {
             stem,
             backup: self.backup.with_file_name(range_name(key_groups)),
             of_task: self.of_task,
+            is_write_heavy: self.is_write_heavy,
         })
     }
 

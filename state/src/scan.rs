@@ -20,7 +20,7 @@ pub(crate) fn scan(
     after: Option<&ScanPlace>,
     row: ScannedRow<'_>,
 ) -> Result<Option<ScanPlace>> {
-    let mut stored = database.rows_of(table);
+    let mut stored = database.rows_of(table, range);
     // The current position in each run.
     let mut places: Vec<usize> = Vec::with_capacity(waiting.len());
     let begin = after.map_or(range.key_groups.start, |place| u32::from(place.key_group));

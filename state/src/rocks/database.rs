@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, DBRawIterator, Options, SstFileWriter, WriteOptions};
 
-use flott_dataflow::snapshot::WantedKey;
+use flott_dataflow::snapshot::{ScanRange, WantedKey};
 use flott_schema::key_group::KeyGroupRange;
 use flott_schema::{Error, ErrorKind, Result};
 
@@ -48,9 +48,9 @@ fn head(key_group: u16, table: u16) -> [u8; HEAD_BYTES] {
 
 impl Database {
     /// Opens or creates the database in `directory`.
-    pub(crate) fn open(directory: &Path, tuning: &Tuning) -> Result<Self> {
+    pub(crate) fn open(directory: &Path, options: &Options) -> Result<Self> {
         let expiry = Arc::<Expiry>::default();
-        let mut options = tuning.options().clone();
+        let mut options = options.clone();
         options.set_compaction_filter_factory(DropExpired(expiry.clone()));
         let families = [(COLUMN_FAMILY, options.clone())];
         let database = DB::open_cf_with_opts(&options, directory, families);
@@ -147,8 +147,15 @@ impl Database {
     }
 
     /// An ordered cursor over one table.
-    pub(crate) fn rows_of(&self, table: u16) -> TableRows<'_> {
-        let iterator = self.database.raw_iterator_opt(Tuning::page());
+    pub(crate) fn rows_of(&self, table: u16, range: &ScanRange) -> TableRows<'_> {
+        // Without a bound, the step past the last row would skip all tombstones up to the next live row.
+        let (mut options, last) =
+            (Tuning::page(), head(range.key_groups.end.saturating_sub(1) as u16, table));
+        options.set_iterate_upper_bound(match &range.below {
+            Some(below) => [&last, &below[..]].concat(),
+            None => (u32::from_be_bytes(last) + 1).to_be_bytes().to_vec(),
+        });
+        let iterator = self.database.raw_iterator_opt(options);
         TableRows { database: self, iterator, table, sought: Vec::new() }
     }
 

@@ -39,7 +39,8 @@ pub(crate) struct Begun {
 impl Begun {
     /// An empty database.
     pub(crate) fn empty(place: &Arc<OperatorFiles>) -> Result<Self> {
-        let database = Database::open(&place.path("db"), &place.service.tuning)?;
+        let database =
+            Database::open(&place.path("db"), place.service.tuning.options_for(place.is_write_heavy))?;
         let (place, unchecked) = (place.clone(), Vec::new());
         Ok(Begun { place, database, reusable: None, unchecked, has_others: false })
     }
@@ -114,7 +115,7 @@ fn begin(place: &Arc<OperatorFiles>, from: &RestoreFrom, group: &Group) -> Resul
     let (at, snapshot) = (place.clone(), from.clone());
     let sort = move |(index, part): &(usize, RestoredPart)| sort_part(&at, &snapshot, *index, part);
     let sorted = place.service.transfer.for_each(others.clone(), sort)?;
-    let opened = Database::open(&directory, &place.service.tuning);
+    let opened = Database::open(&directory, place.service.tuning.options_for(place.is_write_heavy));
     let database = opened.map_err(|error| explain(from, &unchecked, error)).at(|| from.to_string())?;
     let mut has_others = false;
     if let Some(part) = base {

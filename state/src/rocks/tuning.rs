@@ -3,8 +3,8 @@
 use std::sync::Mutex;
 
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, IngestExternalFileOptions, LogLevel,
-    Options, ReadOptions,
+    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType,
+    IngestExternalFileOptions, LogLevel, Options, ReadOptions, UniversalCompactOptions,
 };
 
 use crate::options::StateOptions;
@@ -18,6 +18,8 @@ pub(crate) const FILE_BYTES: u64 = 64 << 20;
 const OPEN_FILES_MAX: i32 = 512;
 /// Overlapping files allowed: each checkpoint adds one or more, and they cause no stalls.
 const OVERLAPPING_FILES: i32 = 8;
+/// Sorted runs of a write-heavy database before some are merged.
+const SORTED_RUNS: i32 = 32;
 const BITS_PER_KEY: f64 = 10.0;
 /// Readahead per compaction input file. There are about ten, and this memory is outside the cache budget.
 const COMPACTION_READ_BYTES: usize = 512 << 10;
@@ -25,6 +27,7 @@ const COMPACTION_READ_BYTES: usize = 512 << 10;
 /// Settings of the databases of an executor.
 pub(crate) struct Tuning {
     options: Options,
+    write_heavy: Options,
     /// Block, index and filter cache of all databases, and the sum of their tasks' shares.
     cache: Mutex<(Cache, usize)>,
 }
@@ -68,11 +71,34 @@ impl Tuning {
         options.set_log_level(LogLevel::Warn);
         options.set_keep_log_file_num(1);
         options.set_stats_dump_period_sec(0);
-        Tuning { options, cache: Mutex::new((cache, 0)) }
+        let mut write_heavy = options.clone();
+        blocks.set_block_size(16 << 10);
+        // Level 0 holds whole sorted runs here.
+        blocks.set_pin_l0_filter_and_index_blocks_in_cache(false);
+        write_heavy.set_block_based_table_factory(&blocks);
+        let mut universal = UniversalCompactOptions::default();
+        universal.set_size_ratio(20);
+        universal.set_min_merge_width(SORTED_RUNS / 2);
+        universal.set_max_size_amplification_percent(400);
+        write_heavy.set_compaction_style(DBCompactionStyle::Universal);
+        write_heavy.set_universal_compaction_options(&universal);
+        write_heavy.set_level_zero_file_num_compaction_trigger(SORTED_RUNS);
+        write_heavy.set_level_zero_slowdown_writes_trigger(4 * SORTED_RUNS);
+        write_heavy.set_level_zero_stop_writes_trigger(8 * SORTED_RUNS);
+        write_heavy.set_compaction_readahead_size(COMPACTION_READ_BYTES / 8);
+        write_heavy.set_optimize_filters_for_hits(false);
+        // A negative level makes LZ4 skip faster over data without matches.
+        write_heavy.set_compression_options(-14, -32, 0, 0);
+        Tuning { options, write_heavy, cache: Mutex::new((cache, 0)) }
     }
 
     pub(crate) fn options(&self) -> &Options {
         &self.options
+    }
+
+    /// Write-heavy databases trade disk space and lookup time for fewer compactions.
+    pub(crate) fn options_for(&self, is_write_heavy: bool) -> &Options {
+        if is_write_heavy { &self.write_heavy } else { &self.options }
     }
 
     /// Adds or removes a task's share of the cache.

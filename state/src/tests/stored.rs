@@ -17,7 +17,7 @@ const ROWS: [Row; 4] =
 
 /// Writes the rows, and deletes one that was there before.
 fn write(tuning: &Tuning, folder: &Path) {
-    let database = Database::open(folder, tuning).unwrap();
+    let database = Database::open(folder, tuning.options()).unwrap();
     let gone = RowRef { key_group: 3, table: 0, key: b"gone", value: Some(b"x") };
     database.write(|row| row(gone)).unwrap();
     let written = database.write(|row| {
@@ -61,7 +61,7 @@ fn a_database_of_the_first_version_is_read_as_ever() {
     if !sample.exists() && std::env::var_os("UPDATE").is_some() {
         let (made, linked) = (directory.path().join("made"), directory.path().join("linked"));
         write(&tuning, &made);
-        Database::open(&made, &tuning).unwrap().checkpoint(&linked).unwrap();
+        Database::open(&made, tuning.options()).unwrap().checkpoint(&linked).unwrap();
         copy(&linked, &sample);
     }
     let folder = directory.path().join("read");
