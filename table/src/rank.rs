@@ -211,6 +211,7 @@ impl Stateful for Ranking {
                 if best.is_empty() {
                     continue;
                 }
+                best.iter().for_each(|row| encoder.prefetch(*row));
                 let (mut old, mut best) = (pairs(old).peekable(), best.iter().copied().peekable());
                 for _ in 0..self.spec.limit {
                     match best.next_if(|row| old.peek().is_none_or(|old| self.beats(orders.of(*row), old.0)))

@@ -104,6 +104,11 @@ impl Call<'_> {
     pub fn parts(&self, mut each: impl FnMut(usize, &str) -> Cell<Range<usize>>) -> Output {
         let (source, mask) = (self.columns[0].as_string_view(), self.mask(0));
         let (views, nulls) = self.views(|row| {
+            if row + 8 < source.len()
+                && let [first, .., last] = source.value(row + 8).as_bytes()
+            {
+                [first, last].into_iter().for_each(flott_dataflow::state::prefetch);
+            }
             let text = source.value(row & mask);
             Ok(each(row, text)?.map(|part| part_view(source.views()[row & mask], text, part)))
         })?;

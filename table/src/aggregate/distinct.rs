@@ -12,7 +12,7 @@ use flott_schema::Result;
 use super::function::Call;
 use crate::row::token::put_int;
 use crate::row::{Encoder, Values, is_added};
-use crate::state::{Deadlines, RecordTable};
+use crate::state::{Deadlines, KeyList, RecordTable};
 
 const PAGE_BITS: u32 = 13;
 const PAGE: usize = 1 << PAGE_BITS;
@@ -91,9 +91,9 @@ impl Distinct {
             _ => None,
         };
         self.seen.begin()?;
-        // The page that each group used last, with its slot.
+        // The page that each group used last, with its position in `keys`.
         let mut last = vec![None; groups.slots().len()];
-        let (mut key, mut slots) = (Vec::new(), Vec::with_capacity(batch.len()));
+        let (mut keys, mut slots) = (KeyList::default(), Vec::with_capacity(batch.len()));
         for (row, group_slot) in group_slots.iter().enumerate() {
             let page = paged.as_ref().map(|values| values[row] >> PAGE_BITS);
             let last = &mut last[*group_slot as usize];
@@ -101,17 +101,20 @@ impl Distinct {
                 Some((other, slot)) if page == Some(other) => slot,
                 _ => {
                     let (group, group_key, _) = groups.get(*group_slot);
-                    group_key.clone_into(&mut key);
-                    match page {
-                        Some(page) => put_int(page, &mut key),
-                        None => encoder.put(row, &mut key),
-                    }
-                    let slot = self.seen.touch(group, &key);
+                    let slot = keys.push(group, |key| {
+                        key.extend_from_slice(group_key);
+                        match page {
+                            Some(page) => put_int(page, key),
+                            None => encoder.put(row, key),
+                        }
+                    });
                     *last = page.map(|page| (page, slot));
                     slot
                 }
             });
         }
+        let found = self.seen.touch_all(&keys);
+        slots.iter_mut().for_each(|slot| *slot = found[*slot as usize]);
         self.seen.fetch()?;
         self.deadlines.set_for_new(&self.seen, &slots, deadlines)?;
         let mut wanted = vec![0u8; batch.len()];

@@ -50,7 +50,10 @@ impl Hashed {
     /// Starts joining a batch of the other side.
     pub fn probe(&mut self, shape: &Shape, batch: ChangeBatch) -> Probe {
         let (encoder, mut key) = (Encoder::of_keys(&batch.columns()[..shape.keys()]), Vec::new());
-        let candidates = (0..batch.len()).map(|row| self.rows_of(encoder.row(row, &mut key))).collect();
+        let (firsts, of_rows) = encoder.distinct(batch.len());
+        let found: Vec<_> =
+            firsts.iter().map(|row| self.rows_of(encoder.row(*row as usize, &mut key))).collect();
+        let candidates = of_rows.iter().map(|at| found[*at as usize].clone()).collect();
         self.probe_with(shape, batch, candidates)
     }
 

@@ -154,9 +154,11 @@ impl Joining {
             (RowsByKey::new(slots, table.slots().len()), spec.count_bytes(side), spec.granule_ms());
         let (mut item, mut added, mut removed, mut timers) =
             (Vec::new(), Vec::new(), Vec::new(), HashSet::new());
+        let mut ahead = rows.all().iter().skip(8);
         for slot in table.slots() {
             let list = table.value_mut(slot);
             for row in rows.of(slot).iter().map(|row| *row as usize) {
+                ahead.next().inspect(|row| encoder.prefetch(**row));
                 if unneeded.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
                     continue;
                 }

@@ -1,10 +1,13 @@
 //! From columns to bytes.
 
+use std::hint::select_unpredictable;
+
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BinaryViewArray};
 use arrow_buffer::{ArrowNativeType, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow_schema::DataType;
 
+use flott_dataflow::state::prefetch;
 use flott_schema::{Error, Result};
 
 use super::token::{NULL, put_bytes, put_int, put_wide};
@@ -164,21 +167,71 @@ impl Encoder {
         }
     }
 
-    /// Whether two rows are equal. It may miss equal rows that hold nulls or nested values.
-    #[inline]
-    pub fn surely_equal(&self, one: usize, other: usize) -> bool {
-        self.0.iter().all(|(values, nulls)| {
-            nulls.as_ref().is_none_or(|nulls| nulls.is_null(one) == nulls.is_null(other))
-                && match values {
-                    Values::Integers(values) => values[one] == values[other],
-                    Values::Decimals(values) => values[one] == values[other],
-                    Values::Bytes(values) => {
-                        values.views()[one] == values.views()[other]
-                            || values.value(one) == values.value(other)
-                    }
-                    Values::Items(..) | Values::Fields(_) => false,
+    /// Finds most repeated rows, without reading strings and without unpredictable branches. Returns the rows that
+    /// are not repeats, and for each row the position of its equal among those.
+    pub fn distinct(&self, rows: usize) -> (Vec<u32>, Vec<u32>) {
+        fn mix(hashes: &mut [u64], words: impl Iterator<Item = u64>) {
+            hashes.iter_mut().zip(words).for_each(|(hash, word)| {
+                *hash = (hash.rotate_left(29) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+            });
+        }
+        fn verify(earlier: &mut [u32], is_equal: impl Fn(usize, usize) -> bool) {
+            for (row, other) in earlier.iter_mut().enumerate() {
+                *other = select_unpredictable(is_equal(row, *other as usize), *other, row as u32);
+            }
+        }
+        let mut hashes = vec![0; rows];
+        for (values, _) in &self.0 {
+            match values {
+                Values::Integers(values) => mix(&mut hashes, values.iter().map(|value| *value as u64)),
+                Values::Decimals(values) => mix(&mut hashes, values.iter().map(|value| *value as u64)),
+                Values::Bytes(values) => {
+                    mix(&mut hashes, values.views().iter().map(|view| (view ^ view >> 71) as u64))
                 }
-        })
+                Values::Items(..) | Values::Fields(_) => {}
+            }
+        }
+        let mut recent = [0; 4096];
+        let mut earlier: Vec<u32> = hashes
+            .iter()
+            .zip(0..)
+            .map(|(hash, row)| std::mem::replace(&mut recent[(hash >> 52) as usize], row))
+            .collect();
+        for (values, nulls) in &self.0 {
+            match values {
+                Values::Integers(values) => verify(&mut earlier, |one, other| values[one] == values[other]),
+                Values::Decimals(values) => verify(&mut earlier, |one, other| values[one] == values[other]),
+                Values::Bytes(values) => {
+                    verify(&mut earlier, |one, other| values.views()[one] == values.views()[other])
+                }
+                Values::Items(..) | Values::Fields(_) => verify(&mut earlier, |_, _| false),
+            }
+            if let Some(nulls) = nulls {
+                verify(&mut earlier, |one, other| nulls.is_null(one) == nulls.is_null(other));
+            }
+        }
+        // In place, each row's earlier equal becomes its position.
+        let (mut firsts, mut count) = (vec![0; rows], 0);
+        for row in 0..rows {
+            let other = std::mem::replace(&mut earlier[row], count) as usize;
+            (firsts[count as usize], earlier[row]) = (row as u32, earlier[other]);
+            count += u32::from(other == row);
+        }
+        firsts.truncate(count as usize);
+        (firsts, earlier)
+    }
+
+    /// Prefetches the strings of a row.
+    #[inline]
+    pub fn prefetch(&self, row: u32) {
+        for (values, _) in &self.0 {
+            if let Values::Bytes(values) = values
+                && let [first, .., last] = values.value(row as usize)
+            {
+                prefetch(first);
+                prefetch(last);
+            }
+        }
     }
 
     /// Encodes a row into an emptied buffer.

@@ -51,7 +51,10 @@ pub struct Deadlines(TimeLog);
 
 impl Deadlines {
     pub fn open(ctx: &OperatorContext, table: &str) -> Result<Self> {
-        TimeLog::open(ctx, &format!("{table}.timers")).map(Deadlines)
+        let mut log = TimeLog::open(ctx, &format!("{table}.timers"))?;
+        // The values of a page of keys are in memory together.
+        log.page_bytes = 32 << 10;
+        Ok(Deadlines(log))
     }
 
     pub fn set(&mut self, table: &RecordTable, slot: u32, time: i64) -> Result<()> {

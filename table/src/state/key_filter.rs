@@ -42,6 +42,10 @@ impl KeyFilter {
         (word, 1 << (hash & 63) | 1 << (hash >> 6 & 63) | 1 << (hash >> 12 & 63))
     }
 
+    pub fn prefetch(&self, hash: u64) {
+        self.words.get(self.bits(hash).0).into_iter().for_each(flott_dataflow::state::prefetch);
+    }
+
     /// Adds an evicted key. The first call allocates `bytes`.
     pub fn add(&mut self, hash: u64, key: &[u8], bytes: usize) {
         if self.words.is_empty() {

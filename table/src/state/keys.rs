@@ -1,5 +1,8 @@
 //! The keys of a batch.
 
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, Int64Array};
 use arrow_schema::DataType;
 
 use flott_dataflow::columnar::{ChangeBatch, KeyColumn, key_hashes};
@@ -7,7 +10,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::state::rows::group_of;
 use flott_schema::Result;
 
-use super::record_table::RecordTable;
+use super::record_table::{KeyList, RecordTable};
 use crate::row::Encoder;
 
 /// The key columns that choose the task. Nested ones are compared, but not hashed.
@@ -16,22 +19,39 @@ pub fn partition_key(key_types: impl Iterator<Item = DataType>) -> Vec<KeyColumn
     hashed.map(|(column, _)| KeyColumn::Nullable(column)).collect()
 }
 
-/// The first columns of a batch, as keys.
+/// The first columns of a batch, as keys. Skewed keys repeat, so only the first row of each is hashed and encoded.
 pub struct Keys {
     pub encoder: Encoder,
-    hashes: Vec<u64>,
-    max_parallelism: u32,
+    /// The first row and key group of each key. A key may be listed more than once.
+    distinct: Vec<(u32, u16)>,
+    /// The position in `distinct` of each row.
+    of_rows: Vec<u32>,
 }
 
 impl Keys {
     pub fn of(batch: &ChangeBatch, count: usize, ctx: &OperatorContext) -> Result<Self> {
-        let (columns, mut hashes) = (&batch.columns()[..count], Vec::new());
+        Self::prefixed(None, batch, count, ctx)
+    }
+
+    /// Keys that start with a number, such as a time, which does not affect their key group.
+    pub fn prefixed(
+        prefixes: Option<Vec<i64>>,
+        batch: &ChangeBatch,
+        count: usize,
+        ctx: &OperatorContext,
+    ) -> Result<Self> {
+        let (columns, prefixes) =
+            (&batch.columns()[..count], prefixes.map(|all| Arc::new(Int64Array::from(all)) as ArrayRef));
+        let encoder = Encoder::of_keys(prefixes.iter().chain(columns));
+        let ((firsts, of_rows), mut hashes) = (encoder.distinct(batch.len()), Vec::new());
+        let key = partition_key(columns.iter().map(|column| column.data_type().clone()));
         key_hashes(
-            batch,
-            &partition_key(columns.iter().map(|column| column.data_type().clone())),
+            &ChangeBatch::new(batch.len(), columns.to_vec())?.take(firsts.clone())?,
+            &key,
             &mut hashes,
         )?;
-        Ok(Keys { encoder: Encoder::of_keys(columns), hashes, max_parallelism: ctx.task.max_parallelism })
+        let groups = hashes.into_iter().map(|hash| group_of(hash, ctx.task.max_parallelism));
+        Ok(Keys { encoder, distinct: firsts.into_iter().zip(groups).collect(), of_rows })
     }
 
     /// The key group of the empty key, if this task owns it.
@@ -42,38 +62,18 @@ impl Keys {
 
     #[inline]
     pub fn group(&self, row: usize) -> u16 {
-        group_of(self.hashes[row], self.max_parallelism)
+        self.distinct[self.of_rows[row] as usize].1
     }
 
     /// Starts a batch of `table`, and returns the slot of each row.
     pub fn slots(&self, table: &mut RecordTable) -> Result<Vec<u32>> {
-        self.slots_with(table, None)
-    }
-
-    /// Like [`Self::slots`], for keys that start with a number, such as a time.
-    pub fn slots_with(&self, table: &mut RecordTable, prefixes: Option<&[i64]>) -> Result<Vec<u32>> {
         table.begin()?;
-        let mut key = Vec::new();
-        // Skewed keys mostly repeat a recent row. Comparing with that row is cheaper than encoding the key.
-        let mut recent = [u32::MAX; 1024];
-        let mut slots: Vec<u32> = Vec::with_capacity(self.hashes.len());
-        for (row, hash) in self.hashes.iter().enumerate() {
-            let other = std::mem::replace(&mut recent[(hash >> 54) as usize], row as u32) as usize;
-            if self.hashes.get(other) == Some(hash)
-                && prefixes.is_none_or(|all| all[other] == all[row])
-                && self.encoder.surely_equal(other, row)
-            {
-                slots.push(slots[other]);
-                continue;
-            }
-            key.clear();
-            if let Some(prefixes) = prefixes {
-                crate::row::token::put_int(prefixes[row], &mut key);
-            }
-            self.encoder.put(row, &mut key);
-            slots.push(table.touch(self.group(row), &key));
-        }
-        Ok(slots)
+        let mut keys = KeyList::default();
+        self.distinct
+            .iter()
+            .for_each(|(row, group)| _ = keys.push(*group, |key| self.encoder.put(*row as usize, key)));
+        let slots = table.touch_all(&keys);
+        Ok(self.of_rows.iter().map(|key| slots[*key as usize]).collect())
     }
 }
 
@@ -94,6 +94,11 @@ impl RowsByKey {
             rows[starts[*slot as usize] as usize] = row as u32;
         }
         RowsByKey { starts, rows }
+    }
+
+    /// All rows, slot by slot.
+    pub fn all(&self) -> &[u32] {
+        &self.rows
     }
 
     #[inline]

@@ -4,6 +4,7 @@
 
 mod clock;
 mod deadlines;
+mod hash_index;
 mod key_filter;
 mod keys;
 mod record_table;
@@ -15,6 +16,6 @@ pub(crate) use deadlines::Deadlines;
 pub use deadlines::Emit;
 pub use keys::partition_key;
 pub(crate) use keys::{Keys, RowsByKey};
-pub(crate) use record_table::RecordTable;
+pub(crate) use record_table::{KeyList, RecordTable};
 pub(crate) use stored::{Maxima, SortedBag, open_ordered};
 pub(crate) use time_log::TimeLog;

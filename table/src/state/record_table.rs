@@ -8,21 +8,23 @@ use std::hash::BuildHasher;
 use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 
-use hashbrown::{DefaultHashBuilder, HashTable};
+use hashbrown::DefaultHashBuilder;
 use smallvec::SmallVec;
 
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::snapshot::{FrozenRows, RowSink, ScanRange, StateBackend, TableId};
 use flott_dataflow::state::paging::Lookups;
+use flott_dataflow::state::prefetch;
 use flott_schema::key_group::KeyGroupRange;
 use flott_schema::{Error, Result};
 
+use super::hash_index::HashIndex;
 use super::key_filter::{Ceiling, KeyFilter};
 use super::stored::{Maxima, spec, split_group};
 use crate::row::token::{pairs, put_bytes};
 
 /// Rows go to the backend in pieces of this size.
-const PIECE_BYTES: usize = 256 << 10;
+const PIECE_BYTES: usize = 64 << 10;
 const VALUE_BYTES_MAX: usize = 1 << 30;
 /// The key filter's share of the budget.
 const FILTER_SHARE: usize = 8;
@@ -31,8 +33,29 @@ const EMPTY_MIN: usize = 8192;
 /// Ages sampled to find the median.
 const SAMPLES: usize = 256;
 
+/// How many keys ahead memory is prefetched.
+const AHEAD: usize = 8;
+
+/// Encoded keys that are looked up together.
+#[derive(Default)]
+pub struct KeyList {
+    bytes: Vec<u8>,
+    keys: Vec<(u16, Range<usize>)>,
+}
+
+impl KeyList {
+    /// Adds the key that `write` appends, and returns its position.
+    #[inline]
+    pub fn push(&mut self, group: u16, write: impl FnOnce(&mut Vec<u8>)) -> u32 {
+        let start = self.bytes.len();
+        write(&mut self.bytes);
+        self.keys.push((group, start..self.bytes.len()));
+        self.keys.len() as u32 - 1
+    }
+}
+
 struct Entry {
-    key: SmallVec<[u8; 22]>,
+    key: SmallVec<[u8; 30]>,
     value: Vec<u8>,
     hash: u64,
     /// The table's count of touches at the last one. Relative to the batch's first, this is the slot.
@@ -50,7 +73,7 @@ struct Entry {
 #[derive(Default)]
 pub struct RecordTable {
     entries: Vec<Entry>,
-    index: HashTable<u32>,
+    index: HashIndex,
     hasher: DefaultHashBuilder,
     /// The entry of each slot.
     slots: Vec<u32>,
@@ -160,7 +183,7 @@ impl RecordTable {
 
     /// Memory in use at the last `begin`.
     pub fn bytes(&self) -> usize {
-        self.heap_bytes + self.entries.len() * (size_of::<Entry>() + 10)
+        self.heap_bytes + self.entries.len() * (size_of::<Entry>() + 20)
     }
 
     /// Ends the previous batch, and evicts what exceeds the budget.
@@ -188,11 +211,21 @@ impl RecordTable {
             let mut ages: Vec<u64> = self.entries.iter().step_by(step).map(|entry| entry.touched).collect();
             ages.sort_unstable();
             let median = ages[ages.len() / 2];
-            for entry in self.entries.iter_mut().filter(|entry| entry.touched <= median) {
+            for at in 0..self.entries.len() {
+                if let Some(later) = self.entries.get(at + AHEAD).filter(|later| later.touched <= median) {
+                    self.filter.prefetch(later.hash);
+                    later.value.iter().step_by(64).take(8).for_each(prefetch);
+                }
+                let entry = &mut self.entries[at];
+                if entry.touched > median {
+                    continue;
+                }
                 self.writer.write(entry).map_or(Ok(()), |piece| state.write(*table, piece))?;
                 if entry.stored > 0 {
                     self.filter.add(entry.hash, &entry.key, budget / FILTER_SHARE);
                 }
+                // Freeing writes to the value, which is in the cache now.
+                entry.value = Vec::new();
             }
             state.write(*table, self.writer.take())?;
             self.retain(|entry| entry.touched > median);
@@ -205,13 +238,32 @@ impl RecordTable {
     }
 
     fn retain(&mut self, keep: impl Fn(&Entry) -> bool) {
+        self.index.clear(self.entries.len());
         self.entries.retain(keep);
-        self.index.clear();
         self.heap_bytes = 0;
-        for (entry, at) in self.entries.iter().zip(0..) {
+        for (at, entry) in self.entries.iter().enumerate() {
+            self.entries.get(at + 2 * AHEAD).inspect(|later| self.index.prefetch(later.hash));
             self.heap_bytes += entry.counted as usize;
-            self.index.insert_unique(entry.hash, at, |at| self.entries[*at as usize].hash);
+            self.index.push(entry.hash, at);
         }
+    }
+
+    /// Like [`Self::touch`] for each key, with their cache misses overlapped.
+    pub fn touch_all(&mut self, KeyList { bytes, keys }: &KeyList) -> Vec<u32> {
+        let hashes: Vec<u64> =
+            keys.iter().map(|(_, key)| self.hasher.hash_one(&bytes[key.clone()])).collect();
+        let slot = |(at, (group, key)): (usize, &(u16, Range<usize>))| {
+            if let Some(hash) = hashes.get(at + 2 * AHEAD) {
+                self.index.prefetch(*hash);
+            }
+            if let Some(entry) = hashes.get(at + AHEAD).and_then(|hash| self.index.find(*hash, |_| true)) {
+                prefetch(&self.entries[entry]);
+                prefetch(&self.entries[entry].is_complete);
+            }
+            let key = &bytes[key.clone()];
+            self.find(hashes[at], key).unwrap_or_else(|| self.insert(hashes[at], *group, key))
+        };
+        keys.iter().enumerate().map(slot).collect()
     }
 
     /// The slot of a key, which is added if it is new.
@@ -231,11 +283,12 @@ impl RecordTable {
 
     #[inline]
     fn find(&mut self, hash: u64, key: &[u8]) -> Option<u32> {
-        let at = *self.index.find(hash, |at| *self.entries[*at as usize].key == *key)?;
-        let entry = &mut self.entries[at as usize];
+        let at = self.index.find(hash, |at| *self.entries[at].key == *key)?;
+        let entry = &mut self.entries[at];
         if entry.touched < self.first_touch {
             entry.touched = self.first_touch + self.slots.len() as u64;
-            self.slots.push(at);
+            self.slots.push(at as u32);
+            entry.value.first().into_iter().for_each(prefetch);
         }
         Some((entry.touched - self.first_touch) as u32)
     }
@@ -253,7 +306,7 @@ impl RecordTable {
             is_dirty: false,
             is_complete: !self.filter.may_have(hash, key),
         });
-        self.index.insert_unique(hash, at, |at| self.entries[*at as usize].hash);
+        self.index.push(hash, at as usize);
         self.slots.push(at);
         slot
     }
@@ -326,9 +379,7 @@ impl RecordTable {
 
     /// Empties a table without a backend, visiting the key group, key and value of its rows.
     pub fn drain(&mut self, mut visit: impl FnMut(u16, &[u8], &[u8]) -> Result<()>) -> Result<()> {
-        self.index.clear();
-        // Clearing costs by capacity, so one large use must not tax many small ones.
-        self.index.shrink_to(4 * self.entries.len(), |_| 0);
+        self.index.clear(self.entries.len());
         self.slots.clear();
         self.heap_bytes = 0;
         self.entries.drain(..).try_for_each(|entry| visit(entry.group, &entry.key, &entry.value))

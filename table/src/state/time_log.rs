@@ -13,9 +13,10 @@ use flott_schema::Result;
 use super::stored::{Maxima, open_ordered};
 use crate::row::token::{put_int, take_int};
 
-const CHUNK_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 const OPEN_BYTES_MAX: usize = 1 << 20;
-const PAGE_BYTES: usize = 128 << 10;
+/// Each page seeks in every file of the backend. A row takes at least two bytes, so a page fits one batch.
+const PAGE_BYTES: usize = 1 << 20;
 /// Memory of a chunk besides its contents.
 const OVERHEAD_BYTES: usize = 64;
 
@@ -23,6 +24,7 @@ pub struct TimeLog {
     chunks: OrderedRows,
     open: HashMap<(u16, i64), Vec<u8>>,
     open_bytes: usize,
+    pub page_bytes: usize,
     /// The earliest time of each key group.
     first: Vec<Option<i64>>,
     sequence: i64,
@@ -45,6 +47,7 @@ impl TimeLog {
             chunks: open_ordered(ctx, name)?,
             open: HashMap::new(),
             open_bytes: 0,
+            page_bytes: PAGE_BYTES,
             first: vec![None; groups.end as usize],
             saved: Maxima::open(ctx, format!("{name}.sequence"), &mut sequence)?,
             sequence: sequence[0],
@@ -101,7 +104,7 @@ impl TimeLog {
         self.seal()?;
         let (mut page, mut bytes, mut next) = (Vec::new(), 0, None);
         self.chunks.scan(group, &[], from, |key, chunk| {
-            if bytes >= PAGE_BYTES || Some(take_int(&mut &*key)) > until {
+            if bytes >= self.page_bytes || Some(take_int(&mut &*key)) > until {
                 next = Some(key.to_vec());
                 return Ok(ControlFlow::Break(()));
             }

@@ -126,7 +126,7 @@ impl Stateful for Merging {
         let times = times(&batch.columns()[time])?;
         let numbers: Vec<i64> = times.iter().map(|time| time.div_euclid(gap_ms)).collect();
         let (mut buckets, mut buffer) = (RecordTable::default(), Vec::new());
-        let slots = Keys::of(&batch, keys, &self.ctx)?.slots_with(&mut buckets, Some(&numbers))?;
+        let slots = Keys::prefixed(Some(numbers), &batch, keys, &self.ctx)?.slots(&mut buckets)?;
         if let Some(accumulators) = &self.accumulators {
             accumulators.add(&mut buckets, &slots, &batch, &accumulators.masks(&batch))?;
         } else {

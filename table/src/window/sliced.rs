@@ -23,6 +23,8 @@ use crate::stateful::{Spec, Stateful};
 /// A key group's slice is compacted when it has grown by this factor, from this size on.
 const GROWTH: usize = 8;
 const COMPACTED_BYTES_MIN: usize = 8 << 10;
+/// More partial results would mostly miss the processor's caches.
+const PARTIAL_BYTES_MAX: usize = 16 << 20;
 /// Slices whose growth is tracked.
 const TRACKED_MAX: usize = 1 << 16;
 
@@ -180,9 +182,14 @@ impl Stateful for Slicing {
         };
         self.first_partial = slices.iter().copied().fold(self.first_partial, i64::min);
         self.next_due = self.next_due.min(self.first_partial - 1);
-        let slots = Keys::of(&batch, keys, &self.ctx)?.slots_with(&mut self.partial, Some(&slices))?;
+        let slots = Keys::prefixed(Some(slices), &batch, keys, &self.ctx)?.slots(&mut self.partial)?;
         self.accumulators.add(&mut self.partial, &slots, &batch, &self.accumulators.masks(&batch))?;
-        if self.ctx.state.as_ref().is_some_and(|state| self.partial.bytes() > state.budget_bytes() / 2) {
+        if self
+            .ctx
+            .state
+            .as_ref()
+            .is_some_and(|state| self.partial.bytes() > PARTIAL_BYTES_MAX.min(state.budget_bytes() / 2))
+        {
             self.spill()?;
         }
         if std::mem::take(&mut self.must_compact) { self.compact() } else { Ok(()) }

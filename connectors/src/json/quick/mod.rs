@@ -26,7 +26,8 @@ pub fn parse<T: DeserializeOwned>(text: &[u8]) -> Option<T> {
     reader.is_at_end().then_some(value)
 }
 
-/// Appends a value. Returns `false`, with `bytes` unchanged, if `serde_json` has to write it.
+/// Appends a value. Returns `false`, with `bytes` unchanged, if `serde_json` has to write it,
+/// which serializes the value a second time.
 #[inline]
 pub fn write<T: serde::Serialize>(value: &T, bytes: &mut Vec<u8>) -> bool {
     let before = bytes.len();

@@ -15,7 +15,7 @@ use crate::records::Compression;
 const FOLLOWERS_MS: u64 = 30_000;
 /// Minimum request timeout.
 const ANSWER_MIN: Duration = Duration::from_secs(5);
-/// Maximum request size; brokers accept 100 MiB by default.
+/// Maximum request size. Each request is copied into one buffer; Java's client stops at 1 MiB.
 const REQUEST_MAX_BYTES: usize = 4 << 20;
 
 #[derive(Clone, Debug)]

@@ -172,7 +172,7 @@ impl State {
         let partition = &mut topic.partitions[at];
         if !partition.packs.back().is_some_and(takes) {
             // Behind a backlog it will fill like its predecessor, and growing would copy it repeatedly.
-            let expected = partition.packs.back().map_or(0, |last| last.pack.len_bytes() + 2 * len);
+            let expected = partition.packs.back().map_or(0, |last| last.pack.len_bytes() + len.min(1024));
             let pack = Pack::new(self.rooms.pop().unwrap_or_else(|| Vec::with_capacity(expected)));
             self.waiting_bytes += pack.len_bytes();
             partition.packs.push_back(Waiting { pack, since: now, tries: 0, is_closed: false });
