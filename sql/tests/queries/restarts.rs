@@ -226,3 +226,22 @@ fn changed_queries_refuse_the_old_state() {
         })
     });
 }
+
+/// The checkpoint was taken in the middle of the input. `output.txt` is the job's result in batch mode.
+#[test]
+fn a_checkpoint_of_the_first_sql_release_restores() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/v1");
+    for backend in ["state.backend.type=rocksdb", "state.backend.type=hashmap"] {
+        let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
+            .args(["-p", "1", "-D", backend, "--var", "RATE=100000", "-s", "checkpoint", "-f", "job.sql"])
+            .env_remove(flott::client::COORDINATOR_VARIABLE)
+            .current_dir(&folder)
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout),
+            fs::read_to_string(folder.join("output.txt")).unwrap()
+        );
+    }
+}

@@ -34,6 +34,7 @@ const RENAME_THREADS: usize = 4;
 type Part = (String, ChangeBatch);
 
 #[derive(Clone)]
+#[expect(clippy::large_enum_variant, reason = "an open file has one")]
 pub enum Encoding {
     Lines(formats::Encoder),
     Avro(AvroFileEncoder, bool),
