@@ -5,14 +5,14 @@
 
 # ---- Coordinators ------------------------------------------------------------------------------------------
 
-# Host under which workers and other coordinators find this coordinator. Also read: `jobmanager.rpc.address`.
+# Host at which workers and other coordinators reach this coordinator. Also read: `jobmanager.rpc.address`.
 #coordinator.host: localhost
 
 # Address on which the coordinator listens; 0.0.0.0 means all. Also read: `jobmanager.bind-host`.
 #coordinator.bind-host: 127.0.0.1
 
-# Port on which workers and other coordinators call. Several mean the first free one. Expects a port, a range
-# or a list of them such as `50100,50200-50210`. Also read: `jobmanager.rpc.port`.
+# Port for workers and other coordinators. If several are given, the first free one is used. Expects a port, a
+# range or a list of them such as `50100,50200-50210`. Also read: `jobmanager.rpc.port`.
 #coordinator.port: 6123
 
 # Addresses of all coordinators of the group, three or five of them. Empty: this one alone. Expects a list of
@@ -20,39 +20,37 @@
 #coordinator.members: '[]'
 
 # Directory of the coordinator's log and snapshots, on a disk that survives the process. Not set: a temporary
-# one, so that a coordinator that is alone forgets its jobs when it ends.
+# one, so a single coordinator loses its jobs when it exits.
 #coordinator.data-dir:
 
 # Folder in the checkpoint storage for a copy of the coordinators' metadata, as a path or URI. A coordinator
-# with an empty directory goes on from it, with all jobs, each from its last complete checkpoint. For hosts
-# whose disks do not outlive them.
+# with an empty directory recovers all jobs from it, each from its last complete checkpoint. For hosts with
+# ephemeral disks.
 #high-availability.storageDir:
 
-# Name of the cluster below that folder; two clusters must not have the same one. On YARN: the application's
-# id, unless it is set. Expects a name without `..`.
+# Name of the cluster under that folder; must be unique. On YARN it defaults to the application's id. Expects
+# a name without `..`.
 #high-availability.cluster-id: default
 
-# Time between two signs of life of the leader of a group to the other coordinators. Expects a duration from
-# 10 ms to 1 min.
+# Interval of the leader's heartbeats to the other coordinators. Expects a duration from 10 ms to 1 min.
 #coordinator.heartbeat-interval: 150 ms
 
-# Silence of the leader after which the other coordinators choose a new one: each waits for this long, and at
-# most for twice as long. Several times the heartbeat interval. Expects a duration from 50 ms to 10 min.
+# Leader silence after which the other coordinators elect a new one: each waits between once and twice this
+# time. Several times the heartbeat interval. Expects a duration from 50 ms to 10 min.
 #coordinator.election-timeout: 600 ms
 
-# Size of the coordinators' log at which a snapshot of the state takes its place. Expects a memory size above
-# 0.
+# Size at which the coordinators' log is replaced by a snapshot of the state. Expects a memory size above 0.
 #coordinator.snapshot.log-size: 16 mb
 
-# Number of entries of the coordinators' log at which a snapshot of the state takes its place. Expects a whole
+# Number of entries at which the coordinators' log is replaced by a snapshot of the state. Expects a whole
 # number of at least 1.
 #coordinator.snapshot.log-entries: 10000
 
-# Largest program that is stored.
+# Maximum size of a stored program.
 #coordinator.programs.max-size: 1 gb
 
-# Size of all stored programs at which those longest unused are removed. What a job that is not over needs
-# stays, and what was used within the last hour. Expects a memory size above 0.
+# Total size of stored programs at which the least recently used are removed. Programs needed by unfinished
+# jobs or used within the last hour are kept. Expects a memory size above 0.
 #coordinator.programs.total-size: 20 gb
 
 # ---- Workers -----------------------------------------------------------------------------------------------
@@ -61,40 +59,40 @@
 # `taskmanager.numberOfTaskSlots`.
 #worker.slots: 1
 
-# Memory that each slot gives to the executor of a job: one that wants more than the slots of its job give is
-# ended, and its tasks fail. 0 does not limit it.
+# Memory per slot for a job's executor. An executor that exceeds the total of its job's slots is terminated,
+# and its tasks fail. 0 means no limit.
 #worker.slot.memory: 0 bytes
 
-# Memory on the worker's disk for programs that no job uses any more; those unused for longest go first.
+# Disk space on the worker for programs that no job uses any more; the least recently used are removed first.
 #worker.programs.size: 1 gb
 
 # Name of the worker. Not set: made of its address and a random part. Also read: `taskmanager.resource-id`.
 #worker.id:
 
-# Host under which coordinators and other workers find this worker. Not set: found out when it registers. Also
+# Host at which coordinators and other workers reach this worker. Not set: detected when it registers. Also
 # read: `taskmanager.host`.
 #worker.host:
 
 # Address on which the worker listens; 0.0.0.0 means all. Also read: `taskmanager.bind-host`.
 #worker.bind-host: 127.0.0.1
 
-# Ports for control, of which the first free one is taken; 0 takes any. Expects a port, a range or a list of
-# them such as `50100,50200-50210`. Also read: `taskmanager.rpc.port`. It has no effect: workers call the
-# coordinators, and nobody calls them; records come to `worker.data.port`.
+# Control ports; the first free one is used, and 0 means any. Expects a port, a range or a list of them such
+# as `50100,50200-50210`. Also read: `taskmanager.rpc.port`. It has no effect: workers call the coordinators,
+# and nobody calls them; records come to `worker.data.port`.
 #worker.port: 0
 
-# Ports for records between workers, of which the first free one is taken; 0 takes any. Expects a port, a
-# range or a list of them such as `50100,50200-50210`. Also read: `taskmanager.data.port`.
+# Ports for records between workers; the first free one is used, and 0 means any. Expects a port, a range or a
+# list of them such as `50100,50200-50210`. Also read: `taskmanager.data.port`.
 #worker.data.port: 0
 
-# Most records in a batch, the unit that moves between operators. Expects a whole number from 1 to 1048576.
+# Maximum records in a batch, the unit that moves between operators. Expects a whole number from 1 to 1048576.
 #worker.batch.size: 1024
 
 # Number of batches that a channel holds before its sender waits. Expects a whole number from 1 to 65536.
 #worker.channel.capacity: 8
 
-# Bytes under way on a channel between two workers before its sender waits; one batch may go over it. Expects
-# a memory size from 1 kb to 1 gb.
+# Bytes in flight on a channel between two workers before its sender waits; one batch may exceed the limit.
+# Expects a memory size from 1 kb to 1 gb.
 #worker.channel.bytes: 1 mb
 
 # Compression of records between workers; batches that do not shrink are sent as they are. Flink's default is
@@ -102,12 +100,12 @@
 # `ZSTD`. Also read: `taskmanager.network.compression.codec`.
 #worker.channel.compression: NONE
 
-# How long the main of a program may take, on a worker, from its start to the execution of the job, before it
-# is killed and the tasks fail. Expects a duration longer than zero such as `10 s`.
+# How long a program's main function may run on a worker before it executes the job. After that it is killed
+# and the tasks fail. Expects a duration longer than zero such as `10 s`.
 #worker.executor.start-timeout: 1 min
 
-# How long a task tries to reach the host of another one, with the start of the other's process there, before
-# it fails. Expects a duration longer than zero such as `10 s`.
+# How long a task tries to reach another task's host before it fails, including the startup of the process
+# there. Expects a duration longer than zero such as `10 s`.
 #worker.channel.connect-timeout: 1 min
 
 # Memory for the results of a job's blocking edges on one worker, before they go to disk. Expects a memory
@@ -116,54 +114,52 @@
 
 # ---- Workers on demand -------------------------------------------------------------------------------------
 
-# What starts workers when jobs want slots, and ends them when they are idle: `LOCAL` runs them on the
-# coordinator's own host, `KUBERNETES` in pods beside the coordinator's own, `NONE` leaves it to you. Workers
-# that are started otherwise may join, and are never ended. Expects one of `NONE`, `LOCAL`, `KUBERNETES`.
+# What starts workers when jobs need slots, and stops them when they are idle: `LOCAL` runs them on the
+# coordinator's host, `KUBERNETES` in pods beside the coordinator's, `NONE` leaves it to you. Workers started
+# in other ways may join, and are never stopped. Expects one of `NONE`, `LOCAL`, `KUBERNETES`.
 #coordinator.launcher: NONE
 
-# Memory of a worker that is started on demand, with the executors of its jobs, where its launcher limits it;
-# 0 leaves it to the launcher. On one host `worker.slot.memory` limits the executors. Also read:
-# `taskmanager.memory.process.size`.
+# Memory of an on-demand worker and its executors, if its launcher limits memory; 0 leaves it to the launcher.
+# On a single host, `worker.slot.memory` limits the executors. Also read: `taskmanager.memory.process.size`.
 #worker.memory: 0 bytes
 
-# Slots that the cluster has at most, of workers on demand and all others. A job that needs more at once is
-# refused. Expects a whole number of at least 1.
+# Maximum slots in the cluster, counting on-demand and all other workers. A job that needs more at once is
+# rejected. Expects a whole number of at least 1.
 #slotmanager.number-of-slots.max: 2147483647
 
-# Slots that the cluster has at least, also while no job runs.
+# Minimum slots in the cluster, even while no job runs.
 #slotmanager.number-of-slots.min: 0
 
-# Workers that are kept beside those that jobs need, so that a lost one is replaced at once.
+# Spare workers beyond those that jobs need, so that a lost one is replaced at once.
 #slotmanager.redundant-taskmanager-num: 0
 
-# How long a worker that was started on demand may be idle before it is ended. Old names:
-# `slotmanager.taskmanager-timeout`.
+# How long an on-demand worker may be idle before it is stopped. Old names: `slotmanager.taskmanager-timeout`.
 #resourcemanager.taskmanager-timeout: 30 s
 
-# How long a worker that was started on demand may take to register before another one is started. Expects a
-# duration longer than zero such as `10 s`.
+# How long an on-demand worker may take to register before another one is started. Expects a duration longer
+# than zero such as `10 s`.
 #resourcemanager.taskmanager-registration.timeout: 5 min
 
-# Number of workers that may fail to start, one after the other, before there is a pause. Flink counts them by
-# the minute. Expects a number of at least 1.
+# Consecutive failed worker starts allowed before backing off. Flink counts them per minute. Expects a number
+# of at least 1.
 #resourcemanager.start-worker.max-failure-rate: 10.0
 
-# The first pause after workers that failed to start; each further one is twice as long, up to 1 min. Expects
-# a duration longer than zero such as `10 s`.
+# Initial backoff after failed worker starts; it doubles each time, up to 1 min. Expects a duration longer
+# than zero such as `10 s`.
 #resourcemanager.start-worker.retry-interval: 3 s
 
 # ---- Liveness and deadlines --------------------------------------------------------------------------------
 
-# Time between two heartbeats of coordinator and worker. Expects a duration longer than zero such as `10 s`.
+# Heartbeat interval between coordinator and worker. Expects a duration longer than zero such as `10 s`.
 #heartbeat.interval: 10 s
 
-# Silence after which a process is given up; longer than the interval. Expects a duration longer than zero
-# such as `10 s`.
+# Silence after which a process is considered lost; longer than the interval. Expects a duration longer than
+# zero such as `10 s`.
 #heartbeat.timeout: 50 s
 
-# Number of heartbeats in a row that cannot be delivered after which a process is given up; -1 waits for the
-# timeout. Expects -1 or a whole number of at least 1. It has no effect: a connection that ends is noticed at
-# once, and silence after `heartbeat.timeout`.
+# Consecutive undeliverable heartbeats after which a process is considered lost; -1 waits for the timeout.
+# Expects -1 or a whole number of at least 1. It has no effect: a connection that ends is noticed at once, and
+# silence after `heartbeat.timeout`.
 #heartbeat.rpc-failure-threshold: 2
 
 # How long a job waits for the slots that it needs before it fails.
@@ -173,7 +169,7 @@
 # does not need it.
 #slot.idle.timeout: 50 s
 
-# How long a worker looks for a coordinator before it ends. Expects a duration longer than zero such as
+# How long a worker looks for a coordinator before it exits. Expects a duration longer than zero such as
 # `10 s`. Also read: `taskmanager.registration.timeout`.
 #worker.registration.timeout: 5 min
 
@@ -181,19 +177,19 @@
 # they restart.
 #worker.drain-timeout: 0 ms
 
-# Time between two attempts to make a cancelled task end. Expects a duration longer than zero such as `10 s`.
-# Old names: `task.cancellation-interval`. It has no effect: a task is told once, and after
+# Time between attempts to stop a cancelled task. Expects a duration longer than zero such as `10 s`. Old
+# names: `task.cancellation-interval`. It has no effect: a task is told once, and after
 # `task.cancellation.timeout` its executor is killed.
 #task.cancellation.interval: 30 s
 
-# Time after which a task that does not end on being cancelled has its executor killed; 0 waits for ever.
+# How long a cancelled task may take to stop before its executor is killed; 0 waits forever.
 #task.cancellation.timeout: 3 min
 
-# How long the end of a task waits for timers that are running. It has no effect: timers run on the thread of
-# their task, so that none runs when it ends.
+# How long a stopping task waits for running timers. It has no effect: timers run on the thread of their task,
+# so that none runs when it ends.
 #task.cancellation.timers.timeout: 7500 ms
 
-# Deadline of a client's call. Expects a duration longer than zero such as `10 s`.
+# Timeout of a client's call. Expects a duration longer than zero such as `10 s`.
 #client.timeout: 1 min
 
 # ---- Log files ---------------------------------------------------------------------------------------------
@@ -201,32 +197,31 @@
 # Folder of the log files. Not set: `log` in the folder in which the process was started.
 #env.log.dir:
 
-# Number of old log files that are kept beside each one that is written.
+# Number of rotated files kept for each log file.
 #env.log.max: 10
 
-# Number of jobs whose executors' log files a worker keeps, and of programs run on it to submit jobs. Those
-# written to last are kept, and those that are still written to. Expects a whole number of at least 1.
+# Number of jobs whose executor logs a worker keeps, and likewise of programs run on it to submit jobs. The
+# most recently written logs are kept, and those still in use. Expects a whole number of at least 1.
 #worker.log.jobs: 100
 
 # ---- Metrics -----------------------------------------------------------------------------------------------
 
-# Ports for the metrics of a worker and of the tasks on it, as text for Prometheus under `/metrics`; the first
-# free one is taken. It listens on worker.bind-host. `off` for none: then the leading coordinator, whose
-# metrics are at its REST port, gives those of the tasks. Flink has no reporter until one is configured.
-# Expects a port, a range or a list of them such as `50100,50200-50210`, or `off`.
+# Ports on which a worker serves its own and its tasks' metrics, as Prometheus text at `/metrics`; the first
+# free one is used. It listens on worker.bind-host. `off` for none: the leading coordinator then serves the
+# task metrics with its own, on its REST port. Flink has no reporter until one is configured. Expects a port,
+# a range or a list of them such as `50100,50200-50210`, or `off`.
 #metrics.reporter.prom.port: 9249-9349
 
 # ---- Jobs --------------------------------------------------------------------------------------------------
 
-# Name of the job; where it is not set, the program gives one.
+# Name of the job. Not set: the program chooses one.
 #pipeline.name:
 
-# Id of the job on a cluster: 32 hexadecimal digits, or a UUID. A submission that is repeated with it starts
-# no second job. Use a new one for each new job, since checkpoints are stored under it. Not set: random.
+# Id of the job on a cluster: 32 hexadecimal digits, or a UUID. Resubmitting with the same id does not start a
+# second job. Use a new one for each new job, since checkpoints are stored under it. Not set: random.
 #pipeline.job-id:
 
-# Number of parallel subtasks of an operator for which the job gives none. Expects a whole number from 1 to
-# 32768.
+# Number of parallel subtasks of an operator, unless the job sets one. Expects a whole number from 1 to 32768.
 #parallelism.default: 1
 
 # Number of key groups, the most subtasks to which a job can ever be rescaled. -1 derives it from the
@@ -234,11 +229,11 @@
 # 32768.
 #pipeline.max-parallelism: -1
 
-# Parallelism by vertex id, over what the job says: how an autoscaler sets it. Ids that the job does not have
-# count for nothing. Expects a map `{a: 1, b: 2}` or `a:1,b:2`.
+# Parallelism by vertex id, overriding the job's own; used by autoscalers. Ids that the job does not have are
+# ignored. Expects a map `{a: 1, b: 2}` or `a:1,b:2`.
 #pipeline.jobvertex-parallelism-overrides: '{}'
 
-# Free parameters of the job. Its program reads them with `flott::process_configuration`, and
+# User-defined parameters of the job. Its program reads them with `flott::process_configuration`, and
 # `/jobs/ID/config` shows them. Expects a map `{a: 1, b: 2}` or `a:1,b:2`.
 #pipeline.global-job-parameters: '{}'
 
@@ -246,7 +241,7 @@
 # `pipeline.operator-chaining`.
 #pipeline.operator-chaining.enabled: true
 
-# How often periodic watermark generators are asked; 0 never asks them.
+# How often periodic watermark generators are called; 0 means never.
 #pipeline.auto-watermark-interval: 200 ms
 
 # Whether the job runs as a stream, as a batch, or as whichever its sources allow. Expects one of `STREAMING`,
@@ -257,7 +252,7 @@
 # never holds back. Old names: `execution.buffer-timeout`.
 #execution.buffer-timeout.interval: 100 ms
 
-# Whether the buffer timeout counts at all; without it a busy task sends full batches only.
+# Whether the buffer timeout applies; without it a busy task sends full batches only.
 #execution.buffer-timeout.enabled: true
 
 # ---- Checkpoints, savepoints and recovery ------------------------------------------------------------------
@@ -266,8 +261,8 @@
 # such as `10 s`.
 #execution.checkpointing.interval:
 
-# The same while a source works through a backlog; 0 takes none meanwhile. Not set: as otherwise. Expects a
-# duration such as `10 s`, `3 min` or `100 ms`. It has no effect: no source says that it works through a
+# The interval while a source processes a backlog; 0 pauses checkpoints. Not set: the normal interval. Expects
+# a duration such as `10 s`, `3 min` or `100 ms`. It has no effect: no source says that it works through a
 # backlog, so `execution.checkpointing.interval` always counts.
 #execution.checkpointing.interval-during-backlog:
 
@@ -275,14 +270,13 @@
 # `AT_LEAST_ONCE`.
 #execution.checkpointing.mode: EXACTLY_ONCE
 
-# Time after which a checkpoint that is not complete is given up. Expects a duration longer than zero such as
-# `10 s`.
+# Time after which an incomplete checkpoint is aborted. Expects a duration longer than zero such as `10 s`.
 #execution.checkpointing.timeout: 10 min
 
-# Least time between the end of a checkpoint and the start of the next.
+# Minimum time between the end of a checkpoint and the start of the next.
 #execution.checkpointing.min-pause: 0 ms
 
-# Number of checkpoints that may be under way at once. Expects a whole number of at least 1.
+# Maximum number of concurrent checkpoints. Expects a whole number of at least 1.
 #execution.checkpointing.max-concurrent-checkpoints: 1
 
 # Number of checkpoints in a row that may fail before the job does.
@@ -292,7 +286,7 @@
 # `state.checkpoints.num-retained`.
 #execution.checkpointing.num-retained: 1
 
-# What becomes of the checkpoints when the job is cancelled or fails for good. Expects one of
+# What happens to the checkpoints when the job is cancelled or fails permanently. Expects one of
 # `NO_EXTERNALIZED_CHECKPOINTS`, `DELETE_ON_CANCELLATION`, `RETAIN_ON_CANCELLATION`.
 #execution.checkpointing.externalized-checkpoint-retention: NO_EXTERNALIZED_CHECKPOINTS
 
@@ -306,8 +300,7 @@
 # `state.checkpoints.dir`, `state.backend.fs.checkpointdir`.
 #execution.checkpointing.dir:
 
-# Directory for savepoints that are taken without naming one. Old names: `state.savepoints.dir`,
-# `savepoints.state.backend.fs.dir`.
+# Default directory for savepoints. Old names: `state.savepoints.dir`, `savepoints.state.backend.fs.dir`.
 #execution.checkpointing.savepoint-dir:
 
 # Whether a checkpoint shares the files of those before it and uploads only what changed (Flink: false). Old
@@ -322,7 +315,7 @@
 # `execution.checkpointing.alignment-timeout`.
 #execution.checkpointing.aligned-checkpoint-timeout: 0 ms
 
-# Whether checkpoints go on once some tasks have finished. Old names:
+# Whether checkpoints continue after some tasks have finished. Old names:
 # `execution.checkpointing.checkpoints-after-tasks-finish.enabled`.
 #execution.checkpointing.checkpoints-after-tasks-finish: true
 
@@ -338,56 +331,56 @@
 # `state.backend.local-recovery`.
 #execution.checkpointing.local-backup.enabled: false
 
-# Directories for that. Not set: below the directories for temporary files. Expects one or more directories
-# divided by `,` or `:`. Old names: `taskmanager.state.local.root-dirs`. It has no effect: the copies share
-# files with the working state, and lie beside it; see `state.backend.rocksdb.localdir`.
+# Directories for these local copies. Not set: under the directories for temporary files. Expects one or more
+# directories divided by `,` or `:`. Old names: `taskmanager.state.local.root-dirs`. It has no effect: the
+# copies share files with the working state, and lie beside it; see `state.backend.rocksdb.localdir`.
 #execution.checkpointing.local-backup.dirs:
 
-# Whether a task that comes back on the same worker starts from that copy. Old names:
+# Whether a task that restarts on the same worker restores from the local copy. Old names:
 # `state.backend.local-recovery`.
 #execution.state-recovery.from-local: false
 
 # Savepoint or checkpoint from which the job starts. Old names: `execution.savepoint.path`.
 #execution.state-recovery.path:
 
-# To whom the files of that snapshot belong afterwards. Expects one of `NO_CLAIM`, `CLAIM`. Old names:
+# Who owns the files of the restored snapshot. Expects one of `NO_CLAIM`, `CLAIM`. Old names:
 # `execution.savepoint-restore-mode`.
 #execution.state-recovery.claim-mode: NO_CLAIM
 
-# Whether state of that snapshot which no operator of the job claims may be dropped. Old names:
+# Whether restored state that no operator of the job claims may be dropped. Old names:
 # `execution.savepoint.ignore-unclaimed-state`.
 #execution.state-recovery.ignore-unclaimed-state: false
 
 # ---- Sinks -------------------------------------------------------------------------------------------------
 
-# How often a commit that did not succeed is repeated before its task fails. What is not committed stays in
-# the job's state, and is committed first when the task starts again. Of sinks that commit by themselves, such
-# as those of files and of transactions.
+# Number of retries of a failed commit before its task fails. Pending committables stay in the job's state,
+# and are committed first when the task restarts. Applies to sinks that commit by themselves, such as file and
+# transactional sinks.
 #sink.committer.retries: 10
 
-# Pause in front of the first repeat of a commit. Each further one is twice as long. Expects a duration longer
-# than zero such as `10 s`.
+# Delay before the first retry of a commit. It doubles with each retry. Expects a duration longer than zero
+# such as `10 s`.
 #worker.committer.retry-delay: 200 ms
 
-# The longest pause between two attempts to commit. Expects a duration longer than zero such as `10 s`.
+# Maximum delay between commit attempts. Expects a duration longer than zero such as `10 s`.
 #worker.committer.max-retry-delay: 30 s
 
-# Time after which an attempt to commit is given up, and repeated. Expects a duration longer than zero such as
+# Time after which a commit attempt is abandoned and retried. Expects a duration longer than zero such as
 # `10 s`.
 #worker.committer.timeout: 1 min
 
-# Number of complete checkpoints whose commits a task of a sink may have open. With more, it takes no records
-# until one of them is committed. Expects a whole number of at least 1.
+# Number of complete checkpoints for which a sink task may have pending commits. With more, it takes no
+# records until one is committed. Expects a whole number of at least 1.
 #worker.committer.max-checkpoints: 16
 
-# How long a task that is cancelled or fails goes on with the commits of complete checkpoints. To be shorter
-# than `task.cancellation.timeout`.
+# How long a cancelled or failing task keeps committing complete checkpoints. Should be shorter than
+# `task.cancellation.timeout`.
 #worker.committer.cancel-timeout: 5 s
 
 # ---- State and temporary files -----------------------------------------------------------------------------
 
-# What keeps state while a job runs: tables in memory alone, or a cache in memory over RocksDB (Flink:
-# hashmap). Expects one of `hashmap`, `rocksdb`, `forst`. Old names: `state.backend`.
+# Where a running job keeps state: in-memory tables only, or an in-memory cache over RocksDB (Flink: hashmap).
+# Expects one of `hashmap`, `rocksdb`, `forst`. Old names: `state.backend`.
 #state.backend.type: rocksdb
 
 # Directories for working state. Not set: the directories for temporary files. Expects one or more directories
@@ -398,12 +391,12 @@
 # always limited, by `state.backend.rocksdb.memory.fixed-per-slot`.
 #state.backend.rocksdb.memory.managed: true
 
-# Memory for state over RocksDB in each slot: rows at hand, cached blocks, what is not written yet. Not set:
-# 256 mb. Expects a memory size such as `64 mb` or `1 gb`.
+# Memory per slot for RocksDB-backed state: cached rows, cached blocks and unwritten data. Not set: 256 mb.
+# Expects a memory size such as `64 mb` or `1 gb`.
 #state.backend.rocksdb.memory.fixed-per-slot:
 
-# Share of that memory for what has not been written to a file yet. Expects a number from 0 to 1. It has no
-# effect: that memory is divided as the state needs it.
+# Share of that memory for write buffers. Expects a number from 0 to 1. It has no effect: that memory is
+# divided as the state needs it.
 #state.backend.rocksdb.memory.write-buffer-ratio: 0.5
 
 # Share of that memory kept for indexes and filters. Expects a number from 0 to 1. It has no effect: that
@@ -413,11 +406,10 @@
 # Threads of RocksDB for flushes and compactions. Expects a whole number of at least 1.
 #state.backend.rocksdb.thread.num: 2
 
-# Threads that move the files of a checkpoint, for each subtask with state. Expects a whole number of at least
-# 1.
+# Threads that transfer checkpoint files, per stateful subtask. Expects a whole number of at least 1.
 #state.backend.rocksdb.checkpoint.transfer.thread.num: 4
 
-# Whether lookups ask a Bloom filter before they read a block (Flink: false).
+# Whether lookups check a Bloom filter before they read a block (Flink: false).
 #state.backend.rocksdb.use-bloom-filter: true
 
 # Directories for temporary files: spooled results, sorting, working state. Old names: `taskmanager.tmp.dirs`.
@@ -429,14 +421,14 @@
 
 # ---- Restarts ----------------------------------------------------------------------------------------------
 
-# When a failed job is started again. Not set: after growing delays if checkpoints are on, else never. Expects
-# one of `none`, `fixed-delay`, `failure-rate`, `exponential-delay`. Old names: `restart-strategy`.
+# When a failed job is restarted. Not set: after growing delays if checkpoints are on, else never. Expects one
+# of `none`, `fixed-delay`, `failure-rate`, `exponential-delay`. Old names: `restart-strategy`.
 #restart-strategy.type:
 
-# Number of restarts before the job fails for good.
+# Number of restarts before the job fails permanently.
 #restart-strategy.fixed-delay.attempts: 1
 
-# Delay before each of them.
+# Delay before each restart.
 #restart-strategy.fixed-delay.delay: 1 s
 
 # Number of failures in the interval below that the job survives. Expects a whole number of at least 1.
@@ -457,24 +449,23 @@
 # Factor from one delay to the next. Expects a number greater than 1.
 #restart-strategy.exponential-delay.backoff-multiplier: 1.5
 
-# Share by which a delay is shortened or lengthened at random, so that jobs do not restart in step. Expects a
-# number from 0 to 1.
+# Fraction by which a delay varies at random, so that jobs do not restart in lockstep. Expects a number from 0
+# to 1.
 #restart-strategy.exponential-delay.jitter-factor: 0.1
 
-# Time without a failure after which the delay starts small again. Expects a duration longer than zero such as
-# `10 s`.
+# Time without a failure after which the delay is reset. Expects a duration longer than zero such as `10 s`.
 #restart-strategy.exponential-delay.reset-backoff-threshold: 1 h
 
-# Number of restarts without such a quiet time before the job fails for good; the default means any number.
+# Number of restarts without such a reset before the job fails permanently; the default means unlimited.
 # Expects a whole number of at least 1.
 #restart-strategy.exponential-delay.attempts-before-reset-backoff: 2147483647
 
-# Which tasks are started again after a failure. Expects one of `region`, `full`.
+# Which tasks are restarted after a failure. Expects one of `region`, `full`.
 #jobmanager.execution.failover-strategy: region
 
 # ---- REST API and dashboard --------------------------------------------------------------------------------
 
-# Host under which clients find the REST API. Not set: `coordinator.host`, `jobmanager.rpc.address`.
+# Host at which clients reach the REST API. Not set: `coordinator.host`, `jobmanager.rpc.address`.
 #rest.address:
 
 # Port that clients call. Old names: `web.port`.
@@ -484,12 +475,12 @@
 # `jobmanager.web.address`.
 #rest.bind-address: 127.0.0.1
 
-# Ports of which the REST API takes the first free one. Expects a port, a range or a list of them such as
+# Ports for the REST API; the first free one is used. Expects a port, a range or a list of them such as
 # `50100,50200-50210`. Not set: `rest.port`, `web.port`.
 #rest.bind-port: 8081
 
-# What stands between the address and the version in every path of the API, as a proxy may need it. Expects a
-# path that starts and ends with `/`.
+# Prefix before the version in every API path, for example for a proxy. Expects a path that starts and ends
+# with `/`.
 #rest.url-prefix: /
 
 # How long the result of an asynchronous call (savepoint, stop) can be fetched. It has no effect: the results
@@ -499,39 +490,37 @@
 # How long a call waits for a leader among the coordinators.
 #rest.await-leader-timeout: 30 s
 
-# Deadline of a client for making a connection. Expects a duration longer than zero such as `10 s`.
+# A client's connect timeout. Expects a duration longer than zero such as `10 s`.
 #rest.connection-timeout: 15 s
 
-# Time after which a connection on which nothing happens is closed. Expects a duration longer than zero such
-# as `10 s`.
+# Time after which an idle connection is closed. Expects a duration longer than zero such as `10 s`.
 #rest.idleness-timeout: 5 min
 
-# Number of times a client repeats a call that may succeed later. It has no effect: a call is repeated for as
+# Number of times a client retries a call that may succeed later. It has no effect: a call is repeated for as
 # long as `rest.await-leader-timeout` says.
 #rest.retry.max-attempts: 20
 
-# Delay before each of them. It has no effect: a call is repeated at once when there is a leader; see
+# Delay before each retry. It has no effect: a call is repeated at once when there is a leader; see
 # `rest.await-leader-timeout`.
 #rest.retry.delay: 3 s
 
-# Largest request body, other than of an uploaded program: see `coordinator.programs.max-size`.
+# Maximum request body size, except for program uploads: see `coordinator.programs.max-size`.
 #rest.server.max-content-length: 100 mb
 
-# Largest answer that a client takes.
+# Maximum response size that a client accepts.
 #rest.client.max-content-length: 100 mb
 
 # Threads that answer requests. Expects a whole number of at least 1.
 #rest.server.numThreads: 4
 
-# How long statistics of checkpoints are answered from memory. Not set: `web.refresh-interval`,
+# How long checkpoint statistics are cached. Not set: `web.refresh-interval`,
 # `jobmanager.web.refresh-interval`. It has no effect: answers are not kept, and always tell how it is now.
 #rest.cache.checkpoint-statistics.timeout: 3 s
 
-# Whether flame graphs of running tasks can be asked for. Sampling interrupts their threads with the signal
-# SIGPROF.
+# Whether flame graphs of running tasks can be requested. Sampling interrupts their threads with SIGPROF.
 #rest.flamegraph.enabled: false
 
-# Whether profiles of processes can be asked for. It has no effect: there are no profiles; use `perf` on the
+# Whether process profiles can be requested. It has no effect: there are no profiles; use `perf` on the
 # process.
 #rest.profiling.enabled: false
 
@@ -544,22 +533,22 @@
 # Whether jobs can be rescaled through the dashboard.
 #web.rescale.enable: true
 
-# Time after which the dashboard asks again, and for which answers about a job are kept. Expects a duration
-# longer than zero such as `10 s`. Old names: `jobmanager.web.refresh-interval`.
+# The dashboard's polling interval, and how long responses about a job are cached. Expects a duration longer
+# than zero such as `10 s`. Old names: `jobmanager.web.refresh-interval`.
 #web.refresh-interval: 3 s
 
-# Deadline of what a request asks of the coordinator (Flink: 10 min); a second at least.
+# Timeout of a request's calls to the coordinator (Flink: 10 min); at least a second.
 #web.timeout: 10 s
 
 # Number of finished jobs that stay in memory. Old names: `jobmanager.web.history`. It has no effect: the last
 # 1000 jobs are remembered.
 #web.history: 5
 
-# Number of failures of a job that are remembered. Expects a whole number of at least 1.
+# Number of failures kept in a job's history. Expects a whole number of at least 1.
 #web.exception-history-size: 16
 
-# Number of checkpoints of a job that are remembered. Old names: `jobmanager.web.checkpoints.history`. It has
-# no effect: the last 10 are remembered.
+# Number of checkpoints kept in a job's history. Old names: `jobmanager.web.checkpoints.history`. It has no
+# effect: the last 10 are remembered.
 #web.checkpoints.history: 10
 
 # Directory for uploaded programs. Not set: one below `web.tmpdir`. Old names: `jobmanager.web.upload.dir`. It
@@ -570,104 +559,102 @@
 # none; programs are kept below `coordinator.data-dir`.
 #web.tmpdir: /tmp
 
-# Origin whose pages may call the API; `*`: all may read. Where there is no `security.token`, pages of other
-# origins change nothing unless theirs is named here. Old names: `jobmanager.web.access-control-allow-origin`.
+# Origin whose pages may call the API; `*`: all may read. Without `security.token`, pages of other origins
+# cannot make changes unless their origin is named here. Old names:
+# `jobmanager.web.access-control-allow-origin`.
 #web.access-control-allow-origin: '*'
 
 # ---- Jobs that have ended ----------------------------------------------------------------------------------
 
-# Directory, as path or URI, in which the coordinator keeps what there was to tell of jobs that have ended; it
-# lists them from there when its memory has forgotten them, and a history server can show them. Not set:
-# `ended-jobs` below `execution.checkpointing.dir`, or below `coordinator.data-dir`; without either nothing is
-# kept (Flink: nothing is kept unless it is set).
+# Directory, as path or URI, in which the coordinator archives ended jobs. It lists them from there once they
+# are no longer in memory, and a history server can show them. Not set: `ended-jobs` under
+# `execution.checkpointing.dir`, or under `coordinator.data-dir`; without either nothing is kept (Flink:
+# nothing is kept unless it is set).
 #jobmanager.archive.fs.dir:
 
-# Jobs that are kept in it; the one that ended first goes first (Flink: -1, all of them). Expects a number
-# from 1 to 10000.
+# Number of archived jobs to keep; the one that ended first is removed first (Flink: -1, all of them). Expects
+# a number from 1 to 10000.
 #historyserver.archive.retained-jobs: 1000
 
-# Time for which a job is kept in it after its end (Flink: for ever). Expects a duration longer than zero such
+# How long a job stays in the archive after it ends (Flink: forever). Expects a duration longer than zero such
 # as `10 s`.
 #historyserver.archive.retained-ttl: 90 d
 
 # Directories that `flott history-server` shows. Expects a list `[A, B]` or `A;B` where each is text.
 #historyserver.archive.fs.dir: '[]'
 
-# Time between two looks at them. Expects a duration longer than zero such as `10 s`.
+# Polling interval for these directories. Expects a duration longer than zero such as `10 s`.
 #historyserver.archive.fs.refresh-interval: 10 s
 
 # Address on which `flott history-server` listens.
 #historyserver.web.address: 127.0.0.1
 
-# Port on which it listens; 0 for any.
+# Port of the history server; 0 for any.
 #historyserver.web.port: 8082
 
 # ---- Security ----------------------------------------------------------------------------------------------
 
-# Secret that all processes and clients of a cluster share. Needed as soon as one of them listens on an
-# address that is not of the loopback. Not set: taken from `security.token-file`, else anyone who reaches a
-# port may use it.
+# Secret shared by all processes and clients of a cluster. Required as soon as one of them listens on a
+# non-loopback address. Not set: taken from `security.token-file`, else anyone who reaches a port may use it.
 #security.token:
 
-# File whose first line is that secret, so that it stands neither in the configuration nor in a command line.
+# File whose first line is that secret, to keep it out of the configuration and command lines.
 #security.token-file:
 
-# File with people, their roles and the hashes of their tokens, as `flott cluster token` writes it. Needs the
-# secret above, by which processes know each other.
+# File of users, their roles and their token hashes, as written by `flott cluster token`. Requires the secret
+# above, with which processes authenticate each other.
 #coordinator.users-file:
 
-# File in which coordinators note each request for a change: who, what, when, from where, with what result.
+# File in which coordinators record each request for a change: who, what, when, from where, with what result.
 # Not set: `flott-audit.log` in `env.log.dir`.
 #coordinator.audit-log:
 
-# Keytab with which Flott logs in to a Hadoop cluster that asks for Kerberos, for as long as it runs. On YARN
-# it is sent to all containers. Not set: the delegation token in `HADOOP_TOKEN_FILE_LOCATION`, else the
-# tickets of `kinit`.
+# Keytab with which Flott stays logged in to a Hadoop cluster that requires Kerberos. On YARN it is sent to
+# all containers. Not set: the delegation token in `HADOOP_TOKEN_FILE_LOCATION`, else the tickets of `kinit`.
 #security.kerberos.login.keytab:
 
 # Principal to log in as. Not set: the first one in the keytab or ticket cache.
 #security.kerberos.login.principal:
 
-# Whether coordinators, workers and the processes of jobs speak TLS with each other. Each side shows its
-# certificate.
+# Whether coordinators, workers and executors use TLS with each other. Both sides present a certificate.
 #security.ssl.internal.enabled: false
 
-# PEM file with the certificate that this process shows to others of the cluster, and its private key; or two
-# files. They are read again when they change. Expects a list `[A, B]` or `A;B` where each is text. Not set:
+# PEM file with the certificate that this process presents within the cluster, and its private key; or two
+# files. They are reloaded when they change. Expects a list `[A, B]` or `A;B` where each is text. Not set:
 # `security.ssl.keystore`.
 #security.ssl.internal.keystore: '[]'
 
-# PEM file with the authority of the cluster: who has a certificate of it belongs to the cluster. Expects a
-# list `[A, B]` or `A;B` where each is text. Not set: `security.ssl.truststore`.
+# PEM file with the cluster's certificate authority: any holder of a certificate that it issued belongs to the
+# cluster. Expects a list `[A, B]` or `A;B` where each is text. Not set: `security.ssl.truststore`.
 #security.ssl.internal.truststore: '[]'
 
-# Whether the REST API speaks TLS: `https://`.
+# Whether the REST API uses TLS: `https://`.
 #security.ssl.rest.enabled: false
 
-# Whether callers of the REST API have to show a certificate of an authority in
+# Whether callers of the REST API must present a certificate from an authority in
 # `security.ssl.rest.truststore`.
 #security.ssl.rest.authentication-enabled: false
 
-# PEM file with the certificate of the REST API and its private key, or two files. For clients: what they
-# show. Expects a list `[A, B]` or `A;B` where each is text. Not set: `security.ssl.keystore`.
+# PEM file with the certificate of the REST API and its private key, or two files. For clients: the client
+# certificate. Expects a list `[A, B]` or `A;B` where each is text. Not set: `security.ssl.keystore`.
 #security.ssl.rest.keystore: '[]'
 
-# PEM file with the authorities that clients of the REST API trust, coordinators that hand requests on
-# included. Expects a list `[A, B]` or `A;B` where each is text. Not set: `security.ssl.truststore`.
+# PEM file with the authorities that clients of the REST API trust, including coordinators that forward
+# requests. Expects a list `[A, B]` or `A;B` where each is text. Not set: `security.ssl.truststore`.
 #security.ssl.rest.truststore: '[]'
 
-# What is meant where neither `security.ssl.internal.keystore` nor `security.ssl.rest.keystore` is set.
-# Expects a list `[A, B]` or `A;B` where each is text.
+# Fallback for `security.ssl.internal.keystore` and `security.ssl.rest.keystore`. Expects a list `[A, B]` or
+# `A;B` where each is text.
 #security.ssl.keystore: '[]'
 
-# What is meant where neither `security.ssl.internal.truststore` nor `security.ssl.rest.truststore` is set.
-# Expects a list `[A, B]` or `A;B` where each is text.
+# Fallback for `security.ssl.internal.truststore` and `security.ssl.rest.truststore`. Expects a list `[A, B]`
+# or `A;B` where each is text.
 #security.ssl.truststore: '[]'
 
 # ---- Hadoop YARN -------------------------------------------------------------------------------------------
 
-# Folder of Hadoop's configuration. Not set: `YARN_CONF_DIR`, `HADOOP_CONF_DIR`, `HADOOP_HOME/etc/hadoop`,
-# `/etc/hadoop/conf`, the first that there is. Also read: `env.yarn.conf.dir`.
+# Folder of Hadoop's configuration. Not set: the first available of `YARN_CONF_DIR`, `HADOOP_CONF_DIR`,
+# `HADOOP_HOME/etc/hadoop`, `/etc/hadoop/conf`. Also read: `env.yarn.conf.dir`.
 #env.hadoop.conf.dir:
 
 # Queue to which a cluster is submitted.
@@ -679,13 +666,13 @@
 # Type of the application, as YARN shows it.
 #yarn.application.type: Flott
 
-# A cluster that runs: `flott run --target yarn-session` submits there.
+# The running cluster to which `flott run --target yarn-session` submits.
 #yarn.application.id:
 
 # Priority of the application; -1 leaves it to YARN.
 #yarn.application.priority: -1
 
-# Words by which the application is found, with commas between them.
+# Comma-separated tags for finding the application.
 #yarn.tags: ''
 
 # Label of the nodes for the whole application.
@@ -694,11 +681,11 @@
 # Label of the nodes for workers. Not set: that of the application.
 #yarn.taskmanager.node-label:
 
-# How often YARN starts the coordinator, all in all; its own `yarn.resourcemanager.am.max-attempts` may be
-# lower. Workers run on meanwhile. Expects a whole number of at least 1.
+# Total number of times YARN starts the coordinator; its own `yarn.resourcemanager.am.max-attempts` may be
+# lower. Workers keep running in between. Expects a whole number of at least 1.
 #yarn.application-attempts: 2
 
-# Falls of the coordinator that are older than this are not counted (Flink: 10 s).
+# Coordinator failures older than this are not counted (Flink: 10 s).
 #yarn.application-attempt-failures-validity-interval: 10 min
 
 # Memory of the coordinator's container. Expects a memory size of at least 64 mb. Also read:
@@ -711,12 +698,12 @@
 # Cores of a worker's container; -1: as many as it has slots. Expects -1 or a whole number of at least 1.
 #yarn.containers.vcores: -1
 
-# Ports of the REST API in the coordinator's container, of which the first free one is taken; 0 takes any.
-# Expects a port, a range or a list of them such as `50100,50200-50210`.
+# Ports of the REST API in the coordinator's container; the first free one is used, and 0 means any. Expects a
+# port, a range or a list of them such as `50100,50200-50210`.
 #yarn.application-master.port: 0
 
-# Folder in HDFS for programs and for what the processes of a cluster tell each other. Not set: `.flott` in
-# the user's folder.
+# Folder in HDFS for programs and for files that a cluster's processes exchange. Not set: `.flott` in the
+# user's home folder.
 #yarn.staging-directory:
 
 # Seconds between two heartbeats to YARN (Flink: 5). Expects a whole number of at least 1.
@@ -739,11 +726,11 @@
 # above 0.
 #kubernetes.taskmanager.cpu.amount: -1.0
 
-# What a worker's pod may take when the node has it to spare, as a multiple of its cores. Expects a number of
-# at least 1.
+# CPU limit of a worker's pod, as a multiple of its cores; usable when the node has spare capacity. Expects a
+# number of at least 1.
 #kubernetes.taskmanager.cpu.limit-factor: 1.0
 
-# The same for its memory. Expects a number of at least 1.
+# Memory limit of a worker's pod, as a multiple of its memory. Expects a number of at least 1.
 #kubernetes.taskmanager.memory.limit-factor: 1.0
 
 # Folder with the token of the service account, the certificate of the API server's authority and the

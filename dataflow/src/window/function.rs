@@ -411,10 +411,11 @@ mod tests {
         state.begin(1);
         states.freeze();
         while !states.drain(usize::MAX) {}
+        let taken = state.snapshot(1).unwrap();
         for (kind, has_timers) in
             [(small, true), (small, false), (MemoryKind::AllRows, true), (MemoryKind::AllRows, false)]
         {
-            let mut snapshot = state.snapshot(1).unwrap();
+            let mut snapshot = taken.clone();
             for operator in snapshot.operators.values_mut().filter(|_| !has_timers) {
                 operator.tables.get_mut("window/event-timers").unwrap().rows.clear();
             }

@@ -410,7 +410,7 @@ fn a_file_of_another_kind_is_named() {
     for (content, expected) in [
         (
             b"id,name\n1,x\n".to_vec(),
-            "no Parquet file: it is text, and begins with \"id,name\"; is it CSV or JSON?",
+            "not a valid Parquet file: it is text, and begins with \"id,name\"; is it CSV or JSON?",
         ),
         (b"ORC....".to_vec(), "it is an ORC file"),
         (b"\x1f\x8b\x08".to_vec(), "it is compressed with gzip; unpack it"),
