@@ -16,6 +16,8 @@ pub enum Conversion {
     UpsertToRetract,
     /// The newest live row of a key wins, in whatever order an update's two halves arrive.
     RetractToUpsert,
+    /// The same, with retractions: a key never has two live rows.
+    RetractByKey,
     /// Emits the live rows at the end of the input.
     RetractToAppend,
 }
@@ -76,8 +78,15 @@ impl Stateful for Converting {
                 }
             }
             if !waits {
+                let with_before = conversion != Conversion::RetractToUpsert;
                 let (_, key, live) = self.live.get(slot);
-                self.output.change([key, &[]], existed.then_some(&old), items(live).last(), replaces, out)?;
+                self.output.change(
+                    [key, &[]],
+                    existed.then_some(&old),
+                    items(live).last(),
+                    with_before,
+                    out,
+                )?;
             }
         }
         self.output.flush(out)

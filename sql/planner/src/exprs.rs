@@ -127,3 +127,9 @@ pub fn inequalities(expr: &Expr) -> Vec<(&Expr, &Expr, bool)> {
         _ => Vec::new(),
     }
 }
+
+/// Numbers a repeated column name, as Flink does.
+pub fn unique_name(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let numbered = (0..).map(|number| format!("{name}{number}"));
+    [name.into()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+}

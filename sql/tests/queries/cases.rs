@@ -47,3 +47,30 @@ fn a_sum_that_overflows_fails() {
     let error = STREAMING.table(TABLES, "SELECT SUM(CAST(i AS SMALLINT)) FROM t").unwrap_err();
     assert!(error.contains("overflows SMALLINT; cast its argument"), "{error}");
 }
+
+#[test]
+fn a_failing_watermark_fails_the_job() {
+    let tables =
+        TABLES.replace("ts - INTERVAL '20' SECOND", "TIMESTAMPADD(SECOND, CAST(1 / (i - i) AS INT), ts)");
+    let error = STREAMING.table(&tables, "SELECT COUNT(*) FROM t").unwrap_err();
+    assert!(error.contains("zero"), "{error}");
+}
+
+#[test]
+fn repeated_column_names_are_numbered() {
+    assert_eq!(
+        BATCH.table(TABLES, "SELECT kind, text AS kind FROM mixed").unwrap()[0],
+        "kind STRING | kind0 STRING"
+    );
+}
+
+#[test]
+fn a_changelog_with_a_primary_key_can_be_applied_by_key() {
+    let folder = tempfile::tempdir().unwrap();
+    let setup = format!("{TABLES} SET 'table.exec.source.cdc-events-duplicate' = 'true';
+         CREATE TABLE o (k BIGINT, n BIGINT, PRIMARY KEY (k) NOT ENFORCED)
+         WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'debezium-json');
+         INSERT INTO o SELECT k, i FROM (SELECT MOD(i, 50) k, COUNT(*) n FROM t GROUP BY MOD(i, 50)) LEFT JOIN t ON n = i;", folder.path().display());
+    let way = Way { tasks: 3, batch_rows: 500, ..STREAMING };
+    assert_eq!(way.table(&setup, "SELECT COUNT(*), SUM(n) FROM o").unwrap()[1..], ["50 | 20000"]);
+}

@@ -55,7 +55,7 @@ const QUERIES: [&str; 14] = [
 /// A query, and replacements in it after which its state would mean something else.
 const CHANGES: [(&str, &[(&str, &str)]); 5] = [
     (
-        "SELECT a.k, SUM(a.n - b.n), '' FROM t a JOIN t b ON a.n = b.id AND a.n > b.n GROUP BY a.k",
+        "SELECT a.k, SUM(a.n - b.n), MIN(a.s) FROM t a JOIN t b ON a.n = b.id AND a.n > b.n GROUP BY a.k",
         &[("a.n - b.n", "b.n - a.n")],
     ),
     (

@@ -230,7 +230,8 @@ impl<'a> Asking<'a> {
                 let Some(time) = reset.time() else {
                     return Err(Error::configuration(format!(
                         "group '{group}' has committed no offset for {partition}; choose another start, such \
-                         as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest)"
+                         as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest), or in SQL \
+                         'properties.auto.offset.reset' = 'earliest'"
                     )));
                 };
                 *ask = Ask::At(time);

@@ -26,7 +26,7 @@ fn csv_as_people_save_it_gives_the_same_rows_or_names_the_option() {
         "\u{feff}café,1234.5,2024-02-01\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (content, option) in [
         ("café,1234.5,2024-02-01".as_bytes(), ""),
-        ("\u{feff}item,price,day\r\n\"café\", 1234.50 ,2024-02-01,\r\n\r\n".as_bytes(), ""),
+        ("\u{feff}item,price,day\r\n\"café\", 1234.50 ,2024-02-01,\r\n,,\r\n\r\n".as_bytes(), ""),
         ("Orders\n\nDay,Note,ITEM,Price\n01.02.2024,,café,1234.5\n".as_bytes(), ""),
         ("sep=;\rcafé;1234.5;2024-02-01\r".as_bytes(), ""),
         (&utf16, ""),

@@ -21,12 +21,14 @@ pub struct Binder<'a> {
     pub(super) named: Vec<(String, Rel)>,
     /// Views being expanded.
     pub(super) depth: usize,
+    /// Whether only the columns are wanted, and nothing will run.
+    pub(super) only_describes: bool,
     nodes: usize,
 }
 
 impl<'a> Binder<'a> {
     pub fn new(planner: &'a Planner<'a>) -> Self {
-        Binder { planner, sources: Vec::new(), named: Vec::new(), depth: 0, nodes: 0 }
+        Binder { planner, sources: Vec::new(), named: Vec::new(), depth: 0, only_describes: false, nodes: 0 }
     }
 
     pub(super) fn count(&mut self, nodes: usize, span: Span) -> Result<()> {

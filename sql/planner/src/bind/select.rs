@@ -11,7 +11,7 @@ use super::calls::{as_function, as_path, last_name};
 use super::names::Names;
 use super::scope::{AGGREGATE, Clause, DEFERRED, Deferred, OUTER, order};
 use super::subquery::{attach, decorrelate, matched};
-use crate::exprs::{ExprExt, columns, conjuncts, intern};
+use crate::exprs::{ExprExt, columns, conjuncts, intern, unique_name};
 use crate::logical::{Order, Rel};
 
 const COLUMNS_MAX: usize = 10_000;
@@ -76,12 +76,8 @@ impl Clause<'_, '_> {
                 return Err(unknown(item.span(), "table", table, all.iter().map(|name| &*name.table)));
             }
             for name in all.iter().filter(|name| table.map_or(!name.is_merged, |table| name.table == table)) {
-                // Flink numbers repeated names.
-                let mut candidates = [name.column.clone()]
-                    .into_iter()
-                    .chain((0..).map(|number| format!("{}{number}", name.column)));
-                let unique = candidates.find(|candidate| bound.iter().all(|(other, ..)| other != candidate));
-                bound.push((unique.unwrap_or_default(), name.expr.clone(), item.span()));
+                let unique = unique_name(&name.column, |name| bound.iter().any(|other| other.0 == name));
+                bound.push((unique, name.expr.clone(), item.span()));
             }
             if bound.len() > COLUMNS_MAX {
                 return Err(error(

@@ -37,6 +37,7 @@ pub fn of_table(info: &TableInfo, span: Span) -> impl Fn(Error) -> Error {
 
 impl Binder<'_> {
     pub fn columns(&mut self, object: Object<'_>) -> Result<Vec<Column>> {
+        self.only_describes = true;
         let fields = match object {
             Object::Table(table) => {
                 self.info(table, &BTreeMap::new(), false).and_then(|_| self.declared(table))?.fields
@@ -232,11 +233,11 @@ impl Binder<'_> {
                     "'table.exec.source.cdc-events-duplicate' needs a key; declare a PRIMARY KEY for this table",
                 ));
             }
-            if is_batch && !is_bounded {
+            if is_batch && !is_bounded && !self.only_describes {
                 return Err(error(
                     span,
                     format!(
-                        "table '{}' is endless; bound it in its options, or SET 'execution.runtime-mode' = 'streaming'",
+                        "table '{}' is endless; set its 'scan.bounded.mode' or 'number-of-rows', or SET 'execution.runtime-mode' = 'streaming'",
                         source.info.name
                     ),
                 ));

@@ -19,7 +19,7 @@ use flott_types::connector::ScanRequest;
 
 use super::node::{Step, shorten};
 use super::plan::Plan;
-use super::stateless::{Calc, NotNull};
+use super::stateless::{Calc, Check, NotNull};
 use crate::exprs::{all_of, paths};
 use crate::table::{Source, wall_clock_ms};
 
@@ -36,10 +36,7 @@ impl Plan {
                 .push(shorten(format!("{}({}){from}{lineage}", node.kind, node.detail), LINEAGE_BYTES_MAX));
             let (name, input) = (format!("{}[{at}]", node.kind), || &streams[inputs[0]]);
             streams.push(match &node.step {
-                Step::Scan(source) => source.scan.build(
-                    env,
-                    ScanRequest { uid, needed: self.needed(at, source), watermarks: source.strategy.clone() },
-                )?,
+                Step::Scan(source) => self.scan(env, at, source, uid)?,
                 Step::Lookup(_) => unreachable!("its join has absorbed it"),
                 Step::Values(rows) => self.values(env, rows, &uid)?,
                 Step::Calc { filter, project } => {
@@ -132,6 +129,16 @@ impl Plan {
             node.detail,
             inputs.iter().map(input).collect::<Vec<_>>().join(" and ")
         )
+    }
+
+    fn scan(&self, env: &StreamEnv, at: usize, source: &Source, uid: String) -> Result<ChangeStream> {
+        let request =
+            ScanRequest { uid, needed: self.needed(at, source), watermarks: source.strategy.clone() };
+        let rows = source.scan.build(env, request)?;
+        let Some(watermark) = source.watermark.clone().filter(Expr::can_fail) else { return Ok(rows) };
+        let program =
+            Program::new(None, &[watermark], self.settings.zone)?.with_names(&self.nodes[at].0.names);
+        Ok(rows.transform("Watermark", move |ctx| Ok(Check(ctx.clone(), program.clone()))))
     }
 
     /// What the readers of a scan use of it.

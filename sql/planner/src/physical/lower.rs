@@ -134,12 +134,12 @@ impl Lowering<'_> {
             key.iter().all(|at| own.contains(&Some(*at)))
                 && own.iter().all(|at| at.is_some_and(|at| key.contains(&at)))
         };
-        let is_direct = upserts
-            && !self.settings.without_rules
-            && upsert_key(rel).is_some_and(|own| key.is_empty() || is_same(own));
-        let mut node = self.compute(rel, &[], &rel.columns(), !is_direct)?;
-        if upserts && !is_direct && !key.is_empty() {
-            node = convert(node, Conversion::RetractToUpsert, key, &Vec::from_iter(0..rel.width()));
+        let is_direct =
+            !self.settings.without_rules && upsert_key(rel).is_some_and(|own| key.is_empty() || is_same(own));
+        let mut node = self.compute(rel, &[], &rel.columns(), !(upserts && is_direct))?;
+        if rel.updates && !is_direct && !key.is_empty() {
+            let conversion = if upserts { Conversion::RetractToUpsert } else { Conversion::RetractByKey };
+            node = convert(node, conversion, key, &Vec::from_iter(0..rel.width()));
         }
         Ok(Node::new("Sink", format!("table=[{}]", sink.info.name), Step::Sink(sink), vec![node]))
     }
@@ -158,6 +158,7 @@ fn convert(node: Node, conversion: Conversion, key: &[usize], needed: &[usize]) 
     let (kind, changelog) = match conversion {
         Conversion::UpsertToRetract => ("Normalize", Changelog::Retract),
         Conversion::RetractToUpsert => ("Upsert", Changelog::Upsert),
+        Conversion::RetractByKey => ("Upsert", Changelog::Retract),
         Conversion::RetractToAppend => ("Materialize", Changelog::Append),
     };
     let spec = Arc::new(Convert { keys, conversion, output: input.types.clone() });

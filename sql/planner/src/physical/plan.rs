@@ -10,6 +10,7 @@ use flott_types::connector::Changelog;
 
 use super::lower::Lowering;
 use super::node::{Bound, Node, Step};
+use crate::exprs::unique_name;
 use crate::logical::Rel;
 use crate::settings::PlannerSettings;
 use crate::table::Sink;
@@ -24,7 +25,11 @@ pub struct Plan {
 
 impl Plan {
     pub(crate) fn of_query(rel: &Rel, settings: &PlannerSettings) -> Result<Self> {
-        let columns = rel.fields.iter().map(|field| Column::new(&field.name, field.ty.clone())).collect();
+        let mut columns: Vec<Column> = Vec::new();
+        for field in &rel.fields {
+            let name = unique_name(&field.name, |name| columns.iter().any(|other| other.name == name));
+            columns.push(Column::new(name, field.ty.clone()));
+        }
         Ok(Plan { columns, ..Plan::new(vec![Lowering { settings }.input(rel, &rel.columns())?], settings) })
     }
 
@@ -79,7 +84,7 @@ impl Plan {
     pub fn warnings(&self) -> Vec<String> {
         let warning = |(node, _): &(Node, _)| match &node.step {
             Step::Stateful { state, .. } if state.bound == Bound::Input && !node.is_bounded => Some(format!(
-                "{}({}) keeps {} forever, so its state can grow without end; a window or a time interval would bound it",
+                "{}({}) keeps {} forever, so its state can grow without end; docs/book/sql.md lists the queries whose state expires",
                 node.kind, node.detail, state.contents
             )),
             Step::Calc { filter, project }

@@ -21,6 +21,16 @@ impl ColumnarOperator for Calc {
     }
 }
 
+/// Evaluates a program only for its errors.
+pub struct Check(pub OperatorContext, pub Program);
+
+impl ColumnarOperator for Check {
+    fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        self.1.run(&batch, self.0.task.now_ms())?;
+        out.push(batch)
+    }
+}
+
 /// Refuses nulls in these columns of a sink.
 #[derive(Clone)]
 pub struct NotNull(pub Vec<(usize, String)>);

@@ -27,7 +27,8 @@ impl CsvDecoder {
         {
             let Ok(text) = std::str::from_utf8(line.bytes) else { break };
             if let Err(mut why) = self.line(text, line.terminator, &mut rows) {
-                if at == begin || !text.contains(|c: char| c.is_ascii_digit()) {
+                if !self.has_detected_header && (at == begin || !text.contains(|c: char| c.is_ascii_digit()))
+                {
                     why += &format!(
                         "; if this line is a header or title, set '{0}header' = 'true' or '{0}skip-lines'",
                         declared.prefix
@@ -77,6 +78,7 @@ impl CsvDecoder {
                     break;
                 }
                 (self.positions, self.width) = (positions, fields.len());
+                self.has_detected_header = csv.has_header.is_none();
                 return Ok(at + 1);
             }
             let is_moved =

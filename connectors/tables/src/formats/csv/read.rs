@@ -15,12 +15,20 @@ pub struct CsvDecoder {
     pub(super) positions: Vec<usize>,
     /// Fields per record.
     pub(super) width: usize,
+    /// Spreadsheets save an empty row as delimiters. Elsewhere that is a row of nulls.
+    pub(super) has_detected_header: bool,
     fields: Fields,
 }
 
 impl CsvDecoder {
     pub fn new(csv: Csv, width: usize) -> Self {
-        CsvDecoder { csv, positions: (0..width).collect(), width, fields: Fields::default() }
+        CsvDecoder {
+            csv,
+            positions: (0..width).collect(),
+            width,
+            has_detected_header: false,
+            fields: Fields::default(),
+        }
     }
 
     /// Decodes a message.
@@ -45,7 +53,8 @@ impl CsvDecoder {
     pub fn line(&mut self, text: &str, terminator: &[u8], rows: &mut Rows) -> Result<bool, String> {
         let csv = &self.csv;
         let is_blank = text.bytes().all(|byte| byte == b' ' && byte != csv.delimiter)
-            && (self.width > 1 || csv.is_typed);
+            && (self.width > 1 || csv.is_typed)
+            || self.has_detected_header && self.width > 1 && text.bytes().all(|byte| byte == csv.delimiter);
         if !self.fields.is_open && (is_blank || csv.has_comments && text.starts_with('#')) {
             return Ok(true);
         }
