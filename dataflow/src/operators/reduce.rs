@@ -21,12 +21,11 @@ use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
 use crate::stage::{Flow, StageBox};
 use crate::state::{StoredTable, UpdateTable};
 
-/// Records whose entries are prefetched together; they must fit the first-level cache.
-const PREFETCHED: usize = 128;
-
 /// The table operations that a reduce needs.
 trait Values<K, V> {
-    fn in_memory(&self) -> &UpdateTable<K, V>;
+    fn is_large(&self) -> bool;
+    fn prefetch_ahead(&self, hashes: &[u64], index: usize);
+    fn find(&self, hash: u64, key: &K) -> Option<usize>;
     fn value_mut(&mut self, position: usize) -> &mut V;
     fn insert_new(&mut self, hash: u64, key: K, value: V);
     /// Whether a miss in this batch means that the key has no value.
@@ -36,9 +35,18 @@ trait Values<K, V> {
 }
 
 impl<K: Key, V> Values<K, V> for UpdateTable<K, V> {
+    fn is_large(&self) -> bool {
+        self.is_large()
+    }
+
     #[inline(always)]
-    fn in_memory(&self) -> &UpdateTable<K, V> {
-        self
+    fn prefetch_ahead(&self, hashes: &[u64], index: usize) {
+        self.prefetch_ahead(hashes, index);
+    }
+
+    #[inline(always)]
+    fn find(&self, hash: u64, key: &K) -> Option<usize> {
+        self.find(hash, key)
     }
 
     #[inline(always)]
@@ -61,9 +69,18 @@ impl<K: Key, V> Values<K, V> for UpdateTable<K, V> {
 }
 
 impl<K: Key, V: Record> Values<K, V> for StoredTable<K, V> {
+    fn is_large(&self) -> bool {
+        self.is_large()
+    }
+
     #[inline(always)]
-    fn in_memory(&self) -> &UpdateTable<K, V> {
-        self.in_memory()
+    fn prefetch_ahead(&self, hashes: &[u64], index: usize) {
+        self.prefetch_ahead(hashes, index);
+    }
+
+    #[inline(always)]
+    fn find(&self, hash: u64, key: &K) -> Option<usize> {
+        self.find(hash, key)
     }
 
     #[inline(always)]
@@ -96,63 +113,56 @@ fn reduce_batch<S: KeySelector<T>, T: Clone>(
     mut seen: impl FnMut(&mut T, &T),
 ) -> Result<()> {
     // A table that fits the CPU caches is fastest in one pass; a larger one is prefetched.
-    let large = table.in_memory().is_large();
+    let large = table.is_large();
     if large {
         hash_keys(selector, records, hashes);
     }
     let mut first = 0;
-    while first < records.len() {
-        let end = if large { records.len().min(first + PREFETCHED) } else { records.len() };
-        let part = &mut records[first..end];
+    loop {
+        let rest = &mut records[first..];
         first += if large {
             let hashes = &hashes[first..];
-            let mut positions = [0; PREFETCHED];
-            table.in_memory().guess_positions(hashes, &mut positions);
-            reduce_known(selector, table, part, reduce, &mut seen, |table, index, key| {
-                let guess = positions[index % PREFETCHED];
-                if table.at(guess).is_some_and(|entry| entry.0 == *key) {
-                    return Some(guess);
-                }
-                std::hint::cold_path();
-                table.find(hashes[index], key)
+            reduce_known(selector, table, rest, reduce, &mut seen, |table, index, _| {
+                table.prefetch_ahead(hashes, index);
+                hashes[index]
             })
         } else {
-            reduce_known(selector, table, part, reduce, &mut seen, |table, _, key| {
-                table.find(stable_hash(key), key)
+            reduce_known(selector, table, rest, reduce, &mut seen, |_, _, record| {
+                stable_hash(selector.key(record).borrow())
             })
         };
-        if first == end {
-            continue;
-        }
         let rest = &records[first..];
+        if rest.is_empty() {
+            return Ok(());
+        }
         table.fetch(rest.iter().map(|record| {
             let key = selector.key(record);
             (stable_hash(key.borrow()), key)
         }))?;
     }
-    Ok(())
 }
 
 /// Reduces records up to the first whose key must be fetched; returns how many were reduced.
-#[inline(never)]
+#[inline(always)]
 fn reduce_known<S: KeySelector<T>, T: Clone, V: Values<S::Key, T>>(
     selector: &S,
     table: &mut V,
     records: &mut [T],
     reduce: &mut impl FnMut(&mut T, &mut T),
     seen: &mut impl FnMut(&mut T, &T),
-    find: impl Fn(&UpdateTable<S::Key, T>, usize, &S::Key) -> Option<usize>,
+    hash_of: impl Fn(&V, usize, &T) -> u64,
 ) -> usize {
     let count = records.len();
     for (index, record) in records.iter_mut().enumerate() {
-        let found = find(table.in_memory(), index, selector.key(record).borrow());
+        let hash = hash_of(table, index, record);
+        let found = table.find(hash, selector.key(record).borrow());
         match found {
             Some(position) => {
                 let value = table.value_mut(position);
                 reduce(value, record);
                 seen(record, value);
             }
-            None if table.is_known() => insert(selector, table, record),
+            None if table.is_known() => insert(selector, table, hash, record),
             None => return index,
         }
     }
@@ -161,9 +171,13 @@ fn reduce_known<S: KeySelector<T>, T: Clone, V: Values<S::Key, T>>(
 
 /// The first record of a key is its value.
 #[cold]
-fn insert<S: KeySelector<T>, T: Clone>(selector: &S, table: &mut impl Values<S::Key, T>, record: &T) {
-    let key = key_of(selector, record);
-    table.insert_new(stable_hash(&key), key, record.clone());
+fn insert<S: KeySelector<T>, T: Clone>(
+    selector: &S,
+    table: &mut impl Values<S::Key, T>,
+    hash: u64,
+    record: &T,
+) {
+    table.insert_new(hash, key_of(selector, record), record.clone());
 }
 
 /// Emits the reduced value after every record. Its state is the table `reduced`.

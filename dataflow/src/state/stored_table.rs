@@ -165,12 +165,6 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         self.table.value_mut(position)
     }
 
-    /// The entries in memory.
-    #[inline(always)]
-    pub(crate) fn in_memory(&self) -> &UpdateTable<K, V> {
-        &self.table
-    }
-
     #[cold]
     fn copy(&mut self, position: usize) {
         self.copied.extend(self.table.at(position).cloned());

@@ -243,23 +243,6 @@ impl<K, V> UpdateTable<K, V> {
 }
 
 impl<K: Key, V> UpdateTable<K, V> {
-    /// Guesses positions from the tags alone, and prefetches their entries. The loop has no data-dependent
-    /// branch, so its cache misses overlap. Extra hashes only have their tags prefetched.
-    pub(crate) fn guess_positions(&self, hashes: &[u64], positions: &mut [usize]) {
-        for (index, (position, hash)) in positions.iter_mut().zip(hashes).enumerate() {
-            if let Some(later) = hashes.get(index + 2 * AHEAD) {
-                prefetch(&self.tags[self.home(*later)]);
-            }
-            let first = self.home(*hash);
-            let hits = self.tags[first..].first_chunk().map_or(0, |group| compare(group, tag_of(*hash)).0);
-            *position = self.wrap(first + hits.trailing_zeros() as usize % GROUP);
-            prefetch(&self.slots[*position]);
-            if let Some(mark) = self.marks.get(*position) {
-                prefetch(mark);
-            }
-        }
-    }
-
     /// The position of a key's entry.
     #[inline(always)]
     pub fn find(&self, hash: u64, key: &K) -> Option<usize> {
