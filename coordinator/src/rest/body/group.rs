@@ -48,7 +48,7 @@ impl Coordinators {
                 id: member.name(),
                 address: member.address.clone(),
                 rest_address: status.map(|it| it.rest_address.clone()).unwrap_or_default(),
-                role: status.map_or("SILENT", |status| name(status.role)),
+                role: status.map_or("SILENT", |status| name(status.role, member.is_voter)),
                 term: status.map_or(0, |status| status.term),
                 entries: status.map_or(0, |status| status.entries),
                 applied: status.map_or(0, |status| status.applied),
@@ -73,12 +73,37 @@ impl Coordinators {
     }
 }
 
-fn name(role: PeerRole) -> &'static str {
+fn name(role: PeerRole, is_voter: bool) -> &'static str {
     match role {
         PeerRole::Waiting => "WAITING",
+        // A promotion commits with a majority, possibly before the promoted member has heard of it.
+        PeerRole::Learner if is_voter => "FOLLOWER",
         PeerRole::Learner => "LEARNER",
         PeerRole::Follower => "FOLLOWER",
         PeerRole::Candidate => "CANDIDATE",
         PeerRole::Leader => "LEADER",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_voter_that_has_not_heard_of_its_promotion_is_a_follower() {
+        let status = PeerStatus {
+            id: 3,
+            role: PeerRole::Learner,
+            term: 1,
+            entries: 53,
+            applied: 53,
+            members: Default::default(),
+            rest_address: String::new(),
+            version: String::new(),
+        };
+        for (is_voter, role) in [(true, "FOLLOWER"), (false, "LEARNER")] {
+            let member = MemberView { id: 3, address: String::new(), is_voter, status: Ok(status.clone()) };
+            assert_eq!(Coordinators::of(&status, &[member], None).coordinators[0].role, role);
+        }
     }
 }
