@@ -34,6 +34,7 @@ pub use large::{LargeListState, LargeMapState};
 pub use ordered_rows::OrderedRows;
 pub use store::StateStore;
 pub use stored_table::StoredTable;
+pub(crate) use timers::TIMER_BYTES;
 pub use timers::{TimeDomain, Timer, Timers};
 pub use tracked::{FrozenRow, TrackedTable};
 pub use ttl::{StateTtl, TtlUpdate, TtlVisibility};

@@ -11,14 +11,12 @@ use super::keyed::KeyedState;
 use super::keyed_snapshot::{KeyTimer, timer_rows};
 use super::rows::Written;
 use super::time_pages::TimePages;
-use super::timers::TimeDomain;
+use super::timers::{TIMER_BYTES, TimeDomain};
 use crate::codec::decode_value;
 use crate::key::{Key, stable_hash};
 
 /// Timers and their keys get the budget divided by this.
 const TIMERS_SHARE: usize = 4;
-/// Bytes per timer across the table, queue and index; vectors grow to twice the size needed.
-const TIMER_BYTES: usize = 112;
 /// Number of timer deletions that may be buffered, and the share of the timer budget they may take until the
 /// next barrier.
 const GONE_MAX: usize = if cfg!(test) { 4 } else { 4096 };

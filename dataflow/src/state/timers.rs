@@ -9,6 +9,9 @@ use super::epochs::Tracking;
 use super::tracked::TrackedTable;
 use crate::key::stable_hash;
 
+/// Bytes per timer across the table, queue and index; vectors grow to twice the size needed.
+pub(crate) const TIMER_BYTES: usize = 112;
+
 /// The clock a timer follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TimeDomain {
@@ -90,7 +93,7 @@ impl Timers {
     }
 
     /// The earliest timer in memory.
-    pub(super) fn first(&mut self) -> Option<(i64, u32)> {
+    pub(crate) fn first(&mut self) -> Option<(i64, u32)> {
         while let Some(Reverse(timer)) = self.queue.peek() {
             if self.registered.find(stable_hash(timer), timer).is_some() {
                 return Some(*timer);
@@ -120,7 +123,7 @@ impl Timers {
     }
 
     /// Slots of some timers at or before `until_ms`, taken from the top of the heap.
-    pub(crate) fn due_slots(&self, until_ms: i64, wanted: usize) -> impl Iterator<Item = u32> {
+    pub(super) fn due_slots(&self, until_ms: i64, wanted: usize) -> impl Iterator<Item = u32> {
         let due = self.queue.iter().take(wanted).filter(move |Reverse((time, _))| *time <= until_ms);
         due.map(|Reverse((_, slot))| *slot)
     }

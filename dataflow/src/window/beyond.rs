@@ -13,7 +13,7 @@ use flott_schema::key_group::KeyGroupRange;
 
 use super::Window;
 use super::saving::{Outgoing, Prefix, Row, encode};
-use crate::codec::{decode_value, encode_value, take_value};
+use crate::codec::{decode_value, encode_value};
 use crate::key::{Key, stable_hash};
 use crate::snapshot::{ScanPlace, ScanRange};
 use crate::state::paging::Lookups;
@@ -209,24 +209,20 @@ where
         Ok(count)
     }
 
-    /// Reads the next keys in time order, from rows prefixed by `lead`, a time and a window. Returns the next
-    /// horizon.
-    pub(crate) fn keys_in_time<W: Window>(
+    /// Reads the next windows and keys in time order, from rows prefixed by `lead`, a time and a window.
+    /// Returns the next horizon.
+    pub(crate) fn entries_in_time<W: Window>(
         &mut self,
         lead: &[u8],
         key_groups: KeyGroupRange,
         horizon: Horizon,
         page: usize,
-        found: &mut dyn FnMut(Horizon, K),
+        found: &mut dyn FnMut(Horizon, (W, K)),
     ) -> Result<Option<Horizon>> {
         self.write_out(Vec::new())?;
         let Some((state, table)) = &self.table else { return Ok(None) };
         let pages = TimePages { state: &**state, table: *table, lead, key_groups };
-        let mut key_behind = |mut rest: &[u8]| {
-            take_value::<W>(&mut rest)?;
-            decode_value(rest)
-        };
-        pages.next(horizon, page, &mut key_behind, found)
+        pages.next(horizon, page, &mut |rest| decode_value(rest), found)
     }
 
     fn raw_page(

@@ -148,7 +148,7 @@ pub(crate) struct Outgoing<P, K, V> {
     sink: Option<Box<dyn FrozenSink>>,
     /// Frozen rows that were copied out.
     pub(super) copied: Vec<Row<P, K, V>>,
-    /// Rows deleted since the last barrier that are still in the backend.
+    /// Rows deleted since the last barrier that are still in the backend, and changes from `buffer`.
     pub(super) gone: Vec<Row<P, K, V>>,
 }
 
@@ -242,6 +242,11 @@ where
         if self.epochs.wants_changes() {
             self.gone.push(Row { prefix, key, value: None });
         }
+    }
+
+    /// Buffers a change to a table that has no rows in memory. It is written in order with the deletions.
+    pub(crate) fn buffer(&mut self, row: Row<P, K, V>) {
+        self.gone.push(row);
     }
 
     /// Freezes rows at a barrier and sends the deletions first. No row may still be frozen.

@@ -6,6 +6,9 @@ use super::FiredTimer;
 use crate::state::{TimeDomain, Timers};
 use crate::window::trigger::TimerRequest;
 
+/// Name of the table that orders trigger timers by time; frozen.
+pub(super) const INDEX_TABLE: &str = "trigger-timers";
+
 /// The timers of one key and window, as stored in snapshots. Usually none or one.
 // Boxing cuts the common empty case to a third of the size.
 #[allow(clippy::box_collection)]
@@ -66,22 +69,28 @@ impl TriggerTimers {
         own: &mut OwnTimers,
     ) {
         for request in requests.drain(..) {
-            match request {
-                TimerRequest::Register(TimeDomain::Processing, _) if self.ended => {}
-                TimerRequest::Register(domain, time_ms) => {
-                    if self.of(domain).register(time_ms, slot) {
-                        *count += 1;
-                        own.add(domain, time_ms);
-                    }
-                }
-                TimerRequest::Delete(domain, time_ms) => {
-                    if self.of(domain).delete(time_ms, slot) {
-                        *count -= 1;
-                        own.remove(domain, time_ms);
-                    }
+            if self.apply_one(request, slot, own) {
+                match request {
+                    TimerRequest::Register(..) => *count += 1,
+                    TimerRequest::Delete(..) => *count -= 1,
                 }
             }
         }
+    }
+
+    /// Applies one request; returns whether it changed anything.
+    pub(super) fn apply_one(&mut self, request: TimerRequest, slot: u32, own: &mut OwnTimers) -> bool {
+        match request {
+            TimerRequest::Register(TimeDomain::Processing, _) if self.ended => return false,
+            TimerRequest::Register(domain, time_ms) if self.of(domain).register(time_ms, slot) => {
+                own.add(domain, time_ms)
+            }
+            TimerRequest::Delete(domain, time_ms) if self.of(domain).delete(time_ms, slot) => {
+                own.remove(domain, time_ms)
+            }
+            _ => return false,
+        }
+        true
     }
 
     /// Registers restored timers under the new slot of their key and window; returns their count.
@@ -94,20 +103,15 @@ impl TriggerTimers {
         own.iter().map(|(domain, time_ms)| u32::from(self.of(domain).delete(time_ms, slot))).sum()
     }
 
-    /// Pops the next timer at or before `until_ms`; the caller decrements its slot's count.
+    /// Pops the next timer at or before `until_ms`.
     pub(super) fn pop_due(&mut self, domain: TimeDomain, until_ms: i64) -> Option<FiredTimer> {
         let (time_ms, slot) = self.of(domain).pop_due(until_ms)?;
         Some(FiredTimer { domain, time_ms, slot })
     }
 
-    /// The slots of a limited number of the next timers, up to `until_ms`.
-    pub(super) fn due_slots(
-        &mut self,
-        domain: TimeDomain,
-        until_ms: i64,
-        count: usize,
-    ) -> impl Iterator<Item = u32> {
-        self.of(domain).due_slots(until_ms, count)
+    /// The time of the earliest timer. Unlike `next_ms`, never that of a deleted one.
+    pub(super) fn first_ms(&mut self, domain: TimeDomain) -> Option<i64> {
+        self.of(domain).first().map(|(time_ms, _)| time_ms)
     }
 
     /// When the next timer of a time domain fires, or `i64::MAX`.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use flott_schema::Result;
 
+use crate::key::{Key, stable_hash};
 use crate::state::time_pages::Horizon;
 
 /// Maximum and minimum keys per page. Few in tests, so that horizons move.
@@ -30,7 +31,7 @@ impl<K> Default for Wakes<K> {
 pub(super) type ReadKeys<'a, K> =
     &'a mut dyn FnMut(Horizon, usize, &mut dyn FnMut(Horizon, K)) -> Result<Option<Horizon>>;
 
-impl<K: Clone> Wakes<K> {
+impl<K: Key> Wakes<K> {
     /// Keys per page for an operator with this memory budget.
     pub(super) fn page(budget_bytes: usize) -> usize {
         let key_bytes = size_of::<K>() + size_of::<Horizon>() + 32;
@@ -58,7 +59,16 @@ impl<K: Clone> Wakes<K> {
         if self.horizon.is_some_and(|horizon| at >= horizon) {
             return;
         }
-        self.keys.entry(at).or_default().push(key.clone());
+        let keys = self.keys.entry(at).or_default();
+        // The earliest keys always stay in memory, and each eviction of one adds it again.
+        if keys.len() == keys.capacity() && keys.len() >= page * 2 {
+            self.count -= keys.len();
+            keys.sort_by_cached_key(stable_hash);
+            keys.dedup();
+            keys.reserve(keys.len());
+            self.count += keys.len();
+        }
+        keys.push(key.clone());
         self.count += 1;
         while self.count > page * 2
             && self.keys.len() > 1
@@ -138,6 +148,13 @@ mod tests {
         assert!(wakes.take(49, 9, 2, &mut none).unwrap().is_empty());
         assert_eq!(wakes.take(50, 9, 2, &mut none).unwrap(), [50]);
         assert_eq!(wakes.next(), None);
+    }
+
+    #[test]
+    fn keys_that_are_evicted_repeatedly_do_not_grow_the_queue() {
+        let mut wakes: Wakes<u32> = Wakes::default();
+        (0..1000).for_each(|round| wakes.note((10, 0), &(round % 3), 2));
+        assert!(wakes.count <= 8, "{}", wakes.count);
     }
 
     #[test]

@@ -362,6 +362,11 @@ impl<I: Record, O: Record> Driver<I, O> {
         self.parts = Some(self.snapshot());
     }
 
+    /// The snapshots that `snapshot_and_go_on` took.
+    pub fn parts(&mut self) -> &mut [MemorySnapshot] {
+        self.parts.as_mut().expect("a snapshot was taken")
+    }
+
     /// Rows that the first task has looked up, and written outside of snapshots.
     pub fn fetched_and_written(&self) -> (usize, usize) {
         self.tasks[0].state.as_ref().expect("the driver takes snapshots").fetched_and_written()

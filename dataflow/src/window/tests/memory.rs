@@ -1,13 +1,14 @@
-//! Expired windows use no memory: the tests count the keys that operators still hold.
+//! Expired and evicted windows use no memory: the tests count the keys that operators still hold.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::driver::Driver;
+use super::driver::{Conditions, Driver, sorted};
 use super::fixed_model::{Numbers, Rec, TimerPerKey};
 use crate::api::{DataStream, KeyedStream};
+use crate::harness::memory::MemoryKind;
 use crate::key::ByValue;
 use crate::window::{
     ContinuousEventTimeTrigger, CountTrigger, EventTimeSessionWindows, EventTimeTrigger, GlobalWindows,
@@ -110,5 +111,26 @@ fn windows_that_are_over_hold_no_keys() {
             assert_eq!(Arc::strong_count(&copies), before, "{name}, round {round}");
         }
         assert!(results >= 1000, "{name}: {results}");
+    }
+}
+
+#[test]
+fn evicted_windows_hold_no_keys_for_their_timers() {
+    let with_timers = ["a timer a key", "continuous", "count with timeout"];
+    for (name, build) in builds().into_iter().filter(|(name, _)| with_timers.contains(name)) {
+        let copies = Arc::new(());
+        let kind = MemoryKind::Fetching { budget_bytes: 4000 };
+        let conditions = Conditions { snapshots: Some(kind), ..Conditions::default() };
+        let mut spilling = Driver::<Rec, Vec<u32>>::under(conditions, |stream| build(stream, &copies));
+        let mut plain = Driver::<Rec, Vec<u32>>::new(|stream| build(stream, &Arc::new(())));
+        for round in 0..100 {
+            let batch = (0..20).map(|key| ((0, round * 20 + key), i64::from(key)));
+            spilling.push(batch.clone());
+            plain.push(batch);
+        }
+        let held = Arc::strong_count(&copies);
+        assert!(held < 200, "{name}: {held} copies of 2000 keys");
+        assert_eq!(sorted(spilling.watermark(12)), sorted(plain.watermark(12)), "{name}");
+        assert_eq!(sorted(spilling.end()), sorted(plain.end()), "{name}");
     }
 }

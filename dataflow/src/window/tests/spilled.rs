@@ -204,10 +204,11 @@ fn what_there_is_no_room_for_is_written_and_nothing_is_loaded_by_a_restart() {
 }
 
 #[test]
-fn sessions_are_found_in_snapshots_of_backends_that_keep_no_index_of_them() {
+fn sessions_and_timers_are_found_in_snapshots_of_backends_that_keep_no_index_of_them() {
     let fetching = MemoryKind::Fetching { budget_bytes: 300 };
     let ways = [(MemoryKind::Changes, fetching), (fetching, MemoryKind::AllRows), (fetching, fetching)];
-    for (name, build) in builds().into_iter().filter(|(name, _)| name.contains("sessions")) {
+    let has_index = |name: &str| ["sessions", "continuous", "timeout"].iter().any(|word| name.contains(word));
+    for (name, build) in builds().into_iter().filter(|(name, _)| has_index(name)) {
         for (from, to) in ways {
             let under = |kind| Conditions { snapshots: Some(kind), ..Conditions::default() };
             let mut plain = Driver::<Rec, Vec<u32>>::new(build);
@@ -270,4 +271,38 @@ fn the_large_window_of_a_hot_key_is_never_evicted() {
     assert_eq!(driver.fetched_and_written().1, 20, "the cold keys are written");
     let sizes = sorted(driver.watermark(9).into_iter().map(|(numbers, _)| numbers.len()));
     assert_eq!(sizes, [vec![1; 20], vec![2000]].concat());
+}
+
+#[test]
+fn a_snapshot_from_before_the_timer_index_restores_and_fired_timers_leave_the_index() {
+    let build: Build = |stream| {
+        let windows = keyed(stream).window(TumblingEventTimeWindows::of(TEN * 4));
+        windows.trigger(ContinuousEventTimeTrigger::of(TEN / 2)).aggregate(Numbers)
+    };
+    let spilling = || {
+        let snapshots = Some(MemoryKind::Fetching { budget_bytes: 2000 });
+        Driver::<Rec, Vec<u32>>::under(Conditions { snapshots, ..Conditions::default() }, build)
+    };
+    let indexed_timers = |driver: &mut Driver<Rec, Vec<u32>>| {
+        driver.barrier();
+        driver.snapshot_and_go_on();
+        driver.parts()[0].row_count("trigger-timers")
+    };
+    let (mut plain, mut old, mut new) = (Driver::<Rec, Vec<u32>>::new(build), spilling(), spilling());
+    let batch = (0..200).map(|key| ((key as u8, key), i64::from(key % 30)));
+    plain.push(batch.clone());
+    old.push(batch);
+    let timers = indexed_timers(&mut old);
+    assert!(timers >= 200, "{timers}");
+    for operator in old.parts()[0].operators.values_mut() {
+        let (table, list) =
+            (operator.tables.remove("trigger-timers"), operator.lists.remove("timers-indexed"));
+        assert_eq!(table.is_some(), list.is_some());
+    }
+    new.start_from(&old).unwrap();
+    assert_eq!(indexed_timers(&mut new), timers);
+    for watermark in [7, 21, 50] {
+        assert_eq!(sorted(new.watermark(watermark)), sorted(plain.watermark(watermark)), "{watermark}");
+    }
+    assert_eq!(indexed_timers(&mut new), 0);
 }

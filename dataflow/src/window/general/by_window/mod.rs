@@ -1,6 +1,8 @@
-//! One table of keys per window. `paging` keeps the tables within the memory budget.
+//! One table of keys per window. `paging` keeps the tables within the memory budget, and `timers` maps trigger
+//! timers to entries.
 
 mod paging;
+mod timers;
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use flott_schema::Result;
 
-use self::paging::{Evicted, Paging};
+use self::paging::Paging;
+use self::timers::{EntryTimers, NO_SLOT};
 use super::rules::Kept;
 use super::{Adding, FiredTimer, Holder, Rules};
 use crate::batch::Record;
@@ -18,20 +21,17 @@ use crate::context::OperatorContext;
 use crate::key::{Key, KeySelector, key_of, stable_hash};
 use crate::operator::Collector;
 use crate::operators::bounded::ending::Pace;
-use crate::state::KeyTable;
+use crate::state::{KeyTable, TimeDomain};
 use crate::window::beyond::{Groups, Scan};
 use crate::window::clocks::SavedClocks;
 use crate::window::logic::WindowLogic;
 use crate::window::marked::{MarkedTable, Victims};
 use crate::window::saving::{OfWindow, Outgoing};
-use crate::window::trigger::{TimerRequest, Trigger, TriggerResult};
+use crate::window::trigger::{Trigger, TriggerResult};
 use crate::window::{Window, WindowAssigner};
 
 /// Name of the table in snapshots; frozen.
 const TABLE: &str = "windows";
-/// How many entries with timers due at the same time are fetched together.
-const DUE_AT_ONCE: usize = if cfg!(test) { 3 } else { 512 };
-const NO_SLOT: u32 = u32::MAX;
 
 type Rows<K, W, S, TS> = Outgoing<OfWindow<W>, K, Entry<S, TS>>;
 
@@ -51,7 +51,7 @@ pub(crate) struct ByWindow<K, W, S, TS> {
     /// When windows fire (if all their keys fire at once) and when they are dropped.
     due: BTreeSet<(i64, W)>,
     sweep: Option<Sweep>,
-    slots: Slots<K, W>,
+    timers: EntryTimers<K, W>,
 }
 
 /// A pass over all keys of a window, which may pause: first those in memory, then the backend's, a page at a time.
@@ -73,7 +73,8 @@ struct WindowTable<K, W, S, TS> {
     keys: MarkedTable<K, Entry<S, TS>>,
     /// Key groups with evicted entries.
     stored: Groups,
-    evicted: KeyTable<K, Evicted>,
+    /// Evicted keys with `has_fired` set, which is not in their rows.
+    fired: KeyTable<K, ()>,
     /// The clock has passed the end, and the trigger was notified.
     ended: bool,
 }
@@ -81,7 +82,7 @@ struct WindowTable<K, W, S, TS> {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Entry<S, TS> {
     kept: Kept<S, TS>,
-    /// The slot that counts this entry's timers.
+    /// The slot of this entry's timers.
     #[serde(skip, default = "no_slot")]
     slot: u32,
     /// The window has fired for this key but not for others: the entry was restored from a task that was
@@ -110,52 +111,7 @@ impl<K, W: Ord, S, TS> Default for ByWindow<K, W, S, TS> {
             due: BTreeSet::new(),
             sweep: None,
             paging: Paging::default(),
-            slots: Slots { slots: Vec::new(), free: Vec::new() },
-        }
-    }
-}
-
-/// Keys and windows that have timers.
-struct Slots<K, W> {
-    slots: Vec<Slot<K, W>>,
-    free: Vec<u32>,
-}
-
-struct Slot<K, W> {
-    /// `None` once the key and window are removed; leftover timers are then ignored.
-    owner: Option<(K, W)>,
-    timers: u32,
-}
-
-impl<K: Clone, W: Clone> Slots<K, W> {
-    fn add(&mut self, key: &K, window: &W) -> u32 {
-        let slot = Slot { owner: Some((key.clone(), window.clone())), timers: 0 };
-        match self.free.pop() {
-            Some(number) => {
-                self.slots[number as usize] = slot;
-                number
-            }
-            None => {
-                self.slots.push(slot);
-                self.slots.len() as u32 - 1
-            }
-        }
-    }
-
-    fn timers(&mut self, slot: u32) -> &mut u32 {
-        &mut self.slots[slot as usize].timers
-    }
-
-    /// Releases the slot of a removed key and window.
-    fn release(&mut self, slot: u32) {
-        self.slots[slot as usize].owner = None;
-        self.free_unused(slot);
-    }
-
-    fn free_unused(&mut self, slot: u32) {
-        let place = &self.slots[slot as usize];
-        if place.owner.is_none() && place.timers == 0 {
-            self.free.push(slot);
+            timers: EntryTimers::default(),
         }
     }
 }
@@ -203,7 +159,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
             window: OfWindow(window.clone()),
             keys: MarkedTable::default(),
             stored: Groups::default(),
-            evicted: KeyTable::default(),
+            fired: KeyTable::default(),
             ended,
         };
         let number = self.free.pop().unwrap_or_else(|| {
@@ -258,10 +214,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         let hash = stable_hash(&key);
         let was_at_ms = saved.of_group(rows.group_of(hash).into()).clock_ms;
         entry.has_fired = !table.ended && window.0.max_timestamp() <= was_at_ms;
-        if !entry.kept.timers.is_empty() {
-            entry.slot = self.slots.add(&key, &window.0);
-            *self.slots.timers(entry.slot) = rules.timers.restore(entry.slot, &entry.kept.timers);
-        }
+        entry.slot = self.timers.load(&mut rules.timers, &key, &window.0, &entry.kept.timers);
         table.keys.insert_restored(hash, key, entry, rows);
     }
 
@@ -277,35 +230,10 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         for (_, entry) in table.keys.take_entries(&table.window, &mut self.rows) {
             let Entry { mut kept, slot, .. } = entry;
             rules.ask(window, &mut kept.trigger, |trigger, ctx| trigger.clear(window, ctx));
-            if slot == NO_SLOT {
-                rules.requests.clear();
-            } else {
-                rules.timers.apply(&mut rules.requests, slot, self.slots.timers(slot), &mut kept.timers);
-                self.slots.release(slot);
-            }
+            // All timers go, whether or not the trigger deletes them.
+            rules.requests.clear();
+            self.timers.remove(&mut rules.timers, slot, &kept.timers);
         }
-    }
-
-    /// Applies the trigger's timer requests.
-    #[inline]
-    fn apply_requests<T, A, Tr, L>(
-        slots: &mut Slots<K, W>,
-        rules: &mut Rules<T, A, Tr, L>,
-        key: &K,
-        window: &W,
-        entry: &mut Entry<S, TS>,
-    ) {
-        if rules.requests.is_empty() {
-            return;
-        }
-        if entry.slot == NO_SLOT {
-            rules.requests.retain(|request| matches!(request, TimerRequest::Register(..)));
-            if rules.requests.is_empty() {
-                return;
-            }
-            entry.slot = slots.add(key, window);
-        }
-        rules.timers.apply(&mut rules.requests, entry.slot, slots.timers(entry.slot), &mut entry.kept.timers);
     }
 
     /// Applies the trigger's result to a key whose entry is marked dirty, and removes the key if no state is
@@ -327,7 +255,15 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         let table = self.windows[number as usize].as_mut().expect("the window of the key is open");
         let (key, entry) = table.keys.unchanged_mut(index);
         let window = &table.window.0;
-        Self::apply_requests(&mut self.slots, rules, key, window, entry);
+        for request in rules.requests.drain(..) {
+            self.timers.apply(
+                &mut rules.timers,
+                request,
+                (key, window),
+                &mut entry.slot,
+                &mut entry.kept.timers,
+            );
+        }
         if result == TriggerResult::Continue {
             return Ok(());
         }
@@ -335,14 +271,11 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> ByWindow<K, W, S, TS> {
         let last = table.ended && rules.is_over(window.max_timestamp());
         rules.settle(result, key, window, &mut entry.kept.contents, last, out)?;
         let bare = entry.kept.contents.is_none() && entry.kept.trigger.is_none();
-        let timers = if entry.slot == NO_SLOT { 0 } else { *self.slots.timers(entry.slot) };
         // Removing moves another key, which a window in the middle of firing might then miss.
-        if bare && timers == 0 && self.sweep.is_none() {
-            let (key, slot) = (key.clone(), entry.slot);
+        if bare && entry.kept.timers.is_empty() && self.sweep.is_none() {
+            self.timers.remove(&mut rules.timers, entry.slot, &entry.kept.timers);
+            let key = key.clone();
             table.keys.remove(stable_hash(&key), &key, &table.window, &mut self.rows);
-            if slot != NO_SLOT {
-                self.slots.release(slot);
-            }
         }
         Ok(())
     }
@@ -392,17 +325,31 @@ where
 
     fn begin<Se: KeySelector<T, Key = K>>(
         &mut self,
-        _rules: &mut Rules<T, A, Tr, L>,
+        rules: &mut Rules<T, A, Tr, L>,
         selector: &Se,
         hashes: &[u64],
         records: &[T],
         assigned: &[(usize, A::Window)],
     ) -> Result<()> {
-        self.fetch_batch(selector, hashes, records, assigned)
+        self.fetch_batch(&mut rules.timers, selector, hashes, records, assigned)
     }
 
-    fn end(&mut self, _rules: &mut Rules<T, A, Tr, L>, added: usize) -> Result<()> {
-        self.keep_within_budget(added)
+    fn end(&mut self, rules: &mut Rules<T, A, Tr, L>, added: usize) -> Result<()> {
+        self.keep_within_budget(&mut rules.timers, added)
+    }
+
+    fn bring(&mut self, rules: &mut Rules<T, A, Tr, L>, domain: TimeDomain, until_ms: i64) -> Result<bool> {
+        self.timers.bound_buffer()?;
+        if !self.paging.is_partial {
+            return Ok(false);
+        }
+        // A window that is due earlier comes first, and may take its timers with it.
+        let due_ms = Holder::<K, T, A, Tr, L>::next_due_ms(self).filter(|_| domain == rules.domain);
+        self.fetch_due(&mut rules.timers, domain, until_ms.min(due_ms.unwrap_or(i64::MAX)))
+    }
+
+    fn next_timer_ms(&self, domain: TimeDomain) -> i64 {
+        self.timers.next_evicted_ms(domain).unwrap_or(i64::MAX)
     }
 
     fn next_due_ms(&self) -> Option<i64> {
@@ -440,10 +387,10 @@ where
             if drops {
                 self.drop_entries(rules, number);
             } else if !sweep.scan.is_done() {
-                self.evict(number, Victims::From(sweep.resident))?;
+                self.evict(&mut rules.timers, number, Victims::From(sweep.resident))?;
             }
             if !sweep.scan.is_done() {
-                let read = self.load_page(number, &mut sweep.scan)?;
+                let read = self.load_page(&mut rules.timers, number, &mut sweep.scan)?;
                 let page = sweep.resident..self.table(number).keys.len();
                 self.sweep = Some(Sweep { page, ..sweep });
                 if pace.must_pause(read, out) {
@@ -454,7 +401,7 @@ where
                 self.latest = None;
                 self.free.push(number);
             } else {
-                self.keep_within_budget(sweep.page.end)?;
+                self.keep_within_budget(&mut rules.timers, sweep.page.end)?;
             }
         }
         Ok(())
@@ -466,22 +413,9 @@ where
         timer: FiredTimer,
         out: &mut Collector<L::Out>,
     ) -> Result<()> {
-        let slot = &mut self.slots.slots[timer.slot as usize];
-        slot.timers -= 1;
-        let Some((key, window)) = slot.owner.clone() else {
-            self.slots.free_unused(timer.slot);
-            return Ok(());
-        };
+        let Some((key, window)) = self.timers.owner(timer.slot).cloned() else { return Ok(()) };
         let Some(number) = self.numbers.get(&window).copied() else { return Ok(()) };
-        if self.table(number).keys.keys().find(stable_hash(&key), &key).is_none() {
-            let due = rules.timers.due_slots(timer.domain, timer.time_ms, DUE_AT_ONCE);
-            self.fetch_slots(due.chain([timer.slot]).collect())?;
-            // The fetched entries must not be dropped with a page that fired without them.
-            if let Some(sweep) = self.sweep.as_mut().filter(|sweep| sweep.drops) {
-                sweep.page.end =
-                    self.windows[sweep.number as usize].as_ref().map_or(0, |table| table.keys.len());
-            }
-        }
+        self.timers.update_index(&key, &window, (timer.domain, timer.time_ms), false);
         let ByWindow { windows, rows, .. } = &mut *self;
         let table = windows[number as usize].as_mut().expect("a window with a number is open");
         let Some(entry) = table.keys.keys().find(stable_hash(&key), &key) else { return Ok(()) };
@@ -504,20 +438,25 @@ where
                 Ok(())
             })?;
             self.rows = rows;
+            self.timers.open(ctx)?;
             return Ok(());
         };
         self.rows.register(ctx, TABLE)?;
+        let is_index_complete = self.timers.open(ctx)?;
         // Every row is read, for its window and its timers.
         let mut scan = Scan::of_all(ctx.task.key_groups());
         while state.is_restored() && !scan.is_done() {
             let (mut rows, mut count) = (std::mem::take(&mut self.rows), 0);
             rows.page(&mut scan, |rows, window, key, entry| {
+                if !is_index_complete {
+                    self.timers.add_to_index(&key, &window.0, &entry.kept.timers);
+                }
                 self.restore(rules, saved, rows, (window, key, entry));
                 count += 1;
                 true
             })?;
             self.rows = rows;
-            self.keep_within_budget(count)?;
+            self.keep_within_budget(&mut rules.timers, count)?;
         }
         Ok(())
     }
@@ -525,7 +464,7 @@ where
     fn freeze(&mut self) -> Result<()> {
         self.rows.freeze();
         self.windows.iter_mut().flatten().for_each(|table| table.keys.begin_drain());
-        Ok(())
+        self.timers.freeze()
     }
 
     fn is_draining(&self) -> bool {

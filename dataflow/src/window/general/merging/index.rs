@@ -16,12 +16,11 @@ use crate::snapshot::ListMode;
 use crate::window::Window;
 use crate::window::beyond::Scan;
 use crate::window::general::rules::Kept;
-use crate::window::general::timers::OwnTimers;
+use crate::window::general::timers::{INDEX_TABLE, OwnTimers};
 use crate::window::saving::{OfTimer, OfWindow, Outgoing, Row};
 
-/// Names of the tables; frozen.
+/// Name of the table of lists; frozen.
 const LISTS: &str = "windows-of-keys";
-const TIMERS: &str = "trigger-timers";
 /// Name of the list state that marks the index as present; frozen.
 const INDEXED: &str = "indexed";
 
@@ -43,7 +42,7 @@ impl<K: Key, W: Window> Index<K, W> {
     /// Returns whether the restored state has an index.
     pub(super) fn open(&mut self, ctx: &OperatorContext) -> Result<bool> {
         self.lists.register(ctx, LISTS)?;
-        self.timers.register(ctx, TIMERS)?;
+        self.timers.register(ctx, INDEX_TABLE)?;
         self.is_kept = self.lists.can_fetch();
         let Some(state) = &ctx.state else { return Ok(false) };
         Ok(!state.list(INDEXED)?.is_empty())
@@ -142,7 +141,7 @@ mod tests {
 
     #[test]
     fn the_stored_form_of_the_index_is_frozen() {
-        assert_eq!((LISTS, TIMERS, INDEXED), ("windows-of-keys", "trigger-timers", "indexed"));
+        assert_eq!((LISTS, INDEX_TABLE, INDEXED), ("windows-of-keys", "trigger-timers", "indexed"));
         let window = TimeWindow::new(1, -300);
         let (mut key, mut value) = (Vec::new(), Vec::new());
         let row = Row { prefix: (), key: "ab".to_string(), value: Some(vec![window, TimeWindow::new(2, 3)]) };

@@ -238,7 +238,9 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
                 let lead = [OfTimer::<W>::lead(domain)];
                 let timers = &mut index.timers;
                 paging.timers[domain as usize].take(until_ms, wanted, page, &mut |from, page, found| {
-                    timers.keys_in_time::<W>(&lead, key_groups, from, page, found)
+                    timers.entries_in_time::<W>(&lead, key_groups, from, page, &mut |at, (_, key)| {
+                        found(at, key)
+                    })
                 })?
             } else {
                 let (wakes, until_ms) = match end_ms == Some(first_ms) {
@@ -246,7 +248,7 @@ impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
                     false => (&mut paging.drops, until_ms.saturating_sub(lateness_ms)),
                 };
                 wakes.take(until_ms, wanted, page, &mut |from, page, found| {
-                    rows.keys_in_time::<W>(&[], key_groups, from, page, found)
+                    rows.entries_in_time::<W>(&[], key_groups, from, page, &mut |at, (_, key)| found(at, key))
                 })?
             };
             if !keys.is_empty() {
