@@ -84,7 +84,7 @@ pub(super) struct ReadProgram {
 /// Talks to a session. Cheap to clone; when all clones are gone, the session ends.
 #[derive(Clone, Debug)]
 pub struct SessionHandle {
-    pub(super) reports: mpsc::Sender<Vec<ToCoordinator>>,
+    pub(crate) reports: mpsc::Sender<Vec<ToCoordinator>>,
     pub(super) reads: mpsc::Sender<ReadProgram>,
     pub(super) state: watch::Receiver<SessionState>,
     pub(super) stop: watch::Sender<bool>,

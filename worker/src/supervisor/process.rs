@@ -32,8 +32,7 @@ use crate::supervisor::service::{Supervisor, SupervisorOptions};
 use crate::supervisor::side::Side;
 use crate::supervisor::statistics::{Statistics, host_memory_bytes};
 
-/// Queue capacities for report calls and for client run requests.
-const REPORTS_MAX: usize = 64;
+/// Queue capacity for client runs and stack samples.
 const CLIENTS_MAX: usize = 8;
 /// Maximum coordinator ports to try.
 const COORDINATOR_PORTS_MAX: usize = 16;
@@ -217,15 +216,6 @@ async fn serve(process: WorkerProcess) -> Result<()> {
     let source = Rc::new(FromCluster(handle.clone()));
     let supervisor = Supervisor::start(supervisor, source, data_port, statistics)?;
     spawn_local(supervisor.clients().serve(clients));
-    let (reports, mut outbox) = mpsc::channel(REPORTS_MAX);
-    let reporter = handle.clone();
-    spawn_local(async move {
-        while let Some(reports) = outbox.recv().await {
-            if reporter.report(reports).await.is_err() {
-                return;
-            }
-        }
-    });
     spawn_local(inspect::serve(supervisor.links(), sampling_requests));
     let (stopper, links) = (handle.clone(), supervisor.links());
     spawn_local(async move {
@@ -247,7 +237,7 @@ async fn serve(process: WorkerProcess) -> Result<()> {
         // The executors die with the process.
         std::process::exit(130);
     });
-    supervisor.run(orders, reports).await;
+    supervisor.run(orders, handle.reports.clone()).await;
     match handle.ended().await {
         SessionEnd::Stopped => Ok(()),
         end => Err(end.into_error()),
