@@ -35,7 +35,7 @@ use crate::slot::Slot;
 use crate::snapshots::{Reporter, TaskSnapshots};
 use crate::spool::{SpoolBudget, SpoolStore};
 use crate::state::{FetchedState, JobState, TaskState as StateOfTask};
-use crate::subtask::{Build, Cancel, Fail, Report, SnapshotEnded, Subtask, SubtaskPlan, TakeSnapshot};
+use crate::subtask::{Build, Fail, Obey, Report, Subtask, SubtaskPlan};
 use crate::wiring::{ChannelSpec, channel_number, channels_into};
 
 pub use crate::options::WorkerOptions;
@@ -176,11 +176,9 @@ impl Worker {
                 self.deploy(job, &spec, tasks, &peers, &hosts, restore).await;
             }
             ToWorker::Prepare(order) => self.prepare(&order),
-            ToWorker::Checkpoint(order) => self.checkpoint(order),
-            ToWorker::CheckpointEnded { job, checkpoint, completed, attempts } => {
-                self.checkpoint_ended(job, checkpoint, completed, &attempts);
-            }
-            ToWorker::Cancel { job, attempts } => self.cancel(job, &attempts).await,
+            ToWorker::Checkpoint(CheckpointOrder { job, ref attempts, .. })
+            | ToWorker::CheckpointEnded { job, ref attempts, .. }
+            | ToWorker::Cancel { job, ref attempts } => self.tell_subtasks(job, attempts, &order).await,
             ToWorker::Release { job } => self.release(job),
         }
     }
@@ -386,18 +384,19 @@ impl Worker {
         }
     }
 
-    fn checkpoint(&self, order: CheckpointOrder) {
-        let Some(job) = self.jobs.get(&order.job) else { return };
-        let order = Arc::new(order);
-        // A task that has ended has already reported its part of all snapshots.
-        let subtasks = order.attempts.iter().filter_map(|attempt| job.subtasks.get(attempt));
-        subtasks.for_each(|subtask| subtask.do_send(TakeSnapshot(order.clone())));
-    }
-
-    fn checkpoint_ended(&self, job: JobId, checkpoint: u64, completed: bool, attempts: &[AttemptId]) {
-        let Some(job) = self.jobs.get(&job) else { return };
-        let subtasks = attempts.iter().filter_map(|attempt| job.subtasks.get(attempt));
-        subtasks.for_each(|subtask| subtask.do_send(SnapshotEnded { checkpoint, completed }));
+    /// Sends an order to the subtasks that it names. One that has ended has already reported its last state
+    /// and its part of all snapshots.
+    async fn tell_subtasks(&self, id: JobId, attempts: &[AttemptId], order: &ToWorker) {
+        let order = Arc::new(order.clone());
+        for attempt in attempts {
+            match self.jobs.get(&id).and_then(|job| job.subtasks.get(attempt)) {
+                Some(subtask) => subtask.do_send(Obey(order.clone())),
+                None if matches!(*order, ToWorker::Cancel { .. }) => {
+                    self.report(id, *attempt, TaskState::Canceled, None).await
+                }
+                None => {}
+            }
+        }
     }
 
     async fn refuse(&self, job: JobId, graph: &JobGraph, tasks: &[Placement], error: &Error) {
@@ -423,19 +422,10 @@ impl Worker {
             .await;
     }
 
-    async fn cancel(&mut self, id: JobId, attempts: &[AttemptId]) {
-        for attempt in attempts {
-            match self.jobs.get(&id).and_then(|job| job.subtasks.get(attempt)) {
-                // An actor that has ended has reported its last state already.
-                Some(subtask) => subtask.do_send(Cancel),
-                None => self.report(id, *attempt, TaskState::Canceled, None).await,
-            }
-        }
-    }
-
     fn release(&mut self, id: JobId) {
         if let Some(job) = self.jobs.remove(&id) {
-            job.subtasks.values().for_each(|subtask| subtask.do_send(Cancel));
+            let order = Arc::new(ToWorker::Release { job: id });
+            job.subtasks.values().for_each(|subtask| subtask.do_send(Obey(order.clone())));
             self.leftovers.extend(job.state.as_ref().map(|state| state.release(id)));
         }
         self.handle.remove(id);

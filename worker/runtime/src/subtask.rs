@@ -11,7 +11,7 @@ use std::time::Duration;
 use actix::fut::{ActorFuture, ActorFutureExt};
 use actix::{Actor, ActorContext, AsyncContext, Context, Handler, Message, WrapFuture};
 use flott_dataflow::source::Assignment;
-use flott_schema::control::{CheckpointOrder, TaskFailure, TaskState};
+use flott_schema::control::{CheckpointOrder, TaskFailure, TaskState, ToWorker};
 use flott_schema::ids::AttemptId;
 use flott_schema::{Error, Result};
 
@@ -108,6 +108,14 @@ impl Subtask {
                 early.into_iter().for_each(|order| self.take_snapshot(order, ctx));
             }
             Err(error) => self.stop(Err(error), ctx),
+        }
+    }
+
+    fn checkpoint_ended(&mut self, checkpoint: u64, completed: bool, ctx: &mut Context<Self>) {
+        self.early.retain(|order| order.barrier.checkpoint != checkpoint);
+        let Some(pump) = &mut self.pump else { return };
+        if let Err(error) = panics::guard(|| pump.checkpoint_ended(checkpoint, completed)) {
+            self.stop(Err(error), ctx);
         }
     }
 
@@ -264,21 +272,6 @@ impl ActorFuture<Subtask> for DataLoop {
     }
 }
 
-/// Stops the task.
-pub struct Cancel;
-
-impl Message for Cancel {
-    type Result = ();
-}
-
-impl Handler<Cancel> for Subtask {
-    type Result = ();
-
-    fn handle(&mut self, _cancel: Cancel, ctx: &mut Self::Context) {
-        self.stop(Ok(TaskState::Canceled), ctx);
-    }
-}
-
 /// Finishes the commits of a cancelled or failed task: their checkpoint is complete, and may be deleted with
 /// the job.
 struct LastCommits {
@@ -383,21 +376,6 @@ impl Handler<AskAgain> for Subtask {
     }
 }
 
-/// Take a snapshot.
-pub struct TakeSnapshot(pub Arc<CheckpointOrder>);
-
-impl Message for TakeSnapshot {
-    type Result = ();
-}
-
-impl Handler<TakeSnapshot> for Subtask {
-    type Result = ();
-
-    fn handle(&mut self, TakeSnapshot(order): TakeSnapshot, ctx: &mut Self::Context) {
-        self.take_snapshot(order, ctx);
-    }
-}
-
 /// The state of the split enumerator in a snapshot.
 pub struct EnumeratorState(pub u64, pub Result<Vec<u8>>);
 
@@ -434,7 +412,71 @@ impl Handler<LastEnumeratorStates> for Subtask {
     }
 }
 
+/// An order of the coordinator that concerns this task.
+pub struct Obey(pub Arc<ToWorker>);
+
+impl Message for Obey {
+    type Result = ();
+}
+
+impl Handler<Obey> for Subtask {
+    type Result = ();
+
+    fn handle(&mut self, Obey(order): Obey, ctx: &mut Self::Context) {
+        match &*order {
+            ToWorker::Checkpoint(order) => {
+                // The task keeps the order, so leave out the other attempts.
+                let (folder, shared_folder) = (order.folder.clone(), order.shared_folder.clone());
+                let own = CheckpointOrder { folder, shared_folder, attempts: vec![self.attempt], ..*order };
+                self.take_snapshot(Arc::new(own), ctx);
+            }
+            ToWorker::CheckpointEnded { checkpoint, completed, .. } => {
+                self.checkpoint_ended(*checkpoint, *completed, ctx)
+            }
+            ToWorker::Cancel { .. } | ToWorker::Release { .. } => self.stop(Ok(TaskState::Canceled), ctx),
+            ToWorker::Deploy { .. } | ToWorker::Prepare(_) => {}
+        }
+    }
+}
+
+/// Stops the task.
+#[deprecated = "send `Obey` with the `ToWorker` order"]
+pub struct Cancel;
+
+#[allow(deprecated)]
+impl Message for Cancel {
+    type Result = ();
+}
+
+#[allow(deprecated)]
+impl Handler<Cancel> for Subtask {
+    type Result = ();
+
+    fn handle(&mut self, _cancel: Cancel, ctx: &mut Self::Context) {
+        self.stop(Ok(TaskState::Canceled), ctx);
+    }
+}
+
+/// Take a snapshot.
+#[deprecated = "send `Obey` with the `ToWorker` order"]
+pub struct TakeSnapshot(pub Arc<CheckpointOrder>);
+
+#[allow(deprecated)]
+impl Message for TakeSnapshot {
+    type Result = ();
+}
+
+#[allow(deprecated)]
+impl Handler<TakeSnapshot> for Subtask {
+    type Result = ();
+
+    fn handle(&mut self, TakeSnapshot(order): TakeSnapshot, ctx: &mut Self::Context) {
+        self.take_snapshot(order, ctx);
+    }
+}
+
 /// A snapshot completed or was aborted.
+#[deprecated = "send `Obey` with the `ToWorker` order"]
 pub struct SnapshotEnded {
     /// The snapshot.
     pub checkpoint: u64,
@@ -442,18 +484,16 @@ pub struct SnapshotEnded {
     pub completed: bool,
 }
 
+#[allow(deprecated)]
 impl Message for SnapshotEnded {
     type Result = ();
 }
 
+#[allow(deprecated)]
 impl Handler<SnapshotEnded> for Subtask {
     type Result = ();
 
     fn handle(&mut self, SnapshotEnded { checkpoint, completed }: SnapshotEnded, ctx: &mut Self::Context) {
-        self.early.retain(|order| order.barrier.checkpoint != checkpoint);
-        let Some(pump) = &mut self.pump else { return };
-        if let Err(error) = panics::guard(|| pump.checkpoint_ended(checkpoint, completed)) {
-            self.stop(Err(error), ctx);
-        }
+        self.checkpoint_ended(checkpoint, completed, ctx);
     }
 }
