@@ -1,8 +1,7 @@
 //! Makes finished files visible.
 
-use std::fs::File;
 use std::io::ErrorKind as IoErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,8 +10,8 @@ use flott_dataflow::sink::{
 };
 use flott_schema::{Error, ErrorKind, Result};
 
-use super::lineage::remove_if_there;
-use crate::fs::{self, Child};
+use super::folders::{exists, failed, remove_if_there, sync_folder};
+use crate::fs::{self};
 
 /// The hidden and final paths of a finished file. Stored in snapshots; the format is frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,68 +95,6 @@ impl FileCommittable {
 
 fn never(message: String) -> NotCommitted {
     NotCommitted::for_good(Error::new(ErrorKind::Io, message))
-}
-
-/// Whether there is a file or folder.
-pub fn exists(path: &Path) -> Result<bool> {
-    Ok(fs::find(path).map_err(|error| failed(path, error))?.is_some())
-}
-
-/// The entries of an output folder; none if it does not exist yet.
-pub fn children(folder: &Path) -> Result<Vec<Child>> {
-    match fs::children(folder) {
-        Err(error) if error.kind() == IoErrorKind::NotFound => Ok(Vec::new()),
-        listed => listed.map_err(|error| failed(folder, error)),
-    }
-}
-
-/// A write error for `path`.
-pub fn failed(path: &Path, error: std::io::Error) -> Error {
-    Error::io(format!("cannot write '{}'", path.display()), error)
-}
-
-/// Syncs a folder's entries to disk.
-pub fn sync_folder(folder: &Path) -> Result<()> {
-    let Some(folder) = &fs::local(folder)? else { return Ok(()) };
-    let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-    flott_host::sync_folder(folder).map_err(|error| failed(folder, error))
-}
-
-/// Durably creates a folder and its parents.
-pub fn create_folder(folder: &Path) -> Result<()> {
-    let Some(folder) = &fs::local(folder)? else { return Ok(()) };
-    if folder.as_os_str().is_empty() || folder.is_dir() {
-        return Ok(());
-    }
-    let parent = folder.parent().unwrap_or(Path::new(""));
-    create_folder(parent)?;
-    match std::fs::create_dir(folder) {
-        // Another task created it first.
-        Err(error) if error.kind() == IoErrorKind::AlreadyExists && folder.is_dir() => Ok(()),
-        Err(error) => Err(failed(folder, error)),
-        Ok(()) => sync_folder(parent),
-    }
-}
-
-/// Rejects a folder that is not writable. It need not exist if it can be created.
-pub fn check_writable(folder: &Path) -> Result<()> {
-    let Some(folder) = &fs::local(folder)? else { return Ok(()) };
-    let mut ancestors = folder.ancestors().map(|path| match path.as_os_str().is_empty() {
-        true => Path::new("."),
-        false => path,
-    });
-    // The root, or the working folder, exists.
-    let Some(nearest) = ancestors.find(|path| path.exists()) else { return Ok(()) };
-    if !nearest.is_dir() {
-        return Err(Error::configuration(format!(
-            "cannot write to folder '{}': '{}' is not a folder",
-            folder.display(),
-            nearest.display()
-        )));
-    }
-    let probe = nearest.join(format!(".flott-probe-{}", super::part_file::unique_token()));
-    File::create_new(&probe).map_err(|error| failed(folder, error))?;
-    fs::remove_file(&probe).map_err(|error| failed(folder, error))
 }
 
 /// Rename threads per task: a rename blocks on the disk.

@@ -4,8 +4,7 @@
 //! lineage numbers its files, and a snapshot stores the lineage with its next number. Later files come from a
 //! dead writer, for a snapshot that never completed, and their records are written again.
 
-use std::io::ErrorKind as IoErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
@@ -15,9 +14,7 @@ use flott_dataflow::key::stable_hash;
 use flott_schema::Result;
 use flott_schema::ids::JobId;
 
-use super::commit::{children, failed};
-use super::part_file::unique_token;
-use crate::fs;
+use super::folders::{children, remove_if_there, unique_token};
 
 /// State of a writer; frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,26 +78,6 @@ impl Lineage {
             .and_then(|number| number.parse::<u64>().ok());
         number.is_some_and(|number| number >= self.next_number)
     }
-}
-
-/// Removes a file; a missing file is not an error.
-pub fn remove_if_there(path: &Path) -> Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != IoErrorKind::NotFound => Err(failed(path, error)),
-        _ => Ok(()),
-    }
-}
-
-/// The files beside `path` whose names begin with `start`.
-pub fn siblings(path: &Path, start: &str) -> Result<Vec<PathBuf>> {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut found = Vec::new();
-    for fs::Child { name, .. } in children(folder)? {
-        if name.to_string_lossy().starts_with(start) {
-            found.push(path.with_file_name(name));
-        }
-    }
-    Ok(found)
 }
 
 #[cfg(test)]

@@ -17,9 +17,8 @@ use flott_dataflow::sink::{
 };
 use flott_schema::{Error, Result};
 
-use super::commit::{FileCommittable, create_folder, exists, failed, sync_folder};
-use super::lineage::{remove_if_there, siblings};
-use super::part_file::unique_token;
+use super::commit::FileCommittable;
+use super::folders::{create_folder, exists, failed, remove_if_there, siblings, sync_folder, unique_token};
 use crate::fs::{self, InputFile, OutputFile};
 
 /// The manifest folder, under the sink's folder.

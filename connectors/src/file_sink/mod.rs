@@ -9,6 +9,7 @@
 mod buckets;
 mod commit;
 mod encoder;
+mod folders;
 mod lineage;
 mod manifests;
 mod part_file;
@@ -32,4 +33,4 @@ pub use single_file::{SingleFile, SingleFileWriter};
 pub use sink::FileSink;
 pub use writer::FileWriter;
 #[doc(hidden)]
-pub use {commit::exists, manifests::write_whole};
+pub use {folders::exists, manifests::write_whole};

@@ -1,7 +1,5 @@
 //! An in-progress file with a hidden name.
 
-use std::collections::hash_map::RandomState;
-use std::hash::{BuildHasher, Hasher};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,20 +10,15 @@ use serde::{Deserialize, Serialize};
 
 use flott_schema::{Error, Result};
 
-use super::commit::{FileCommittable, create_folder, failed};
+use super::commit::FileCommittable;
 use super::encoder::Encoder;
+use super::folders::{create_folder, failed};
 use super::unsynced::Unsynced;
 use crate::files::Compression;
 use crate::fs::{self, InputFile, OutputFile};
 
 /// Size of the write buffer.
 const WRITE_BYTES: usize = 256 << 10;
-
-/// A token unique to the writer, so that two runs never share a hidden file.
-pub fn unique_token() -> String {
-    // The standard library seeds every `RandomState` from the system's random numbers.
-    format!("{:016x}", RandomState::new().build_hasher().finish())
-}
 
 /// Deletes an uncommitted file on drop.
 pub struct Hidden {

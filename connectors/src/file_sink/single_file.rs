@@ -14,10 +14,11 @@ use flott_dataflow::snapshot::Background;
 use flott_schema::ids::JobId;
 use flott_schema::{Error, Result};
 
-use super::commit::{FileCommittable, FileCommitter, check_writable};
+use super::commit::{FileCommittable, FileCommitter};
 use super::encoder::{EncodeWith, Encoder, LineEncoder};
-use super::lineage::{Lineage, remove_if_there, siblings};
-use super::part_file::{PartFile, Persisted, unique_token};
+use super::folders::{check_writable, exists, remove_if_there, siblings, unique_token};
+use super::lineage::Lineage;
+use super::part_file::{PartFile, Persisted};
 use super::sink::check_utf8;
 use super::unsynced::Unsynced;
 use super::writer::check_folder;
@@ -131,7 +132,7 @@ impl<E> SingleFile<E> {
                 self.path.display()
             )));
         }
-        if !self.replace && crate::fs::local(&self.path)?.is_none() && super::commit::exists(&self.path)? {
+        if !self.replace && crate::fs::local(&self.path)?.is_none() && exists(&self.path)? {
             let path = self.path.display();
             return Err(Error::configuration(format!(
                 "output file '{path}' already exists; remove it first"

@@ -10,8 +10,9 @@ use flott_dataflow::sink::{GlobalCommitter, Sink};
 use flott_schema::{Error, Result};
 
 use super::buckets::Buckets;
-use super::commit::{FileCommittable, FileCommitter, check_writable};
+use super::commit::{FileCommittable, FileCommitter};
 use super::encoder::{EncodeWith, Encoder, LineEncoder};
+use super::folders::check_writable;
 use super::lineage::Lineage;
 use super::manifests::ManifestCommitter;
 use super::writer::{FileWriter, Rolling, check_folder};

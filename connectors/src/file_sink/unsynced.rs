@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use flott_dataflow::snapshot::Background;
 use flott_schema::{Error, ErrorKind, Result};
 
-use super::commit::{failed, sync_folder};
+use super::folders::{failed, sync_folder};
 use crate::fs::OutputFile;
 
 /// Limit on pending files, since each stays open; above it all are synced immediately. Exceeds a writer's

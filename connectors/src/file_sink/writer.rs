@@ -11,10 +11,11 @@ use flott_dataflow::snapshot::Background;
 use flott_schema::{Error, Result};
 
 use super::buckets::{BucketRuns, Buckets};
-use super::commit::{FileCommittable, children};
+use super::commit::FileCommittable;
 use super::encoder::Encoder;
+use super::folders::{children, unique_token};
 use super::lineage::Lineage;
-use super::part_file::{FinishedFile, PartFile, unique_token};
+use super::part_file::{FinishedFile, PartFile};
 use super::unsynced::Unsynced;
 use crate::files::Compression;
 use crate::fs;

@@ -1,6 +1,5 @@
 //! HTTP requests, retried while the registry is unavailable.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tracing::warn;
@@ -11,8 +10,10 @@ use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::answers::{Answer, pause_before};
-use super::service::Line;
 use super::settings::Settings;
+
+/// Waits between attempts; returns `false` on shutdown.
+pub(crate) type Sleep = Box<dyn Fn(Duration) -> bool>;
 
 /// Timeout per attempt.
 const ATTEMPT: Duration = Duration::from_secs(10);
@@ -53,13 +54,13 @@ enum Tried {
 
 pub(crate) struct Http {
     settings: Settings,
-    line: Arc<Line>,
+    sleep: Sleep,
     agent: Option<Agent>,
 }
 
 impl Http {
-    pub fn new(settings: Settings, line: Arc<Line>) -> Self {
-        Http { settings, line, agent: None }
+    pub fn new(settings: Settings, sleep: Sleep) -> Self {
+        Http { settings, sleep, agent: None }
     }
 
     pub fn url(&self) -> &str {
@@ -97,7 +98,7 @@ impl Http {
                 ));
             }
             warn!("schema registry {url}: {what}: {reason}; retrying in {} ms", pause.as_millis());
-            if !self.line.pause(pause) {
+            if !(self.sleep)(pause) {
                 break;
             }
         }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use flott_schema::Result;
 
 use super::cache::Cache;
-use super::http::Http;
-use super::service::Line;
+use super::http::{Http, Sleep};
 use super::settings::{Api, Settings};
 use super::{apicurio, confluent};
 use crate::schema::{Draft, Registered};
@@ -32,10 +31,10 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    pub fn new(settings: Settings, line: Arc<Line>) -> Self {
+    pub fn new(settings: Settings, sleep: Sleep) -> Self {
         Requests {
             api: settings.api,
-            http: Http::new(settings, line),
+            http: Http::new(settings, sleep),
             schemas: Cache::new(SCHEMAS_MAX),
             registered: Cache::new(SCHEMAS_MAX),
         }

@@ -24,7 +24,7 @@ pub(crate) struct Service {
 }
 
 /// The thread's request queue.
-pub(crate) struct Line {
+struct Line {
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -102,7 +102,7 @@ impl Line {
     }
 
     /// Sleeps, waking early on shutdown. Returns whether the service is still running.
-    pub fn pause(&self, time: Duration) -> bool {
+    fn pause(&self, time: Duration) -> bool {
         let state = self.lock();
         let (state, _) = self
             .changed
@@ -123,7 +123,8 @@ fn serve(settings: Settings, line: Arc<Line>) {
         }
     }
     let _end = End(line.clone());
-    let mut requests = Requests::new(settings, line.clone());
+    let sleeper = line.clone();
+    let mut requests = Requests::new(settings, Box::new(move |time| sleeper.pause(time)));
     while let Some(work) = line.next() {
         work(&mut requests);
     }

@@ -7,7 +7,6 @@ use serde::ser::Serialize;
 use super::Rules;
 use super::refused::Refused;
 use super::write_field::{FieldWriter, Kind};
-use super::write_row::RowWriter;
 
 /// The fields of the row that is being written.
 #[derive(Debug, Default)]
@@ -19,11 +18,10 @@ pub struct Cells {
 }
 
 impl Cells {
-    /// Serializes the fields of a record.
-    pub fn fill<T: Serialize>(&mut self, record: &T, rules: &Rules) -> Result<(), Refused> {
+    /// Starts a new row.
+    pub fn clear(&mut self) {
         self.text.clear();
         self.cells.clear();
-        record.serialize(RowWriter { cells: self, rules, name: String::new() })
     }
 
     /// Appends the row.

@@ -11,14 +11,22 @@ use super::refused::Refused;
 use super::write_field::FieldWriter;
 use crate::alike::write_names_of_variants;
 
+impl Cells {
+    /// Serializes the fields of a record.
+    pub fn fill<T: Serialize>(&mut self, record: &T, rules: &Rules) -> Result<(), Refused> {
+        self.clear();
+        record.serialize(RowWriter { cells: self, rules, name: String::new() })
+    }
+}
+
 /// Serializes one record.
-pub struct RowWriter<'a> {
+struct RowWriter<'a> {
     /// Receives the fields.
-    pub cells: &'a mut Cells,
+    cells: &'a mut Cells,
     /// The format settings.
-    pub rules: &'a Rules,
+    rules: &'a Rules,
     /// The name of the field that comes next in a map.
-    pub name: String,
+    name: String,
 }
 
 macro_rules! only_field {

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader,
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader, SaslAuthenticateRequest,
+    SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, StrBytes};
 use openssl::ssl::SslStream;
@@ -25,7 +26,7 @@ const ANSWER_MAX_BYTES: usize = 256 << 20;
 const PIECE: usize = 4 << 20;
 
 /// A socket with a deadline on every operation.
-pub struct Timed {
+struct Timed {
     socket: TcpStream,
     deadline: Instant,
 }
@@ -164,8 +165,44 @@ impl Connection {
             )
         })?;
         connection.versions = answer.api_keys;
-        security.log_in(&mut connection, deadline)?;
+        connection.log_in(security, deadline)?;
         Ok(connection)
+    }
+
+    /// Authenticates, if configured.
+    fn log_in(&mut self, security: &Security, deadline: Instant) -> Result<()> {
+        let Some(login) = &security.login else { return Ok(()) };
+        let mechanism = StrBytes::from_string(login.mechanism.clone());
+        let request = SaslHandshakeRequest::default().with_mechanism(mechanism);
+        let answer: SaslHandshakeResponse = self.ask(ApiKey::SaslHandshake, 1, &request, deadline)?;
+        if answer.error_code != 0 {
+            let offered: Vec<_> = answer.mechanisms.iter().map(|mechanism| mechanism.as_str()).collect();
+            let offered = format!("they accept {}", offered.join(", "));
+            return Err(explain(
+                security.doing,
+                "cannot log in to the brokers",
+                Code::UnsupportedSASLMechanism,
+                &offered,
+            ));
+        }
+        let mut say = |text: Vec<u8>| -> Result<Vec<u8>> {
+            let request = SaslAuthenticateRequest::default().with_auth_bytes(text.into());
+            let answer: SaslAuthenticateResponse =
+                self.ask(ApiKey::SaslAuthenticate, 1, &request, deadline)?;
+            match answer.error_code {
+                0 => Ok(answer.auth_bytes.to_vec()),
+                _ => {
+                    let why = answer.error_message.map(|text| text.to_string()).unwrap_or_default();
+                    Err(explain(
+                        security.doing,
+                        "cannot log in to the brokers",
+                        Code::SaslAuthenticationFailed,
+                        &why,
+                    ))
+                }
+            }
+        };
+        login.authenticate(&mut say)
     }
 
     /// A second handle to the socket, for shutting it down from elsewhere.

@@ -1,12 +1,8 @@
 //! TLS and authentication from the client settings. Uses librdkafka's TLS library, so that the settings mean
 //! the same.
 
-use std::time::Instant;
+use std::io::{Read, Write};
 
-use kafka_protocol::messages::{
-    ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
-};
-use kafka_protocol::protocol::StrBytes;
 use openssl::base64;
 use openssl::hash::{MessageDigest, hash};
 use openssl::memcmp;
@@ -22,7 +18,6 @@ use rdkafka::types::RDKafkaErrorCode as Code;
 
 use flott_schema::{Context, Error, ErrorKind, Result};
 
-use super::connection::{Connection, Timed};
 use crate::client::{Doing, explain};
 
 /// TLS and authentication settings.
@@ -32,7 +27,7 @@ pub(crate) struct Security {
     /// Identifies the client to brokers.
     pub client_id: String,
     tls: Option<Tls>,
-    login: Option<Login>,
+    pub(super) login: Option<Login>,
 }
 
 #[derive(Clone)]
@@ -42,8 +37,8 @@ struct Tls {
 }
 
 #[derive(Clone)]
-struct Login {
-    mechanism: String,
+pub(super) struct Login {
+    pub(super) mechanism: String,
     user: String,
     password: String,
 }
@@ -74,7 +69,7 @@ impl Security {
     }
 
     /// Wraps the socket in TLS, or returns it unchanged if TLS is off.
-    pub fn encrypt(&self, host: &str, line: Timed) -> Result<Result<SslStream<Timed>, Timed>> {
+    pub fn encrypt<S: Read + Write>(&self, host: &str, line: S) -> Result<Result<SslStream<S>, S>> {
         let Some(tls) = &self.tls else { return Ok(Err(line)) };
         let connect = tls.connector.configure()?.verify_hostname(tls.checks_host);
         match connect.connect(host, line) {
@@ -87,45 +82,6 @@ impl Security {
                 let code = if is_cut { Code::BrokerTransportFailure } else { Code::SSL };
                 Err(explain(self.doing, "cannot encrypt the connection", code, &why))
             }
-        }
-    }
-
-    /// Authenticates, if configured.
-    pub fn log_in(&self, connection: &mut Connection, deadline: Instant) -> Result<()> {
-        let Some(login) = &self.login else { return Ok(()) };
-        let mechanism = StrBytes::from_string(login.mechanism.clone());
-        let request = SaslHandshakeRequest::default().with_mechanism(mechanism);
-        let answer: SaslHandshakeResponse = connection.ask(ApiKey::SaslHandshake, 1, &request, deadline)?;
-        if answer.error_code != 0 {
-            let offered: Vec<_> = answer.mechanisms.iter().map(|mechanism| mechanism.as_str()).collect();
-            let offered = format!("they accept {}", offered.join(", "));
-            return Err(explain(
-                self.doing,
-                "cannot log in to the brokers",
-                Code::UnsupportedSASLMechanism,
-                &offered,
-            ));
-        }
-        let mut say = |text: Vec<u8>| -> Result<Vec<u8>> {
-            let request = SaslAuthenticateRequest::default().with_auth_bytes(text.into());
-            let answer: SaslAuthenticateResponse =
-                connection.ask(ApiKey::SaslAuthenticate, 1, &request, deadline)?;
-            match answer.error_code {
-                0 => Ok(answer.auth_bytes.to_vec()),
-                _ => {
-                    let why = answer.error_message.map(|text| text.to_string()).unwrap_or_default();
-                    Err(explain(
-                        self.doing,
-                        "cannot log in to the brokers",
-                        Code::SaslAuthenticationFailed,
-                        &why,
-                    ))
-                }
-            }
-        };
-        match login.mechanism.as_str() {
-            "PLAIN" => say(format!("\0{}\0{}", login.user, login.password).into_bytes()).map(drop),
-            _ => login.scram(&mut say),
         }
     }
 }
@@ -194,6 +150,14 @@ fn certificate(config: &ClientConfig, builder: &mut SslConnectorBuilder) -> Resu
 }
 
 impl Login {
+    /// Runs the mechanism. `say` sends a message and returns the response.
+    pub(super) fn authenticate(&self, say: &mut dyn FnMut(Vec<u8>) -> Result<Vec<u8>>) -> Result<()> {
+        match self.mechanism.as_str() {
+            "PLAIN" => say(format!("\0{}\0{}", self.user, self.password).into_bytes()).map(drop),
+            _ => self.scram(say),
+        }
+    }
+
     /// RFC 5802, without channel binding.
     fn scram(&self, say: &mut dyn FnMut(Vec<u8>) -> Result<Vec<u8>>) -> Result<()> {
         let mut nonce = [0; 24];
