@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flott_schema::control::TaskState;
+use flott_schema::control::{TaskFailure, TaskState};
 use flott_schema::error::ErrorKind;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 
@@ -144,6 +144,28 @@ impl Step<'_> {
             self.fail(job, JobException::of_tasks(losses.failed), losses.regions);
         }
         self.settle(job);
+    }
+
+    /// Handles a finished task's lost result, which is a failure if a reader still needs it.
+    pub(super) fn lose_result(&mut self, job: JobId, attempt: AttemptId, failure: Option<TaskFailure>) {
+        let at_ms = self.state.now_ms;
+        let record = self.state.jobs.get_mut(&job).expect("its job is known");
+        let position = record.positions[&attempt.task.vertex];
+        let task = &mut record.vertices[position].tasks[attempt.task.subtask as usize];
+        if std::mem::replace(&mut task.result_lost, true) {
+            self.state.ignored.repeated += 1;
+            return;
+        }
+        let message = match failure {
+            Some(failure) => failure.message,
+            None => "the process that kept it is gone".to_string(),
+        };
+        let message = format!(
+            "the finished result of this task, which a later stage has yet to read, is lost: {message}"
+        );
+        let mut losses = Losses::default();
+        record.miss_results(at_ms, &mut losses, &message, |task| task.attempt() == attempt);
+        self.take_losses(job, losses);
     }
 }
 

@@ -14,7 +14,6 @@ use super::event::{Effect, Event};
 use super::exception::{JobException, JobFailure};
 use super::invariants::{check_job, check_job_briefly};
 use super::job::{JobRecord, JobState};
-use super::lifecycle::Losses;
 use super::region::check_graph;
 use super::state::ClusterState;
 use super::task::{Report, judge};
@@ -189,28 +188,6 @@ impl Step<'_> {
         if next.is_terminal() {
             self.settle(job);
         }
-    }
-
-    /// Handles a finished task's lost result, which is a failure if a reader still needs it.
-    fn lose_result(&mut self, job: JobId, attempt: AttemptId, failure: Option<TaskFailure>) {
-        let at_ms = self.state.now_ms;
-        let record = self.state.jobs.get_mut(&job).expect("its job is known");
-        let position = record.positions[&attempt.task.vertex];
-        let task = &mut record.vertices[position].tasks[attempt.task.subtask as usize];
-        if std::mem::replace(&mut task.result_lost, true) {
-            self.state.ignored.repeated += 1;
-            return;
-        }
-        let message = match failure {
-            Some(failure) => failure.message,
-            None => "the process that kept it is gone".to_string(),
-        };
-        let message = format!(
-            "the finished result of this task, which a later stage has yet to read, is lost: {message}"
-        );
-        let mut losses = Losses::default();
-        record.miss_results(at_ms, &mut losses, &message, |task| task.attempt() == attempt);
-        self.take_losses(job, losses);
     }
 
     pub(super) fn cancel(&mut self, job: JobId) {

@@ -4,8 +4,8 @@ use flott_schema::error::Result;
 use flott_schema::job::ProgramDigest;
 
 use super::error::ProgramError;
+use super::files::Upload;
 use super::files::{Programs, StoredProgram};
-use super::upload::Upload;
 use crate::journal::Role;
 use crate::service::{CoordinatorError, Handle};
 

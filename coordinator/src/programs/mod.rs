@@ -8,17 +8,16 @@
 mod error;
 mod files;
 mod library;
+mod peers;
 mod replicate;
 mod sweep;
-mod upload;
 
 pub use error::ProgramError;
-pub use files::{Programs, StoredProgram};
+pub use files::{Programs, StoredProgram, Upload};
 pub use library::Library;
-pub use replicate::ProgramPeers;
+pub use peers::ProgramPeers;
 #[cfg(test)]
 pub(crate) use sweep::shed;
-pub use upload::Upload;
 
 #[cfg(test)]
 mod tests;

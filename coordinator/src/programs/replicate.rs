@@ -1,12 +1,9 @@
 //! Replication of programs between group members.
 
-use std::collections::BTreeMap;
-
 use flott_schema::error::Error;
 use flott_schema::job::ProgramDigest;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::watch;
 
 use super::error::ProgramError;
 use super::files::{Programs, READ_BYTES_MAX};
@@ -14,44 +11,6 @@ use crate::copies::Copies;
 use crate::journal::raft::Network;
 
 const PART_BYTES: u32 = 1 << 20;
-
-/// The other members of the group, seen from the store.
-#[derive(Clone, Debug, Default)]
-pub struct ProgramPeers {
-    own_id: u64,
-    /// The network, and the current members by id.
-    group: Option<(Network, watch::Receiver<BTreeMap<u64, String>>)>,
-    /// Where the leader keeps copies.
-    copies: Option<Copies>,
-}
-
-impl ProgramPeers {
-    /// No peers, for a standalone coordinator.
-    pub fn none() -> Self {
-        Self::default()
-    }
-
-    pub(crate) fn new(
-        own_id: u64,
-        network: Network,
-        members: watch::Receiver<BTreeMap<u64, String>>,
-    ) -> Self {
-        ProgramPeers { own_id, group: Some((network, members)), copies: None }
-    }
-
-    /// Adds a fallback source for programs that no member has any more.
-    pub fn with_copies(self, copies: Option<Copies>) -> Self {
-        ProgramPeers { copies, ..self }
-    }
-
-    /// The network and the peers' addresses; `None` if there are no peers.
-    fn others(&self) -> Option<(Network, Vec<String>)> {
-        let (network, members) = self.group.as_ref()?;
-        let others =
-            members.borrow().iter().filter(|(id, _)| **id != self.own_id).map(|(_, it)| it.clone()).collect();
-        Some((network.clone(), others)).filter(|(_, others): &(_, Vec<String>)| !others.is_empty())
-    }
-}
 
 impl Programs {
     /// Copies a stored program to the other members. Returns when a majority has it; the rest receive it in

@@ -159,8 +159,8 @@ impl Ask {
     /// Calls the worker and replies, on the port's thread. The call is cancelled if the requester stops
     /// waiting.
     pub(super) async fn answer(self, server: &Server) {
-        let session = server.sessions.borrow().get(&self.worker).cloned();
-        let client = session.map(|session| session.client.clone()).ok_or_else(|| not_connected(self.worker));
+        let client = server.sessions.borrow().get(&self.worker).map(|session| session.client.clone());
+        let client = client.ok_or_else(|| not_connected(self.worker));
         match self.question {
             Question::ListThreads(reply) => until_closed(reply, async { list_threads(client?).await }).await,
             Question::SampleStacks { job, tasks, reply } => {

@@ -13,6 +13,7 @@ use flott_schema::error::{Error, Result};
 use flott_schema::ids::WorkerId;
 use flott_schema::job::ProgramDigest;
 use flott_schema::security::Token;
+use flott_schema::wire::generated::control_capnp::worker;
 use flott_schema::wire::generated::raft_capnp::raft_peer;
 use flott_security::Tls;
 use futures_util::future::BoxFuture;
@@ -21,7 +22,6 @@ use tokio::sync::watch;
 use super::caller::Caller;
 use super::link::RpcLink;
 use super::refusals::Refusals;
-use super::session::Session;
 use super::stats::LiveStats;
 use crate::service::Handle;
 
@@ -115,6 +115,14 @@ pub trait ReadProgram: Send + Sync {
     fn fetch(&self, digest: ProgramDigest) -> BoxFuture<'static, ()>;
 }
 
+/// The current session of a worker.
+pub(super) struct OpenSession {
+    pub number: u64,
+    pub client: worker::Client,
+    /// Set to end the session.
+    pub over: Rc<Cell<bool>>,
+}
+
 /// State shared by the connections, on the port's thread.
 pub(super) struct Server {
     pub options: RpcOptions,
@@ -123,7 +131,7 @@ pub(super) struct Server {
     pub programs: Arc<dyn ReadProgram>,
     pub peer: Option<raft_peer::Client>,
     pub stats: LiveStats,
-    pub sessions: RefCell<BTreeMap<WorkerId, Rc<Session>>>,
+    pub sessions: RefCell<BTreeMap<WorkerId, OpenSession>>,
     pub refusals: RefCell<Refusals>,
     pub refused: Arc<AtomicU64>,
     pub accept_failed: Cell<bool>,

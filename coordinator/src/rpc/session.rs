@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::caller::Caller;
 use super::link::Attached;
-use super::server::Server;
+use super::server::{OpenSession, Server};
 use crate::journal::{LeaderAddresses, Role};
 use crate::machine::ClusterState;
 use crate::service::CoordinatorError;
@@ -50,16 +50,16 @@ pub(super) enum Admission {
 }
 
 /// A registered worker.
-pub(super) struct Session {
+struct Session {
     server: Rc<Server>,
     worker: WorkerId,
     number: u64,
     term: u64,
     /// The RPC client for the worker.
-    pub client: worker::Client,
+    client: worker::Client,
     /// When the worker was last heard from.
     heard: Cell<Instant>,
-    over: Cell<bool>,
+    over: Rc<Cell<bool>>,
     /// Whether a leaving worker is drained; `None` while a drain step is in progress.
     drained: Cell<Option<bool>>,
 }
@@ -162,10 +162,12 @@ fn open(
         term,
         client,
         heard: Cell::new(Instant::now()),
-        over: Cell::new(false),
+        over: Rc::default(),
         drained: Cell::new(Some(false)),
     });
-    if let Some(former) = server.sessions.borrow_mut().insert(worker, session.clone()) {
+    let current =
+        OpenSession { number: session.number, client: session.client.clone(), over: session.over.clone() };
+    if let Some(former) = server.sessions.borrow_mut().insert(worker, current) {
         former.over.set(true);
     }
     let object = new_client_from_rc(session.clone());

@@ -10,12 +10,14 @@
 //! * `commit`: from a command to an applied event; `effects`: performing effects; `timers`: timeouts and
 //!   delays; `workers`: on-demand workers; `lead`: leadership changes; `settle`: shutdown; `stamps`:
 //!   timestamps; `view`: state queries; `snapshots`: job snapshots
+//! * `writes`, `launching`: the state of `commit` and of `workers`
 
 mod commit;
 mod drain;
 mod effects;
 mod error;
 mod handle;
+mod launching;
 mod lead;
 mod options;
 mod run;
@@ -25,6 +27,7 @@ mod stamps;
 mod timers;
 mod view;
 mod workers;
+mod writes;
 
 pub(crate) use commit::EVENT_BYTES_MAX;
 pub use error::CoordinatorError;

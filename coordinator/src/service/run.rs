@@ -1,19 +1,20 @@
 //! The event loop: turns commands, journal notices and due timers into proposals and effects.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use flott_schema::control::{TaskFailure, TaskReport, ToCoordinator};
 use flott_schema::ids::{JobId, WorkerId};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::commit::Writes;
 use super::error::CoordinatorError;
 use super::handle::{Command, Handle, JobStateChange};
+use super::launching::Workers;
 use super::options::CoordinatorOptions;
 use super::stamps::Stamps;
-use super::timers::Timers;
-use super::workers::Workers;
+use super::timers::{Due, Timers};
+use super::writes::Writes;
 use crate::checkpoints::keeper::Done;
 use crate::checkpoints::{Keeper, Ledger, Places};
 use crate::journal::{Journal, MemoryJournal, Notice, Role};
@@ -23,6 +24,8 @@ use crate::machine::{ClusterState, Event, JobOutcome, Limits};
 
 /// Commands drained before proposing, so that many reports are committed together.
 const COMMANDS_AT_ONCE: usize = 1_024;
+/// How long a delay's expiry may take to commit before it is proposed again.
+const RESTART_REPEAT: Duration = Duration::from_secs(1);
 
 /// The service. It owns the state of the cluster and the receiving end of every queue.
 #[derive(Debug)]
@@ -157,6 +160,37 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             self.obey(command)?;
         }
         std::ops::ControlFlow::Continue(())
+    }
+
+    /// Fires the due timers.
+    pub(super) fn expire_due(&mut self) {
+        let now = Instant::now();
+        while let Some(due) = self.timers.pop_due(now) {
+            match due {
+                Due::SlotWait { job, wait } => {
+                    // Most waits end because slots became available.
+                    let current = self.state.job(job).and_then(|record| record.slot_wait());
+                    if current.is_some_and(|current| current.number == wait) {
+                        self.note(Event::SlotWaitExpired { job, wait, at_ms: self.now_ms() });
+                    }
+                }
+                Due::RestartDelay { job, number } => {
+                    let restart = self.state.job(job).and_then(|record| record.pending_restart());
+                    if restart.is_some_and(|restart| restart.number == number && !restart.delay_is_over()) {
+                        // Repeat until committed: nothing else would restart the job.
+                        self.timers.set(now + RESTART_REPEAT, Due::RestartDelay { job, number });
+                        self.note(Event::RestartDelayExpired { job, number, at_ms: self.now_ms() });
+                    }
+                }
+                Due::Return(worker) => {
+                    // A connected worker is mid-registration; its session declares it lost if necessary.
+                    if self.state.workers().contains_key(&worker) && !self.link.is_connected(worker) {
+                        self.give_up(worker, "it did not reconnect to the new leader");
+                    }
+                }
+            }
+        }
+        self.flush();
     }
 
     pub(super) fn heed(&mut self, notice: Notice) -> std::ops::ControlFlow<()> {

@@ -1,18 +1,9 @@
 //! Timers for slot waits, restart delays, and workers reconnecting to a new leader.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use flott_schema::ids::{JobId, WorkerId};
 use tokio::time::Instant;
-
-use super::run::Coordinator;
-use crate::journal::Journal;
-use crate::link::WorkerLink;
-use crate::machine::Event;
-
-/// How long a delay's expiry may take to commit before it is proposed again.
-const RESTART_REPEAT: Duration = Duration::from_secs(1);
 
 /// The kind of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,7 +48,7 @@ impl Timers {
         self.due.first().map(|(at, _)| *at)
     }
 
-    fn pop_due(&mut self, now: Instant) -> Option<Due> {
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<Due> {
         if self.next_due()? > now {
             return None;
         }
@@ -83,38 +74,5 @@ impl Timers {
 
     pub(super) fn clear(&mut self) {
         self.due.clear();
-    }
-}
-
-impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
-    /// Fires the due timers.
-    pub(super) fn expire_due(&mut self) {
-        let now = Instant::now();
-        while let Some(due) = self.timers.pop_due(now) {
-            match due {
-                Due::SlotWait { job, wait } => {
-                    // Most waits end because slots became available.
-                    let current = self.state.job(job).and_then(|record| record.slot_wait());
-                    if current.is_some_and(|current| current.number == wait) {
-                        self.note(Event::SlotWaitExpired { job, wait, at_ms: self.now_ms() });
-                    }
-                }
-                Due::RestartDelay { job, number } => {
-                    let restart = self.state.job(job).and_then(|record| record.pending_restart());
-                    if restart.is_some_and(|restart| restart.number == number && !restart.delay_is_over()) {
-                        // Repeat until committed: nothing else would restart the job.
-                        self.timers.set(now + RESTART_REPEAT, Due::RestartDelay { job, number });
-                        self.note(Event::RestartDelayExpired { job, number, at_ms: self.now_ms() });
-                    }
-                }
-                Due::Return(worker) => {
-                    // A connected worker is mid-registration; its session declares it lost if necessary.
-                    if self.state.workers().contains_key(&worker) && !self.link.is_connected(worker) {
-                        self.give_up(worker, "it did not reconnect to the new leader");
-                    }
-                }
-            }
-        }
-        self.flush();
     }
 }

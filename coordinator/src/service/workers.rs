@@ -1,37 +1,23 @@
 //! Workers on demand: the leader decides how many there should be, and its launcher starts and ends them.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flott_schema::error::{Error, ErrorKind};
-use flott_schema::ids::VertexId;
 use flott_schema::job::JobSpec;
 use tokio::time::Instant;
 
 use super::error::CoordinatorError;
+use super::launching::Workers;
 use super::run::Coordinator;
 use crate::journal::Journal;
-use crate::launch::{Ending, LaunchReport, Launcher};
+use crate::launch::{LaunchReport, Launcher};
 use crate::link::WorkerLink;
-use crate::machine::{ClusterState, Demand, DemandPolicy, Effect, Event, JobRecord};
+use crate::machine::{Demand, DemandPolicy, Effect, Event};
 
 /// Limit on a launcher's reason text, which is replicated and shown to users.
 const REASON_BYTES_MAX: usize = 1_024;
 /// Limit on a launcher's worker id.
 const ID_BYTES_MAX: usize = 256;
-
-/// The demand policy and the launcher.
-#[derive(Debug)]
-pub(super) struct Workers {
-    launcher: Box<dyn Launcher>,
-    demand: Demand,
-    /// The address at which workers reach this coordinator.
-    control_address: String,
-    /// Decisions not yet applied; no new ones are made until they are.
-    under_way: usize,
-    /// Whether demand needs re-evaluating.
-    changed: bool,
-}
 
 impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     /// Makes `launcher` start workers when jobs need them. They reach this coordinator at `control_address`
@@ -161,35 +147,6 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         match obstacle {
             Some(obstacle) => Err(CoordinatorError::Graph(Error::new(ErrorKind::Resources, obstacle))),
             None => Ok(()),
-        }
-    }
-}
-
-impl Workers {
-    /// See [`Demand::reserve`].
-    pub(super) fn reserve(
-        &mut self,
-        state: &ClusterState,
-        job: &JobRecord,
-        parallelism: &BTreeMap<VertexId, u32>,
-        now_ms: u64,
-    ) -> bool {
-        self.changed = true;
-        self.demand.reserve(state, job, parallelism, now_ms)
-    }
-
-    /// The launcher's next report; never resolves without a launcher. Cancel-safe.
-    pub(super) async fn next(workers: &mut Option<Workers>) -> LaunchReport {
-        match workers {
-            Some(workers) => workers.launcher.next().await,
-            None => std::future::pending().await,
-        }
-    }
-
-    /// Shuts down the launcher.
-    pub(super) async fn end(workers: Option<Workers>, ending: Ending) {
-        if let Some(workers) = workers {
-            workers.launcher.end(ending).await;
         }
     }
 }
