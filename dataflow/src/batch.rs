@@ -7,9 +7,6 @@ use serde::de::DeserializeOwned;
 
 use flott_schema::Result;
 
-use crate::codec;
-use crate::operators::bounded::size::mean_owned_bytes;
-
 /// The timestamp of a record that has none.
 pub const NO_TIMESTAMP: i64 = i64::MIN;
 
@@ -184,32 +181,6 @@ pub trait DataBatch: Sized + Send + 'static {
     fn encode(&self, bytes: &mut Vec<u8>) -> Result<()>;
     /// Decodes the wire format.
     fn decode(bytes: &[u8]) -> Result<Self>;
-}
-
-impl<T: Record> DataBatch for Batch<T> {
-    fn record_count(&self) -> usize {
-        self.records.len()
-    }
-
-    fn weight_bytes(&self) -> usize {
-        self.records.len() * (size_of::<T>() + size_of::<i64>() + mean_owned_bytes(&self.records, 0))
-    }
-
-    fn duplicate(&self) -> Self {
-        self.clone()
-    }
-
-    fn split_off(&mut self, at: usize) -> Self {
-        Batch { records: self.records.split_off(at), timestamps: self.timestamps.split_off(at) }
-    }
-
-    fn encode(&self, bytes: &mut Vec<u8>) -> Result<()> {
-        codec::encode_rows(self, bytes)
-    }
-
-    fn decode(bytes: &[u8]) -> Result<Self> {
-        codec::decode_rows(bytes)
-    }
 }
 
 /// A type-erased batch: one box and one downcast per batch.

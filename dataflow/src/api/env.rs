@@ -9,12 +9,7 @@ use flott_schema::config::ConfigValue;
 use flott_schema::config::options::CHECKPOINTING_INTERVAL;
 use flott_schema::{Error, Result};
 
-use super::stream::DataStream;
-use crate::operators::factory::SourceFactory;
-use crate::operators::watermarks::AssignWatermarks;
 use crate::program::{Chaining, GraphBuilder, JobOptions, Node, NodeFactory, Program, RuntimeMode, Upstream};
-use crate::source::Source;
-use crate::time::WatermarkStrategy;
 
 /// Collects the operators of one job. Cheap to clone: clones share the graph.
 #[derive(Clone)]
@@ -105,29 +100,6 @@ impl StreamEnv {
     /// Runs every operator as a separate task.
     pub fn disable_operator_chaining(&self) -> &Self {
         self.configure(|options| options.chaining = false)
-    }
-
-    /// Creates a stream from `source`, with timestamps and watermarks from `strategy`, tracked per split if
-    /// the source [names them](crate::source::SourceReader::split_id). This stream's name, uid and other
-    /// settings apply to the source.
-    pub fn from_source<S: Source>(
-        &self,
-        source: S,
-        strategy: WatermarkStrategy<S::Record>,
-        name: &str,
-    ) -> DataStream<S::Record> {
-        let source = self.add_source(source, name);
-        let stream = source.transform("Timestamps/Watermarks", move |ctx| {
-            Ok(AssignWatermarks::new(&strategy, ctx).behind_source(&strategy))
-        });
-        stream.set("from_source", |node| node.of_source = true)
-    }
-
-    /// Creates a stream from `source` as is, with no watermarks before the end of input.
-    pub fn add_source<S: Source>(&self, source: S, name: &str) -> DataStream<S::Record> {
-        let name = format!("Source: {name}");
-        let node = self.add_node(&name, Vec::new(), Arc::new(SourceFactory::new(source)));
-        DataStream::of(self.clone(), node)
     }
 
     /// Adds an operator that `factory` builds, for crates with custom nodes. Returns the node id.

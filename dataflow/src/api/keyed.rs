@@ -7,16 +7,14 @@ use flott_schema::Error;
 use flott_schema::graph::Partitioning;
 
 use super::stream::DataStream;
-use super::windowed::{CountWindows, SlidingCountWindows, WindowedStream};
 use crate::batch::Record;
 use crate::exchange::KeyedOutput;
 use crate::function::{Function, Prototype};
-use crate::key::KeySelector;
+use crate::key::{ByRef, ByValue, Key, KeySelector};
 use crate::operators::keyed_process::{KeyedProcess, KeyedProcessFunction};
 use crate::operators::reduce::{CombiningOutput, FinalReduce, ReduceByKey, RollingReduce};
 use crate::operators::reducers;
 use crate::types::check_key_type;
-use crate::window::{CountEvictor, CountTrigger, GlobalWindows, PurgingTrigger, WindowAssigner};
 
 /// Records of type `T` partitioned by the key that `S` extracts: all records of a key reach the same task.
 #[must_use = "a key alone gives no results"]
@@ -98,19 +96,17 @@ impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
     pub fn max_by<N: PartialOrd>(&self, value: impl Fn(&T) -> N + Function) -> DataStream<T> {
         self.reduce_named("MaxBy", reducers::max_by(value))
     }
+}
 
-    /// Groups the records of each key into windows.
-    pub fn window<A: WindowAssigner<T>>(&self, assigner: A) -> WindowedStream<T, S, A> {
-        WindowedStream::keyed(self, assigner)
+impl<T: Record> DataStream<T> {
+    /// Partitions the stream by a key computed from each record.
+    pub fn key_by<K: Key, F: Fn(&T) -> K + Function>(&self, key: F) -> KeyedStream<T, ByValue<F, K>> {
+        KeyedStream::new(self, ByValue::new(key))
     }
 
-    /// Groups every `size` records of a key into a window. Records left over at the end produce no result.
-    pub fn count_window(&self, size: u64) -> CountWindows<T, S> {
-        self.window(GlobalWindows::create()).trigger(PurgingTrigger::of(CountTrigger::of(size)))
-    }
-
-    /// A window of a key's last `size` records, fired every `slide` records.
-    pub fn count_window_sliding(&self, size: usize, slide: u64) -> SlidingCountWindows<T, S> {
-        self.window(GlobalWindows::create()).trigger(CountTrigger::of(slide)).evictor(CountEvictor::of(size))
+    /// Partitions the stream by a key borrowed from each record, which avoids a copy. For a key of several
+    /// fields, use [`Self::key_by`].
+    pub fn key_by_ref<K: Key, F: Fn(&T) -> &K + Function>(&self, key: F) -> KeyedStream<T, ByRef<F, K>> {
+        KeyedStream::new(self, ByRef::new(key))
     }
 }

@@ -7,25 +7,21 @@ use flott_schema::graph::Partitioning;
 use flott_schema::{Error, Result};
 
 use super::env::StreamEnv;
-use super::keyed::KeyedStream;
 use super::settings::operator_settings;
-use super::window_joined::{CoGroupedStreams, JoinedStreams};
-use super::windowed::{CountWindows, NoKey, SlidingCountWindows, WindowedStream};
 use crate::batch::Record;
 use crate::context::OperatorContext;
 use crate::exchange::{CustomOutput, OutputFactory, PlainOutput};
 use crate::function::{Function, Prototype};
-use crate::key::{ByRef, ByValue, Key};
 use crate::operator::{Collector, Operator, OutputTag};
 use crate::operators::basic::{Filter, FlatMap, Map, TryMap};
-use crate::operators::factory::{OperatorFactory, SinkFactory};
+use crate::operators::factory::{OperatorFactory, SinkFactory, SourceFactory};
 use crate::operators::global_commits::{GlobalCommitterFactory, Prepared};
 use crate::operators::process::{Process, ProcessFunction};
 use crate::operators::watermarks::AssignWatermarks;
 use crate::program::{Chaining, Node, NodeFactory, Port, Upstream};
 use crate::sink::Sink;
+use crate::source::Source;
 use crate::time::WatermarkStrategy;
-use crate::window::{CountEvictor, CountTrigger, GlobalWindows, PurgingTrigger, WindowAssigner};
 
 /// Records of type `T`. Reading a stream twice is fine: every reader gets all records.
 pub struct DataStream<T> {
@@ -131,47 +127,6 @@ impl<T: Record> DataStream<T> {
     /// Assigns timestamps to records and generates watermarks.
     pub fn assign_timestamps_and_watermarks(&self, strategy: WatermarkStrategy<T>) -> DataStream<T> {
         self.transform("Timestamps/Watermarks", move |ctx| Ok(AssignWatermarks::new(&strategy, ctx)))
-    }
-
-    /// Partitions the stream by a key computed from each record.
-    pub fn key_by<K: Key, F: Fn(&T) -> K + Function>(&self, key: F) -> KeyedStream<T, ByValue<F, K>> {
-        KeyedStream::new(self, ByValue::new(key))
-    }
-
-    /// Partitions the stream by a key borrowed from each record, which avoids a copy. For a key of several
-    /// fields, use [`Self::key_by`].
-    pub fn key_by_ref<K: Key, F: Fn(&T) -> &K + Function>(&self, key: F) -> KeyedStream<T, ByRef<F, K>> {
-        KeyedStream::new(self, ByRef::new(key))
-    }
-
-    /// Groups all records into windows, in one task.
-    pub fn window_all<A: WindowAssigner<T>>(&self, assigner: A) -> WindowedStream<T, NoKey, A> {
-        WindowedStream::all(self, assigner)
-    }
-
-    /// Groups every `size` records into a window, in one task. Records left over at the end produce no
-    /// result.
-    pub fn count_window_all(&self, size: u64) -> CountWindows<T, NoKey> {
-        self.window_all(GlobalWindows::create()).trigger(PurgingTrigger::of(CountTrigger::of(size)))
-    }
-
-    /// A window of the last `size` records, fired every `slide` records, in one task.
-    pub fn count_window_all_sliding(&self, size: usize, slide: u64) -> SlidingCountWindows<T, NoKey> {
-        self.window_all(GlobalWindows::create())
-            .trigger(CountTrigger::of(slide))
-            .evictor(CountEvictor::of(size))
-    }
-
-    /// Joins the records of two streams by key and window:
-    /// `left.join(&right).where_key(..).equal_to(..).window(..).apply(|left, right| ..)`.
-    pub fn join<R: Record>(&self, right: &DataStream<R>) -> JoinedStreams<T, R> {
-        JoinedStreams::new(self, right)
-    }
-
-    /// Groups the records of two streams by key and window:
-    /// `left.co_group(&right).where_key(..).equal_to(..).window(..).apply(|left, right, out| ..)`.
-    pub fn co_group<R: Record>(&self, right: &DataStream<R>) -> CoGroupedStreams<T, R> {
-        CoGroupedStreams::new(self, right)
     }
 
     /// Merges several streams; their relative order is unspecified.
@@ -301,5 +256,30 @@ impl StreamSink {
             self.env.with_node(committer, |node| node.uid = Some(format!("{uid}-global-committer")));
         }
         self
+    }
+}
+
+impl StreamEnv {
+    /// Creates a stream from `source`, with timestamps and watermarks from `strategy`, tracked per split if
+    /// the source [names them](crate::source::SourceReader::split_id). This stream's name, uid and other
+    /// settings apply to the source.
+    pub fn from_source<S: Source>(
+        &self,
+        source: S,
+        strategy: WatermarkStrategy<S::Record>,
+        name: &str,
+    ) -> DataStream<S::Record> {
+        let source = self.add_source(source, name);
+        let stream = source.transform("Timestamps/Watermarks", move |ctx| {
+            Ok(AssignWatermarks::new(&strategy, ctx).behind_source(&strategy))
+        });
+        stream.set("from_source", |node| node.of_source = true)
+    }
+
+    /// Creates a stream from `source` as is, with no watermarks before the end of input.
+    pub fn add_source<S: Source>(&self, source: S, name: &str) -> DataStream<S::Record> {
+        let name = format!("Source: {name}");
+        let node = self.add_node(&name, Vec::new(), Arc::new(SourceFactory::new(source)));
+        DataStream::of(self.clone(), node)
     }
 }

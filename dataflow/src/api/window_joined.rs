@@ -274,3 +274,17 @@ where
         self.apply_sides("CoGroup", f)
     }
 }
+
+impl<T: Record> DataStream<T> {
+    /// Joins the records of two streams by key and window:
+    /// `left.join(&right).where_key(..).equal_to(..).window(..).apply(|left, right| ..)`.
+    pub fn join<R: Record>(&self, right: &DataStream<R>) -> JoinedStreams<T, R> {
+        JoinedStreams::new(self, right)
+    }
+
+    /// Groups the records of two streams by key and window:
+    /// `left.co_group(&right).where_key(..).equal_to(..).window(..).apply(|left, right, out| ..)`.
+    pub fn co_group<R: Record>(&self, right: &DataStream<R>) -> CoGroupedStreams<T, R> {
+        CoGroupedStreams::new(self, right)
+    }
+}

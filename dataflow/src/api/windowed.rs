@@ -400,3 +400,40 @@ where
         if self.all { result.force_single() } else { result }
     }
 }
+
+impl<T: Record> DataStream<T> {
+    /// Groups all records into windows, in one task.
+    pub fn window_all<A: WindowAssigner<T>>(&self, assigner: A) -> WindowedStream<T, NoKey, A> {
+        WindowedStream::all(self, assigner)
+    }
+
+    /// Groups every `size` records into a window, in one task. Records left over at the end produce no
+    /// result.
+    pub fn count_window_all(&self, size: u64) -> CountWindows<T, NoKey> {
+        self.window_all(GlobalWindows::create()).trigger(PurgingTrigger::of(CountTrigger::of(size)))
+    }
+
+    /// A window of the last `size` records, fired every `slide` records, in one task.
+    pub fn count_window_all_sliding(&self, size: usize, slide: u64) -> SlidingCountWindows<T, NoKey> {
+        self.window_all(GlobalWindows::create())
+            .trigger(CountTrigger::of(slide))
+            .evictor(CountEvictor::of(size))
+    }
+}
+
+impl<T: Record, S: KeySelector<T>> KeyedStream<T, S> {
+    /// Groups the records of each key into windows.
+    pub fn window<A: WindowAssigner<T>>(&self, assigner: A) -> WindowedStream<T, S, A> {
+        WindowedStream::keyed(self, assigner)
+    }
+
+    /// Groups every `size` records of a key into a window. Records left over at the end produce no result.
+    pub fn count_window(&self, size: u64) -> CountWindows<T, S> {
+        self.window(GlobalWindows::create()).trigger(PurgingTrigger::of(CountTrigger::of(size)))
+    }
+
+    /// A window of a key's last `size` records, fired every `slide` records.
+    pub fn count_window_sliding(&self, size: usize, slide: u64) -> SlidingCountWindows<T, S> {
+        self.window(GlobalWindows::create()).trigger(CountTrigger::of(slide)).evictor(CountEvictor::of(size))
+    }
+}

@@ -3,10 +3,11 @@
 //! This file has version 1 of rows (timestamps, then the records in postcard's format,
 //! <https://postcard.jamesmunns.com/wire-format>) and single values in the same format. `columns`: version 2,
 //! for records with equal value counts; `lanes`: a block's columns, in memory and packed; `write`, `read`:
-//! conversion between a row and its lanes.
+//! conversion between a row and its lanes; `batches`: typed rows on a channel.
 //!
 //! Callers: anything that moves or stores batches. Must never do I/O or stop reading an old format.
 
+mod batches;
 mod columns;
 pub mod lanes;
 mod read;

@@ -38,12 +38,12 @@ impl<T> Clone for ListStateHandle<T> {
 }
 
 impl<T: Record> ListStateHandle<T> {
-    pub(super) fn new(name: &str, mode: ListMode) -> Self {
+    fn new(name: &str, mode: ListMode) -> Self {
         ListStateHandle { name: format!("{PREFIX}{name}").into(), mode, items: PhantomData }
     }
 
     /// Declares the state to the backend, even if the function never reads the restored items.
-    pub(super) fn declare(&self, operator: &OperatorContext) -> Result<()> {
+    fn declare(&self, operator: &OperatorContext) -> Result<()> {
         match &operator.state {
             Some(state) if !state.is_restored() => {
                 state.list_as(&self.name, &Shape::of::<T>().canonical_text()).map(drop)
@@ -103,6 +103,32 @@ impl<'a> SnapshotContext<'a> {
     /// Whether it is a checkpoint or a savepoint.
     pub fn kind(&self) -> SnapshotKind {
         self.barrier.kind
+    }
+}
+
+impl OpenContext<'_> {
+    /// Registers an operator list state. On restore, the items are split evenly among the tasks. The function
+    /// sets the items in its `snapshot`.
+    pub fn operator_list_state<T: Record>(&mut self, name: &str) -> Result<ListStateHandle<T>> {
+        self.list_of_mode(name, ListMode::Split)
+    }
+
+    /// Like `operator_list_state`, but on restore each task gets the items of all tasks.
+    pub fn union_list_state<T: Record>(&mut self, name: &str) -> Result<ListStateHandle<T>> {
+        self.list_of_mode(name, ListMode::Union)
+    }
+
+    fn list_of_mode<T: Record>(&mut self, name: &str, mode: ListMode) -> Result<ListStateHandle<T>> {
+        if self.lists.iter().any(|other| other == name) {
+            return Err(Error::user(format!(
+                "list state '{name}' is registered twice in operator '{}'; give each state its own name",
+                self.operator().name
+            )));
+        }
+        self.lists.push(name.to_string());
+        let handle = ListStateHandle::new(name, mode);
+        handle.declare(self.operator())?;
+        Ok(handle)
     }
 }
 

@@ -5,8 +5,6 @@ use flott_schema::{Error, Result};
 use crate::batch::Record;
 use crate::context::{OperatorContext, TaskContext};
 use crate::key::Key;
-use crate::operators::list_state::ListStateHandle;
-use crate::snapshot::ListMode;
 use crate::state::{
     AggregatingState, LargeListState, LargeMapState, ListState, MapState, ReducingState, StateStore,
     StateTtl, ValueState,
@@ -18,7 +16,7 @@ pub struct OpenContext<'a> {
     operator: &'a OperatorContext,
     store: Option<&'a mut StateStore>,
     /// Names of list states.
-    lists: Vec<String>,
+    pub(super) lists: Vec<String>,
 }
 
 impl<'a> OpenContext<'a> {
@@ -49,30 +47,6 @@ impl<'a> OpenContext<'a> {
     /// Whether the job starts from a snapshot.
     pub fn is_restored(&self) -> bool {
         self.operator.state.as_ref().is_some_and(|state| state.is_restored())
-    }
-
-    /// Registers an operator list state. On restore, the items are split evenly among the tasks. The function
-    /// sets the items in its `snapshot`.
-    pub fn operator_list_state<T: Record>(&mut self, name: &str) -> Result<ListStateHandle<T>> {
-        self.list_of_mode(name, ListMode::Split)
-    }
-
-    /// Like `operator_list_state`, but on restore each task gets the items of all tasks.
-    pub fn union_list_state<T: Record>(&mut self, name: &str) -> Result<ListStateHandle<T>> {
-        self.list_of_mode(name, ListMode::Union)
-    }
-
-    fn list_of_mode<T: Record>(&mut self, name: &str, mode: ListMode) -> Result<ListStateHandle<T>> {
-        if self.lists.iter().any(|other| other == name) {
-            return Err(Error::user(format!(
-                "list state '{name}' is registered twice in operator '{}'; give each state its own name",
-                self.operator.name
-            )));
-        }
-        self.lists.push(name.to_string());
-        let handle = ListStateHandle::new(name, mode);
-        handle.declare(self.operator)?;
-        Ok(handle)
     }
 
     fn store(&mut self, name: &str) -> Result<&mut StateStore> {

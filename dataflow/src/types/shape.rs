@@ -2,10 +2,7 @@
 
 use std::fmt::{self, Display, Formatter, Write};
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-
-use super::tracer;
 
 /// The structure of a type as its `Deserialize` implementation asks for it in a binary format.
 ///
@@ -78,17 +75,6 @@ pub enum VariantShape {
 }
 
 impl Shape {
-    /// Finds the shape of `T` by running its `Deserialize` implementation against sample values.
-    ///
-    /// Always terminates, even on recursive types, and visits every variant of every enum. A part whose
-    /// structure depends on the data (`deserialize_any`: untagged and internally tagged enums, flattened
-    /// structs, JSON values) is [`Shape::Unknown`]; so is a part that follows a value for which no valid
-    /// sample was found. A panic inside `T::deserialize` is caught (the panic hook still reports it) unless
-    /// the program is built with `panic = "abort"`.
-    pub fn of<T: DeserializeOwned>() -> Shape {
-        tracer::trace::<T>()
-    }
-
     /// A hash of the canonical text, stable across versions of Flott and of Rust.
     ///
     /// FNV-1a with 64 bits (offset basis `0xcbf29ce484222325`, prime `0x100000001b3`) over the UTF-8 bytes of

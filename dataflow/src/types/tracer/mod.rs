@@ -39,20 +39,28 @@ const STEPS_MAX: u64 = 1 << 20;
 /// Maximum nesting depth of one value; keeps the call stack small.
 const DEPTH_MAX: usize = 96;
 
-/// The shape of `T`; see [`Shape::of`].
-pub(super) fn trace<T: DeserializeOwned>() -> Shape {
-    let mut tracer = Tracer::default();
-    while tracer.plan_run() {
-        let run = || {
-            let root = Frame { node: ROOT_EDGE.0, variation: 0, path: Some(0), nested: false };
-            let _ = tracer.visit_edge(root, ROOT_EDGE.1, |input| T::deserialize(input).map(drop));
-        };
-        if catch_unwind(AssertUnwindSafe(run)).is_err() {
-            tracer.block_panicking_edge();
+impl Shape {
+    /// Finds the shape of `T` by running its `Deserialize` implementation against sample values.
+    ///
+    /// Always terminates, even on recursive types, and visits every variant of every enum. A part whose
+    /// structure depends on the data (`deserialize_any`: untagged and internally tagged enums, flattened
+    /// structs, JSON values) is [`Shape::Unknown`]; so is a part that follows a value for which no valid
+    /// sample was found. A panic inside `T::deserialize` is caught (the panic hook still reports it) unless
+    /// the program is built with `panic = "abort"`.
+    pub fn of<T: DeserializeOwned>() -> Shape {
+        let mut tracer = Tracer::default();
+        while tracer.plan_run() {
+            let run = || {
+                let root = Frame { node: ROOT_EDGE.0, variation: 0, path: Some(0), nested: false };
+                let _ = tracer.visit_edge(root, ROOT_EDGE.1, |input| T::deserialize(input).map(drop));
+            };
+            if catch_unwind(AssertUnwindSafe(run)).is_err() {
+                tracer.block_panicking_edge();
+            }
+            tracer.conclude_run();
         }
-        tracer.conclude_run();
+        unfold::unfold(&tracer.grammar)
     }
-    unfold::unfold(&tracer.grammar)
 }
 
 /// State of a trace: the grammar so far, and the position of the current run.
