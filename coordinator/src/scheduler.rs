@@ -14,7 +14,7 @@ use flott_schema::ids::{SlotId, WorkerId};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotSharing {
     members: Vec<Member>,
-    groups: Vec<Group>,
+    groups: Vec<SlotGroup>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ struct Member {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Group {
+struct SlotGroup {
     first: u32,
     width: u32,
 }
@@ -43,7 +43,7 @@ impl SlotSharing {
         let mut position = BTreeMap::new();
         for (name, width) in widths {
             position.insert(name, groups.len());
-            groups.push(Group { first, width });
+            groups.push(SlotGroup { first, width });
             first += width;
         }
         let members = vertices
@@ -60,7 +60,7 @@ impl SlotSharing {
     /// The shared slot of a subtask of the vertex at position `member`.
     pub fn slot_of(&self, member: usize, subtask: u32) -> u32 {
         let Member { group, parallelism } = self.members[member];
-        let Group { first, width } = self.groups[group];
+        let SlotGroup { first, width } = self.groups[group];
         first + (u64::from(subtask) * u64::from(width) / u64::from(parallelism)) as u32
     }
 

@@ -28,11 +28,11 @@ const DAY_SECS: u64 = 86_400;
 pub struct Credentials {
     pub files: Files,
     provider: Arc<CryptoProvider>,
-    state: Mutex<State>,
+    state: Mutex<LoadedCredentials>,
 }
 
 #[derive(Debug)]
-struct State {
+struct LoadedCredentials {
     held: Arc<KeyMaterial>,
     /// The files' stamps at the last load, successful or not.
     stamps: Vec<Stamp>,
@@ -64,7 +64,7 @@ impl Credentials {
     pub fn open(files: Files, provider: Arc<CryptoProvider>) -> Result<Arc<Self>> {
         let stamps = stamps(&files);
         let held = Arc::new(load(&files, &provider)?);
-        let state = Mutex::new(State { held, stamps, looked: Instant::now() });
+        let state = Mutex::new(LoadedCredentials { held, stamps, looked: Instant::now() });
         Ok(Arc::new(Credentials { files, provider, state }))
     }
 

@@ -68,24 +68,24 @@ pub struct Person {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Entry {
+struct PersonEntry {
     person: Person,
     hash: String,
 }
 
 /// The users of a cluster. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct People(Arc<Inner>);
+pub struct People(Arc<PeopleFile>);
 
 #[derive(Debug)]
-struct Inner {
+struct PeopleFile {
     path: PathBuf,
-    state: Mutex<State>,
+    state: Mutex<LoadedPeople>,
 }
 
 #[derive(Debug)]
-struct State {
-    entries: Arc<[Entry]>,
+struct LoadedPeople {
+    entries: Arc<[PersonEntry]>,
     stamp: Stamp,
     looked: Instant,
 }
@@ -101,8 +101,8 @@ impl People {
     /// Loads a users file.
     pub fn open(path: &Path) -> Result<Self> {
         let stamp = stamp(path);
-        let state = State { entries: read(path)?.into(), stamp, looked: Instant::now() };
-        Ok(People(Arc::new(Inner { path: path.to_path_buf(), state: Mutex::new(state) })))
+        let state = LoadedPeople { entries: read(path)?.into(), stamp, looked: Instant::now() };
+        Ok(People(Arc::new(PeopleFile { path: path.to_path_buf(), state: Mutex::new(state) })))
     }
 
     /// The owner of a token.
@@ -113,7 +113,7 @@ impl People {
     }
 
     /// The file's current entries, or the previous ones if it is unreadable.
-    fn entries(&self) -> Arc<[Entry]> {
+    fn entries(&self) -> Arc<[PersonEntry]> {
         // The state is always consistent, even if the lock is poisoned.
         let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.looked.elapsed() >= LOOK_EVERY {
@@ -161,12 +161,12 @@ pub fn remove(text: &str, name: &str) -> Result<String> {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<Entry>> {
+fn read(path: &Path) -> Result<Vec<PersonEntry>> {
     let text = std::fs::read_to_string(path).map_err(|error| Error::io(path.display(), error))?;
     parse(&text).map_err(|error| error.at(path.display().to_string()))
 }
 
-fn parse(text: &str) -> Result<Vec<Entry>> {
+fn parse(text: &str) -> Result<Vec<PersonEntry>> {
     let lines = text.lines().enumerate().map(|(number, line)| (number + 1, line.trim()));
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     let entries = lines.map(|(number, line)| {
@@ -183,7 +183,7 @@ fn parse(text: &str) -> Result<Vec<Entry>> {
             return Err(Error::configuration(format!("line {number} has no hash after the role")));
         }
         let role = role.parse().map_err(|error: Error| error.at(format!("line {number}")))?;
-        Ok(Entry { person: Person { name: name.into(), role }, hash: hash.to_lowercase() })
+        Ok(PersonEntry { person: Person { name: name.into(), role }, hash: hash.to_lowercase() })
     });
     entries.collect()
 }

@@ -98,14 +98,14 @@ impl<T: Record> MessageFormat for AvroMessages<T> {
     fn decoder(&self) -> Result<AvroDecoder<T>> {
         let prepare = |schema: &Schema| Prepared::new(schema, self.reader.as_ref());
         let state = match &self.schemas {
-            Schemas::Given(schema) => State::One(prepare(schema)),
+            Schemas::Given(schema) => DecoderMode::One(prepare(schema)),
             Schemas::Registry(registry) => {
                 let body = AvroBody { reader: self.reader.clone(), record: PhantomData };
-                State::Registry(Box::new(RegistryDecoder::new(registry.clone(), body)))
+                DecoderMode::Registry(Box::new(RegistryDecoder::new(registry.clone(), body)))
             }
-            Schemas::SingleObject(schemas) => {
-                State::Several(schemas.iter().map(|schema| (schema.fingerprint(), prepare(schema))).collect())
-            }
+            Schemas::SingleObject(schemas) => DecoderMode::Several(
+                schemas.iter().map(|schema| (schema.fingerprint(), prepare(schema))).collect(),
+            ),
         };
         Ok(AvroDecoder { state })
     }
@@ -172,10 +172,10 @@ fn as_record<T: 'static>(value: Value) -> Result<T, Fault> {
 
 /// Decodes Avro messages in one task.
 pub struct AvroDecoder<T: Record> {
-    state: State<T>,
+    state: DecoderMode<T>,
 }
 
-enum State<T: Record> {
+enum DecoderMode<T: Record> {
     One(Prepared<T>),
     /// By fingerprint; there are few.
     Several(Vec<([u8; 8], Prepared<T>)>),
@@ -191,7 +191,7 @@ impl<T: Record> AvroDecoder<T> {
         records: &mut Vec<T>,
     ) -> Result<Taken, Undecodable> {
         match &mut self.state {
-            State::Registry(decoder) => decoder.decode_with_id(id, message, records),
+            DecoderMode::Registry(decoder) => decoder.decode_with_id(id, message, records),
             _ => Err(Undecodable(format!("it has schema id {id}, but no registry is configured"))),
         }
     }
@@ -203,9 +203,9 @@ impl<T: Record> MessageDecoder for AvroDecoder<T> {
     #[inline]
     fn decode(&mut self, message: &[u8], records: &mut Vec<T>) -> Result<Taken, Undecodable> {
         let record = match &mut self.state {
-            State::Registry(decoder) => return decoder.decode(message, records),
-            State::One(schema) => schema.read(message)?,
-            State::Several(schemas) => {
+            DecoderMode::Registry(decoder) => return decoder.decode(message, records),
+            DecoderMode::One(schema) => schema.read(message)?,
+            DecoderMode::Several(schemas) => {
                 let (schema, body) = find(schemas, message)?;
                 schema.read(body)?
             }
@@ -216,7 +216,7 @@ impl<T: Record> MessageDecoder for AvroDecoder<T> {
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
         match &mut self.state {
-            State::Registry(decoder) => decoder.poll_ready(cx),
+            DecoderMode::Registry(decoder) => decoder.poll_ready(cx),
             _ => Poll::Ready(Ok(())),
         }
     }

@@ -33,7 +33,7 @@ struct OpenFile<O> {
     /// Bound to the projected columns.
     filters: Vec<BoundFilter>,
     blocks: Vec<BlockPosition>,
-    current: Option<Current>,
+    current: Option<CurrentBlock>,
 }
 
 /// A block and its position in the file.
@@ -47,7 +47,7 @@ struct BlockPosition {
 }
 
 /// The block being read.
-struct Current {
+struct CurrentBlock {
     index: usize,
     /// Rows consumed.
     row: u64,
@@ -127,7 +127,7 @@ impl<K: Kind, R: Records> BlockDecoder for ColumnDecoder<K, R> {
         let row_bytes = (block.bytes / block.rows.max(1)).max(1);
         let batch_rows = (BATCH_BYTES / row_bytes).clamp(1, BATCH_ROWS) as usize;
         let batches = without_panic(|| file.opened.batches(index, skip, batch_rows))?;
-        file.current = Some(Current { index, row: skip, batches, rest: None });
+        file.current = Some(CurrentBlock { index, row: skip, batches, rest: None });
         Ok(Some(offset))
     }
 

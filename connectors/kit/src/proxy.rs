@@ -21,10 +21,10 @@ const LOOK: Duration = Duration::from_millis(5);
 /// advertised address.
 pub struct Proxy {
     address: SocketAddr,
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
 }
 
-struct Shared {
+struct ProxyState {
     is_cut: AtomicBool,
     is_held: AtomicBool,
     is_closed: AtomicBool,
@@ -39,7 +39,7 @@ impl Proxy {
         assert!(server.ip().is_loopback(), "checks run against servers on the loopback, not {server}");
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port on the loopback");
         let address = listener.local_addr().expect("the address of a listener");
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ProxyState {
             is_cut: AtomicBool::new(false),
             is_held: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
@@ -99,7 +99,7 @@ impl Drop for Proxy {
     }
 }
 
-impl Shared {
+impl ProxyState {
     fn connections(&self) -> std::sync::MutexGuard<'_, Vec<TcpStream>> {
         self.connections.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }

@@ -56,18 +56,20 @@ impl MessageFormat for ProtobufValues {
 
     fn decoder(&self) -> Result<ValuesDecoder> {
         Ok(ValuesDecoder(match &self.0 {
-            Schemas::Given(schema) => State::One(Plan::new(schema.message()).map_err(Error::configuration)?),
+            Schemas::Given(schema) => {
+                ValueDecoderMode::One(Plan::new(schema.message()).map_err(Error::configuration)?)
+            }
             Schemas::Registry(registry) => {
-                State::Registry(Box::new(RegistryDecoder::new(registry.clone(), ValueBody)))
+                ValueDecoderMode::Registry(Box::new(RegistryDecoder::new(registry.clone(), ValueBody)))
             }
         }))
     }
 }
 
 /// Decodes Protobuf messages in one task.
-pub struct ValuesDecoder(State);
+pub struct ValuesDecoder(ValueDecoderMode);
 
-enum State {
+enum ValueDecoderMode {
     One(Plan),
     Registry(Box<RegistryDecoder<ValueBody>>),
 }
@@ -81,8 +83,8 @@ impl ValuesDecoder {
         records: &mut Vec<Value>,
     ) -> Result<Taken, Undecodable> {
         match &mut self.0 {
-            State::Registry(decoder) => decoder.decode_with_id(id, message, records),
-            State::One(_) => {
+            ValueDecoderMode::Registry(decoder) => decoder.decode_with_id(id, message, records),
+            ValueDecoderMode::One(_) => {
                 Err(Undecodable(format!("it has schema id {id}, but no registry is configured")))
             }
         }
@@ -95,13 +97,17 @@ impl MessageDecoder for ValuesDecoder {
     #[inline]
     fn decode(&mut self, message: &[u8], records: &mut Vec<Value>) -> Result<Taken, Undecodable> {
         match &mut self.0 {
-            State::Registry(decoder) => decoder.decode(message, records),
-            State::One(plan) => read(plan, message, records).map(|()| Taken::Yes),
+            ValueDecoderMode::Registry(decoder) => decoder.decode(message, records),
+            ValueDecoderMode::One(plan) => read(plan, message, records).map(|()| Taken::Yes),
         }
     }
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        if let State::Registry(decoder) = &mut self.0 { decoder.poll_ready(cx) } else { Poll::Ready(Ok(())) }
+        if let ValueDecoderMode::Registry(decoder) = &mut self.0 {
+            decoder.poll_ready(cx)
+        } else {
+            Poll::Ready(Ok(()))
+        }
     }
 }
 

@@ -3,16 +3,16 @@
 use std::fmt::{self, Display, Write};
 
 #[derive(Debug)]
-struct Inner {
+struct LocatedFault {
     /// Innermost first.
-    path: Vec<Part>,
+    path: Vec<PathSegment>,
     /// The byte offset, if any.
     byte: Option<usize>,
     why: String,
 }
 
 #[derive(Debug)]
-enum Part {
+enum PathSegment {
     Field(String),
     Item(usize),
 }
@@ -20,13 +20,13 @@ enum Part {
 /// An error and its location. Each enclosing part adds its name as the error propagates.
 // Boxed, since it is rare and large.
 #[derive(Debug)]
-pub struct Fault(Box<Inner>);
+pub struct Fault(Box<LocatedFault>);
 
 impl Fault {
     /// Creates an error with this reason.
     #[cold]
     pub fn new(why: impl Into<String>) -> Fault {
-        Fault(Box::new(Inner { path: Vec::new(), byte: None, why: why.into() }))
+        Fault(Box::new(LocatedFault { path: Vec::new(), byte: None, why: why.into() }))
     }
 
     /// Sets the byte offset, unless already set.
@@ -39,27 +39,27 @@ impl Fault {
     /// Adds the enclosing field.
     #[cold]
     pub fn in_field(mut self, name: &str) -> Fault {
-        self.0.path.push(Part::Field(name.into()));
+        self.0.path.push(PathSegment::Field(name.into()));
         self
     }
 
     /// Adds the enclosing item's zero-based index.
     #[cold]
     pub fn in_item(mut self, at: usize) -> Fault {
-        self.0.path.push(Part::Item(at));
+        self.0.path.push(PathSegment::Item(at));
         self
     }
 }
 
 impl Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Inner { path: parts, byte, why } = &*self.0;
+        let LocatedFault { path: parts, byte, why } = &*self.0;
         let mut path = String::new();
         for part in parts.iter().rev() {
             match part {
-                Part::Field(name) if path.is_empty() => path.push_str(name),
-                Part::Field(name) => write!(path, ".{name}")?,
-                Part::Item(at) => write!(path, "[{at}]")?,
+                PathSegment::Field(name) if path.is_empty() => path.push_str(name),
+                PathSegment::Field(name) => write!(path, ".{name}")?,
+                PathSegment::Item(at) => write!(path, "[{at}]")?,
             }
         }
         match (path.is_empty(), byte) {

@@ -20,11 +20,11 @@ pub const DEFAULT_LIMIT: usize = 10_000_000;
 /// that restarts from a checkpoint writes the later records again (at least once). On a multi-process cluster
 /// each process has its own records.
 pub struct Collected<T> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<CollectedRecords<T>>,
     limit: usize,
 }
 
-struct Shared<T> {
+struct CollectedRecords<T> {
     records: Mutex<Vec<T>>,
     grown: Condvar,
 }
@@ -49,7 +49,10 @@ impl<T> Collected<T> {
 
     /// An empty collection; a job that writes more than `limit` records fails.
     pub fn with_limit(limit: usize) -> Self {
-        Collected { shared: Arc::new(Shared { records: Mutex::default(), grown: Condvar::new() }), limit }
+        Collected {
+            shared: Arc::new(CollectedRecords { records: Mutex::default(), grown: Condvar::new() }),
+            limit,
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<T>> {

@@ -21,17 +21,17 @@ const STAGED_BYTES_MAX: u64 = 1 << 30;
 /// After a failed sync the disk contents are unknown: no snapshot completes, and the task fails at the next
 /// barrier.
 #[derive(Clone, Default)]
-pub struct Unsynced(Arc<Shared>);
+pub struct Unsynced(Arc<SyncState>);
 
 #[derive(Default)]
-struct Shared {
-    waiting: Mutex<Waiting>,
+struct SyncState {
+    waiting: Mutex<UnsyncedFiles>,
     /// Held during a sync: a later snapshot includes an earlier one's files, so it waits for their sync.
     at_work: Mutex<()>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct UnsyncedFiles {
     files: Vec<(OutputFile, PathBuf)>,
     failed: Option<String>,
 }
@@ -71,7 +71,7 @@ impl Unsynced {
     }
 }
 
-impl Waiting {
+impl UnsyncedFiles {
     fn check(&self) -> Result<()> {
         match &self.failed {
             None => Ok(()),

@@ -18,12 +18,12 @@ use super::SocketText;
 pub struct Connection {
     settings: SocketText,
     address: String,
-    state: State,
+    state: ConnectionState,
     /// Consecutive failures.
     failures: u32,
 }
 
-enum State {
+enum ConnectionState {
     Waiting(Pin<Box<Sleep>>),
     Connecting(Pin<Box<dyn Future<Output = io::Result<TcpStream>>>>),
     Connected(TcpStream),
@@ -54,28 +54,28 @@ impl Connection {
 
     /// Whether no more data will arrive.
     pub fn has_ended(&self) -> bool {
-        matches!(self.state, State::Ended)
+        matches!(self.state, ConnectionState::Ended)
     }
 
     /// Reads into `room`. Must be called within a tokio runtime.
     pub fn poll_read(&mut self, room: &mut [u8], cx: &mut Context<'_>) -> Poll<Result<Received>> {
         loop {
             match &mut self.state {
-                State::Ended => return Poll::Ready(Ok(Received::Closed)),
-                State::Waiting(sleep) => {
+                ConnectionState::Ended => return Poll::Ready(Ok(Received::Closed)),
+                ConnectionState::Waiting(sleep) => {
                     ready!(sleep.as_mut().poll(cx));
                     self.state = connecting(&self.settings);
                 }
-                State::Connecting(connect) => match ready!(connect.as_mut().poll(cx)) {
-                    Ok(stream) => self.state = State::Connected(stream),
+                ConnectionState::Connecting(connect) => match ready!(connect.as_mut().poll(cx)) {
+                    Ok(stream) => self.state = ConnectionState::Connected(stream),
                     Err(error) => self.failed("cannot connect to", error)?,
                 },
-                State::Connected(stream) => {
+                ConnectionState::Connected(stream) => {
                     let mut buffer = ReadBuf::new(room);
                     match ready!(Pin::new(stream).poll_read(cx, &mut buffer)) {
                         Ok(()) if buffer.filled().is_empty() => {
                             if !self.retry() {
-                                self.state = State::Ended;
+                                self.state = ConnectionState::Ended;
                             }
                             return Poll::Ready(Ok(Received::Closed));
                         }
@@ -101,7 +101,7 @@ impl Connection {
         }
         let doubled = retry_delay.saturating_mul(1 << self.failures.min(20));
         self.failures = self.failures.saturating_add(1);
-        self.state = State::Waiting(Box::pin(sleep(doubled.min(retry_delay_max.max(retry_delay)))));
+        self.state = ConnectionState::Waiting(Box::pin(sleep(doubled.min(retry_delay_max.max(retry_delay)))));
         true
     }
 
@@ -110,7 +110,7 @@ impl Connection {
             tracing::warn!(address = %self.address, failures = self.failures, "{what} a socket source's peer: {error}");
             return Ok(());
         }
-        self.state = State::Ended;
+        self.state = ConnectionState::Ended;
         let tried = match self.settings.retries {
             0 => String::new(),
             retries => format!(" (after {retries} retries)"),
@@ -119,10 +119,10 @@ impl Connection {
     }
 }
 
-fn connecting(settings: &SocketText) -> State {
+fn connecting(settings: &SocketText) -> ConnectionState {
     let (host, port) = (settings.host.clone(), settings.port);
     let limit: Duration = settings.connect_timeout;
-    State::Connecting(Box::pin(async move {
+    ConnectionState::Connecting(Box::pin(async move {
         match timeout(limit, TcpStream::connect((host, port))).await {
             Ok(connected) => connected,
             Err(_) => Err(io::Error::new(

@@ -104,7 +104,7 @@ impl Listed {
 type Answers = Arc<BTreeMap<String, String>>;
 
 #[derive(Default)]
-struct Known {
+struct ShelfIndex {
     /// Each job with the index of its folder.
     jobs: BTreeMap<JobId, (usize, Listed)>,
     /// Files that are not archives, with their sizes; skipped unless they change.
@@ -117,12 +117,12 @@ struct Known {
 
 /// Job archives, shared between clones. Calls block unless documented otherwise.
 #[derive(Clone)]
-pub struct Shelf(Arc<Inner>);
+pub struct Shelf(Arc<ShelfState>);
 
-struct Inner {
+struct ShelfState {
     options: ShelfOptions,
     folders: Vec<Storage>,
-    known: Mutex<Known>,
+    known: Mutex<ShelfIndex>,
 }
 
 impl fmt::Debug for Shelf {
@@ -137,7 +137,7 @@ impl Shelf {
     pub fn open(options: ShelfOptions) -> Result<Self> {
         let folders =
             options.folders.iter().map(|folder| Storage::open(folder)).collect::<Result<Vec<_>>>()?;
-        Ok(Shelf(Arc::new(Inner { options, folders, known: Mutex::default() })))
+        Ok(Shelf(Arc::new(ShelfState { options, folders, known: Mutex::default() })))
     }
 
     /// The interval between folder scans. Does not block.
@@ -145,7 +145,7 @@ impl Shelf {
         self.0.options.refresh_interval
     }
 
-    fn lock(&self) -> MutexGuard<'_, Known> {
+    fn lock(&self) -> MutexGuard<'_, ShelfIndex> {
         // The index is always consistent, even after a panic.
         self.0.known.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -19,10 +19,10 @@ use super::Copies;
 /// The status of a coordinator's copies, shared by its components through clones. The default has no copies
 /// and no successor.
 #[derive(Clone, Debug, Default)]
-pub struct Fence(Option<Arc<Shared>>);
+pub struct Fence(Option<Arc<FenceState>>);
 
 #[derive(Debug)]
-struct Shared {
+struct FenceState {
     copies: Copies,
     /// The coordinator's current or last term as leader.
     term: AtomicU64,
@@ -35,7 +35,7 @@ struct Shared {
 impl Fence {
     /// The fence of the coordinator that keeps `copies`.
     pub fn of(copies: Option<Copies>) -> Self {
-        let shared = |copies| Shared {
+        let shared = |copies| FenceState {
             copies,
             term: AtomicU64::new(0),
             seen: Notify::new(),

@@ -28,7 +28,7 @@ const OLDER_KEPT: usize = 1;
 
 /// What this coordinator has copied since it began to lead.
 #[derive(Debug, Default)]
-struct Kept {
+struct CopyProgress {
     place: Option<CopyId>,
     /// The time of the last successor check.
     looked: Option<Instant>,
@@ -54,13 +54,13 @@ impl Copies {
     /// cluster has recovered from them.
     pub async fn keep(self, fence: Fence, handle: Handle, group: Group, programs: Programs) {
         let mut roles = handle.watch_role();
-        let mut kept = Kept::default();
+        let mut kept = CopyProgress::default();
         loop {
             let term = roles.borrow_and_update().term();
             let turn = match term {
                 Some(term) => self.turn(term, &fence, &handle, &group, &programs, &mut kept).await,
                 None => {
-                    kept = Kept::default();
+                    kept = CopyProgress::default();
                     ControlFlow::Continue(WATCH)
                 }
             };
@@ -89,7 +89,7 @@ impl Copies {
         handle: &Handle,
         group: &Group,
         programs: &Programs,
-        kept: &mut Kept,
+        kept: &mut CopyProgress,
     ) -> ControlFlow<(), Duration> {
         let own = group.own();
         let place = CopyId { term, entries: own.applied };

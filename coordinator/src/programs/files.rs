@@ -38,7 +38,7 @@ pub struct StoredProgram {
 /// The store. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Programs {
-    inner: Arc<Inner>,
+    inner: Arc<ProgramStore>,
 }
 
 impl ReadProgram for Programs {
@@ -63,7 +63,7 @@ impl ReadProgram for Programs {
 }
 
 #[derive(Debug)]
-struct Inner {
+struct ProgramStore {
     directory: PathBuf,
     max_bytes: u64,
     peers: ProgramPeers,
@@ -98,7 +98,7 @@ impl Programs {
                 fs::remove_file(entry.path()).map_err(disk)?;
             }
         }
-        let inner = Inner {
+        let inner = ProgramStore {
             directory,
             max_bytes,
             peers,

@@ -56,7 +56,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for Guarded<R> {
 /// word, then the segments.
 #[derive(Debug, Default)]
 struct Frames {
-    part: Part,
+    part: MessagePart,
     /// The partly read number, and how many of its bytes have arrived.
     number: [u8; 4],
     number_length: usize,
@@ -64,7 +64,7 @@ struct Frames {
 }
 
 #[derive(Debug, Default)]
-enum Part {
+enum MessagePart {
     /// The number of segments is next.
     #[default]
     Count,
@@ -81,12 +81,12 @@ impl Frames {
             return Err("a caller sent too much before authenticating");
         }
         while let Some((first, rest)) = bytes.split_first() {
-            if let Part::Segments { bytes: left } = &mut self.part {
+            if let MessagePart::Segments { bytes: left } = &mut self.part {
                 let taken = (*left).min(bytes.len() as u64);
                 *left -= taken;
                 bytes = &bytes[taken as usize..];
                 if *left == 0 {
-                    self.part = Part::Count;
+                    self.part = MessagePart::Count;
                 }
                 continue;
             }
@@ -103,33 +103,33 @@ impl Frames {
 
     fn take(&mut self, number: u32) -> Result<(), &'static str> {
         self.part = match self.part {
-            Part::Count if number as u16 == TLS => {
+            MessagePart::Count if number as u16 == TLS => {
                 return Err(
                     "a caller speaks TLS, and this port does not; security.ssl.internal.enabled is not set here",
                 );
             }
-            Part::Count if number >= SEGMENTS_MAX => {
+            MessagePart::Count if number >= SEGMENTS_MAX => {
                 return Err("a caller does not speak the protocol of this port");
             }
-            Part::Count => {
+            MessagePart::Count => {
                 let count = number + 1;
                 // Count and lengths together fill whole words.
                 let padded = count.is_multiple_of(2);
-                Part::Lengths { left: count + u32::from(padded), padded, words: 0 }
+                MessagePart::Lengths { left: count + u32::from(padded), padded, words: 0 }
             }
-            Part::Lengths { left, padded, words } => {
+            MessagePart::Lengths { left, padded, words } => {
                 let is_padding = left == 1 && padded;
                 let words = words + if is_padding { 0 } else { u64::from(number) };
                 if words * 8 > MESSAGE_BYTES_MAX {
                     return Err("a caller sent too large a message before authenticating");
                 }
                 match left - 1 {
-                    0 if words == 0 => Part::Count,
-                    0 => Part::Segments { bytes: words * 8 },
-                    left => Part::Lengths { left, padded, words },
+                    0 if words == 0 => MessagePart::Count,
+                    0 => MessagePart::Segments { bytes: words * 8 },
+                    left => MessagePart::Lengths { left, padded, words },
                 }
             }
-            Part::Segments { .. } => unreachable!("numbers stand in front of segments"),
+            MessagePart::Segments { .. } => unreachable!("numbers stand in front of segments"),
         };
         Ok(())
     }
@@ -160,7 +160,7 @@ mod tests {
                 for part in bytes.chunks(piece) {
                     frames.watch(part).unwrap();
                 }
-                assert!(matches!(frames.part, Part::Count), "a message was not followed to its end");
+                assert!(matches!(frames.part, MessagePart::Count), "a message was not followed to its end");
             }
         }
     }

@@ -20,7 +20,7 @@ pub(super) type Reply = oneshot::Sender<Result<(), CoordinatorError>>;
 pub(super) struct Writes {
     pending: VecDeque<Pending>,
     pending_bytes: usize,
-    under_way: Option<Group>,
+    under_way: Option<CommitGroup>,
     last_proposal: u64,
 }
 
@@ -34,7 +34,7 @@ struct Pending {
 
 /// A proposal, and the callers waiting for its events.
 #[derive(Debug)]
-struct Group {
+struct CommitGroup {
     proposal: u64,
     replies: Vec<(usize, Reply)>,
 }
@@ -82,7 +82,7 @@ impl Writes {
         }
         self.last_proposal += 1;
         let count = self.group_len();
-        let mut group = Group { proposal: self.last_proposal, replies: Vec::new() };
+        let mut group = CommitGroup { proposal: self.last_proposal, replies: Vec::new() };
         let mut events = Vec::with_capacity(count);
         for Pending { event, size_bytes, reply } in self.pending.drain(..count) {
             self.pending_bytes -= size_bytes;

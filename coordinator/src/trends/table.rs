@@ -31,10 +31,10 @@ pub struct Recent {
 
 /// The trends. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Trends(Arc<Mutex<BTreeMap<JobId, Known>>>);
+pub struct Trends(Arc<Mutex<BTreeMap<JobId, TrackedJob>>>);
 
 #[derive(Debug)]
-struct Known {
+struct TrackedJob {
     /// In graph order; empty if only the job's own columns fit the budget.
     vertices: Vec<VertexId>,
     ring: Ring,
@@ -43,7 +43,7 @@ struct Known {
 }
 
 impl Trends {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<JobId, Known>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<JobId, TrackedJob>> {
         // The map is always consistent, even if a lock holder panicked.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -78,7 +78,7 @@ impl Trends {
     fn push(&self, job: JobId, graph: &JobGraph, second: u64, numbers: &[f32]) {
         let mut jobs = self.lock();
         // A job whose graph changes starts a new history.
-        let is_same = |known: &Known| {
+        let is_same = |known: &TrackedJob| {
             known.vertices.is_empty()
                 || known.vertices.iter().copied().eq(graph.vertices.iter().map(|vertex| vertex.id))
         };
@@ -90,7 +90,7 @@ impl Trends {
             } else {
                 Vec::new()
             };
-            jobs.insert(job, Known { vertices, ring: Ring::new(columns), columns, last: second });
+            jobs.insert(job, TrackedJob { vertices, ring: Ring::new(columns), columns, last: second });
         }
         if let Some(known) = jobs.get_mut(&job) {
             known.last = second;
@@ -120,7 +120,7 @@ impl Trends {
 }
 
 /// The columns that fit for a new job: all, only the job's own, or none. Evicts ended jobs to make room.
-fn make_room(jobs: &mut BTreeMap<JobId, Known>, columns: usize, now: u64) -> Option<usize> {
+fn make_room(jobs: &mut BTreeMap<JobId, TrackedJob>, columns: usize, now: u64) -> Option<usize> {
     loop {
         let taken: usize = jobs.values().map(|known| known.columns * COLUMN_BYTES).sum();
         let left = BYTES_MAX.saturating_sub(taken) / COLUMN_BYTES;
@@ -202,7 +202,8 @@ mod tests {
     fn the_budget_holds_and_jobs_that_have_ended_make_room() {
         let mut jobs = BTreeMap::new();
         let all = BYTES_MAX / COLUMN_BYTES;
-        let known = |columns, last| Known { vertices: Vec::new(), ring: Ring::new(columns), columns, last };
+        let known =
+            |columns, last| TrackedJob { vertices: Vec::new(), ring: Ring::new(columns), columns, last };
         jobs.insert(JobId(1), known(all - 10, 1_000));
         assert_eq!(make_room(&mut jobs, 10, 1_000), Some(10));
         assert_eq!(make_room(&mut jobs, 11, 1_000), Some(OF_JOB.len()));

@@ -14,10 +14,10 @@ use crate::program::{Chaining, GraphBuilder, JobOptions, Node, NodeFactory, Prog
 /// Collects the operators of one job. Cheap to clone: clones share the graph.
 #[derive(Clone)]
 pub struct StreamEnv {
-    shared: Rc<RefCell<Shared>>,
+    shared: Rc<RefCell<EnvState>>,
 }
 
-struct Shared {
+struct EnvState {
     builder: GraphBuilder,
     options: JobOptions,
     /// Number of nodes in previously compiled jobs. Node ids are never reused, so an old job's stream cannot
@@ -40,7 +40,7 @@ impl StreamEnv {
     /// An empty environment.
     pub fn with_options(options: JobOptions) -> Self {
         StreamEnv {
-            shared: Rc::new(RefCell::new(Shared { builder: GraphBuilder::default(), options, gone: 0 })),
+            shared: Rc::new(RefCell::new(EnvState { builder: GraphBuilder::default(), options, gone: 0 })),
         }
     }
 

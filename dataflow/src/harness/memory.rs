@@ -190,7 +190,7 @@ impl TaskState for MemoryState {
         let mut operators = self.operators.borrow_mut();
         let backend = operators.entry(operator).or_insert_with(|| {
             let restored = self.restored.as_ref().map(|restored| restored.operators.get(&operator).cloned());
-            Rc::new(MemoryBackend(Rc::new(Shared {
+            Rc::new(MemoryBackend(Rc::new(BackendState {
                 kind: self.kind,
                 key_groups: KeyGroupRange::of_subtask(self.subtask, self.max_parallelism, self.parallelism),
                 is_restored: restored.is_some(),
@@ -208,9 +208,9 @@ impl TaskState for MemoryState {
 }
 
 /// The state of one operator.
-struct MemoryBackend(Rc<Shared>);
+struct MemoryBackend(Rc<BackendState>);
 
-struct Shared {
+struct BackendState {
     kind: MemoryKind,
     key_groups: KeyGroupRange,
     is_restored: bool,
@@ -243,24 +243,24 @@ fn has_expired(value: &[u8], life_ms: i64, now_ms: i64) -> bool {
     matches!(stamp, Some(Ok(stamp_ms)) if stamp_ms != 0 && stamp_ms + life_ms <= now_ms)
 }
 
-type PartOf = Rc<RefCell<Part>>;
+type PartOf = Rc<RefCell<SnapshotPart>>;
 
 /// A snapshot.
 #[derive(Default)]
-struct Part {
+struct SnapshotPart {
     tables: BTreeMap<u16, Rows>,
     open: BTreeSet<u16>,
     lists: BTreeMap<String, MemoryList>,
     failure: Option<Error>,
 }
 
-impl Part {
+impl SnapshotPart {
     fn is_complete(&self) -> bool {
         self.open.is_empty() || self.failure.is_some()
     }
 }
 
-impl Shared {
+impl BackendState {
     fn take_part(&self, checkpoint: u64) -> Result<MemoryOperator> {
         let part = self.parts.borrow_mut().remove(&checkpoint);
         let part = part.ok_or_else(|| Error::internal(format!("snapshot {checkpoint} was not begun")))?;
@@ -493,7 +493,7 @@ impl StateBackend for MemoryBackend {
 }
 
 struct MemorySink {
-    shared: Rc<Shared>,
+    shared: Rc<BackendState>,
     part: PartOf,
     table: TableId,
     done: bool,

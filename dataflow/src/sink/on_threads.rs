@@ -30,16 +30,16 @@ pub trait BlockingCommitter: Send + Sync + 'static {
 
 /// Runs a [`BlockingCommitter`] on threads that exit when idle.
 pub struct OnThreads<C: BlockingCommitter> {
-    shared: Arc<Shared<C>>,
+    shared: Arc<CommitterShared<C>>,
     threads: usize,
 }
 
-struct Shared<C: BlockingCommitter> {
+struct CommitterShared<C: BlockingCommitter> {
     committer: C,
-    work: Mutex<Work<C::Committable>>,
+    work: Mutex<CommitBacklog<C::Committable>>,
 }
 
-struct Work<C> {
+struct CommitBacklog<C> {
     /// Bounded by the concurrency limit, plus abandoned calls that no thread has dequeued.
     calls: VecDeque<(Commit<C>, oneshot::Sender<CommitResult>)>,
     threads: usize,
@@ -48,13 +48,13 @@ struct Work<C> {
 impl<C: BlockingCommitter> OnThreads<C> {
     /// Runs at most `threads` calls at once, including abandoned ones.
     pub fn new(committer: C, threads: usize) -> Self {
-        let work = Mutex::new(Work { calls: VecDeque::new(), threads: 0 });
-        OnThreads { shared: Arc::new(Shared { committer, work }), threads: threads.max(1) }
+        let work = Mutex::new(CommitBacklog { calls: VecDeque::new(), threads: 0 });
+        OnThreads { shared: Arc::new(CommitterShared { committer, work }), threads: threads.max(1) }
     }
 }
 
-impl<C: BlockingCommitter> Shared<C> {
-    fn work(&self) -> MutexGuard<'_, Work<C::Committable>> {
+impl<C: BlockingCommitter> CommitterShared<C> {
+    fn work(&self) -> MutexGuard<'_, CommitBacklog<C::Committable>> {
         // The data is consistent even if the lock is poisoned.
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }

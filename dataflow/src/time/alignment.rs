@@ -10,12 +10,12 @@ pub type Outlet = Box<dyn Fn(&str, Option<i64>) + Send + Sync>;
 /// update interval and source task.
 #[derive(Default)]
 pub struct AlignmentRegistry {
-    groups: Mutex<HashMap<String, Group>>,
+    groups: Mutex<HashMap<String, GroupWatermarks>>,
     outlet: OnceLock<Outlet>,
 }
 
 #[derive(Default)]
-struct Group {
+struct GroupWatermarks {
     members: HashMap<u64, i64>,
     /// By process, with the job epoch of the report.
     elsewhere: HashMap<u64, (u32, i64)>,
@@ -23,7 +23,7 @@ struct Group {
 }
 
 impl AlignmentRegistry {
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Group>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, GroupWatermarks>> {
         self.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

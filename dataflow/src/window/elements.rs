@@ -7,12 +7,12 @@ use std::fmt;
 ///
 /// Iterating by reference is always free. Taking ownership (`into_vec`, `for record in elements`) copies the
 /// records only if the window still needs them.
-pub struct Elements<'a, T>(Kind<'a, T>);
+pub struct Elements<'a, T>(ElementSource<'a, T>);
 
 /// The records of the slices of a window, each with the end of its slice.
 pub(crate) type ListPanes<T> = VecDeque<(i64, Vec<T>)>;
 
-enum Kind<'a, T> {
+enum ElementSource<'a, T> {
     One(T),
     Owned(Vec<T>),
     Borrowed(&'a [T]),
@@ -22,30 +22,30 @@ enum Kind<'a, T> {
 impl<'a, T> Elements<'a, T> {
     /// A single record.
     pub fn one(record: T) -> Self {
-        Elements(Kind::One(record))
+        Elements(ElementSource::One(record))
     }
 
     /// Takes ownership of the records.
     pub fn owned(records: Vec<T>) -> Self {
-        Elements(Kind::Owned(records))
+        Elements(ElementSource::Owned(records))
     }
 
     /// Borrows the records.
     pub fn borrowed(records: &'a [T]) -> Self {
-        Elements(Kind::Borrowed(records))
+        Elements(ElementSource::Borrowed(records))
     }
 
     pub(super) fn of_panes(panes: &'a ListPanes<T>) -> Self {
-        Elements(Kind::Panes(panes))
+        Elements(ElementSource::Panes(panes))
     }
 
     /// The records.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         let (single, panes): (&[T], Option<&ListPanes<T>>) = match &self.0 {
-            Kind::One(record) => (std::slice::from_ref(record), None),
-            Kind::Owned(records) => (records, None),
-            Kind::Borrowed(records) => (records, None),
-            Kind::Panes(panes) => (&[], Some(panes)),
+            ElementSource::One(record) => (std::slice::from_ref(record), None),
+            ElementSource::Owned(records) => (records, None),
+            ElementSource::Borrowed(records) => (records, None),
+            ElementSource::Panes(panes) => (&[], Some(panes)),
         };
         single.iter().chain(panes.into_iter().flatten().flat_map(|(_, records)| records))
     }
@@ -58,10 +58,10 @@ impl<'a, T> Elements<'a, T> {
     /// The number of records.
     pub fn len(&self) -> usize {
         match &self.0 {
-            Kind::One(_) => 1,
-            Kind::Owned(records) => records.len(),
-            Kind::Borrowed(records) => records.len(),
-            Kind::Panes(panes) => panes.iter().map(|(_, records)| records.len()).sum(),
+            ElementSource::One(_) => 1,
+            ElementSource::Owned(records) => records.len(),
+            ElementSource::Borrowed(records) => records.len(),
+            ElementSource::Panes(panes) => panes.iter().map(|(_, records)| records.len()).sum(),
         }
     }
 
@@ -76,10 +76,10 @@ impl<'a, T> Elements<'a, T> {
         T: Clone,
     {
         match self.0 {
-            Kind::One(record) => vec![record],
-            Kind::Owned(records) => records,
-            Kind::Borrowed(records) => records.to_vec(),
-            Kind::Panes(_) => self.iter().cloned().collect(),
+            ElementSource::One(record) => vec![record],
+            ElementSource::Owned(records) => records,
+            ElementSource::Borrowed(records) => records.to_vec(),
+            ElementSource::Panes(_) => self.iter().cloned().collect(),
         }
     }
 
@@ -89,9 +89,9 @@ impl<'a, T> Elements<'a, T> {
         T: Clone,
     {
         match self.0 {
-            Kind::One(record) => Some(record),
-            Kind::Owned(records) => records.into_iter().next(),
-            Kind::Borrowed(_) | Kind::Panes(_) => self.first().cloned(),
+            ElementSource::One(record) => Some(record),
+            ElementSource::Owned(records) => records.into_iter().next(),
+            ElementSource::Borrowed(_) | ElementSource::Panes(_) => self.first().cloned(),
         }
     }
 }

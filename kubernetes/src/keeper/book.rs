@@ -35,7 +35,7 @@ pub(super) enum Call {
 
 /// A requested or existing pod.
 #[derive(Clone, Debug, Default)]
-struct Known {
+struct KnownPod {
     has_started: bool,
     may_go: bool,
     /// The last reported reason for waiting.
@@ -46,7 +46,7 @@ struct Known {
 #[derive(Debug, Default)]
 pub(super) struct Book {
     wanted: VecDeque<(Wanted, Option<String>)>,
-    there: BTreeMap<String, Known>,
+    there: BTreeMap<String, KnownPod>,
     /// Pods to delete, whoever created them.
     doomed: BTreeSet<String>,
 }
@@ -65,7 +65,7 @@ impl Book {
                 // The pod has since been released.
                 (true, _) => {}
                 (false, true) => {
-                    self.there.insert(wanted.name, Known { has_started, ..Known::default() });
+                    self.there.insert(wanted.name, KnownPod { has_started, ..KnownPod::default() });
                 }
                 (false, false) if has_started => {
                     reports.push(Report::Lost { name: wanted.name, reason: "its pod is gone".into() });
@@ -109,7 +109,7 @@ impl Book {
     /// The first pod in the queue was created.
     pub(super) fn created(&mut self) {
         if let Some((wanted, said)) = self.wanted.pop_front() {
-            self.there.insert(wanted.name, Known { said, ..Known::default() });
+            self.there.insert(wanted.name, KnownPod { said, ..KnownPod::default() });
         }
     }
 

@@ -71,7 +71,7 @@ impl Keeper {
     pub fn start(options: KeeperOptions, report: impl FnMut(Report) + Send + 'static) -> Result<Self> {
         let (events, queue) = sync_channel(EVENTS_MAX);
         let (permits, permitted) = sync_channel(HEARD_MAX);
-        let mut running = Running {
+        let mut running = RunningKeeper {
             api: Api::new(options.access.clone()),
             options,
             book: Book::default(),
@@ -142,7 +142,7 @@ struct Form {
     owner: Reference,
 }
 
-struct Running {
+struct RunningKeeper {
     api: Api,
     options: KeeperOptions,
     book: Book,
@@ -162,7 +162,7 @@ struct Running {
     report: Box<dyn FnMut(Report) + Send>,
 }
 
-impl Running {
+impl RunningKeeper {
     fn run(&mut self, queue: &Receiver<Event>) {
         let mut next = Instant::now() + IDLE;
         loop {

@@ -173,7 +173,7 @@ impl Configuration {
     }
 
     /// The effective value of `option`.
-    fn find(&self, option: &dyn AnyOption) -> Option<Found<'_>> {
+    fn find(&self, option: &dyn AnyOption) -> Option<FoundValue<'_>> {
         let mut top: Option<(&'static str, &Entry)> = None;
         for key in option.keys() {
             if let Some(entry) = self.entries.get(key)
@@ -185,8 +185,11 @@ impl Configuration {
         // A fallback is a separate option: it never overrides a value set for this one.
         let fallback = || option.fallback().iter().find_map(|key| Some((*key, self.entries.get(*key)?)));
         let top = top.or_else(fallback);
-        let found =
-            top.map(|(key, entry)| Found { key, text: Cow::Borrowed(entry.text()), origin: &entry.origin });
+        let found = top.map(|(key, entry)| FoundValue {
+            key,
+            text: Cow::Borrowed(entry.text()),
+            origin: &entry.origin,
+        });
         if option.is_map() {
             self.find_entries(option, found, top.map_or(0, |(_, entry)| entry.layer))
         } else {
@@ -198,9 +201,9 @@ impl Configuration {
     fn find_entries<'a>(
         &'a self,
         option: &dyn AnyOption,
-        whole: Option<Found<'a>>,
+        whole: Option<FoundValue<'a>>,
         floor: u32,
-    ) -> Option<Found<'a>> {
+    ) -> Option<FoundValue<'a>> {
         let mut single: Vec<(&str, &Entry)> = Vec::new();
         for name in option.keys() {
             let entry_name = |key: &'a str| key.strip_prefix(name)?.strip_prefix('.');
@@ -213,15 +216,15 @@ impl Configuration {
         let text = whole.map_or(Cow::Borrowed(""), |whole| whole.text);
         let Ok(mut map) = BTreeMap::<String, String>::parse(&text) else {
             // Return an unparsable value unchanged.
-            return Some(Found { key: option.key(), text, origin });
+            return Some(FoundValue { key: option.key(), text, origin });
         };
         map.extend(single.into_iter().map(|(name, entry)| (name.to_string(), entry.text.clone())));
-        Some(Found { key: option.key(), text: Cow::Owned(map.render()), origin })
+        Some(FoundValue { key: option.key(), text: Cow::Owned(map.render()), origin })
     }
 }
 
 /// The value of an option, with the key and origin that set it.
-struct Found<'a> {
+struct FoundValue<'a> {
     key: &'static str,
     text: Cow<'a, str>,
     origin: &'a Origin,

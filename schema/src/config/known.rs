@@ -19,7 +19,7 @@ pub(super) enum Meaning {
     Unknown,
 }
 
-struct Known {
+struct OptionIndex {
     /// Options under each of their names.
     options: BTreeMap<&'static str, &'static dyn AnyOption>,
     /// Names of the options whose value is a map.
@@ -40,9 +40,9 @@ fn lines(table: &'static str) -> impl Iterator<Item = &'static str> {
     table.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
-static KNOWN: LazyLock<Known> = LazyLock::new(|| {
+static KNOWN: LazyLock<OptionIndex> = LazyLock::new(|| {
     let named = || options::all().flat_map(|option| option.keys().map(move |key| (key, option)));
-    Known {
+    OptionIndex {
         // Two options may share a deprecated name; the first one declared wins.
         options: named().collect::<Vec<_>>().into_iter().rev().collect(),
         maps: named().filter(|(_, option)| option.is_map()).map(|(key, _)| key).collect(),

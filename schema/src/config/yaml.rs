@@ -79,7 +79,7 @@ fn reason(info: &str) -> String {
 }
 
 /// A collection that is not closed yet.
-struct Open {
+struct OpenCollection {
     line: usize,
     anchor: usize,
     items: Items,
@@ -92,7 +92,7 @@ enum Items {
 
 #[derive(Default)]
 struct Builder {
-    open: Vec<Open>,
+    open: Vec<OpenCollection>,
     anchors: HashMap<usize, Node>,
     nodes: usize,
     documents: usize,
@@ -135,7 +135,7 @@ impl Builder {
                 self.start(line, anchor, Items::Mapping { entries: Vec::new(), key: None }, span)
             }
             Event::SequenceEnd | Event::MappingEnd => {
-                let Some(Open { line, anchor, items }) = self.open.pop() else {
+                let Some(OpenCollection { line, anchor, items }) = self.open.pop() else {
                     return Err(SyntaxError::new(span, "a collection ends that never began"));
                 };
                 let content = match items {
@@ -148,7 +148,7 @@ impl Builder {
     }
 
     fn wants_key(&self) -> bool {
-        matches!(self.open.last(), Some(Open { items: Items::Mapping { key: None, .. }, .. }))
+        matches!(self.open.last(), Some(OpenCollection { items: Items::Mapping { key: None, .. }, .. }))
     }
 
     fn start(&mut self, line: usize, anchor: usize, items: Items, span: &Span) -> Result<(), SyntaxError> {
@@ -158,7 +158,7 @@ impl Builder {
         if self.open.len() == DEPTH_MAX {
             return Err(SyntaxError::new(span, format!("nested deeper than {DEPTH_MAX} levels")));
         }
-        self.open.push(Open { line, anchor, items });
+        self.open.push(OpenCollection { line, anchor, items });
         Ok(())
     }
 
@@ -177,8 +177,8 @@ impl Builder {
         }
         match self.open.last_mut() {
             None => self.root = Some(node),
-            Some(Open { items: Items::Sequence(items), .. }) => items.push(node),
-            Some(Open { items: Items::Mapping { entries, key }, .. }) => match key.take() {
+            Some(OpenCollection { items: Items::Sequence(items), .. }) => items.push(node),
+            Some(OpenCollection { items: Items::Mapping { entries, key }, .. }) => match key.take() {
                 Some((key, line)) => entries.push(Entry { key, line, value: node }),
                 None => match node.content {
                     Content::Scalar(text) if text == "<<" => {

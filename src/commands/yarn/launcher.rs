@@ -23,9 +23,9 @@ const MEMORY_DEFAULT_MB: u64 = 1_024;
 /// State shared by the coordinator's launcher and the application master. The master starts later, because it
 /// must announce the REST address.
 #[derive(Clone)]
-pub(super) struct Shared(Arc<Mutex<State>>);
+pub(super) struct Shared(Arc<Mutex<LauncherState>>);
 
-struct State {
+struct LauncherState {
     master: Option<Master>,
     /// Requests queued before the master started.
     early: Vec<Wish>,
@@ -58,7 +58,7 @@ impl std::fmt::Debug for YarnLauncher {
 impl YarnLauncher {
     pub(super) fn new(configuration: &Configuration) -> flott::Result<(Self, Shared)> {
         let (sender, reports) = mpsc::channel(REPORTS_MAX);
-        let shared = Shared(Arc::new(Mutex::new(State {
+        let shared = Shared(Arc::new(Mutex::new(LauncherState {
             master: None,
             early: Vec::new(),
             control: String::new(),
@@ -83,7 +83,7 @@ impl YarnLauncher {
 }
 
 impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, LauncherState> {
         // Each update is a single step, so poisoning is harmless.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

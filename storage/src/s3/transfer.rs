@@ -42,11 +42,11 @@ impl Drop for MoreRoom {
 }
 
 /// An object's in-flight parts, oldest first.
-struct UnderWay<T>(VecDeque<(Answer<T>, Option<MoreRoom>)>);
+struct PendingParts<T>(VecDeque<(Answer<T>, Option<MoreRoom>)>);
 
-impl<T> UnderWay<T> {
+impl<T> PendingParts<T> {
     fn new() -> Self {
-        UnderWay(VecDeque::new())
+        PendingParts(VecDeque::new())
     }
 
     /// Reserves capacity for another part; `None` means wait for the oldest first.
@@ -152,7 +152,7 @@ fn send(
     first: Vec<u8>,
     mut next: impl FnMut() -> std::result::Result<Vec<u8>, PutError>,
 ) -> std::result::Result<(), PutError> {
-    let mut under_way = UnderWay::new();
+    let mut under_way = PendingParts::new();
     let mut part = first;
     while !part.is_empty() {
         let room = loop {
@@ -210,7 +210,7 @@ pub(super) fn get(
     take(&bytes)?;
     let mut asked = bytes.len() as u64;
     let mut taken = asked;
-    let mut under_way = UnderWay::new();
+    let mut under_way = PendingParts::new();
     loop {
         while asked < total
             && let Some(room) = under_way.room()

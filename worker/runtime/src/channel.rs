@@ -40,12 +40,12 @@ pub enum Item {
 /// The receiving end of all channels into one task.
 #[derive(Default)]
 pub struct GateQueue {
-    inner: Mutex<Inner>,
+    inner: Mutex<ChannelQueue>,
     pub(crate) meter: Arc<QueueMeter>,
 }
 
 #[derive(Default)]
-struct Inner {
+struct ChannelQueue {
     items: VecDeque<(u32, Item)>,
     waker: Option<Waker>,
     /// The receiver is gone: further items are dropped.
@@ -57,7 +57,7 @@ impl GateQueue {
         GateQueue { inner: Mutex::default(), meter: Arc::new(meter) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, ChannelQueue> {
         // The queue is always consistent, even if a lock holder panicked.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }

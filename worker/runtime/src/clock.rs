@@ -20,10 +20,10 @@ pub const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// A clock that all tasks of a process share.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock(&'static Shared);
+pub struct Clock(&'static ClockState);
 
 #[derive(Debug)]
-struct Shared {
+struct ClockState {
     began: Instant,
     /// The time at `began`, in nanoseconds since 1970.
     began_ns: AtomicI64,
@@ -45,11 +45,11 @@ fn nanos(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 
-impl Shared {
+impl ClockState {
     fn new(wall_ns: fn() -> i64) -> Self {
         // Same order as in `look`: a pause between the two reads cannot put the clock ahead.
         let began_ns = AtomicI64::new(wall_ns());
-        Shared {
+        ClockState {
             began: Instant::now(),
             began_ns,
             looked_ns: AtomicI64::new(0),
@@ -99,7 +99,7 @@ impl Shared {
 
 impl Default for Clock {
     fn default() -> Self {
-        static SHARED: LazyLock<Shared> = LazyLock::new(|| Shared::new(wall_ns));
+        static SHARED: LazyLock<ClockState> = LazyLock::new(|| ClockState::new(wall_ns));
         Clock(&SHARED)
     }
 }
@@ -125,7 +125,7 @@ mod tests {
         static SET_NS: AtomicI64 = AtomicI64::new(0);
         const HOUR_MS: i64 = 3_600_000;
         let set = |hours: i64| SET_NS.store(hours * HOUR_MS * 1_000_000, Relaxed);
-        let shared = Shared::new(|| wall_ns() + SET_NS.load(Relaxed));
+        let shared = ClockState::new(|| wall_ns() + SET_NS.load(Relaxed));
         let clock = Clock(Box::leak(Box::new(shared)));
         let later = || std::thread::sleep(Duration::from_nanos(LOOK_NS as u64));
         let began_ms = clock.now_ms();
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn no_time_follows_a_later_one_that_was_told_while_the_clock_was_put_back() {
         // Put the wall clock ahead of the initial time, so that it has caught up.
-        let shared = Shared::new(wall_ns);
+        let shared = ClockState::new(wall_ns);
         shared.began_ns.fetch_sub(1_000_000, Relaxed);
         shared.is_ahead.store(true, Relaxed);
         let told_ns = wall_ns() + 3_000_000_000;

@@ -137,7 +137,7 @@ impl SpoolStore {
 
 /// The result of one channel of a blocking edge.
 pub struct Spool {
-    state: Mutex<State>,
+    state: Mutex<SpoolState>,
     budget: Arc<SpoolBudget>,
     keep: bool,
 }
@@ -150,7 +150,7 @@ enum SpooledBatch {
 }
 
 #[derive(Default)]
-struct State {
+struct SpoolState {
     /// Each batch with the bytes that it uses of the budget.
     memory: Vec<(SpooledBatch, usize)>,
     file: Option<Arc<SpoolFile>>,
@@ -165,7 +165,7 @@ impl Spool {
         Arc::new(Spool { state: Mutex::default(), budget, keep })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, SpoolState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -54,13 +54,13 @@ pub(super) struct Registered {
 /// An authenticated connection to a coordinator. Closed on drop.
 pub(super) struct Connection {
     pub cluster: cluster::Client,
-    pub line: Line,
+    pub line: ConnectionTask,
 }
 
 /// The task that drives a connection and ends with it. Dropping this closes the connection.
-pub(super) struct Line(JoinHandle<capnp::Result<()>>);
+pub(super) struct ConnectionTask(JoinHandle<capnp::Result<()>>);
 
-impl Line {
+impl ConnectionTask {
     /// Waits until the connection is closed, and returns the reason.
     pub(super) async fn closed(&mut self) -> String {
         match (&mut self.0).await {
@@ -71,7 +71,7 @@ impl Line {
     }
 }
 
-impl Drop for Line {
+impl Drop for ConnectionTask {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -123,7 +123,7 @@ async fn open(address: &str, introduction: &Introduction<'_>) -> std::result::Re
     );
     let mut rpc = RpcSystem::new(Box::new(network), None);
     let coordinator: coordinator::Client = rpc.bootstrap(rpc_twoparty_capnp::Side::Server);
-    let line = Line(spawn_local(rpc));
+    let line = ConnectionTask(spawn_local(rpc));
 
     let mut request = coordinator.connect_request();
     let mut hello = request.get().init_hello();

@@ -71,7 +71,7 @@ struct Heard {
 }
 
 /// A completed call.
-enum Done {
+enum CompletedCall {
     Heartbeat(std::result::Result<Heard, String>),
     Reports(std::result::Result<(), String>),
     Snapshots(std::result::Result<(), String>),
@@ -86,7 +86,7 @@ pub(super) async fn serve(shared: &Rc<Shared>, queues: &mut Queues, registered: 
     let mut heartbeat_timeout = patience(silence_max, shared.coordinators.borrow().len());
     let mut heartbeats = interval(heartbeat_interval.min(NUMBERS_INTERVAL));
     heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut calls: FuturesUnordered<LocalBoxFuture<'static, Done>> = FuturesUnordered::new();
+    let mut calls: FuturesUnordered<LocalBoxFuture<'static, CompletedCall>> = FuturesUnordered::new();
     let (mut heartbeat_out, mut snapshots_out) = (false, false);
     let orders = shared.orders.clone();
     loop {
@@ -115,24 +115,24 @@ pub(super) async fn serve(shared: &Rc<Shared>, queues: &mut Queues, registered: 
             _ = heartbeats.tick(), if !heartbeat_out => {
                 heartbeat_out = true;
                 let told = tell(session.clone(), shared.side.stats(), shared.side.is_leaving(), heartbeat_timeout);
-                calls.push(Box::pin(async move { Done::Heartbeat(told.await) }));
+                calls.push(Box::pin(async move { CompletedCall::Heartbeat(told.await) }));
             }
             Some(done) = calls.next(), if !calls.is_empty() => match done {
-                Done::Heartbeat(Ok(Heard { drained: true, .. })) => return Served::Over(SessionEnd::Stopped),
-                Done::Heartbeat(Ok(Heard { coordinators, .. })) => {
+                CompletedCall::Heartbeat(Ok(Heard { drained: true, .. })) => return Served::Over(SessionEnd::Stopped),
+                CompletedCall::Heartbeat(Ok(Heard { coordinators, .. })) => {
                     heartbeat_out = false;
                     if !coordinators.is_empty() {
                         heartbeat_timeout = patience(silence_max, coordinators.len());
                         shared.coordinators.replace(coordinators);
                     }
                 }
-                Done::Reports(Ok(())) => shared.book.borrow_mut().acknowledge(),
-                Done::Snapshots(Ok(())) => snapshots_out = false,
-                Done::Heartbeat(Err(reason))
-                | Done::Reports(Err(reason))
-                | Done::Snapshots(Err(reason))
-                | Done::Waiting(Err(reason)) => return Served::Broken(reason),
-                Done::Waiting(Ok(())) | Done::Read => {}
+                CompletedCall::Reports(Ok(())) => shared.book.borrow_mut().acknowledge(),
+                CompletedCall::Snapshots(Ok(())) => snapshots_out = false,
+                CompletedCall::Heartbeat(Err(reason))
+                | CompletedCall::Reports(Err(reason))
+                | CompletedCall::Snapshots(Err(reason))
+                | CompletedCall::Waiting(Err(reason)) => return Served::Broken(reason),
+                CompletedCall::Waiting(Ok(())) | CompletedCall::Read => {}
             },
             Some(reports) = queues.reports.recv(), if room => shared.book.borrow_mut().add(reports),
             Some(read) = queues.reads.recv() => {
@@ -181,21 +181,21 @@ async fn report(
     shared: Rc<Shared>,
     reports: Vec<Report>,
     deadline: Duration,
-) -> Done {
+) -> CompletedCall {
     let has_ended = |report: &&Report| matches!(report, Report::Task(report) if report.state.is_terminal());
     let ended: Vec<_> = reports.iter().filter(has_ended).map(Report::task).collect();
     if !ended.is_empty() {
         // Send a task's final statistics before its terminal report: clients read them once it arrives.
         let told = tell(session.clone(), shared.side.last_stats(&ended), false, deadline).await;
         if let Err(reason) = told {
-            return Done::Reports(Err(reason));
+            return CompletedCall::Reports(Err(reason));
         }
     }
     let mut request = session.report_request();
     if let Err(error) = write_reports(&reports, request.get()) {
-        return Done::Reports(Err(error.to_string()));
+        return CompletedCall::Reports(Err(error.to_string()));
     }
-    Done::Reports(in_time("reports", deadline, request.send().promise).await.map(drop))
+    CompletedCall::Reports(in_time("reports", deadline, request.send().promise).await.map(drop))
 }
 
 /// Writes a list of only task reports, or else all reports in order.
@@ -206,23 +206,33 @@ fn write_reports(reports: &[Report], form: worker_session::report_params::Builde
     }
 }
 
-async fn hand_in(session: worker_session::Client, parts: Vec<SnapshotReport>, deadline: Duration) -> Done {
+async fn hand_in(
+    session: worker_session::Client,
+    parts: Vec<SnapshotReport>,
+    deadline: Duration,
+) -> CompletedCall {
     let mut request = session.snapshots_request();
     let form = request.get();
     if let Err(error) = write_list("reports", &parts, |length| form.init_reports(length)) {
-        return Done::Snapshots(Err(error.to_string()));
+        return CompletedCall::Snapshots(Err(error.to_string()));
     }
     drop(parts);
-    Done::Snapshots(in_time("parts of snapshots", deadline, request.send().promise).await.map(drop))
+    CompletedCall::Snapshots(in_time("parts of snapshots", deadline, request.send().promise).await.map(drop))
 }
 
-async fn want(session: worker_session::Client, tasks: Vec<(JobId, AttemptId)>, deadline: Duration) -> Done {
+async fn want(
+    session: worker_session::Client,
+    tasks: Vec<(JobId, AttemptId)>,
+    deadline: Duration,
+) -> CompletedCall {
     let mut request = session.snapshots_wanted_request();
     let form = request.get();
     if let Err(error) = write_list("tasks", &tasks, |length| form.init_tasks(length)) {
-        return Done::Waiting(Err(error.to_string()));
+        return CompletedCall::Waiting(Err(error.to_string()));
     }
-    Done::Waiting(in_time("tasks that wait for a snapshot", deadline, request.send().promise).await.map(drop))
+    CompletedCall::Waiting(
+        in_time("tasks that wait for a snapshot", deadline, request.send().promise).await.map(drop),
+    )
 }
 
 /// Waits for the answer to a call.
@@ -238,7 +248,7 @@ async fn in_time<T>(
     }
 }
 
-async fn answer_read(cluster: cluster::Client, read: ReadProgram) -> Done {
+async fn answer_read(cluster: cluster::Client, read: ReadProgram) -> CompletedCall {
     let ReadProgram { digest, offset, length_max, mut reply } = read;
     let work = async {
         let mut request = cluster.read_program_request();
@@ -259,5 +269,5 @@ async fn answer_read(cluster: cluster::Client, read: ReadProgram) -> Done {
     if let Some(answer) = answer {
         let _ = reply.send(answer);
     }
-    Done::Read
+    CompletedCall::Read
 }

@@ -37,12 +37,12 @@ pub enum Limits {
 /// The limit of one executor. Its cgroup is removed on drop.
 #[derive(Debug)]
 pub struct ExecutorLimit {
-    kind: Kind,
+    kind: LimitKind,
     bytes: u64,
 }
 
 #[derive(Debug)]
-enum Kind {
+enum LimitKind {
     Off,
     Data,
     Cgroup(PathBuf),
@@ -68,9 +68,9 @@ impl Limits {
         let mut limit = ExecutorLimit::none();
         match self {
             Limits::Off => {}
-            Limits::Data { .. } => limit.kind = Kind::Data,
+            Limits::Data { .. } => limit.kind = LimitKind::Data,
             Limits::Cgroup { parent, .. } => {
-                limit.kind = Kind::Cgroup(new_group(parent, &format!("flott-executor-{number}-"))?);
+                limit.kind = LimitKind::Cgroup(new_group(parent, &format!("flott-executor-{number}-"))?);
             }
         }
         self.resize(&mut limit, slots, None)?;
@@ -80,11 +80,11 @@ impl Limits {
     /// Adjusts the limit to a new slot count. `process` is the executor, if already running.
     pub fn resize(&self, limit: &mut ExecutorLimit, slots: u32, process: Option<i32>) -> Result<()> {
         match (self, &limit.kind) {
-            (Limits::Data { slot_bytes }, Kind::Data) => {
+            (Limits::Data { slot_bytes }, LimitKind::Data) => {
                 limit.bytes = slot_bytes.saturating_mul(u64::from(slots)).saturating_add(PROCESS_BYTES);
                 process.map_or(Ok(()), |process| set_data_limit(process, limit.bytes))
             }
-            (Limits::Cgroup { slot_bytes, .. }, Kind::Cgroup(group)) => {
+            (Limits::Cgroup { slot_bytes, .. }, LimitKind::Cgroup(group)) => {
                 limit.bytes = slot_bytes.saturating_mul(u64::from(slots));
                 // The file is missing without swap accounting.
                 let _ = std::fs::write(group.join("memory.swap.max"), "0");
@@ -98,18 +98,18 @@ impl Limits {
 impl ExecutorLimit {
     /// No limit.
     pub fn none() -> Self {
-        ExecutorLimit { kind: Kind::Off, bytes: 0 }
+        ExecutorLimit { kind: LimitKind::Off, bytes: 0 }
     }
 
     /// The `RLIMIT_DATA`, if any, that the child must set between fork and exec. Allocates nothing.
     pub fn data_bytes(&self) -> Option<u64> {
-        matches!(self.kind, Kind::Data).then_some(self.bytes)
+        matches!(self.kind, LimitKind::Data).then_some(self.bytes)
     }
 
     /// Puts a process that has just started under the limit.
     pub fn enter(&self, process: u32) -> Result<()> {
         match &self.kind {
-            Kind::Cgroup(group) => std::fs::write(group.join("cgroup.procs"), process.to_string()),
+            LimitKind::Cgroup(group) => std::fs::write(group.join("cgroup.procs"), process.to_string()),
             _ => Ok(()),
         }
     }
@@ -118,13 +118,13 @@ impl ExecutorLimit {
     /// of its stderr.
     pub fn exceeded(&self, signal: Option<i32>, tail: &str) -> Option<String> {
         let exceeded = match &self.kind {
-            Kind::Off => false,
-            Kind::Data => {
+            LimitKind::Off => false,
+            LimitKind::Data => {
                 tail.contains("memory allocation of")
                     || tail.contains("Cannot allocate memory")
                     || tail.contains("out of memory")
             }
-            Kind::Cgroup(group) => signal == Some(libc::SIGKILL) && oom_kills(group) > 0,
+            LimitKind::Cgroup(group) => signal == Some(libc::SIGKILL) && oom_kills(group) > 0,
         };
         let mib = self.bytes >> 20;
         exceeded.then(|| {
@@ -135,7 +135,7 @@ impl ExecutorLimit {
 
 impl Drop for ExecutorLimit {
     fn drop(&mut self) {
-        if let Kind::Cgroup(group) = &self.kind {
+        if let LimitKind::Cgroup(group) = &self.kind {
             // Kill any processes that the executor left. A group that is not empty cannot be removed, which
             // is harmless.
             let _ = std::fs::write(group.join("cgroup.kill"), "1");

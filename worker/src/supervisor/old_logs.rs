@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use flott_runtime::leftovers::open_to_lock;
 
 /// The log files of one job, or of one program that was run as a client.
-struct Group {
+struct LogGroup {
     written: SystemTime,
     files: Vec<PathBuf>,
 }
@@ -19,7 +19,7 @@ struct Group {
 /// for clients. Files in use are kept. May block on the disk.
 pub fn remove_old(folder: &Path, jobs_max: usize) {
     for of in [job_of, client_of] {
-        let mut groups: Vec<Group> = groups(folder, of).into_values().collect();
+        let mut groups: Vec<LogGroup> = groups(folder, of).into_values().collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.written));
         for group in groups.into_iter().skip(jobs_max) {
             if group.files.iter().any(|file| is_written_to(file)) {
@@ -35,7 +35,7 @@ pub fn remove_old(folder: &Path, jobs_max: usize) {
     }
 }
 
-fn groups(folder: &Path, of: fn(&str) -> Option<&str>) -> BTreeMap<String, Group> {
+fn groups(folder: &Path, of: fn(&str) -> Option<&str>) -> BTreeMap<String, LogGroup> {
     let mut groups = BTreeMap::new();
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name();
@@ -45,7 +45,7 @@ fn groups(folder: &Path, of: fn(&str) -> Option<&str>) -> BTreeMap<String, Group
             continue;
         }
         let written = metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);
-        let none = || Group { written, files: Vec::new() };
+        let none = || LogGroup { written, files: Vec::new() };
         let group = groups.entry(group.to_string()).or_insert_with(none);
         group.written = group.written.max(written);
         group.files.push(entry.path());

@@ -82,7 +82,7 @@ pub type Options = SupervisorOptions;
 
 /// The service. It has to run on a thread that lives as long as the process, in a `LocalSet`.
 pub struct Supervisor {
-    inner: Rc<Inner>,
+    inner: Rc<SupervisorShared>,
     events: mpsc::Receiver<Event>,
     executors: HashMap<ExecutorNumber, Supervised>,
     /// Reports waiting for space in the queue to the coordinator.
@@ -92,7 +92,7 @@ pub struct Supervisor {
 }
 
 /// State shared by the service's tasks.
-struct Inner {
+struct SupervisorShared {
     options: SupervisorOptions,
     machine: Rc<RefCell<Machine>>,
     links: Rc<Links>,
@@ -129,18 +129,18 @@ struct Size {
 struct Supervised {
     /// Aborts the start if the process is not running yet.
     give_up: Option<oneshot::Sender<()>>,
-    fate: Rc<Fate>,
+    fate: Rc<KillSwitch>,
     timers: Vec<JoinHandle<()>>,
 }
 
 /// Whether an executor should be killed, and the handle to do so.
 #[derive(Default)]
-struct Fate {
+struct KillSwitch {
     killed: Cell<bool>,
     process: RefCell<Option<Rc<Process>>>,
 }
 
-impl Fate {
+impl KillSwitch {
     fn kill(&self) {
         self.killed.set(true);
         if let Some(process) = &*self.process.borrow() {
@@ -196,7 +196,7 @@ impl Supervisor {
             spawn_local(data_port::serve_executors(data, links.clone())),
             spawn_local(port.serve(data_port)),
         ];
-        let inner = Inner {
+        let inner = SupervisorShared {
             programs: ProgramCache::open(
                 options.programs.clone(),
                 options.programs_bytes_max,
@@ -312,7 +312,7 @@ impl Supervisor {
         match action {
             Action::Start { executor, job, worker, program, slots } => {
                 let (give_up, given_up) = oneshot::channel();
-                let fate = Rc::<Fate>::default();
+                let fate = Rc::<KillSwitch>::default();
                 let held = Supervised { give_up: Some(give_up), fate: fate.clone(), timers: Vec::new() };
                 self.executors.insert(executor, held);
                 let size = Size { slots, limit: None, process: None };
@@ -361,14 +361,14 @@ impl Supervisor {
     }
 }
 
-impl Inner {
+impl SupervisorShared {
     /// Runs an executor from start to exit.
     async fn execute(
         self: Rc<Self>,
         known: Known,
         program: ProgramRef,
         given_up: oneshot::Receiver<()>,
-        fate: Rc<Fate>,
+        fate: Rc<KillSwitch>,
     ) {
         let executor = known.executor;
         let digest = program.digest;

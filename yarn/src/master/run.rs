@@ -100,7 +100,7 @@ impl Master {
         let (events, queue) = sync_channel(EVENTS_MAX);
         let own = events.clone();
         let body = move || {
-            let mut thread = Running {
+            let mut thread = RunningMaster {
                 book: Book::new(options.node_label.clone()),
                 options,
                 nodes: Nodes::default(),
@@ -159,7 +159,7 @@ impl Master {
     }
 }
 
-struct Running {
+struct RunningMaster {
     options: MasterOptions,
     book: Book,
     nodes: Nodes,
@@ -170,7 +170,7 @@ struct Running {
     report: Box<dyn FnMut(Report) + Send>,
 }
 
-impl Running {
+impl RunningMaster {
     fn run(&mut self, queue: &Receiver<Event>) -> Ended {
         let mut heard = Instant::now();
         let mut waiting_since: Option<Instant> = None;

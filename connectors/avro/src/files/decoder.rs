@@ -23,10 +23,10 @@ const SHOWN_BYTES: usize = 200;
 /// Decodes the blocks of Avro files.
 pub struct ContainerDecoder<T: Record> {
     reader: Option<Schema>,
-    open: Option<Open<T>>,
+    open: Option<OpenContainer<T>>,
 }
 
-struct Open<T: Record> {
+struct OpenContainer<T: Record> {
     file: BufReader<InputFile>,
     length: u64,
     header: Header,
@@ -56,7 +56,7 @@ impl<T: Record> ContainerDecoder<T> {
         ContainerDecoder { reader, open: None }
     }
 
-    fn opened(&mut self) -> Result<&mut Open<T>> {
+    fn opened(&mut self) -> Result<&mut OpenContainer<T>> {
         self.open.as_mut().ok_or_else(|| Error::internal("a block is read and no file is open"))
     }
 }
@@ -73,8 +73,13 @@ impl<T: Record> BlockDecoder for ContainerDecoder<T> {
         let mut reader = BufReader::with_capacity(SEARCH_BYTES, file.file);
         let header = Header::read((&mut reader).take(file.length)).map_err(damaged)?;
         let prepared = Prepared::new(&header.schema, self.reader.as_ref());
-        self.open =
-            Some(Open { file: reader, length: file.length, header, prepared, block: Block::default() });
+        self.open = Some(OpenContainer {
+            file: reader,
+            length: file.length,
+            header,
+            prepared,
+            block: Block::default(),
+        });
         Ok(())
     }
 
@@ -87,7 +92,7 @@ impl<T: Record> BlockDecoder for ContainerDecoder<T> {
     }
 
     fn read(&mut self, max: usize, records: &mut Vec<T>, rejects: &mut Rejects<'_>) -> Result<BlockProgress> {
-        let Open { prepared, block, .. } = self.opened()?;
+        let OpenContainer { prepared, block, .. } = self.opened()?;
         let end = block.rows.min(block.row + ROWS_MAX.min(max as u64));
         while block.row < end {
             let begin = &block.content[block.read..];
@@ -123,7 +128,7 @@ impl<T: Record> BlockDecoder for ContainerDecoder<T> {
     }
 }
 
-impl<T: Record> Open<T> {
+impl<T: Record> OpenContainer<T> {
     /// The offset of the first block at or after `offset`. Blocks follow a sync marker.
     fn find_block(&mut self, offset: u64) -> Result<Option<u64>> {
         let first = self.header.length;

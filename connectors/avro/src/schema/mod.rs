@@ -30,9 +30,9 @@ use graph::{Graph, Shape};
 /// # Ok::<(), flott_schema::Error>(())
 /// ```
 #[derive(Clone)]
-pub struct Schema(Arc<Inner>);
+pub struct Schema(Arc<ParsedSchema>);
 
-struct Inner {
+struct ParsedSchema {
     text: String,
     graph: Graph,
     fingerprint: [u8; 8],
@@ -72,7 +72,7 @@ impl Schema {
             false => inline::inline(&json, &references).to_string(),
         };
         let fingerprint = canonical::fingerprint(&graph);
-        Ok(Schema(Arc::new(Inner { text, graph, fingerprint })))
+        Ok(Schema(Arc::new(ParsedSchema { text, graph, fingerprint })))
     }
 
     /// The schema as JSON, with all references inlined.

@@ -80,10 +80,10 @@ items! {
 /// Writes the entries of a map, or the fields of a record.
 pub struct PutEntries<'a> {
     put: Put<'a>,
-    kind: Kind<'a>,
+    kind: EntriesKind<'a>,
 }
 
-enum Kind<'a> {
+enum EntriesKind<'a> {
     Map { values: Id, announced: Option<usize>, written: usize },
     Record(Fields<'a>),
 }
@@ -103,14 +103,19 @@ impl<'a> PutEntries<'a> {
         if let Some(len @ 1..) = announced {
             put_varint(len as i64, put.message);
         }
-        PutEntries { put, kind: Kind::Map { values, announced, written: 0 } }
+        PutEntries { put, kind: EntriesKind::Map { values, announced, written: 0 } }
     }
 
     #[inline]
     pub fn record(put: Put<'a>, record: &'a Record) -> Self {
         PutEntries {
             put,
-            kind: Kind::Record(Fields { record, in_order: 0, others: Vec::new(), name: String::new() }),
+            kind: EntriesKind::Record(Fields {
+                record,
+                in_order: 0,
+                others: Vec::new(),
+                name: String::new(),
+            }),
         }
     }
 
@@ -121,8 +126,8 @@ impl<'a> PutEntries<'a> {
     #[inline]
     fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result<(), Fault> {
         let fields = match &mut self.kind {
-            Kind::Record(fields) => fields,
-            Kind::Map { .. } => {
+            EntriesKind::Record(fields) => fields,
+            EntriesKind::Map { .. } => {
                 self.key(name)?;
                 return self.value(value);
             }
@@ -146,7 +151,7 @@ impl<'a> PutEntries<'a> {
     }
 
     fn key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Fault> {
-        if let Kind::Map { announced, written, .. } = &mut self.kind {
+        if let EntriesKind::Map { announced, written, .. } = &mut self.kind {
             *written += 1;
             if announced.is_none() {
                 put_varint(1, self.put.message);
@@ -154,7 +159,7 @@ impl<'a> PutEntries<'a> {
         }
         let (begin, text) = (self.put.message.len(), self.put.graph.text);
         key.serialize(self.within(text))?;
-        if let Kind::Record(fields) = &mut self.kind {
+        if let EntriesKind::Record(fields) = &mut self.kind {
             // Read the encoded string back as the field name.
             let mut written = &self.put.message[begin..];
             varint(&mut written);
@@ -166,11 +171,11 @@ impl<'a> PutEntries<'a> {
 
     fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Fault> {
         match &mut self.kind {
-            Kind::Map { values, .. } => {
+            EntriesKind::Map { values, .. } => {
                 let values = *values;
                 value.serialize(self.within(values))
             }
-            Kind::Record(fields) => {
+            EntriesKind::Record(fields) => {
                 let name = std::mem::take(&mut fields.name);
                 self.field(&name, value)
             }
@@ -180,13 +185,13 @@ impl<'a> PutEntries<'a> {
     #[inline]
     fn close(self) -> Result<(), Fault> {
         match self.kind {
-            Kind::Map { announced, written, .. } => {
+            EntriesKind::Map { announced, written, .. } => {
                 check_len(announced, written)?;
                 self.put.message.push(0);
                 Ok(())
             }
-            Kind::Record(fields) if fields.in_order == fields.record.fields.len() => Ok(()),
-            Kind::Record(fields) => put_in_order(self.put.graph, fields, self.put.message),
+            EntriesKind::Record(fields) if fields.in_order == fields.record.fields.len() => Ok(()),
+            EntriesKind::Record(fields) => put_in_order(self.put.graph, fields, self.put.message),
         }
     }
 }

@@ -16,9 +16,9 @@ pub enum Fault {
 }
 
 /// A value that cannot be converted to the requested type.
-pub struct ValueError(Box<Inner>);
+pub struct ValueError(Box<FaultDetails>);
 
-struct Inner {
+struct FaultDetails {
     fault: Fault,
     message: String,
     /// Names of columns, the innermost first.
@@ -40,7 +40,7 @@ impl ValueError {
     }
 
     fn new(fault: Fault, message: String) -> Self {
-        ValueError(Box::new(Inner { fault, message, path: Vec::new(), data_type: None }))
+        ValueError(Box::new(FaultDetails { fault, message, path: Vec::new(), data_type: None }))
     }
 
     /// Adds the column to the error.
@@ -59,7 +59,7 @@ impl ValueError {
 
 impl fmt::Display for ValueError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Inner { message, path, data_type, .. } = &*self.0;
+        let FaultDetails { message, path, data_type, .. } = &*self.0;
         if !path.is_empty() {
             let path: Vec<&str> = path.iter().rev().map(String::as_str).collect();
             write!(f, "column '{}'", path.join("."))?;

@@ -10,7 +10,7 @@ use super::login;
 type Settings = BTreeMap<String, String>;
 
 /// How a setting is translated.
-enum Fate {
+enum Translation {
     /// Renamed for the client.
     Called(&'static str),
     /// Renamed, with the value converted.
@@ -22,14 +22,14 @@ enum Fate {
     /// Rejected, with advice on what to use instead.
     Refused(&'static str),
 }
-use Fate::{Called, Converted, Own, Refused, Unused};
+use Translation::{Called, Converted, Own, Refused, Unused};
 
 const FORMATS: &str =
     "leave it out: the format of the source or sink says how messages are decoded and encoded";
 const CLASSES: &str = "it names a Java class, and there is no Java here; leave it out";
 
 #[rustfmt::skip]
-const FATES: &[(&str, Fate)] = &[
+const FATES: &[(&str, Translation)] = &[
     // Aliases, which the client would otherwise both apply, in arbitrary order.
     ("metadata.broker.list", Called("bootstrap.servers")),
     ("max.partition.fetch.bytes", Called("fetch.message.max.bytes")),

@@ -22,10 +22,10 @@ pub(super) type Ended = (TopicPartition, Option<i64>);
 #[derive(Default)]
 pub(super) struct Ends {
     wanted: BTreeSet<TopicPartition>,
-    under_way: Option<UnderWay>,
+    under_way: Option<PendingLookup>,
 }
 
-struct UnderWay {
+struct PendingLookup {
     partitions: Vec<TopicPartition>,
     answer: Call<Vec<i64>>,
 }
@@ -68,7 +68,7 @@ impl Ends {
             let partitions: Vec<_> = std::mem::take(&mut self.wanted).into_iter().collect();
             let (settings, asked) = (settings.clone(), partitions.clone());
             let answer = Call::begin(move |_| look::ends(&settings, &asked))?;
-            self.under_way = Some(UnderWay { partitions, answer });
+            self.under_way = Some(PendingLookup { partitions, answer });
         }
     }
 }

@@ -30,10 +30,10 @@ impl OffsetResetStrategy {
 /// Determines each partition's starting or (exclusive) stopping offset. Partitions discovered while the job
 /// runs start at their first record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OffsetsInitializer(Kind);
+pub struct OffsetsInitializer(OffsetsKind);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Kind {
+enum OffsetsKind {
     /// A time in epoch milliseconds, [`BEGINNING`] or [`END`].
     At(i64),
     Committed(OffsetResetStrategy),
@@ -56,22 +56,22 @@ pub(super) enum Ask {
 impl OffsetsInitializer {
     /// The earliest available record.
     pub fn earliest() -> Self {
-        OffsetsInitializer(Kind::At(BEGINNING))
+        OffsetsInitializer(OffsetsKind::At(BEGINNING))
     }
 
     /// The end offset when the job starts.
     pub fn latest() -> Self {
-        OffsetsInitializer(Kind::At(END))
+        OffsetsInitializer(OffsetsKind::At(END))
     }
 
     /// The group's committed offsets, falling back to `reset`.
     pub fn committed_offsets(reset: OffsetResetStrategy) -> Self {
-        OffsetsInitializer(Kind::Committed(reset))
+        OffsetsInitializer(OffsetsKind::Committed(reset))
     }
 
     /// The first record at or after this timestamp in epoch milliseconds, or the end offset if there is none.
     pub fn timestamp(timestamp_ms: i64) -> Self {
-        OffsetsInitializer(Kind::At(timestamp_ms.max(0)))
+        OffsetsInitializer(OffsetsKind::At(timestamp_ms.max(0)))
     }
 
     /// The given offsets; unlisted partitions use the earliest available record.
@@ -85,16 +85,16 @@ impl OffsetsInitializer {
         reset: OffsetResetStrategy,
     ) -> Self {
         let offsets = offsets.into_iter().map(|(partition, offset)| (partition.into(), offset)).collect();
-        OffsetsInitializer(Kind::Given(offsets, reset))
+        OffsetsInitializer(OffsetsKind::Given(offsets, reset))
     }
 
     pub(super) fn needs_group(&self) -> bool {
-        matches!(self.0, Kind::Committed(_))
+        matches!(self.0, OffsetsKind::Committed(_))
     }
 
     /// Describes an invalid offset, if any.
     pub(super) fn problem(&self) -> Option<String> {
-        let Kind::Given(offsets, _) = &self.0 else { return None };
+        let OffsetsKind::Given(offsets, _) = &self.0 else { return None };
         let (partition, offset) = offsets.iter().find(|(_, offset)| **offset < 0)?;
         Some(format!("{partition} is given the offset {offset}; offsets begin at 0"))
     }
@@ -102,18 +102,18 @@ impl OffsetsInitializer {
     /// Where to resume when a partition's next record is gone.
     pub(super) fn reset(&self) -> OffsetResetStrategy {
         match &self.0 {
-            Kind::At(BEGINNING) => OffsetResetStrategy::Earliest,
-            Kind::At(END) => OffsetResetStrategy::Latest,
-            Kind::At(_) => OffsetResetStrategy::None,
-            Kind::Committed(reset) | Kind::Given(_, reset) => *reset,
+            OffsetsKind::At(BEGINNING) => OffsetResetStrategy::Earliest,
+            OffsetsKind::At(END) => OffsetResetStrategy::Latest,
+            OffsetsKind::At(_) => OffsetResetStrategy::None,
+            OffsetsKind::Committed(reset) | OffsetsKind::Given(_, reset) => *reset,
         }
     }
 
     pub(super) fn ask(&self, partition: &TopicPartition) -> Ask {
         match &self.0 {
-            Kind::At(time) => Ask::At(*time),
-            Kind::Committed(reset) => Ask::Committed(*reset),
-            Kind::Given(offsets, reset) => match (offsets.get(partition), reset.time()) {
+            OffsetsKind::At(time) => Ask::At(*time),
+            OffsetsKind::Committed(reset) => Ask::Committed(*reset),
+            OffsetsKind::Given(offsets, reset) => match (offsets.get(partition), reset.time()) {
                 (Some(offset), _) => Ask::Known(*offset),
                 (None, Some(time)) => Ask::At(time),
                 (None, None) => Ask::Missing,

@@ -35,7 +35,7 @@ const NEWS_PER_CALL: usize = 64;
 const REPORT_MS: i64 = 200;
 
 /// A partition that is being read.
-struct Open {
+struct OpenPartition {
     split: KafkaSplit,
     is_paused: bool,
     /// Whether the fetcher has it.
@@ -56,7 +56,7 @@ pub struct KafkaReader<D> {
     fetcher: Option<Fetcher>,
     /// The chunk being read.
     chunk: Option<(SplitId, Chunk)>,
-    splits: HashMap<SplitId, Open>,
+    splits: HashMap<SplitId, OpenPartition>,
     /// Partitions not yet passed to the fetcher.
     added: Vec<SplitId>,
     /// Start offsets of partitions that start at their end.
@@ -282,7 +282,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
     /// Marks a partition as finished.
     fn end(&mut self, id: SplitId) {
         self.report();
-        let Some(Open { split, .. }) = self.splits.remove(&id) else { return };
+        let Some(OpenPartition { split, .. }) = self.splits.remove(&id) else { return };
         self.ended.push(id);
         self.stop_fetching(id);
         if self.commits.is_some() {
@@ -335,7 +335,7 @@ impl<D: KafkaDecoder> KafkaReader<D> {
     fn report(&mut self) {
         let Some(fetcher) = &self.fetcher else { return };
         for id in self.ahead.drain(..) {
-            let Some(Open { split, is_ahead, .. }) = self.splits.get_mut(&id) else { continue };
+            let Some(OpenPartition { split, is_ahead, .. }) = self.splits.get_mut(&id) else { continue };
             *is_ahead = false;
             let end = fetcher.end_of(&split.partition);
             self.progress
@@ -355,7 +355,7 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
             return Ok(());
         }
         self.progress.change(&split.partition, |progress| progress.next = split.next);
-        self.splits.insert(id, Open { split, is_paused: false, is_fetched: false, is_ahead: false });
+        self.splits.insert(id, OpenPartition { split, is_paused: false, is_fetched: false, is_ahead: false });
         self.added.push(id);
         Ok(())
     }
@@ -423,7 +423,7 @@ impl<D: KafkaDecoder> SourceReader for KafkaReader<D> {
     }
 
     fn pending_records(&self) -> Option<u64> {
-        let left = |Open { split, .. }: &Open| {
+        let left = |OpenPartition { split, .. }: &OpenPartition| {
             let end = self.fetcher.as_ref()?.end_of(&split.partition)?;
             let end = split.stop.map_or(end, |stop| stop.min(end));
             (split.next >= 0).then(|| end.saturating_sub(split.next).max(0).unsigned_abs())

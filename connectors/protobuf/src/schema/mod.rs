@@ -24,9 +24,9 @@ pub(crate) use compile::{Compiled, Source};
 /// # Ok::<(), flott_schema::Error>(())
 /// ```
 #[derive(Clone)]
-pub struct Schema(Arc<Inner>);
+pub struct Schema(Arc<CompiledSchema>);
 
-struct Inner {
+struct CompiledSchema {
     message: MessageDescriptor,
     /// The message's file comes last. Empty for a descriptor set.
     sources: Vec<Source>,
@@ -88,7 +88,7 @@ impl Schema {
                 own.join(", ")
             )));
         };
-        Ok(Schema(Arc::new(Inner { message, sources: compiled.sources })))
+        Ok(Schema(Arc::new(CompiledSchema { message, sources: compiled.sources })))
     }
 
     /// The full name of the message.

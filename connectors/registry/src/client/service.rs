@@ -20,16 +20,16 @@ type Work = Box<dyn FnOnce(&mut Requests) + Send>;
 /// Runs requests sequentially, on a thread that starts with the first request and ends with the service.
 pub(crate) struct Service {
     settings: Settings,
-    line: Arc<Line>,
+    line: Arc<RequestQueue>,
 }
 
 /// The thread's request queue.
-struct Line {
-    state: Mutex<State>,
+struct RequestQueue {
+    state: Mutex<RequestQueueState>,
     changed: Condvar,
 }
 
-struct State {
+struct RequestQueueState {
     waiting: VecDeque<Work>,
     is_open: bool,
     has_thread: bool,
@@ -37,8 +37,11 @@ struct State {
 
 impl Service {
     pub fn new(settings: Settings) -> Self {
-        let state = State { waiting: VecDeque::new(), is_open: true, has_thread: false };
-        Service { settings, line: Arc::new(Line { state: Mutex::new(state), changed: Condvar::new() }) }
+        let state = RequestQueueState { waiting: VecDeque::new(), is_open: true, has_thread: false };
+        Service {
+            settings,
+            line: Arc::new(RequestQueue { state: Mutex::new(state), changed: Condvar::new() }),
+        }
     }
 
     /// Runs `work` on the thread.
@@ -47,7 +50,7 @@ impl Service {
         work: impl FnOnce(&mut Requests) -> Result<T> + Send + 'static,
     ) -> Call<T> {
         let waited = Arc::new(Mutex::new(Waited::Open(None)));
-        let (answer, call) = (Answer(waited.clone()), Call { waited, _service: self.clone() });
+        let (answer, call) = (Responder(waited.clone()), Call { waited, _service: self.clone() });
         let mut state = self.line.lock();
         if state.waiting.len() >= WAITING_MAX {
             answer.give(Err(Error::new(
@@ -86,8 +89,8 @@ impl Drop for Service {
     }
 }
 
-impl Line {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl RequestQueue {
+    fn lock(&self) -> MutexGuard<'_, RequestQueueState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -112,9 +115,9 @@ impl Line {
     }
 }
 
-fn serve(settings: Settings, line: Arc<Line>) {
+fn serve(settings: Settings, line: Arc<RequestQueue>) {
     /// Lets the next request start a new thread if this one panics.
-    struct End(Arc<Line>);
+    struct End(Arc<RequestQueue>);
     impl Drop for End {
         fn drop(&mut self) {
             let mut state = self.0.lock();
@@ -144,9 +147,9 @@ enum Waited<T> {
     Taken,
 }
 
-struct Answer<T>(Arc<Mutex<Waited<T>>>);
+struct Responder<T>(Arc<Mutex<Waited<T>>>);
 
-impl<T> Answer<T> {
+impl<T> Responder<T> {
     fn is_wanted(&self) -> bool {
         Arc::strong_count(&self.0) > 1
     }
@@ -165,7 +168,7 @@ impl<T> Answer<T> {
     }
 }
 
-impl<T> Drop for Answer<T> {
+impl<T> Drop for Responder<T> {
     fn drop(&mut self) {
         self.give(Err(Error::internal("the thread that asks the schema registry has ended")));
     }

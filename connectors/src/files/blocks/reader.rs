@@ -24,7 +24,7 @@ pub struct BlockReader<D: BlockDecoder> {
     bad: BadRecords,
     /// The decoder's open file: consecutive splits may share it.
     open: Option<OpenFile>,
-    current: Option<Current>,
+    current: Option<CurrentSplit>,
     waiting: VecDeque<FileSplit>,
 }
 
@@ -35,17 +35,17 @@ struct OpenFile {
 }
 
 /// The split that is being read.
-struct Current {
+struct CurrentSplit {
     split: FileSplit,
     /// The block and the rows consumed in it.
     position: Position,
     is_in_block: bool,
 }
 
-impl Current {
+impl CurrentSplit {
     fn new(split: FileSplit) -> Self {
         let position = split.position.unwrap_or(Position { offset: split.start, lines: 0 });
-        Current { split, position, is_in_block: false }
+        CurrentSplit { split, position, is_in_block: false }
     }
 
     /// A split owns the blocks that begin in it; a file's last split owns all remaining ones.
@@ -74,7 +74,7 @@ impl<D: BlockDecoder> BlockReader<D> {
                 let Some(split) = self.waiting.pop_front() else { return Ok(()) };
                 opens -= 1;
                 // From here on snapshots include the split, even after an error.
-                self.current = Some(Current::new(split));
+                self.current = Some(CurrentSplit::new(split));
             }
             let Some(current) = &mut self.current else { return Ok(()) };
             let open = open_file(&mut self.open, &mut self.decoder, &current.split)?;
@@ -116,7 +116,7 @@ fn open_file<'a, D: BlockDecoder>(
 }
 
 /// Goes to the next block of the split; false if there is none.
-fn enter_block<D: BlockDecoder>(decoder: &mut D, current: &mut Current) -> Result<bool> {
+fn enter_block<D: BlockDecoder>(decoder: &mut D, current: &mut CurrentSplit) -> Result<bool> {
     let Position { offset, lines: skip } = current.position;
     let found = decoder.go_to(offset, skip)?.filter(|block| current.has(*block));
     if skip > 0 && found != Some(offset) {

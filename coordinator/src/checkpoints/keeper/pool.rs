@@ -44,7 +44,7 @@ pub(super) struct Bounds {
 
 /// The handle to the threads. When all clones are dropped, they drain the queue and exit.
 pub(super) struct Pool<W: Work> {
-    open: Arc<Open<W>>,
+    open: Arc<CloseOnDrop<W>>,
 }
 
 impl<W: Work> Clone for Pool<W> {
@@ -60,16 +60,16 @@ impl<W: Work> std::fmt::Debug for Pool<W> {
 }
 
 /// Closes the queue when the last handle is dropped.
-struct Open<W: Work>(Arc<Shared<W>>);
+struct CloseOnDrop<W: Work>(Arc<PoolState<W>>);
 
-impl<W: Work> Drop for Open<W> {
+impl<W: Work> Drop for CloseOnDrop<W> {
     fn drop(&mut self) {
         self.0.lock().is_closed = true;
         self.0.came.notify_all();
     }
 }
 
-struct Shared<W> {
+struct PoolState<W> {
     name: &'static str,
     bounds: Bounds,
     queue: Mutex<Queue<W>>,
@@ -110,7 +110,7 @@ impl<W: Work> Pool<W> {
             is_closed: false,
         };
         let (queue, came, run) = (Mutex::new(queue), Condvar::new(), Box::new(run));
-        Pool { open: Arc::new(Open(Arc::new(Shared { name, bounds, queue, came, run }))) }
+        Pool { open: Arc::new(CloseOnDrop(Arc::new(PoolState { name, bounds, queue, came, run }))) }
     }
 
     /// Queues `work`; returns it if the queue is full or no thread can run it.
@@ -170,7 +170,7 @@ impl<W: Work> Queue<W> {
     }
 }
 
-impl<W: Work> Shared<W> {
+impl<W: Work> PoolState<W> {
     /// Starts a thread; returns false if that fails and there is no other.
     fn start(self: &Arc<Self>, queue: &mut Queue<W>) -> bool {
         let shared = self.clone();
@@ -234,7 +234,7 @@ impl<W: Work> Shared<W> {
     }
 }
 
-impl<W: Work> Watched for Arc<Shared<W>> {
+impl<W: Work> Watched for Arc<PoolState<W>> {
     fn warn(&self, now: Instant) -> usize {
         let mut queue = self.lock();
         let (threads_max, waiting) = (self.bounds.threads, queue.waiting.len());

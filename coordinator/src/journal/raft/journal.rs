@@ -51,7 +51,7 @@ pub struct RaftJournal {
     orders: mpsc::Receiver<Order>,
     /// Notices from before the service loop started.
     early: VecDeque<Notice>,
-    under_way: Option<UnderWay>,
+    under_way: Option<PendingProposal>,
     metrics: watch::Receiver<RaftMetrics<u64, BasicNode>>,
     rest_addresses: RestAddresses,
     rest_changed: watch::Receiver<BTreeMap<u64, String>>,
@@ -68,7 +68,7 @@ pub struct RaftJournal {
 }
 
 /// An in-flight proposal.
-struct UnderWay {
+struct PendingProposal {
     proposal: u64,
     /// Whether openraft accepted the proposal.
     taken: Pin<Box<oneshot::Receiver<bool>>>,
@@ -390,7 +390,7 @@ impl Journal for RaftJournal {
     fn propose(&mut self, proposal: u64, events: Vec<Event>) -> Option<Vec<Event>> {
         debug_assert!(self.under_way.is_none() && proposal != MARK);
         let (tell, taken) = oneshot::channel();
-        self.under_way = Some(UnderWay { proposal, taken: Box::pin(taken) });
+        self.under_way = Some(PendingProposal { proposal, taken: Box::pin(taken) });
         let encoded: Result<Vec<_>, _> = events.iter().map(encode_event).collect();
         match encoded {
             Ok(events) => {

@@ -16,12 +16,12 @@ pub(super) enum Order {
 }
 
 /// The results of one call, with the timestamp of its record.
-struct Answer<O> {
+struct CallResults<O> {
     results: Vec<O>,
     timestamp: i64,
 }
 
-impl<O: 'static> Answer<O> {
+impl<O: 'static> CallResults<O> {
     fn emit(self, out: &mut Collector<O>) {
         self.results.into_iter().for_each(|result| out.collect_at(result, self.timestamp));
     }
@@ -30,12 +30,12 @@ impl<O: 'static> Answer<O> {
 /// Watermark and idleness signals waiting for earlier results. Only the latest of each kind matters, so the
 /// size is bounded however many arrive.
 #[derive(Clone, Copy, Default)]
-struct Waiting {
+struct WaitingSignals {
     watermark: Option<i64>,
     idle: Option<bool>,
 }
 
-impl Waiting {
+impl WaitingSignals {
     fn add(&mut self, signal: Signal) {
         match signal {
             Signal::Watermark(watermark) => self.watermark = Some(watermark),
@@ -73,11 +73,11 @@ struct Segment<O> {
     /// Number of calls still pending.
     missing: usize,
     /// Ordered: one entry per call. Unordered: the completed calls.
-    answers: VecDeque<Option<Answer<O>>>,
+    answers: VecDeque<Option<CallResults<O>>>,
     /// Ordered only: index of the first entry.
     first: u64,
     /// The signals that follow these calls.
-    then: Waiting,
+    then: WaitingSignals,
 }
 
 /// A call's position in the result queue.
@@ -115,7 +115,7 @@ impl<O: 'static> Results<O> {
     /// Reserves a position for the next call.
     pub fn add(&mut self) -> ResultSlot {
         if self.segments.back().is_none_or(|segment| !segment.then.is_empty()) {
-            let (answers, then) = (VecDeque::new(), Waiting::default());
+            let (answers, then) = (VecDeque::new(), WaitingSignals::default());
             self.segments.push_back(Segment { missing: 0, answers, first: 0, then });
         }
         let number = self.first + self.segments.len() as u64 - 1;
@@ -137,7 +137,7 @@ impl<O: 'static> Results<O> {
     /// Stores a call's results.
     pub fn answer(&mut self, place: ResultSlot, results: Vec<O>, timestamp: i64) {
         let segment = &mut self.segments[(place.segment - self.first) as usize];
-        let answer = Some(Answer { results, timestamp });
+        let answer = Some(CallResults { results, timestamp });
         segment.missing -= 1;
         match self.order {
             Order::Ordered => segment.answers[(place.index - segment.first) as usize] = answer,

@@ -245,12 +245,12 @@ impl<E: Record> RunWriter<E> {
 struct Source<E> {
     /// The current record.
     head: Option<(E, i64)>,
-    current: Current<E>,
+    current: SortedCursor<E>,
     file: Option<Rc<SpillFile>>,
     blocks: std::vec::IntoIter<Block>,
 }
 
-enum Current<E> {
+enum SortedCursor<E> {
     Block(BatchIntoIter<E>),
     Memory(std::vec::IntoIter<(E, i64)>),
 }
@@ -259,21 +259,21 @@ impl<E: Record> Source<E> {
     fn of_run(run: Run) -> Self {
         Source {
             head: None,
-            current: Current::Block(Batch::default().into_iter()),
+            current: SortedCursor::Block(Batch::default().into_iter()),
             file: Some(run.file),
             blocks: run.blocks.into_iter(),
         }
     }
 
     fn in_memory(entries: Vec<(E, i64)>) -> Self {
-        let current = Current::Memory(entries.into_iter());
+        let current = SortedCursor::Memory(entries.into_iter());
         Source { head: None, current, file: None, blocks: Vec::new().into_iter() }
     }
 
     fn advance(&mut self) -> Result<()> {
         self.head = match &mut self.current {
-            Current::Memory(entries) => entries.next(),
-            Current::Block(records) => match (records.next(), &self.file) {
+            SortedCursor::Memory(entries) => entries.next(),
+            SortedCursor::Block(records) => match (records.next(), &self.file) {
                 (None, Some(file)) => match self.blocks.next() {
                     Some(block) => {
                         *records = file.read(block)?.into_iter();

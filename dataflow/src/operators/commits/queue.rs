@@ -7,29 +7,29 @@ use flott_schema::ids::JobId;
 use crate::sink::{CommitId, CommitSettings};
 
 /// The unit of one commit call: one committable, or all of a checkpoint.
-struct Work<C> {
+struct CommitUnit<C> {
     committables: Vec<C>,
     /// Number of attempts started.
     attempts: u32,
 }
 
 /// The committables of one checkpoint.
-struct Group<C> {
+struct CheckpointCommits<C> {
     id: CommitId,
     restored: bool,
     /// Its checkpoint is complete, or no checkpoint will follow.
     due: bool,
-    ready: VecDeque<Work<C>>,
+    ready: VecDeque<CommitUnit<C>>,
     /// Attempts in flight by slot, with their deadlines.
-    under_way: BTreeMap<u32, (i64, Work<C>)>,
+    under_way: BTreeMap<u32, (i64, CommitUnit<C>)>,
     /// Scheduled retries, by time and sequence number.
-    later: BTreeMap<(i64, u64), Work<C>>,
+    later: BTreeMap<(i64, u64), CommitUnit<C>>,
 }
 
-impl<C> Group<C> {
+impl<C> CheckpointCommits<C> {
     fn new(id: CommitId, restored: bool) -> Self {
         let (ready, under_way, later) = (VecDeque::new(), BTreeMap::new(), BTreeMap::new());
-        Group { id, restored, due: restored, ready, under_way, later }
+        CheckpointCommits { id, restored, due: restored, ready, under_way, later }
     }
 
     fn is_empty(&self) -> bool {
@@ -70,7 +70,7 @@ pub enum Verdict {
 /// pending commits are dropped with its tasks. Without checkpoints everything waits for the end of the input,
 /// the only point where output may become visible.
 pub struct Queue<C> {
-    groups: VecDeque<Group<C>>,
+    groups: VecDeque<CheckpointCommits<C>>,
     /// Whether one call commits all committables of a checkpoint.
     together: bool,
     settings: CommitSettings,
@@ -110,9 +110,9 @@ impl<C> Queue<C> {
         let group = self.group(id, restored);
         match (together, group.ready.back_mut()) {
             (true, Some(work)) => work.committables.extend(prepared),
-            (true, None) => group.ready.push_back(Work { committables: prepared, attempts: 0 }),
+            (true, None) => group.ready.push_back(CommitUnit { committables: prepared, attempts: 0 }),
             (false, _) => {
-                let work = |committable| Work { committables: vec![committable], attempts: 0 };
+                let work = |committable| CommitUnit { committables: vec![committable], attempts: 0 };
                 group.ready.extend(prepared.into_iter().map(work));
             }
         }
@@ -120,18 +120,18 @@ impl<C> Queue<C> {
 
     /// Finds or inserts a checkpoint's group, in order. A global committer may get a checkpoint's
     /// committables after those of the next: a lagging input delivers them after the checkpoint was aborted.
-    fn group(&mut self, id: CommitId, restored: bool) -> &mut Group<C> {
+    fn group(&mut self, id: CommitId, restored: bool) -> &mut CheckpointCommits<C> {
         let order = |id: CommitId| match id.checkpoint {
             CommitId::NO_CHECKPOINT => u64::MAX,
             checkpoint => checkpoint,
         };
         // Due groups may be in flight, so they stay in front.
-        let before = |group: &Group<C>| restored || group.due || order(group.id) <= order(id);
+        let before = |group: &CheckpointCommits<C>| restored || group.due || order(group.id) <= order(id);
         let last = self.groups.iter().rposition(before);
         let is_there = |at: &usize| (self.groups[*at].id, self.groups[*at].restored) == (id, restored);
         let at = last.filter(is_there).unwrap_or_else(|| {
             let at = last.map_or(0, |last| last + 1);
-            self.groups.insert(at, Group::new(id, restored));
+            self.groups.insert(at, CheckpointCommits::new(id, restored));
             at
         });
         &mut self.groups[at]

@@ -55,7 +55,7 @@ impl<L, R> Clone for JoinOptions<L, R> {
 pub struct IntervalJoin<SL: KeySelector<L>, SR, L, R, O, F> {
     left: Side<SL, L>,
     right: Side<SR, R>,
-    waiting: Waiting<SL::Key, L, R>,
+    waiting: JoinBuffers<SL::Key, L, R>,
     function: F,
     out: PhantomData<fn() -> O>,
 }
@@ -71,7 +71,7 @@ struct Side<S, T> {
 }
 
 /// The records of both inputs that may still find a match.
-struct Waiting<K, L, R> {
+struct JoinBuffers<K, L, R> {
     state: KeyedState<K>,
     buffers: ValueState<Buffers<L, R>>,
     ctx: OperatorContext,
@@ -87,7 +87,7 @@ impl<SL: KeySelector<L>, SR, L, R, O, F> IntervalJoin<SL, SR, L, R, O, F> {
         let left = Side { selector: left, interval, late: left_late, name: "first" };
         let mirrored = interval.mirrored();
         let right = Side { selector: right, interval: mirrored, late: right_late, name: "second" };
-        let waiting = Waiting {
+        let waiting = JoinBuffers {
             state: KeyedState::default(),
             buffers: ValueState::default(),
             ctx: ctx.clone(),
@@ -114,7 +114,7 @@ impl<SL: KeySelector<L>, SR, L, R, O, F> IntervalJoin<SL, SR, L, R, O, F> {
     }
 }
 
-impl<K: Key, L: Record, R: Record> Waiting<K, L, R> {
+impl<K: Key, L: Record, R: Record> JoinBuffers<K, L, R> {
     fn register(&mut self) -> Result<()> {
         self.buffers = ValueState::register(self.state.store(), "buffers", None)?;
         Ok(())

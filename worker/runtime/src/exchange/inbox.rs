@@ -34,19 +34,19 @@ pub struct InputPlan {
 /// All receiving ends of an executor.
 #[derive(Default)]
 pub(super) struct Inbox {
-    channels: Mutex<HashMap<ChannelId, Entry>>,
+    channels: Mutex<HashMap<ChannelId, InboxEntry>>,
     stale_frames: AtomicU64,
     stale_logged: AtomicBool,
 }
 
 #[derive(Default)]
-struct Entry {
-    current: Option<Current>,
+struct InboxEntry {
+    current: Option<CurrentAttempt>,
     /// Items that arrived before their deployment.
     early: Option<(u32, VecDeque<Item>)>,
 }
 
-struct Current {
+struct CurrentAttempt {
     attempt: AttemptId,
     from: WorkerId,
     number: u32,
@@ -57,7 +57,7 @@ struct Current {
     ended: bool,
 }
 
-impl Current {
+impl CurrentAttempt {
     fn deliver(&mut self, channel: ChannelId, item: Item) {
         self.ended |= matches!(item, Item::Signal(Signal::EndOfInput));
         if let Item::Remote(frame) = &item
@@ -78,7 +78,7 @@ impl Current {
 }
 
 impl Inbox {
-    fn lock(&self) -> MutexGuard<'_, HashMap<ChannelId, Entry>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<ChannelId, InboxEntry>> {
         // The map is always consistent, even if a lock holder panicked.
         self.channels.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -125,7 +125,7 @@ impl Inbox {
     /// Opens a receiving end and delivers buffered items first.
     pub fn open(self: &Arc<Self>, plan: InputPlan) -> RemoteInput {
         let epoch = plan.attempt.job_epoch;
-        let mut current = Current {
+        let mut current = CurrentAttempt {
             attempt: plan.attempt,
             from: plan.from,
             number: plan.number,

@@ -13,12 +13,12 @@ use super::header::ChannelId;
 /// The queue of one direction of a connection.
 #[derive(Default)]
 pub(super) struct Outbox {
-    inner: Mutex<Inner>,
+    inner: Mutex<OutboxQueue>,
     ready: Notify,
 }
 
 #[derive(Default)]
-struct Inner {
+struct OutboxQueue {
     frames: VecDeque<Vec<u8>>,
     /// The index in `frames` of each channel's last frame, if that is a watermark.
     watermarks: HashMap<(u32, ChannelId), usize>,
@@ -28,7 +28,7 @@ struct Inner {
 }
 
 impl Outbox {
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, OutboxQueue> {
         // The queue is always consistent, even if a lock holder panicked.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -55,7 +55,7 @@ impl Outbox {
         self.append(guard, frame);
     }
 
-    fn append(&self, mut inner: MutexGuard<'_, Inner>, frame: Vec<u8>) {
+    fn append(&self, mut inner: MutexGuard<'_, OutboxQueue>, frame: Vec<u8>) {
         if inner.closed {
             return;
         }

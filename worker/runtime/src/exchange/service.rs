@@ -113,7 +113,7 @@ impl Exchange {
             .map_err(|error| Error::io("exchange", error))?;
         let (events_in, events) = mpsc::channel(EVENTS_CAPACITY);
         let (stop, stopped) = watch::channel(false);
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ExchangeShared {
             router: Arc::new(Router::new(options.compression)),
             options,
             state: Mutex::default(),
@@ -158,13 +158,13 @@ impl Drop for Exchange {
 /// Opens the ends of channels. Cheap to clone.
 #[derive(Clone)]
 pub struct Handle {
-    shared: Arc<Shared>,
+    shared: Arc<ExchangeShared>,
 }
 
-struct Shared {
+struct ExchangeShared {
     options: ExchangeOptions,
     router: Arc<Router>,
-    state: Mutex<State>,
+    state: Mutex<ExchangeState>,
     /// Signals that a connection needs opening.
     wanted: Notify,
     events: mpsc::Sender<Event>,
@@ -172,7 +172,7 @@ struct Shared {
 }
 
 #[derive(Default)]
-struct State {
+struct ExchangeState {
     hosts: HashMap<WorkerId, String>,
     /// Connections opened from here.
     outgoing: HashMap<WorkerId, Arc<Peer>>,
@@ -206,7 +206,7 @@ impl Handle {
     /// Attaches this executor's spooled results and alignment groups.
     pub fn attach(&self, spools: Arc<SpoolStore>, alignment: Arc<AlignmentRegistry>) {
         self.shared.router.spooled.attach(spools);
-        let shared: Weak<Shared> = Arc::downgrade(&self.shared);
+        let shared: Weak<ExchangeShared> = Arc::downgrade(&self.shared);
         alignment.connect(Box::new(move |group, watermark_ms| {
             if let Some(shared) = shared.upgrade() {
                 shared.tell_alignment(group, watermark_ms);
@@ -269,8 +269,8 @@ impl Handle {
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl ExchangeShared {
+    fn lock(&self) -> MutexGuard<'_, ExchangeState> {
         // The state is always consistent, even if a lock holder panicked.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -80,19 +80,19 @@ impl Write for Timed {
     }
 }
 
-enum Line {
+enum BrokerSocket {
     Plain(Timed),
     Encrypted(Box<SslStream<Timed>>),
 }
 
-impl Line {
+impl BrokerSocket {
     fn until(&mut self, deadline: Instant) -> &mut (dyn ReadWrite + '_) {
         match self {
-            Line::Plain(line) => {
+            BrokerSocket::Plain(line) => {
                 line.deadline = deadline;
                 line
             }
-            Line::Encrypted(line) => {
+            BrokerSocket::Encrypted(line) => {
                 line.get_mut().deadline = deadline;
                 &mut **line
             }
@@ -100,7 +100,7 @@ impl Line {
     }
 }
 
-impl Line {
+impl BrokerSocket {
     /// Reads `length` bytes within the current deadline.
     fn read_whole(&mut self, length: usize) -> io::Result<Vec<u8>> {
         // The length may be bogus, but the OS only commits memory as bytes arrive.
@@ -108,8 +108,8 @@ impl Line {
         while bytes.len() < length {
             let wanted = (length - bytes.len()).min(PIECE);
             let read = match self {
-                Line::Plain(line) => line.append_to(&mut bytes, wanted)?,
-                Line::Encrypted(line) => (&mut **line).take(wanted as u64).read_to_end(&mut bytes)?,
+                BrokerSocket::Plain(line) => line.append_to(&mut bytes, wanted)?,
+                BrokerSocket::Encrypted(line) => (&mut **line).take(wanted as u64).read_to_end(&mut bytes)?,
             };
             if read == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -124,7 +124,7 @@ impl<T: Read + Write> ReadWrite for T {}
 
 /// An authenticated connection.
 pub(crate) struct Connection {
-    line: Line,
+    line: BrokerSocket,
     broker: String,
     client_id: StrBytes,
     next_id: i32,
@@ -145,8 +145,8 @@ impl Connection {
         };
         let line = connect(&host, port, deadline).map_err(away)?;
         let line = match security.encrypt(&host, line).at(|| format!("broker {broker}"))? {
-            Ok(encrypted) => Line::Encrypted(Box::new(encrypted)),
-            Err(plain) => Line::Plain(plain),
+            Ok(encrypted) => BrokerSocket::Encrypted(Box::new(encrypted)),
+            Err(plain) => BrokerSocket::Plain(plain),
         };
         let mut connection = Connection {
             line,
@@ -208,8 +208,8 @@ impl Connection {
     /// A second handle to the socket, for shutting it down from elsewhere.
     pub fn handle(&self) -> io::Result<TcpStream> {
         match &self.line {
-            Line::Plain(line) => line.socket.try_clone(),
-            Line::Encrypted(line) => line.get_ref().socket.try_clone(),
+            BrokerSocket::Plain(line) => line.socket.try_clone(),
+            BrokerSocket::Encrypted(line) => line.get_ref().socket.try_clone(),
         }
     }
 

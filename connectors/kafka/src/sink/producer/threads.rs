@@ -36,32 +36,32 @@ const IDLE: Duration = Duration::from_secs(240);
 
 /// Writes to brokers. Dropping it discards unacknowledged messages; its threads exit soon after.
 pub struct Producer {
-    shared: Arc<Shared>,
+    shared: Arc<ProducerShared>,
     /// Whether anything was written since the last `take_written`.
     written: bool,
 }
 
 /// A guard for queueing messages.
 pub struct Queue<'a> {
-    shared: &'a Shared,
-    guarded: MutexGuard<'a, Guarded>,
+    shared: &'a ProducerShared,
+    guarded: MutexGuard<'a, ProducerLocked>,
     written: &'a mut bool,
     now: Instant,
     now_ms: i64,
 }
 
-struct Shared {
+struct ProducerShared {
     settings: Settings,
     security: Security,
     transactional_id: Option<TransactionalId>,
-    guarded: Mutex<Guarded>,
+    guarded: Mutex<ProducerLocked>,
     /// Signaled when there may be records to send.
     has_work: Condvar,
     /// Signaled when a request may be due, or everything is acknowledged.
     has_news: Condvar,
 }
 
-struct Guarded {
+struct ProducerLocked {
     state: State,
     is_closed: bool,
     /// The brokers that have a thread, each with a socket handle to interrupt it.
@@ -74,11 +74,11 @@ impl Producer {
         let settings = Settings::of(config)?;
         let state = State::new(settings.limits.clone());
         let id = config.get("transactional.id").map(|id| TransactionalId(StrBytes::from_string(id.into())));
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ProducerShared {
             settings,
             security: Security::of(config, Doing::Writing)?,
             transactional_id: id,
-            guarded: Mutex::new(Guarded { state, is_closed: false, threads: BTreeMap::new() }),
+            guarded: Mutex::new(ProducerLocked { state, is_closed: false, threads: BTreeMap::new() }),
             has_work: Condvar::new(),
             has_news: Condvar::new(),
         });
@@ -188,13 +188,13 @@ impl Drop for Queue<'_> {
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Guarded> {
+impl ProducerShared {
+    fn lock(&self) -> MutexGuard<'_, ProducerLocked> {
         self.guarded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Wakes the threads that have work.
-    fn call(&self, guarded: &Guarded) {
+    fn call(&self, guarded: &ProducerLocked) {
         self.has_work.notify_all();
         let is_missing = |broker: &i32| !guarded.threads.contains_key(broker);
         if guarded.state.has_errand() || guarded.state.in_use().iter().any(is_missing) {
@@ -273,7 +273,7 @@ impl Shared {
     }
 
     /// Starts a thread for each broker that leads partitions with queued records.
-    fn attend(self: &Arc<Self>, guarded: &mut Guarded) {
+    fn attend(self: &Arc<Self>, guarded: &mut ProducerLocked) {
         for broker in guarded.state.in_use() {
             if guarded.threads.contains_key(&broker) {
                 continue;

@@ -33,16 +33,16 @@ const FIND: Duration = Duration::from_secs(5);
 const IDLE: Duration = Duration::from_secs(10);
 
 /// Fetches for one reader. Dropping it does not block; its threads exit soon after.
-pub struct Fetcher(Arc<Shared>);
+pub struct Fetcher(Arc<FetcherShared>);
 
-struct Shared {
-    settings: Settings,
-    guarded: Mutex<Guarded>,
+struct FetcherShared {
+    settings: FetchSettings,
+    guarded: Mutex<FetcherLocked>,
     /// Signaled when there may be work.
     changed: Condvar,
 }
 
-struct Guarded {
+struct FetcherLocked {
     state: State,
     waker: Option<Waker>,
     is_closed: bool,
@@ -51,7 +51,7 @@ struct Guarded {
 }
 
 /// Fetch settings from a client configuration.
-struct Settings {
+struct FetchSettings {
     brokers: String,
     security: Security,
     wait_ms: i32,
@@ -75,7 +75,7 @@ impl Fetcher {
             partition_bytes: partition_bytes as usize,
             propagation: millis("topic.metadata.propagation.max.ms", 30_000)?,
         };
-        let settings = Settings {
+        let settings = FetchSettings {
             brokers: config.get("bootstrap.servers").unwrap_or_default().into(),
             security: Security::of(config, Doing::Reading)?,
             wait_ms: number("fetch.wait.max.ms", 500)?,
@@ -88,11 +88,16 @@ impl Fetcher {
             rack: config.get("client.rack").unwrap_or_default().into(),
             timeout: millis("socket.timeout.ms", 30_000)?,
         };
-        let guarded =
-            Guarded { state: State::new(limits), waker: None, is_closed: false, threads: BTreeMap::new() };
-        let shared = Arc::new(Shared { settings, guarded: Mutex::new(guarded), changed: Condvar::new() });
+        let guarded = FetcherLocked {
+            state: State::new(limits),
+            waker: None,
+            is_closed: false,
+            threads: BTreeMap::new(),
+        };
+        let shared =
+            Arc::new(FetcherShared { settings, guarded: Mutex::new(guarded), changed: Condvar::new() });
         let cluster = Cluster::of(config, Doing::Reading)?;
-        Shared::start(&shared, "kafka-find", move |shared| shared.find(cluster))?;
+        FetcherShared::start(&shared, "kafka-find", move |shared| shared.find(cluster))?;
         Ok(Fetcher(shared))
     }
 
@@ -143,28 +148,32 @@ impl Drop for Fetcher {
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Guarded> {
+impl FetcherShared {
+    fn lock(&self) -> MutexGuard<'_, FetcherLocked> {
         self.guarded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn start(
-        shared: &Arc<Shared>,
+        shared: &Arc<FetcherShared>,
         name: &str,
-        work: impl FnOnce(&Arc<Shared>) + Send + 'static,
+        work: impl FnOnce(&Arc<FetcherShared>) + Send + 'static,
     ) -> Result<()> {
         let shared = shared.clone();
         start(name, move || work(&shared))
     }
 
     /// Waits for a state change, at most until `until`.
-    fn wait<'a>(&self, guarded: MutexGuard<'a, Guarded>, until: Option<Instant>) -> MutexGuard<'a, Guarded> {
+    fn wait<'a>(
+        &self,
+        guarded: MutexGuard<'a, FetcherLocked>,
+        until: Option<Instant>,
+    ) -> MutexGuard<'a, FetcherLocked> {
         let time = until.map_or(IDLE, |until| until.saturating_duration_since(Instant::now()));
         self.changed.wait_timeout(guarded, time).unwrap_or_else(PoisonError::into_inner).0
     }
 
     /// Wakes the reader if it has events.
-    fn wake(guarded: &mut Guarded) {
+    fn wake(guarded: &mut FetcherLocked) {
         if guarded.state.has_news()
             && let Some(waker) = guarded.waker.take()
         {
@@ -227,7 +236,7 @@ impl Shared {
     }
 
     /// Starts a thread for each broker in use.
-    fn attend(self: &Arc<Self>, guarded: &mut Guarded) {
+    fn attend(self: &Arc<Self>, guarded: &mut FetcherLocked) {
         for broker in guarded.state.in_use() {
             if guarded.threads.contains_key(&broker) {
                 continue;
@@ -271,7 +280,7 @@ impl Shared {
                 self.connected(&mut connection, broker, &address).and_then(|connection| match &todo {
                     Todo::Fetch(wants, room, soon) => self.records(connection, wants, *room, *soon),
                     Todo::Offsets(wants) => self.offsets(connection, wants),
-                    Todo::Wait(_) => Ok(Answer::default()),
+                    Todo::Wait(_) => Ok(PartitionResults::default()),
                 });
             guarded = self.lock();
             let now = Instant::now();
@@ -327,7 +336,7 @@ impl Shared {
         wants: &[Want],
         room: usize,
         soon: bool,
-    ) -> Result<Answer> {
+    ) -> Result<PartitionResults> {
         let settings = &self.settings;
         let wait_ms = if soon { settings.wait_ms.min(SOON_MS) } else { settings.wait_ms };
         // Older brokers do not detect log divergence.
@@ -378,10 +387,10 @@ impl Shared {
                 fetched.push(((*want).clone(), answer));
             }
         }
-        Ok(Answer { fetched, offsets: Vec::new() })
+        Ok(PartitionResults { fetched, offsets: Vec::new() })
     }
 
-    fn offsets(&self, connection: &mut Connection, wants: &[Want]) -> Result<Answer> {
+    fn offsets(&self, connection: &mut Connection, wants: &[Want]) -> Result<PartitionResults> {
         let topics = by_topic(wants, |want| {
             ListOffsetsPartition::default()
                 .with_partition_index(want.place.partition)
@@ -406,13 +415,13 @@ impl Shared {
                 }
             }
         }
-        Ok(Answer { fetched: Vec::new(), offsets })
+        Ok(PartitionResults { fetched: Vec::new(), offsets })
     }
 }
 
 /// A broker's per-partition results.
 #[derive(Default)]
-struct Answer {
+struct PartitionResults {
     fetched: Vec<(Want, Fetched)>,
     offsets: Vec<(Want, i16, i64)>,
 }
