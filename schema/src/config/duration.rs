@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::value::ConfigValue;
+use super::value::{ConfigValue, split_unit};
 
 /// Units from the longest to the shortest: names in lower case (the first is the one written), nanoseconds.
 const UNITS: &[(&[&str], u128)] = &[
@@ -17,19 +17,7 @@ const UNITS: &[(&[&str], u128)] = &[
 
 /// Parses `10 s`, `3min`, `100ms`, `1 d`; a bare number means milliseconds, as in Flink.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let text = text.trim();
-    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (digits, unit) = text.split_at(end);
-    if digits.is_empty() {
-        return Err("does not start with a number".into());
-    }
-    let unit = unit.trim().to_lowercase();
-    let unit = if unit.is_empty() { "ms" } else { unit.as_str() };
-    let nanos_of_unit = UNITS
-        .iter()
-        .find(|(names, _)| names.contains(&unit))
-        .map(|(_, nanos)| *nanos)
-        .ok_or_else(|| format!("unknown unit `{unit}`, the units are d, h, min, s, ms, us, ns"))?;
+    let (digits, nanos_of_unit) = split_unit(text, UNITS, "ms", "d, h, min, s, ms, us, ns")?;
     let too_long = || "too long".to_string();
     let nanos = digits
         .parse::<u128>()

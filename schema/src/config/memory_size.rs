@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::value::ConfigValue;
+use super::value::{ConfigValue, split_unit};
 
 /// A number of bytes, written `64mb` or `1 gb`. All units are powers of 1,024.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -47,19 +47,7 @@ impl FromStr for MemorySize {
 
     /// Parses `64mb`, `1 gb`, `32k`; a bare number means bytes, as in Flink.
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = text.trim();
-        let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-        let (digits, unit) = text.split_at(end);
-        if digits.is_empty() {
-            return Err("does not start with a number".into());
-        }
-        let unit = unit.trim().to_lowercase();
-        let unit = if unit.is_empty() { "b" } else { unit.as_str() };
-        let bytes_of_unit = UNITS
-            .iter()
-            .find(|(names, _)| names.contains(&unit))
-            .map(|(_, bytes)| *bytes)
-            .ok_or_else(|| format!("unknown unit `{unit}`, the units are b, kb, mb, gb, tb"))?;
+        let (digits, bytes_of_unit) = split_unit(text, UNITS, "b", "b, kb, mb, gb, tb")?;
         digits
             .parse::<u64>()
             .ok()

@@ -122,3 +122,24 @@ impl ConfigValue for f64 {
         format!("{self:?}")
     }
 }
+
+/// Splits a quantity into its digits and the factor of its unit. `listed` names the units in errors.
+pub(super) fn split_unit<'a, F: Copy>(
+    text: &'a str,
+    units: &[(&[&str], F)],
+    default: &str,
+    listed: &str,
+) -> Result<(&'a str, F), String> {
+    let text = text.trim();
+    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let (digits, unit) = text.split_at(end);
+    if digits.is_empty() {
+        return Err("does not start with a number".into());
+    }
+    let unit = unit.trim().to_lowercase();
+    let unit = if unit.is_empty() { default } else { unit.as_str() };
+    match units.iter().find(|(names, _)| names.contains(&unit)) {
+        Some((_, factor)) => Ok((digits, *factor)),
+        None => Err(format!("unknown unit `{unit}`, the units are {listed}")),
+    }
+}
