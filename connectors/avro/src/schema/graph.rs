@@ -133,7 +133,13 @@ impl Shape {
 
     /// A human-readable description.
     pub fn word(&self) -> String {
-        let kind = match self {
+        let kind = self.kind();
+        self.name().map_or_else(|| kind.to_string(), |name| format!("{kind} {}", name.full))
+    }
+
+    /// The type's keyword in a schema.
+    pub fn kind(&self) -> &'static str {
+        match self {
             Shape::Undefined(_) => "an undefined type",
             Shape::Null => "null",
             Shape::Boolean => "boolean",
@@ -149,8 +155,7 @@ impl Shape {
             Shape::Record(_) => "record",
             Shape::Enum(_) => "enum",
             Shape::Fixed(_) => "fixed",
-        };
-        self.name().map_or_else(|| kind.to_string(), |name| format!("{kind} {}", name.full))
+        }
     }
 }
 

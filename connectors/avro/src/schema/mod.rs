@@ -19,7 +19,7 @@ use flott_registry::Registered;
 use flott_schema::{Error, Result};
 use serde_json::Value as Json;
 
-use graph::{Graph, Shape};
+use graph::Graph;
 
 /// An Avro schema.
 ///
@@ -82,20 +82,8 @@ impl Schema {
 
     /// The full name of the root record, or else the root type's name.
     pub fn name(&self) -> &str {
-        match self.0.graph.shape(self.0.graph.root) {
-            Shape::Null => "null",
-            Shape::Boolean => "boolean",
-            Shape::Int => "int",
-            Shape::Long => "long",
-            Shape::Float => "float",
-            Shape::Double => "double",
-            Shape::Bytes => "bytes",
-            Shape::Text => "string",
-            Shape::Array(_) => "array",
-            Shape::Map(_) => "map",
-            Shape::Union(_) => "union",
-            shape => shape.name().map_or("", |name| &name.full),
-        }
+        let shape = self.0.graph.shape(self.0.graph.root);
+        shape.name().map_or(shape.kind(), |name| &name.full)
     }
 
     /// Avro's 64-bit fingerprint, used in the single-object prefix.

@@ -85,19 +85,9 @@ pub fn named(graph: &Graph, branches: &[Id], name: &str) -> Option<usize> {
             shape if shape.name().is_some() => {
                 return shape.name().is_some_and(|own| own.full == name || own.short() == name);
             }
-            Shape::Bytes if matches!(node.logical, Some(Logical::Decimal { .. })) => "Decimal",
             Shape::Bytes if node.logical == Some(Logical::BigDecimal) => "BigDecimal",
-            Shape::Null => "Null",
-            Shape::Boolean => "Boolean",
-            Shape::Int => "Int",
-            Shape::Long => "Long",
-            Shape::Float => "Float",
-            Shape::Double => "Double",
-            Shape::Bytes => "Bytes",
-            Shape::Text => "String",
-            Shape::Array(_) => "Array",
-            Shape::Map(_) => "Map",
-            _ => return false,
+            Shape::Union(_) | Shape::Undefined(_) => return false,
+            _ => node.branch_name(),
         };
         word == name
     })
