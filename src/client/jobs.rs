@@ -5,7 +5,7 @@ use flott_schema::{Error, Result};
 
 use super::error::ClientError;
 use super::transport::Client;
-use super::views::{ExceptionHistory, JobDetails, JobOverview, JobsOverview};
+use super::views::{ExceptionHistory, JobDetails, JobOverview, JobsOverview, has_ended};
 
 /// Maximum number of candidates listed in an error.
 const NAMED_MAX: usize = 5;
@@ -35,6 +35,18 @@ impl Client {
     pub fn find_job(&self, text: &str) -> Result<JobOverview> {
         let jobs = self.jobs().map_err(ClientError::into_error)?;
         find(text, jobs)
+    }
+
+    /// Like `find_job`, but rejects a job that has ended.
+    pub fn find_live_job(&self, text: &str) -> Result<JobOverview> {
+        let job = self.find_job(text)?;
+        if has_ended(&job.state) {
+            return Err(Error::bad_input(format!(
+                "job {} ('{}') has already ended: {}",
+                job.jid, job.name, job.state
+            )));
+        }
+        Ok(job)
     }
 }
 

@@ -45,13 +45,7 @@ impl Arguments {
     /// Cancels the job.
     pub fn run(self) -> Result<ExitCode> {
         let client = self.connection.client()?;
-        let job = client.find_job(&self.job)?;
-        if has_ended(&job.state) {
-            return Err(Error::bad_input(format!(
-                "job {} ('{}') has already ended: {}",
-                job.jid, job.name, job.state
-            )));
-        }
+        let job = client.find_live_job(&self.job)?;
         client.cancel(&job.jid).map_err(ClientError::into_error)?;
         let state = match self.no_wait {
             true => "CANCELLING".to_string(),

@@ -60,13 +60,7 @@ impl Arguments {
     /// Rescales the job.
     pub fn run(self) -> Result<ExitCode> {
         let client = self.connection.client()?;
-        let found = client.find_job(&self.job)?;
-        if has_ended(&found.state) {
-            return Err(Error::bad_input(format!(
-                "job {} ('{}') has already ended: {}",
-                found.jid, found.name, found.state
-            )));
-        }
+        let found = client.find_live_job(&self.job)?;
         let job = client.job(&found.jid).map_err(ClientError::into_error)?;
         let before = client.requirements(&job.jid).map_err(ClientError::into_error)?;
         let wanted = self.wanted(&job)?;

@@ -55,13 +55,7 @@ impl Arguments {
     /// Stops the job.
     pub fn run(self) -> Result<ExitCode> {
         let client = self.connection.client()?;
-        let job = client.find_job(&self.job)?;
-        if has_ended(&job.state) {
-            return Err(Error::bad_input(format!(
-                "job {} ('{}') has already ended: {}",
-                job.jid, job.name, job.state
-            )));
-        }
+        let job = client.find_live_job(&self.job)?;
         let folder =
             self.savepoint_path.as_deref().map(|folder| savepoint_folder(&client, folder)).transpose()?;
         let started = client.start_stop(&job.jid, folder.as_deref(), self.drain, self.format.into());
