@@ -2,10 +2,12 @@
 
 use std::hint::select_unpredictable;
 
+use flott_dataflow::state::prefetch;
+
 use super::config::NexmarkConfig;
 use super::model::{Auction, Bid, Event, Person};
 use super::price::price;
-use super::random::{Random, below};
+use super::random::{Random, below, halves};
 use super::text::Text;
 use super::timeline::{EventPosition, Stride, Timeline};
 use super::word_pools::WordPools;
@@ -47,7 +49,7 @@ pub(super) struct EventMaker {
     person_average_bytes: u32,
     auction_average_bytes: u32,
     bid_extra: ExtraLength,
-    words: &'static WordPools,
+    pub words: &'static WordPools,
 }
 
 /// The lengths that `extra` may have.
@@ -119,39 +121,57 @@ impl EventMaker {
     /// The bid at a position, which must be a bid's.
     #[inline(always)]
     pub fn bid(&self, place: EventPosition) -> Bid {
-        let mut random = Random::new(self.seed, place.number);
-
-        let last_auction = (place.epoch as i64 + 1) * self.auctions_per_epoch - 1;
-        let (hot_draw, draw) = random.pair();
-        let any_auction = self.open_auction(draw, last_auction);
-        let hot_auction = last_auction / HOT_EVERY * HOT_EVERY;
-        let is_hot = below(hot_draw, self.hot_auction_ratio) > 0;
-        let auction = select_unpredictable(is_hot, hot_auction, any_auction);
-
-        let last_person = (place.epoch as i64 + 1) * self.people_per_epoch - 1;
-        let (hot_draw, draw) = random.pair();
-        let any_bidder = self.active_person(draw, last_person);
-        // The second of the hundred; the first is the hot seller.
-        let hot_bidder = last_person / HOT_EVERY * HOT_EVERY + 1;
-        let is_hot = below(hot_draw, self.hot_bidder_ratio) > 0;
-        let bidder = select_unpredictable(is_hot, hot_bidder, any_bidder);
-
+        let mut random = self.random(place.number);
+        let auction = self.bid_auction(place, random.pair());
+        let bidder = self.bidder(place, random.pair());
         let price = price(random.word());
-        let (channel, url) = self.words.channel(random.pair());
-        Bid {
-            auction: FIRST_AUCTION_ID + auction,
-            // Twice: see `Bid::bidder`.
-            bidder: FIRST_PERSON_ID + FIRST_PERSON_ID + bidder,
-            price,
-            channel,
-            url,
-            date_time: place.timestamp_ms,
-            extra: self.bid_extra.cut(self.words, random.pair()),
+        let (channel, url) = self.words.channel(WordPools::channel_number(random.pair()));
+        let extra = self.bid_extra(random.pair());
+        Bid { auction, bidder, price, channel, url, date_time: place.timestamp_ms, extra }
+    }
+
+    #[inline(always)]
+    pub fn random(&self, number: u64) -> Random {
+        Random::new(self.seed, number)
+    }
+
+    #[inline(always)]
+    pub fn bid_auction(&self, place: EventPosition, (hot_draw, draw): (u32, u32)) -> i64 {
+        let last = (place.epoch as i64 + 1) * self.auctions_per_epoch - 1;
+        let (hot, is_hot) = (last / HOT_EVERY * HOT_EVERY, below(hot_draw, self.hot_auction_ratio) > 0);
+        FIRST_AUCTION_ID + select_unpredictable(is_hot, hot, self.open_auction(draw, last))
+    }
+
+    #[inline(always)]
+    pub fn bidder(&self, place: EventPosition, (hot_draw, draw): (u32, u32)) -> i64 {
+        let last = (place.epoch as i64 + 1) * self.people_per_epoch - 1;
+        // The second of the hundred; the first is the hot seller.
+        let (hot, is_hot) = (last / HOT_EVERY * HOT_EVERY + 1, below(hot_draw, self.hot_bidder_ratio) > 0);
+        // Twice: see `Bid::bidder`.
+        FIRST_PERSON_ID + FIRST_PERSON_ID + select_unpredictable(is_hot, hot, self.active_person(draw, last))
+    }
+
+    #[inline(always)]
+    pub fn bid_extra(&self, draws: (u32, u32)) -> Text {
+        self.bid_extra.cut(self.words, draws)
+    }
+
+    /// Prefetches the text that an auction at this position trims.
+    #[inline]
+    pub fn prefetch(&self, place: EventPosition) {
+        let random = self.random(place.number);
+        for (word, end) in [(3, ITEM_NAME_BYTES_END), (4, DESCRIPTION_BYTES_END)] {
+            if place.offset >= self.auction_offset
+                && let [first, .., last] = self.words.untrimmed_prose(halves(random.word_at(word)), end).1
+            {
+                prefetch(first);
+                prefetch(last);
+            }
         }
     }
 
     fn auction(&self, place: EventPosition, timeline: &Timeline) -> Auction {
-        let mut random = Random::new(self.seed, place.number);
+        let mut random = self.random(place.number);
         let (hot_draw, draw) = random.pair();
         let last_person = (place.epoch as i64 + 1) * self.people_per_epoch - 1;
         let seller = if below(hot_draw, self.hot_seller_ratio) > 0 {
@@ -182,7 +202,7 @@ impl EventMaker {
     }
 
     fn person(&self, place: EventPosition) -> Person {
-        let mut random = Random::new(self.seed, place.number);
+        let mut random = self.random(place.number);
         let (name_draw, email_draw) = random.pair();
         let (card_draw, city_draw) = random.pair();
         let name = self.words.name(name_draw);

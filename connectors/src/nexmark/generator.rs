@@ -3,6 +3,7 @@
 use std::fmt;
 use std::iter::FusedIterator;
 
+use super::columns::{BidColumns, RUN_MAX, part};
 use super::config::{LAST_EVENT_NUMBER, NexmarkConfig, NexmarkError};
 use super::event_maker::EventMaker;
 use super::model::{Bid, Event};
@@ -146,24 +147,38 @@ impl Generator {
         count
     }
 
-    /// Passes the next event to `bid`, or to `other` if it is none, so that bids are never copied. Does nothing
-    /// at the end.
-    #[inline(always)]
-    pub fn visit<T>(
+    /// Consumes up to `max` events. Bids are written to their rows of `bids`; others go to `other` with their row.
+    #[doc(hidden)]
+    pub fn fill_columns(
         &mut self,
-        to: &mut T,
-        bid: impl FnOnce(&mut T, &Bid),
-        other: impl FnOnce(&mut T, &Event),
+        max: usize,
+        mut bids: BidColumns<'_>,
+        other: &mut dyn FnMut(usize, &Event),
     ) {
-        if self.remaining == 0 {
-            return;
+        let (count, pool) = (self.batch_size(max), Self::text());
+        // Both wait for a run, while their text is prefetched.
+        let (mut others, mut incomplete) = (Vec::new(), 0..0);
+        let mut row = 0;
+        while row < count {
+            let place = self.take_place();
+            if !self.maker.is_bid(place) {
+                self.maker.prefetch(place);
+                others.push((row, place));
+                row += 1;
+                continue;
+            }
+            let len = self.timeline.run_length(place, self.step).min((count - row).min(RUN_MAX) as u64);
+            self.remaining -= len - 1;
+            self.next = self.timeline.place(Self::position(self));
+            let run = row..row + len as usize;
+            bids.begin(&self.maker, place, self.step, &run);
+            part(bids.date_time, &run).fill(place.timestamp_ms);
+            row = run.end;
+            bids.complete(&std::mem::replace(&mut incomplete, run), pool);
+            others.drain(..).for_each(|(row, place)| other(row, &self.maker.event(place, &self.timeline)));
         }
-        let place = self.take_place();
-        match self.maker.is_bid(place) {
-            // Generated strings are static: there is nothing to drop.
-            true => bid(to, &std::mem::ManuallyDrop::new(self.maker.bid(place))),
-            false => other(to, &self.maker.event(place, &self.timeline)),
-        }
+        bids.complete(&incomplete, pool);
+        others.into_iter().for_each(|(row, place)| other(row, &self.maker.event(place, &self.timeline)));
     }
 
     /// The ASCII text that every generated string is a slice of.

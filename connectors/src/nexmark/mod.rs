@@ -9,6 +9,7 @@
 //!
 //! Not allowed here: I/O, randomness that is not derived from seed and event number, an allocation per event.
 
+mod columns;
 mod config;
 mod event_maker;
 mod generator;
@@ -24,6 +25,8 @@ mod text;
 mod timeline;
 mod word_pools;
 
+#[doc(hidden)]
+pub use columns::{BidColumns, begin_view, complete_view};
 pub use config::{LAST_EVENT_NUMBER, NexmarkConfig, NexmarkError};
 pub use generator::Generator;
 pub use model::{Auction, Bid, Event, Person};

@@ -56,8 +56,11 @@ fn exp_within_step(x: f64) -> f64 {
 pub(super) fn price(word: u64) -> i64 {
     let index = (word >> (u64::BITS - STEPS.ilog2())) as usize;
     let fraction = (word >> (u64::BITS - STEPS.ilog2() - FRACTION_BITS)) & ((1 << FRACTION_BITS) - 1);
-    let x = fraction as f64 * (STEP_LN / (1u64 << FRACTION_BITS) as f64);
-    (POWERS[index] * exp_within_step(x) + 0.5) as i64
+    // The same as a cast, for which AVX2 has no instruction.
+    let base = (1u64 << 52) as f64;
+    let x = (f64::from_bits(base.to_bits() | fraction) - base) * (STEP_LN / (1u64 << FRACTION_BITS) as f64);
+    // SAFETY: the price is finite and below 2^27. A saturating cast would not vectorize.
+    unsafe { (POWERS[index] * exp_within_step(x) + 0.5).to_int_unchecked::<i32>() }.into()
 }
 
 #[cfg(test)]

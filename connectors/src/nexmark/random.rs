@@ -6,7 +6,7 @@ const INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
 /// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", OOPSLA 2014), with the
 /// finaliser constants of Stafford's variant 13. One state word, and every draw is independent of the one before, so
 /// draws overlap in the processor.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Random(u64);
 
 impl Random {
@@ -27,8 +27,13 @@ impl Random {
     /// Two independent draws of 32 bits, for [`below`]; cheaper than two words.
     #[inline]
     pub fn pair(&mut self) -> (u32, u32) {
-        let word = self.word();
-        ((word >> 32) as u32, word as u32)
+        halves(self.word())
+    }
+
+    /// What [`Self::word`] returns after this many other calls.
+    #[inline]
+    pub fn word_at(&self, index: u64) -> u64 {
+        mix(self.0.wrapping_add(INCREMENT.wrapping_mul(index + 1)))
     }
 
     /// A number in `0..bound`, for bounds that may exceed 32 bits; 0 for a bound of 0.
@@ -36,6 +41,11 @@ impl Random {
     pub fn below_wide(&mut self, bound: u64) -> u64 {
         ((u128::from(self.word()) * u128::from(bound)) >> 64) as u64
     }
+}
+
+#[inline]
+pub(super) fn halves(word: u64) -> (u32, u32) {
+    ((word >> 32) as u32, word as u32)
 }
 
 #[inline]

@@ -101,6 +101,13 @@ impl Timeline {
         self.group_size == 1
     }
 
+    /// How many events from `place` on, `step` apart, share their epoch and their time.
+    #[inline]
+    pub fn run_length(&self, place: EventPosition, step: u64) -> u64 {
+        let same_time = (self.events_per_second - place.remainder).div_ceil(1000);
+        if self.is_in_order() { (self.epoch_events - place.offset).min(same_time).div_ceil(step) } else { 1 }
+    }
+
     /// The event number emitted at `number`: another one from the same group.
     pub fn shuffled(&self, number: u64) -> u64 {
         self.group_start(number) + number * SHUFFLE_FACTOR % self.group_size

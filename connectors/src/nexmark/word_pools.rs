@@ -97,13 +97,18 @@ impl WordPools {
 
     /// A random string as in Java: 3 to `length_end - 1` letters and spaces, trimmed.
     #[inline]
-    pub fn prose(&self, (length_draw, draw): (u32, u32), length_end: u32) -> Text {
-        let length = STRING_BYTES_MIN + below(length_draw, length_end - STRING_BYTES_MIN);
-        let start = self.prose_start + below(draw, PROSE_BYTES as u32 - length) as usize;
-        let bytes = &self.bytes[start..start + length as usize];
+    pub fn prose(&self, draws: (u32, u32), length_end: u32) -> Text {
+        let (start, bytes) = self.untrimmed_prose(draws, length_end);
         let leading = bytes.iter().take_while(|byte| **byte == b' ').count();
         let kept = bytes.trim_ascii().len();
         self.cut(start + leading, kept)
+    }
+
+    #[inline]
+    pub fn untrimmed_prose(&self, (length_draw, draw): (u32, u32), length_end: u32) -> (usize, &[u8]) {
+        let length = STRING_BYTES_MIN + below(length_draw, length_end - STRING_BYTES_MIN);
+        let start = self.prose_start + below(draw, PROSE_BYTES as u32 - length) as usize;
+        (start, &self.bytes[start..start + length as usize])
     }
 
     #[inline]
@@ -131,12 +136,18 @@ impl WordPools {
         self.piece(self.states[below(draw, STATES.len() as u32) as usize])
     }
 
-    /// A channel and its url: a hot one in half of the cases.
+    /// A random channel: a hot one in half of the cases.
     #[inline]
-    pub fn channel(&self, (hot_draw, draw): (u32, u32)) -> (Text, Text) {
+    pub fn channel_number((hot_draw, draw): (u32, u32)) -> u32 {
         let hot = below(draw, HOT_CHANNELS.len() as u32);
         let small = HOT_CHANNELS.len() as u32 + below(draw, SMALL_CHANNELS);
-        let channel = self.channels[select_unpredictable(below(hot_draw, 2) > 0, hot, small) as usize];
+        select_unpredictable(below(hot_draw, 2) > 0, hot, small)
+    }
+
+    /// The name and url of a channel.
+    #[inline(always)]
+    pub fn channel(&self, number: u32) -> (Text, Text) {
+        let channel = self.channels[number as usize];
         let url_start = channel.start as usize + channel.name_length as usize;
         (
             self.cut(channel.start as usize, channel.name_length as usize),
@@ -190,6 +201,8 @@ impl Builder {
         }));
         let cities = CITIES.map(|city| builder.push(city));
         let states = STATES.map(|state| builder.push(state));
+        // Lets any string be read as a whole word.
+        builder.push(&" ".repeat(size_of::<u128>()));
 
         builder.text.shrink_to_fit();
         let text: &'static str = builder.text.leak();

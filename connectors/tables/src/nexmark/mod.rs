@@ -134,7 +134,8 @@ impl Scan for Table {
             let config = NexmarkConfig { base_time_ms: base_time_ms.unwrap_or(start_ms), ..config.clone() };
             let mut generator = Generator::new(&config, lane.first, lane.step, lane.count)?;
             generator.seek(lane.next())?;
-            let mut events = events::Events::new(&columns);
+            let period = config.person_proportion + config.auction_proportion + config.bid_proportion;
+            let mut events = events::Events::new(&columns, period as usize);
             Ok(Fill(Box::new(move |_, max| events.batch(&mut generator, max))))
         };
         let source = Generated {
