@@ -19,13 +19,12 @@ use crate::operator::{Collector, Operator, OperatorStage, SideOutputs};
 use crate::operators::bounded::ending::Ending;
 use crate::operators::bounded::size::{SAMPLED_OF_SLICE, mean_owned_bytes_of};
 use crate::stage::{Flow, StageBox};
+use crate::state::epochs::Epochs;
 use crate::state::{StoredTable, UpdateTable};
 
 /// The table operations that a reduce needs.
 trait Values<K, V> {
-    fn is_large(&self) -> bool;
-    fn prefetch_ahead(&self, hashes: &[u64], index: usize);
-    fn find(&self, hash: u64, key: &K) -> Option<usize>;
+    fn in_memory(&mut self) -> (&mut UpdateTable<K, V>, Option<Epochs>);
     fn value_mut(&mut self, position: usize) -> &mut V;
     fn insert_new(&mut self, hash: u64, key: K, value: V);
     /// Whether a miss in this batch means that the key has no value.
@@ -35,18 +34,9 @@ trait Values<K, V> {
 }
 
 impl<K: Key, V> Values<K, V> for UpdateTable<K, V> {
-    fn is_large(&self) -> bool {
-        self.is_large()
-    }
-
     #[inline(always)]
-    fn prefetch_ahead(&self, hashes: &[u64], index: usize) {
-        self.prefetch_ahead(hashes, index);
-    }
-
-    #[inline(always)]
-    fn find(&self, hash: u64, key: &K) -> Option<usize> {
-        self.find(hash, key)
+    fn in_memory(&mut self) -> (&mut UpdateTable<K, V>, Option<Epochs>) {
+        (self, None)
     }
 
     #[inline(always)]
@@ -69,18 +59,10 @@ impl<K: Key, V> Values<K, V> for UpdateTable<K, V> {
 }
 
 impl<K: Key, V: Record> Values<K, V> for StoredTable<K, V> {
-    fn is_large(&self) -> bool {
-        self.is_large()
-    }
-
     #[inline(always)]
-    fn prefetch_ahead(&self, hashes: &[u64], index: usize) {
-        self.prefetch_ahead(hashes, index);
-    }
-
-    #[inline(always)]
-    fn find(&self, hash: u64, key: &K) -> Option<usize> {
-        self.find(hash, key)
+    fn in_memory(&mut self) -> (&mut UpdateTable<K, V>, Option<Epochs>) {
+        let (table, epochs) = self.in_memory();
+        (table, Some(epochs))
     }
 
     #[inline(always)]
@@ -113,71 +95,51 @@ fn reduce_batch<S: KeySelector<T>, T: Clone>(
     mut seen: impl FnMut(&mut T, &T),
 ) -> Result<()> {
     // A table that fits the CPU caches is fastest in one pass; a larger one is prefetched.
-    let large = table.is_large();
+    let large = table.in_memory().0.is_large();
     if large {
         hash_keys(selector, records, hashes);
     }
-    let mut first = 0;
+    let mut update = |value: &mut T, record: &mut T| {
+        reduce(value, record);
+        seen(record, value);
+    };
+    let mut next = 0;
     loop {
-        let rest = &mut records[first..];
-        first += if large {
-            let hashes = &hashes[first..];
-            reduce_known(selector, table, rest, reduce, &mut seen, |table, index, _| {
-                table.prefetch_ahead(hashes, index);
-                hashes[index]
-            })
-        } else {
-            reduce_known(selector, table, rest, reduce, &mut seen, |_, _, record| {
-                stable_hash(selector.key(record).borrow())
-            })
-        };
-        let rest = &records[first..];
-        if rest.is_empty() {
-            return Ok(());
-        }
-        table.fetch(rest.iter().map(|record| {
-            let key = selector.key(record);
-            (stable_hash(key.borrow()), key)
-        }))?;
-    }
-}
-
-/// Reduces records up to the first whose key must be fetched; returns how many were reduced.
-#[inline(always)]
-fn reduce_known<S: KeySelector<T>, T: Clone, V: Values<S::Key, T>>(
-    selector: &S,
-    table: &mut V,
-    records: &mut [T],
-    reduce: &mut impl FnMut(&mut T, &mut T),
-    seen: &mut impl FnMut(&mut T, &T),
-    hash_of: impl Fn(&V, usize, &T) -> u64,
-) -> usize {
-    let count = records.len();
-    for (index, record) in records.iter_mut().enumerate() {
-        let hash = hash_of(table, index, record);
-        let found = table.find(hash, selector.key(record).borrow());
+        let known_hashes = large.then(|| &hashes[next..]);
+        next += reduce_leading(selector, table, &mut records[next..], known_hashes, &mut update);
+        let Some(record) = records.get_mut(next) else { return Ok(()) };
+        let hash = if large { hashes[next] } else { stable_hash(selector.key(record).borrow()) };
+        let found = table.in_memory().0.find(hash, selector.key(record).borrow());
         match found {
-            Some(position) => {
-                let value = table.value_mut(position);
-                reduce(value, record);
-                seen(record, value);
+            Some(position) => update(table.value_mut(position), record),
+            // The first record of a key is its value.
+            None if table.is_known() => table.insert_new(hash, key_of(selector, record), record.clone()),
+            None => {
+                table.fetch(records[next..].iter().map(|record| {
+                    let key = selector.key(record);
+                    (stable_hash(key.borrow()), key)
+                }))?;
+                continue;
             }
-            None if table.is_known() => insert(selector, table, hash, record),
-            None => return index,
         }
+        next += 1;
     }
-    count
 }
 
-/// The first record of a key is its value.
-#[cold]
-fn insert<S: KeySelector<T>, T: Clone>(
+/// The hot loop, compiled with and without prefetching, and apart from the rare cases.
+#[inline(never)]
+fn reduce_leading<S: KeySelector<T>, T>(
     selector: &S,
     table: &mut impl Values<S::Key, T>,
-    hash: u64,
-    record: &T,
-) {
-    table.insert_new(hash, key_of(selector, record), record.clone());
+    records: &mut [T],
+    hashes: Option<&[u64]>,
+    update: &mut impl FnMut(&mut T, &mut T),
+) -> usize {
+    let (table, epochs) = table.in_memory();
+    match hashes {
+        Some(_) => table.update_leading(selector, records, hashes, epochs, update),
+        None => table.update_leading(selector, records, None, epochs, update),
+    }
 }
 
 /// Emits the reduced value after every record. Its state is the table `reduced`.

@@ -123,6 +123,12 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         (!self.epochs.is_tracked()).then_some(&mut self.table)
     }
 
+    /// The rows in memory, and the epochs that updates must mark them with.
+    #[inline(always)]
+    pub(crate) fn in_memory(&mut self) -> (&mut UpdateTable<K, V>, Epochs) {
+        (&mut self.table, self.epochs)
+    }
+
     /// Number of keys in memory.
     pub fn len(&self) -> usize {
         self.table.len()

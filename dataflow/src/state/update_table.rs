@@ -11,9 +11,12 @@
 //! it can fill its memory: the home slot is the hash scaled to that number (Lemire: *Fast Random Integer
 //! Generation in an Interval*, 2019).
 
+use std::borrow::Borrow;
+use std::hint::cold_path;
 use std::mem::MaybeUninit;
 
-use crate::key::{Key, stable_hash};
+use crate::key::{Key, KeySelector, stable_hash};
+use crate::state::epochs::Epochs;
 use crate::state::key_table::prefetch;
 
 /// Tags compared at once. This many leading tags are repeated at the end, so that a group never wraps.
@@ -55,6 +58,11 @@ fn compare(group: &[u8; GROUP], tag: u8) -> (u32, u32) {
         };
         (bits(tag), bits(EMPTY))
     }
+}
+
+#[inline(always)]
+fn home_of(hash: u64, capacity: usize) -> usize {
+    ((u128::from(hash) * capacity as u128) >> u64::BITS) as usize
 }
 
 #[inline]
@@ -206,7 +214,7 @@ impl<K, V> UpdateTable<K, V> {
     /// The home slot of a hash.
     #[inline(always)]
     fn home(&self, hash: u64) -> usize {
-        ((u128::from(hash) * self.slots.len() as u128) >> u64::BITS) as usize
+        home_of(hash, self.slots.len())
     }
 
     /// The number of slots from one position to another, with wraparound.
@@ -266,6 +274,59 @@ impl<K: Key, V> UpdateTable<K, V> {
             }
             first = self.wrap(first + GROUP);
         }
+    }
+
+    /// Updates the values of leading records, and returns their number. It stops at a key that is not at its first
+    /// matching tag, or is frozen in `epochs`. Without those cases the loop keeps all it needs in registers.
+    /// Given `hashes`, it prefetches.
+    #[inline(always)]
+    pub(crate) fn update_leading<T, S: KeySelector<T, Key = K>>(
+        &mut self,
+        selector: &S,
+        records: &mut [T],
+        hashes: Option<&[u64]>,
+        epochs: Option<Epochs>,
+        update: &mut impl FnMut(&mut V, &mut T),
+    ) -> usize {
+        let (tags, slots) = (self.tags.as_ptr(), &mut self.slots[..]);
+        let capacity = slots.len();
+        let marks = &mut self.marks[..if epochs.is_some() { capacity } else { 0 }];
+        for (index, record) in records.iter_mut().enumerate() {
+            if let Some(hash) = hashes.and_then(|hashes| hashes.get(index + 2 * AHEAD)) {
+                let home = home_of(*hash, capacity);
+                // SAFETY: a home slot is below the number of slots.
+                prefetch(unsafe { &*tags.add(home) });
+                marks.get(home).into_iter().for_each(prefetch);
+                // An entry is often displaced into the next cache line.
+                slots.get(home).into_iter().for_each(prefetch);
+                slots.get(home + 2).into_iter().for_each(prefetch);
+            }
+            let hash =
+                hashes.map_or_else(|| stable_hash(selector.key(record).borrow()), |hashes| hashes[index]);
+            let home = home_of(hash, capacity);
+            // SAFETY: `GROUP - 1` further tags follow that of a home slot.
+            let (hits, _) = compare(unsafe { &*tags.add(home).cast() }, tag_of(hash));
+            if hits == 0 {
+                cold_path();
+                return index;
+            }
+            let position = home + hits.trailing_zeros() as usize;
+            // SAFETY: its tag is not empty, so the slot is filled.
+            let entry = slots.get_mut(position).map(|slot| unsafe { slot.assume_init_mut() });
+            let Some((_, value)) = entry.filter(|(key, _)| key == selector.key(record).borrow()) else {
+                cold_path();
+                return index;
+            };
+            if let Some(epochs) = epochs {
+                if epochs.is_frozen(marks[position]) {
+                    cold_path();
+                    return index;
+                }
+                epochs.dirty(&mut marks[position]);
+            }
+            update(value, record);
+        }
+        records.len()
     }
 
     /// Adds an entry for an absent key and returns its position. Invalidates earlier positions.
