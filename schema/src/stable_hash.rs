@@ -43,6 +43,17 @@ fn mix(a: u64, b: u64) -> u64 {
     product as u64 ^ (product >> 64) as u64
 }
 
+/// Fewer than eight bytes as a little-endian word. Overlapping loads avoid a call to `memcpy`.
+#[inline]
+fn padded_word(bytes: &[u8]) -> u64 {
+    let len = bytes.len();
+    if let (Some(low), Some(high)) = (bytes.first_chunk(), bytes.last_chunk()) {
+        return u64::from(u32::from_le_bytes(*low)) | u64::from(u32::from_le_bytes(*high)) << (8 * (len - 4));
+    }
+    let byte = |at: usize| u64::from(bytes[at]) << (8 * at);
+    if len == 0 { 0 } else { byte(0) | byte(len / 2) | byte(len - 1) }
+}
+
 struct StableHasher(u64);
 
 impl StableHasher {
@@ -58,10 +69,8 @@ impl StableHasher {
             self.word(u64::from_le_bytes(chunk.try_into().expect("chunks of eight")));
         }
         let rest = chunks.remainder();
-        let mut last = [0u8; 8];
-        last[..rest.len()].copy_from_slice(rest);
         // The length separates "a" from "a\0" and one string from two.
-        self.word(u64::from_le_bytes(last));
+        self.word(padded_word(rest));
         self.word(bytes.len() as u64 | 1 << 63);
     }
 }
