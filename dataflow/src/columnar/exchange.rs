@@ -18,6 +18,9 @@ use crate::stage::StageBox;
 const BYTES_MAX: usize = 1 << 20;
 /// Maximum pieces buffered per channel: each has overhead and may keep a larger buffer alive.
 const PIECES_MAX: usize = 64;
+/// Rows wait for only a few batches. Behind a selective filter they would otherwise fall far behind the other input
+/// of a join, which would have spilled their partners by then.
+const PIECES_PER_TARGET: usize = 3;
 
 /// Builds the outputs of one edge.
 pub struct ChangeOutput {
@@ -51,6 +54,7 @@ impl OutputFactory for ChangeOutput {
             rows: 0,
             bytes: 0,
             rows_max,
+            pieces_max: PIECES_MAX.min(PIECES_PER_TARGET * targets as usize),
         });
         let buffers = ChangeBuffers { route, channels: channels.collect() };
         Ok(StageBox::new::<ChangeBatch>(Box::new(EdgeStage::over(buffers, task, timeout))))
@@ -87,11 +91,13 @@ impl EdgeBuffers for ChangeBuffers {
                 self.channels[*last].push(batch)
             }
             Route::ByKey { key, owners, hashes } => {
-                // Hash even for one target, so that an invalid key is not first detected after a rescale.
-                key_hashes(&batch, key, hashes)?;
+                // Check the key even for one target, so that an invalid one is not first detected after a rescale.
                 if count == 1 {
+                    let has_nulls = batch.columns().iter().any(|column| column.null_count() > 0);
+                    key_hashes(&batch.slice(0, if has_nulls { batch.len() } else { 0 }), key, hashes)?;
                     return self.channels[0].push(batch);
                 }
+                key_hashes(&batch, key, hashes)?;
                 let mut rows = vec![Vec::new(); count];
                 for (hash, row) in hashes.iter().zip(0..) {
                     rows[usize::from(owners[key_group_of(*hash, owners.len() as u32) as usize])].push(row);
@@ -121,6 +127,7 @@ struct Channel {
     rows: usize,
     bytes: usize,
     rows_max: usize,
+    pieces_max: usize,
 }
 
 impl Channel {
@@ -138,8 +145,9 @@ impl Channel {
         }
         self.pieces.push(piece);
         (self.rows, self.bytes) = (self.rows + rows, self.bytes + bytes);
-        let is_full =
-            self.rows * 2 > self.rows_max || self.bytes * 2 > BYTES_MAX || self.pieces.len() == PIECES_MAX;
+        let is_full = self.rows * 2 > self.rows_max
+            || self.bytes * 2 > BYTES_MAX
+            || self.pieces.len() == self.pieces_max;
         if is_full { self.flush() } else { Ok(()) }
     }
 
