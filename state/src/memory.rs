@@ -4,10 +4,12 @@
 //! indexes, filters and recently read blocks, which are rarely read again because hot rows are in the tables.
 //! Writes are buffered to avoid many small files.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Shares of a task's memory: one each for the cache and the write buffers, the rest for tables.
 const PARTS: usize = 8;
+/// The write buffers' shares if state is mostly written: larger files are compacted less often.
+const WRITE_HEAVY_PARTS: usize = 3;
 /// Cache size for a task with unlimited state memory.
 const CACHE_BYTES: usize = 64 << 20;
 /// Minimum write buffer size.
@@ -20,16 +22,18 @@ pub(crate) struct TaskMemory {
     bytes: usize,
     /// Number of operators with keyed state, which share the budget equally.
     operators: AtomicUsize,
+    is_write_heavy: AtomicBool,
 }
 
 impl TaskMemory {
     /// A budget of `bytes`; unlimited if 0.
     pub(crate) fn new(bytes: usize) -> Self {
-        TaskMemory { bytes, operators: AtomicUsize::new(0) }
+        TaskMemory { bytes, operators: AtomicUsize::new(0), is_write_heavy: AtomicBool::new(false) }
     }
 
     /// Registers another operator with keyed state.
-    pub(crate) fn add_operator(&self) {
+    pub(crate) fn add_operator(&self, is_write_heavy: bool) {
+        self.is_write_heavy.fetch_or(is_write_heavy, Ordering::Relaxed);
         self.operators.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -42,7 +46,7 @@ impl TaskMemory {
     pub(crate) fn tables_bytes(&self) -> usize {
         match self.bytes {
             0 => usize::MAX,
-            bytes => bytes / PARTS * (PARTS - 2) / self.operators(),
+            bytes => bytes / PARTS * (PARTS - 1 - self.waiting_parts()) / self.operators(),
         }
     }
 
@@ -50,14 +54,14 @@ impl TaskMemory {
     pub(crate) fn waiting_bytes(&self, most: usize) -> usize {
         match self.bytes {
             0 => most,
-            bytes => most.min((bytes / PARTS / self.operators()).max(WAITING_BYTES_MIN)),
+            bytes => {
+                most.min((bytes / PARTS * self.waiting_parts() / self.operators()).max(WAITING_BYTES_MIN))
+            }
         }
     }
 
-    /// Bytes of spare buffers that one operator may keep, for a write buffer of `waiting_bytes`. Grown
-    /// vectors use twice that size.
-    pub(crate) fn spare_bytes(&self, waiting_bytes: usize) -> usize {
-        if self.bytes == 0 { waiting_bytes * 2 } else { waiting_bytes / 2 }
+    fn waiting_parts(&self) -> usize {
+        if self.is_write_heavy.load(Ordering::Relaxed) { WRITE_HEAVY_PARTS } else { 1 }
     }
 
     fn operators(&self) -> usize {
@@ -73,7 +77,7 @@ mod tests {
     fn all_parts_together_are_what_the_task_has() {
         let memory = TaskMemory::new(80 << 20);
         for operators in 1..4 {
-            memory.add_operator();
+            memory.add_operator(operators > 2);
             let of_one = memory.tables_bytes() + memory.waiting_bytes(usize::MAX);
             let all = memory.cache_bytes() + of_one * operators;
             assert!(all <= 80 << 20 && all > (80 << 20) - 100, "{all}");

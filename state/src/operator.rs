@@ -105,7 +105,7 @@ fn open_keyed(
         of_operator.tables.values().map(|table| &*table.holds).chain([holds]).any(|holds| holds == "sql");
     let place = Arc::new(OperatorFiles::new(service, task, operator, is_write_heavy)?);
     let from = restored.map(|restored| (&restored.from, of_operator.parts.clone()));
-    memory.add_operator();
+    memory.add_operator(is_write_heavy);
     Keyed::open(place, from, memory.clone())
 }
 

@@ -100,7 +100,8 @@ impl Pipeline {
 
     /// Recycles the buffers of flushed runs.
     fn keep_spares(&self, runs: Vec<Arc<Run>>) {
-        self.spares.keep(runs, self.memory.spare_bytes(self.buffer_bytes()));
+        // Grown vectors reserve up to twice what they touch.
+        self.spares.keep(runs, 2 * self.buffer_bytes());
     }
 
     fn layer(&self, snapshot: Option<Arc<Pending>>, tables: Vec<TableSnapshot>) -> Arc<Layer> {
