@@ -102,6 +102,25 @@ impl ScanRange {
         ScanRange { key_groups, from: prefix, below }
     }
 
+    /// The length of the suffix that tells the parts of one SQL value apart.
+    #[doc(hidden)]
+    pub const PART_BYTES: usize = 10;
+
+    /// The parts of a value. No other key may begin with `key`, so a backend can skip files by their filters.
+    #[doc(hidden)]
+    pub fn of_parts(key_group: u16, key: &[u8]) -> Self {
+        let key_groups = KeyGroupRange { start: key_group.into(), end: u32::from(key_group) + 1 };
+        let [from, below] = [0, u8::MAX].map(|byte| [key, &[byte; Self::PART_BYTES]].concat());
+        ScanRange { key_groups, from, below: Some(below) }
+    }
+
+    /// Whether it is a range of [`Self::of_parts`].
+    #[doc(hidden)]
+    pub fn is_of_parts(&self) -> bool {
+        let key = self.from.strip_suffix(&[0; Self::PART_BYTES]);
+        key.is_some_and(|key| *self == Self::of_parts(self.key_groups.start as u16, key))
+    }
+
     /// Whether `key` is below the upper bound.
     pub fn is_below(&self, key: &[u8]) -> bool {
         self.below.as_ref().is_none_or(|below| key < &below[..])

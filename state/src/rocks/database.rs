@@ -150,7 +150,7 @@ impl Database {
     pub(crate) fn rows_of(&self, table: u16, range: &ScanRange) -> TableRows<'_> {
         // Without a bound, the step past the last row would skip all tombstones up to the next live row.
         let (mut options, last) =
-            (Tuning::page(), head(range.key_groups.end.saturating_sub(1) as u16, table));
+            (Tuning::page(range), head(range.key_groups.end.saturating_sub(1) as u16, table));
         options.set_iterate_upper_bound(match &range.below {
             Some(below) => [&last, &below[..]].concat(),
             None => (u32::from_be_bytes(last) + 1).to_be_bytes().to_vec(),

@@ -202,7 +202,7 @@ fn sort_part(
     let source = RowSource::fetch(&place.service, from, part, &folder)?;
     let sorted = place.path("sorted");
     fs::create_dir_all(&sorted).map_err(|error| Error::io(sorted.display(), error))?;
-    let options = place.service.tuning.options().clone();
+    let options = place.service.tuning.options_for(place.is_write_heavy).clone();
     let mut runs = Vec::new();
     for run in 0..source.runs() {
         let mut files = SortedFiles::new(&options, &sorted, format!("part-{index}-{run}"));

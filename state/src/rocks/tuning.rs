@@ -4,8 +4,10 @@ use std::sync::Mutex;
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType,
-    IngestExternalFileOptions, LogLevel, Options, ReadOptions, UniversalCompactOptions,
+    IngestExternalFileOptions, LogLevel, Options, ReadOptions, SliceTransform, UniversalCompactOptions,
 };
+
+use flott_dataflow::snapshot::ScanRange;
 
 use crate::options::StateOptions;
 use crate::pool::lock;
@@ -22,7 +24,7 @@ const OVERLAPPING_FILES: i32 = 8;
 const SORTED_RUNS: i32 = 32;
 const BITS_PER_KEY: f64 = 10.0;
 /// Readahead per compaction input file. There are about ten, and this memory is outside the cache budget.
-const COMPACTION_READ_BYTES: usize = 512 << 10;
+const COMPACTION_READ_BYTES: usize = 128 << 10;
 
 /// Settings of the databases of an executor.
 pub(crate) struct Tuning {
@@ -85,8 +87,14 @@ impl Tuning {
         write_heavy.set_level_zero_file_num_compaction_trigger(SORTED_RUNS);
         write_heavy.set_level_zero_slowdown_writes_trigger(4 * SORTED_RUNS);
         write_heavy.set_level_zero_stop_writes_trigger(8 * SORTED_RUNS);
-        write_heavy.set_compaction_readahead_size(COMPACTION_READ_BYTES / 8);
+        write_heavy.set_compaction_readahead_size(COMPACTION_READ_BYTES / 2);
         write_heavy.set_optimize_filters_for_hits(false);
+        // Files store this name, and their filters are used only if it matches.
+        write_heavy.set_prefix_extractor(SliceTransform::create(
+            "flott.parts-1",
+            |key| &key[..key.len().saturating_sub(ScanRange::PART_BYTES)],
+            Some(|key| key.len() > ScanRange::PART_BYTES),
+        ));
         // A negative level makes LZ4 skip faster over data without matches.
         write_heavy.set_compression_options(-14, -32, 0, 0);
         Tuning { options, write_heavy, cache: Mutex::new((cache, 0)) }
@@ -117,9 +125,10 @@ impl Tuning {
     }
 
     /// Options for short ordered scans.
-    pub(crate) fn page() -> ReadOptions {
-        let mut options = ReadOptions::default();
-        options.fill_cache(false);
+    pub(crate) fn page(range: &ScanRange) -> ReadOptions {
+        let (mut options, uses_filters) = (ReadOptions::default(), range.is_of_parts());
+        options.set_total_order_seek(!uses_filters);
+        options.fill_cache(uses_filters);
         options.set_verify_checksums(true);
         options
     }
@@ -129,6 +138,7 @@ impl Tuning {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
         options.set_verify_checksums(true);
+        options.set_total_order_seek(true);
         options.set_readahead_size(1 << 20);
         options
     }

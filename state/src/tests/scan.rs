@@ -150,3 +150,46 @@ fn the_range_of_a_prefix_holds_what_begins_with_it() {
     assert_eq!(ScanRange::of_prefix(groups, Vec::new()), ScanRange::all(groups));
     assert_eq!(ScanRange::of_prefix(groups, vec![0, 7]).below, Some(vec![0, 8]));
 }
+
+#[test]
+fn the_parts_of_a_value_are_found_without_reading_other_files() {
+    use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
+
+    use crate::rocks::{Database, Tuning};
+
+    const KEYS: u32 = 40_000;
+    const FILES: u32 = 10;
+    let folder = tempfile::tempdir().unwrap();
+    let tuning = Tuning::new(&crate::options::StateOptions::new(folder.path()));
+    let database = Database::open(folder.path(), tuning.options_for(true)).unwrap();
+    // Each key has two parts, and each file several filter partitions.
+    for file in 0..FILES {
+        let mut keys = (0..KEYS)
+            .filter(|key| key % 5 == file % 5)
+            .map(|key| [&key.to_be_bytes()[..], &[file as u8; ScanRange::PART_BYTES]].concat());
+        database
+            .write(|row| {
+                keys.try_for_each(|key| {
+                    row(crate::rows::RowRef { key_group: 0, table: 0, key: &key, value: Some(b"part") })
+                })
+            })
+            .unwrap();
+    }
+    let count = |range: ScanRange| {
+        let mut rows = 0;
+        crate::scan::scan(&database, &[], 0, &range, None, &mut |_, _, _| {
+            rows += 1;
+            Ok(ControlFlow::Continue(()))
+        })
+        .unwrap();
+        rows
+    };
+    set_perf_stats(PerfStatsLevel::EnableCount);
+    (0..KEYS).for_each(|key| assert_eq!(count(ScanRange::of_parts(0, &key.to_be_bytes())), 2, "{key}"));
+    assert!(PerfContext::default().metric(PerfMetric::BloomSstMissCount) > u64::from(KEYS * (FILES - 3)));
+    // Other scans must not consult the filters.
+    assert_eq!(
+        count(ScanRange { from: vec![0; 12], ..ScanRange::all(KeyGroupRange { start: 0, end: 1 }) }),
+        2 * KEYS
+    );
+}

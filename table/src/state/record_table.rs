@@ -15,7 +15,6 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::snapshot::{FrozenRows, RowSink, ScanRange, StateBackend, TableId};
 use flott_dataflow::state::paging::Lookups;
 use flott_dataflow::state::prefetch;
-use flott_schema::key_group::KeyGroupRange;
 use flott_schema::{Error, Result};
 
 use super::hash_index::HashIndex;
@@ -32,6 +31,9 @@ const FILTER_SHARE: usize = 8;
 const EMPTY_MIN: usize = 8192;
 /// Ages sampled to find the median.
 const SAMPLES: usize = 256;
+
+// A part of a log ends with its sequence number and its key group.
+const _: () = assert!(ScanRange::PART_BYTES == size_of::<i64>() + size_of::<u16>());
 
 /// How many keys ahead memory is prefetched.
 const AHEAD: usize = 8;
@@ -321,22 +323,16 @@ impl RecordTable {
                 continue;
             }
             if self.writer.is_log {
-                let groups = KeyGroupRange { start: entry.group.into(), end: u32::from(entry.group) + 1 };
                 let mut all = Vec::new();
                 state
-                    .scan(
-                        *table,
-                        &ScanRange::of_prefix(groups, entry.key.to_vec()),
-                        None,
-                        &mut |_, _, part| {
-                            all.extend_from_slice(part);
-                            Ok(if all.len() > VALUE_BYTES_MAX {
-                                ControlFlow::Break(())
-                            } else {
-                                ControlFlow::Continue(())
-                            })
-                        },
-                    )?
+                    .scan(*table, &ScanRange::of_parts(entry.group, &entry.key), None, &mut |_, _, part| {
+                        all.extend_from_slice(part);
+                        Ok(if all.len() > VALUE_BYTES_MAX {
+                            ControlFlow::Break(())
+                        } else {
+                            ControlFlow::Continue(())
+                        })
+                    })?
                     .map_or(Ok(()), |_| Err(too_large()))?;
                 let unwritten =
                     &entry.value[std::mem::replace(&mut entry.stored, all.len() as u32) as usize..];
