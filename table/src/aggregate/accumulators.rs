@@ -9,7 +9,7 @@ use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_buffer::{BooleanBuffer, i256};
 
-use flott_dataflow::columnar::ChangeBatch;
+use flott_dataflow::columnar::{ChangeBatch, Kinds};
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
@@ -64,6 +64,27 @@ fn add_count(value: &mut [u8], at: usize, more: i64) -> i64 {
 }
 
 impl Fold {
+    /// Folds the integers of each slot. Floats are added one by one, so that batching does not change their sum.
+    fn by_slot(self, values: &[i64], slots: &[u32], slot_count: usize) -> Option<Vec<i128>> {
+        fn fold<T: Copy + Into<i128>>(
+            mut all: Vec<T>,
+            values: &[i64],
+            slots: &[u32],
+            add: impl Fn(T, i64) -> T,
+        ) -> Vec<i128> {
+            for (value, slot) in values.iter().zip(slots) {
+                all[*slot as usize] = add(all[*slot as usize], *value);
+            }
+            all.into_iter().map(T::into).collect()
+        }
+        Some(match self {
+            Fold::Sum => fold(vec![0; slot_count], values, slots, |sum: i128, value| sum + i128::from(value)),
+            Fold::Min => fold(vec![i64::MAX; slot_count], values, slots, i64::min),
+            Fold::Max => fold(vec![i64::MIN; slot_count], values, slots, i64::max),
+            Fold::FloatSum => return None,
+        })
+    }
+
     /// Adds `count` values that fold to `number`. Returns `false` on overflow.
     #[inline(always)]
     fn add(self, value: &mut [u8], at: usize, count: i64, number: i128) -> bool {
@@ -120,6 +141,11 @@ impl Accumulators {
         &self.empty
     }
 
+    /// Whether one of the results is the row count.
+    pub fn shows_rows(&self) -> bool {
+        self.calls.iter().any(|(_, cell)| *cell == Cell::Rows)
+    }
+
     pub fn rows(value: &[u8]) -> i64 {
         if value.is_empty() { 0 } else { count_at(value, 0) }
     }
@@ -149,9 +175,15 @@ impl Accumulators {
             table.slots().map(|slot| std::mem::take(table.value_mut(slot))).collect();
         states.iter_mut().filter(|state| state.is_empty()).for_each(|state| state.clone_from(&self.empty));
         let sign = |row: usize| if is_added(batch.kinds().get(row)) { 1 } else { -1 };
-        for (row, slot) in slots.iter().enumerate() {
-            add_count(&mut states[*slot as usize], 0, sign(row));
+        let only_adds = matches!(batch.kinds(), Kinds::Same(kind) if is_added(*kind));
+        // With several rows per slot, plain integers are combined first.
+        let combines = only_adds && 2 * states.len() <= slots.len();
+        let mut rows_of = vec![0; states.len()];
+        match only_adds {
+            true => slots.iter().for_each(|slot| rows_of[*slot as usize] += 1),
+            false => slots.iter().enumerate().for_each(|(row, slot)| rows_of[*slot as usize] += sign(row)),
         }
+        states.iter_mut().zip(&rows_of).for_each(|(state, rows)| _ = add_count(state, 0, *rows));
         for ((call, cell), mask) in self.calls.iter().zip(masks) {
             let mut rows = mask.set_indices().map(|row| (row, slots[row] as usize));
             let argument = call.argument.filter(|_| call.function != Function::Count);
@@ -159,6 +191,14 @@ impl Accumulators {
                 (Cell::Count(at), _) => {
                     rows.for_each(|(row, slot)| _ = add_count(&mut states[slot], at, sign(row)));
                     true
+                }
+                (Cell::Number(at, fold), Some(Values::Integers(values)))
+                    if combines
+                        && !mask.has_false()
+                        && let Some(numbers) = fold.by_slot(&values, slots, states.len()) =>
+                {
+                    let mut parts = states.iter_mut().zip(&rows_of).zip(numbers);
+                    parts.all(|((state, rows), number)| *rows == 0 || fold.add(state, at, *rows, number))
                 }
                 (Cell::Number(at, fold), Some(Values::Integers(values))) => rows.all(|(row, slot)| {
                     let number = match (sign(row), fold) {
@@ -172,7 +212,13 @@ impl Accumulators {
                     fold.add(&mut states[slot], at, sign(row), values[row] * i128::from(sign(row)))
                 }),
                 (Cell::Encoded(part), Some(Values::Bytes(values))) => {
-                    rows.for_each(|(row, slot)| self.offer(&mut states[slot], part, call, values.value(row)));
+                    let mut offered = vec![u128::MAX; states.len()];
+                    for (row, slot) in rows {
+                        let view = values.views()[row];
+                        if std::mem::replace(&mut offered[slot], view) != view {
+                            self.offer(&mut states[slot], part, call, values.value(row));
+                        }
+                    }
                     true
                 }
                 _ => true,

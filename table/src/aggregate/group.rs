@@ -131,6 +131,21 @@ impl Grouping {
         Ok(())
     }
 
+    /// For results that every row changes, which need no comparison with the old ones.
+    fn upsert_all(&mut self, batch: &ChangeBatch, slots: &[u32], out: &mut ColumnarOutput<'_>) -> Result<()> {
+        let kind =
+            |slot| if self.groups.get(slot).2.is_empty() { RowKind::Insert } else { RowKind::UpdateAfter };
+        let (kinds, mut row): (Vec<RowKind>, _) = (self.groups.slots().map(kind).collect(), Vec::new());
+        self.accumulate(batch, slots, None)?;
+        for (slot, kind) in self.groups.slots().zip(kinds) {
+            let (_, key, value) = self.groups.get(slot);
+            if let Some(row) = self.results(value, &mut row)? {
+                self.output.emit(kind, &[key, row], out)?;
+            }
+        }
+        self.output.flush(out)
+    }
+
     /// The encoded results of a group that exists.
     fn results<'a>(&self, value: &[u8], buffer: &'a mut Vec<u8>) -> Result<Option<&'a [u8]>> {
         buffer.clear();
@@ -158,6 +173,9 @@ impl Stateful for Grouping {
                 deadlines.as_deref().filter(|_| self.spec.emit != Emit::AtEnd),
             );
         };
+        if !with_before && !self.spec.retracts && self.accumulators.shows_rows() {
+            return self.upsert_all(&batch, &slots, out);
+        }
         let mut before = Vec::new();
         self.groups.slots().for_each(|slot| put_bytes(self.groups.get(slot).2, &mut before));
         self.accumulate(&batch, &slots, None)?;
