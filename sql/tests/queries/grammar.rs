@@ -110,7 +110,7 @@ impl Grammar {
                 "SELECT k, {aggregate} + SECOND(window_end) AS n, MIN(s) AS s FROM {input} GROUP BY k, {WINDOW}"
             )
         };
-        match self.below(14) {
+        match self.below(16) {
             0 => grouped(&windows(table), &self.aggregate()),
             1 => {
                 let input = format!(
@@ -140,6 +140,16 @@ impl Grammar {
                 self.pick(&["MIN", "MAX"]),
                 windows(table),
                 step + self.below(3) - 1
+            ),
+            7 | 8 => format!(
+                "SELECT b.k, a.n + c.n AS n, c.s FROM {table} a JOIN {other} b ON a.k = b.k{} JOIN {} c ON {}",
+                self.pick(&["", " AND a.s = b.s", " AND a.s = b.s", " AND a.n < b.n"]),
+                self.pick(&TABLES),
+                self.pick(&[
+                    "c.s = b.s AND c.k = a.k",
+                    "c.k = b.k AND c.n > a.n + b.n",
+                    "c.s = a.s AND c.k = a.k AND c.n <> b.n"
+                ])
             ),
             _ => format!("SELECT k, n, s FROM {table}"),
         }

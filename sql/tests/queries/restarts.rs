@@ -28,7 +28,7 @@ const HASHMAP: Way =
     Way { name: "hashmap, 2 to 1 task", tasks: 1, more: "SET 'state.backend.type' = 'hashmap';", ..ROCKSDB };
 
 /// Each gives two integers and a string.
-const QUERIES: [&str; 14] = [
+const QUERIES: [&str; 15] = [
     "SELECT k, SUM(n) + AVG(n), MAX(s) FROM t GROUP BY k",
     "SELECT COUNT(DISTINCT k), COUNT(DISTINCT n) FILTER (WHERE k < 20), s FROM t GROUP BY s",
     "SELECT MOD(total, 7), MIN(total), MAX(s) FROM totals GROUP BY MOD(total, 7)",
@@ -50,6 +50,7 @@ const QUERIES: [&str; 14] = [
     "SELECT id, rn, s FROM (
        SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end, s ORDER BY n, id) AS rn
        FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '90' SECOND))) WHERE rn <= 2",
+    "SELECT a.id, c.id, b.s FROM t a JOIN t b ON a.n = b.id JOIN t c ON c.n = b.id",
 ];
 
 /// A query, and replacements in it after which its state would mean something else.

@@ -2,11 +2,13 @@
 
 mod hashed;
 mod lookup;
+mod multi;
 mod pairs;
 mod streaming;
 mod window;
 
 pub use lookup::{Load, LookupJoin};
+pub use multi::MultiJoin;
 pub use pairs::{Condition, Shape};
 pub use streaming::{Expiry, StreamingJoin};
 pub use window::WindowJoin;

@@ -15,6 +15,15 @@ use crate::row::{BATCH_ROWS, Output, arrow_error, is_added};
 /// Stands for the missing row of an outer join.
 pub const PADDING: u32 = u32::MAX;
 
+/// A batch is joined in parts that match about this many stored bytes.
+const PROBED_BYTES: usize = 8 << 20;
+
+/// The rows of the next part, from the rows, keys and matched bytes of the last. Smaller parts only help if the
+/// bytes come from many keys.
+pub fn part_rows(rows: usize, keys: usize, bytes: usize) -> usize {
+    (rows * (PROBED_BYTES * keys / bytes.max(1)).max(1) / keys).clamp(1, BATCH_ROWS)
+}
+
 /// The part of a join condition that is not a key.
 pub trait Condition: std::fmt::Debug + Send + Sync {
     fn reads(&self, column: usize) -> bool;

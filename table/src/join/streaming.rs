@@ -11,15 +11,13 @@ use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
 use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
 
-use super::pairs::{Probe, Shape, Stored};
+use super::pairs::{Probe, Shape, Stored, part_rows};
 use crate::row::token::{items, put_bytes, put_int, remove_items, take_bytes, take_int};
 use crate::row::{BATCH_ROWS, Encoder, Output, is_added, times};
 use crate::state::{Deadlines, Keys, RecordTable, RowsByKey};
 use crate::stateful::{Spec, Stateful};
 
 const COUNT_BYTES: usize = 8;
-/// A batch is joined in parts that match about this many stored bytes.
-const PROBED_BYTES: usize = 8 << 20;
 
 /// A row can no longer match when the watermark reaches its time plus a delay.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -108,9 +106,7 @@ impl Joining {
             start..decoded.rows() as u32
         };
         let ranges: Vec<Range<u32>> = found.into_iter().map(decode).collect();
-        // Smaller parts only help if the bytes come from many keys.
-        let rows = batch.len() * (PROBED_BYTES * ranges.len() / bytes).max(1) / ranges.len();
-        self.part_rows[side] = rows.clamp(1, BATCH_ROWS);
+        self.part_rows[side] = part_rows(batch.len(), ranges.len(), bytes);
         let candidates = slots.iter().map(|slot| ranges[*slot as usize].clone()).collect();
         let pads = [side, 1 - side].map(|side| spec.shape.outer[side] && spec.expiry.is_none());
         Ok((

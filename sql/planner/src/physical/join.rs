@@ -11,7 +11,7 @@ use flott_table::stateful::Spec;
 use flott_types::connector::Changelog;
 
 use super::lower::Lowering;
-use super::node::{Node, State, Step};
+use super::node::{Node, State, Step, joined_names};
 use super::stateless::JoinCondition;
 use crate::exprs::{ExprExt, all_of, columns, intern};
 use crate::logical::{Joining, Method, Op, Rel};
@@ -55,14 +55,7 @@ impl Lowering<'_> {
         }
         let (left, right) =
             (self.input(&rel.inputs[0], &layouts[0])?, self.input(&rel.inputs[1], &layouts[1])?);
-        let (mut names, types) = (left.names.clone(), [left.types.clone(), right.types.clone()]);
-        for mut name in right.names.iter().cloned() {
-            // Names identify columns in snapshots, so the sides must differ.
-            while names.contains(&name) {
-                name.push('\'');
-            }
-            names.push(name);
-        }
+        let (names, types) = (joined_names([&left, &right]), [left.types.clone(), right.types.clone()]);
         let condition = all_of(&rest).map(|all| all.remap(|at| positions[at]));
         let equalities = keys.iter().enumerate().map(|(at, key)| {
             format!(

@@ -9,6 +9,7 @@ use flott_table::convert::{Conversion, Convert};
 use flott_table::state::Emit;
 use flott_types::connector::Changelog;
 
+use super::multi_join::Chain;
 use super::node::{Node, State, Step, shorten};
 use crate::exprs::{ExprExt, columns, intern};
 use crate::logical::{Op, Rel};
@@ -107,6 +108,12 @@ impl Lowering<'_> {
             }
             Op::Window(window) => self.window(rel, window, needed),
             Op::Group { keys, calls } => self.group(rel, keys, calls, needed, with_before),
+            Op::Join { .. }
+                if !self.settings.without_rules
+                    && let Some(chain) = Chain::of(rel) =>
+            {
+                self.multi_join(rel, chain, needed)
+            }
             Op::Join { outer, on } => self.join(rel, *outer, on, needed),
             Op::Rank { partition, order, limit } => {
                 self.rank(rel, partition, order, *limit, needed, with_before)

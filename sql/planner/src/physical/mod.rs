@@ -4,6 +4,7 @@ mod build;
 mod group;
 mod join;
 mod lower;
+mod multi_join;
 mod node;
 mod plan;
 mod rank;

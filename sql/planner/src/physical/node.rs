@@ -83,6 +83,19 @@ pub fn shorten(mut text: String, bytes: usize) -> String {
     text
 }
 
+/// The column names of a join. They identify columns in snapshots, so those of different inputs must differ.
+pub fn joined_names<'a>(inputs: impl IntoIterator<Item = &'a Node>) -> Vec<String> {
+    let mut inputs = inputs.into_iter();
+    let mut names = inputs.next().map(|first| first.names.clone()).unwrap_or_default();
+    for mut name in inputs.flat_map(|input| input.names.iter().cloned()) {
+        while names.contains(&name) {
+            name.push('\'');
+        }
+        names.push(name);
+    }
+    names
+}
+
 impl Node {
     /// A node with the columns and changelog of its inputs.
     pub fn new(kind: &'static str, detail: String, step: Step, inputs: Vec<Node>) -> Self {
