@@ -10,6 +10,7 @@ use flott_dataflow::batch::Record;
 use flott_dataflow::program::Program;
 use flott_dataflow::sink::CommitSettings;
 use flott_schema::config::{Configuration, options};
+use flott_schema::job::StateSettings;
 use flott_schema::{Error, Result};
 use tracing_subscriber::EnvFilter;
 
@@ -97,6 +98,7 @@ impl PreparedJob {
             ProcessRole::Executor(environment) => {
                 if launch.is_self_contained || next_execution() == environment.execution {
                     start_log();
+                    crate::allocator::fit(&StateSettings::from_configuration(&configuration)?);
                     #[cfg(target_os = "linux")]
                     flott_worker::executor::run(environment, program);
                 }

@@ -24,6 +24,7 @@
 //!
 //! [`api`] has an example of each kind of stream.
 
+mod allocator;
 pub mod api;
 pub mod client;
 mod embedded;
@@ -93,6 +94,7 @@ pub mod internal {
     pub use flott_storage as storage;
     pub use flott_worker as worker;
 
+    pub use crate::allocator::start_small;
     pub use crate::execute::{Launch, PreparedJob};
     pub use crate::restarts::advise_flag_only;
     pub use crate::role::ProcessRole;

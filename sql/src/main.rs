@@ -4,6 +4,7 @@
 static ALLOCATOR: flott::MiMalloc = flott::MiMalloc;
 
 fn main() -> std::process::ExitCode {
+    flott::internal::start_small();
     // SAFETY: no thread has been started yet.
     unsafe { flott_sql::shell::main() }
 }

@@ -1,0 +1,46 @@
+//! Fits the allocator to a small state budget.
+//!
+//! Huge pages and a second's worth of freed memory cost a process tens of MiB, more than such a budget itself.
+
+use flott_schema::job::StateSettings;
+
+/// A smaller budget per slot asks for a small process.
+const SMALL_BUDGET_BYTES: u64 = 128 << 20;
+
+/// Avoids huge pages until a job with a larger budget starts. For programs that do much before their first job.
+pub fn start_small() {
+    avoid_huge_pages(true);
+}
+
+/// Undoes only its own change: the process may have inherited the flag.
+#[cfg(target_os = "linux")]
+fn avoid_huge_pages(avoids: bool) {
+    static INHERITED: std::sync::OnceLock<bool> = std::sync::OnceLock::new();
+    // SAFETY: takes only numbers. If it fails, the process keeps its page size.
+    let control = |option, value: usize| unsafe { libc::prctl(option, value, 0usize, 0usize, 0usize) };
+    let is_inherited = *INHERITED.get_or_init(|| control(libc::PR_GET_THP_DISABLE, 0) != 0);
+    if !is_inherited && std::env::var_os("MIMALLOC_ALLOW_THP").is_none() {
+        control(libc::PR_SET_THP_DISABLE, avoids.into());
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn avoid_huge_pages(_avoids: bool) {}
+
+/// Affects the whole process. The allocator's own variables take precedence.
+pub(crate) fn fit(state: &StateSettings) {
+    let is_small = (1..=SMALL_BUDGET_BYTES).contains(&state.memory_bytes);
+    avoid_huge_pages(is_small);
+    #[cfg(feature = "mimalloc")]
+    if is_small && std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
+        use std::ffi::{c_int, c_long};
+        /// `mi_option_purge_delay` in mimalloc 2 and 3.
+        const PURGE_DELAY: c_int = 15;
+        const PURGE_DELAY_MS: c_long = 10;
+        unsafe extern "C" {
+            fn mi_option_set(option: c_int, value: c_long);
+        }
+        // SAFETY: stores one word, and other threads work with either value.
+        unsafe { mi_option_set(PURGE_DELAY, PURGE_DELAY_MS) };
+    }
+}
