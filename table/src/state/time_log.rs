@@ -27,6 +27,8 @@ pub struct TimeLog {
     pub page_bytes: usize,
     /// The earliest time of each key group.
     first: Vec<Option<i64>>,
+    /// No chunk of a key group is below this key. Without it, each page would step over all chunks removed before.
+    floors: Vec<Vec<u8>>,
     sequence: i64,
     saved: Maxima,
 }
@@ -49,6 +51,7 @@ impl TimeLog {
             open_bytes: 0,
             page_bytes: PAGE_BYTES,
             first: vec![None; groups.end as usize],
+            floors: vec![Vec::new(); groups.end as usize],
             saved: Maxima::open(ctx, format!("{name}.sequence"), &mut sequence)?,
             sequence: sequence[0],
         };
@@ -64,7 +67,10 @@ impl TimeLog {
     pub fn push(&mut self, group: u16, time: i64, write: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
         let chunk = self.open.entry((group, time)).or_insert_with(|| {
             let first = &mut self.first[usize::from(group)];
-            *first = Some(first.map_or(time, |first| first.min(time)));
+            if first.is_none_or(|first| time < first) {
+                *first = Some(time);
+                self.floors[usize::from(group)].clear();
+            }
             self.open_bytes += OVERHEAD_BYTES;
             Vec::new()
         });
@@ -126,7 +132,8 @@ impl TimeLog {
     ) -> Result<()> {
         let Some(first) = self.first(group).filter(|first| first <= times.end()) else { return Ok(()) };
         let mut kept = Some(first).filter(|first| first < times.start());
-        let (mut from, mut goes_on) = (key_of(first.max(*times.start())), true);
+        let floor = self.floors[usize::from(group)].clone();
+        let (mut from, mut goes_on) = (key_of(first.max(*times.start())).max(floor), true);
         loop {
             let (page, next) = self.page(group, &from, Some(*times.end()))?;
             for (key, chunk) in page {
@@ -139,7 +146,10 @@ impl TimeLog {
             let next_time = next.as_ref().map(|key| take_int(&mut &key[..]));
             match next {
                 Some(next) if goes_on && next_time <= Some(*times.end()) => from = next,
-                _ => {
+                next => {
+                    if kept.is_none() {
+                        self.floors[usize::from(group)] = next.unwrap_or_default();
+                    }
                     self.first[usize::from(group)] = kept.or(next_time);
                     return Ok(());
                 }
@@ -167,5 +177,36 @@ impl TimeLog {
         self.seal()?;
         self.chunks.freeze();
         self.saved.save(&[self.sequence])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_start_after_removed_chunks_and_miss_no_later_push() {
+        let mut log = TimeLog {
+            chunks: OrderedRows::default(),
+            open: HashMap::new(),
+            open_bytes: 0,
+            page_bytes: 1,
+            first: vec![None],
+            floors: vec![Vec::new()],
+            sequence: 0,
+            saved: Maxima::default(),
+        };
+        let push =
+            |log: &mut TimeLog, time, byte| log.push(0, time, |to| to.extend([byte; CHUNK_BYTES])).unwrap();
+        let take = |log: &mut TimeLog| log.take(0, 9).unwrap().pop();
+        (1..=3).for_each(|byte| push(&mut log, 5, byte));
+        assert_eq!(take(&mut log), Some(1));
+        // Stands for a tombstone, which the next page must not visit.
+        log.chunks.set(0, &key_of(5), Some(vec![0])).unwrap();
+        assert_eq!(take(&mut log), Some(2));
+        log.chunks.set(0, &key_of(5), None).unwrap();
+        push(&mut log, 5, 4);
+        push(&mut log, 4, 5);
+        assert_eq!([(); 4].map(|()| take(&mut log)), [Some(5), Some(3), Some(4), None]);
     }
 }
