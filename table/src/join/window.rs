@@ -6,8 +6,8 @@ use flott_schema::Result;
 
 use super::hashed::{HashBuilder, Hashed};
 use super::pairs::{Probe, Shape};
-use crate::row::token::{pairs, put_bytes};
-use crate::row::{Encoder, Output};
+use crate::row::token::{pairs, put_bytes, take_bytes};
+use crate::row::{BATCH_ROWS, Encoder, Output};
 use crate::state::{Clock, Emit, Keys, TimeLog};
 use crate::stateful::{Spec, Stateful};
 
@@ -32,6 +32,9 @@ struct Firing {
     built: Hashed,
     /// Pages of the larger side that were read to compare sizes.
     pages: Vec<Vec<u8>>,
+    /// The page being probed, and how many of its bytes are done.
+    page: (Vec<u8>, usize),
+    rows: Output,
     probe: Option<Probe>,
 }
 
@@ -70,7 +73,9 @@ impl Joining {
         let mut builder = HashBuilder::default();
         pages[smaller].drain(..).for_each(|page| pairs(&page).for_each(|(key, rest)| builder.add(key, rest)));
         let built = builder.finish(&self.spec.shape, smaller)?;
-        Ok(Some(Firing { group, time, built, pages: std::mem::take(&mut pages[1 - smaller]), probe: None }))
+        let (pages, rows) =
+            (std::mem::take(&mut pages[1 - smaller]), Output::new(&self.spec.shape.types[1 - smaller]));
+        Ok(Some(Firing { group, time, built, pages, page: Default::default(), rows, probe: None }))
     }
 }
 
@@ -90,7 +95,8 @@ impl Stateful for Joining {
     }
 
     fn fire(&mut self, watermark: i64, out: &mut ColumnarOutput<'_>) -> Result<bool> {
-        let Some(Firing { group, time, built, pages, probe }) = &mut self.firing else {
+        let Some(Firing { group, time, built, pages, page: (page, done), rows, probe }) = &mut self.firing
+        else {
             self.clock.advance(watermark);
             self.firing = self.begin(watermark)?;
             return Ok(self.firing.is_some());
@@ -101,20 +107,26 @@ impl Stateful for Joining {
         {
             return Ok(true);
         }
-        let page = pages.pop().map_or_else(|| self.rows[side].take(*group, *time), Ok)?;
+        if *done == page.len() {
+            (*page, *done) = (pages.pop().map_or_else(|| self.rows[side].take(*group, *time), Ok)?, 0);
+        }
         if page.is_empty() {
             built.pad_unmatched(shape, out)?;
             self.firing = None;
             return Ok(true);
         }
-        let (mut rows, mut candidates) = (Output::new(&shape.types[side]), Vec::new());
-        for (key, rest) in pairs(&page) {
-            let others = built.rows_of(key);
+        let (mut unread, mut candidates, mut last_key, mut others) = (&page[*done..], Vec::new(), None, 0..0);
+        while !unread.is_empty() && candidates.len() < BATCH_ROWS {
+            let (key, rest) = (take_bytes(&mut unread), take_bytes(&mut unread));
+            if last_key.replace(key) != Some(key) {
+                others = built.rows_of(key);
+            }
             if shape.outer[side] || !others.is_empty() {
                 rows.push(RowKind::Insert, &[key, rest]);
-                candidates.push(others);
+                candidates.push(others.clone());
             }
         }
+        *done = page.len() - unread.len();
         *probe = Some(built.probe_with(shape, ChangeBatch::new(rows.rows(), rows.finish()?)?, candidates));
         Ok(true)
     }

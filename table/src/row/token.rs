@@ -29,6 +29,11 @@ pub fn take_int(from: &mut &[u8]) -> i64 {
         Some(word) => {
             ((i64::from_be_bytes(*word) ^ sign) as u64).unbounded_shr(64 - 8 * len as u32) as i64 ^ sign
         }
+        // The last token of a part is read as two overlapping halves.
+        None if let (Some(high), Some(low)) = (from[1..=len].first_chunk(), from[1..=len].last_chunk()) => {
+            let half = |bytes: &[u8; 4]| i64::from(u32::from_be_bytes(*bytes));
+            sign << (8 * len) | half(high) << (8 * (len - 4)) | half(low)
+        }
         None => from[1..=len].iter().fold(sign, |value, byte| value << 8 | i64::from(*byte)),
     };
     *from = &from[1 + len..];
