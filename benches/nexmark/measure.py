@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from suite import BASE_TIME, FLINK, Failure, Suite, for_flink
+from suite import BASE_TIME, FLINK, QUERIES, Failure, Suite, for_flink
 
 FLINK_SETTINGS = {
     "pipeline.object-reuse": "true",
@@ -19,6 +19,9 @@ FLINK_SETTINGS = {
     "table.exec.mini-batch.allow-latency": "2 s",
     "table.exec.mini-batch.size": "50000",
 }
+STATE_BUDGET = "state.backend.rocksdb.memory.fixed-per-slot"
+# Most queries touch only recent keys. Those of q23 do not fit the smaller budget.
+STATE_BUDGETS = dict.fromkeys(QUERIES, "64 mb") | {"q23": "256 mb"}
 # Warm-up takes at most this share of the events.
 WARM_UP_SHARE = 0.2
 # A JVM that compiles for more than this share of the measured CPU time is not warm yet.
@@ -81,7 +84,8 @@ def flott(suite: Suite, query: str, is_plain: bool, args: Namespace) -> Result:
     source.write_text(f"CREATE TABLE events WITH ({BASE_TIME}, 'scan.push-down' = '{push_down}') LIKE datagen;\n")
     variables = suite.variables() | {"NEXMARK_TABLE": "events"}
     command = [args.flott]
-    for flag, pairs in (("-D", shared_settings(suite, args) | dict(args.D)), ("--var", variables)):
+    settings = shared_settings(suite, args) | {STATE_BUDGET: STATE_BUDGETS[query]} | dict(args.D)
+    for flag, pairs in (("-D", settings), ("--var", variables)):
         for key, value in pairs.items():
             command += [flag, f"{key}={value}"]
     for path in [suite.path("ddl_gen"), source, suite.path("ddl_views"), suite.path(query)]:
