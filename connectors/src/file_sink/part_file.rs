@@ -86,7 +86,9 @@ impl Output {
             Compression::Gzip => Output::Gzip(Box::new(GzEncoder::new(file, flate2::Compression::default()))),
             Compression::Zstd => {
                 let level = zstd::DEFAULT_COMPRESSION_LEVEL;
-                Output::Zstd(Box::new(zstd::stream::write::Encoder::new(file, level)?))
+                let mut encoder = zstd::stream::write::Encoder::new(file, level)?;
+                encoder.include_checksum(true)?;
+                Output::Zstd(Box::new(encoder))
             }
         })
     }

@@ -296,6 +296,8 @@ fn compressed_files_are_whole_and_named_so() {
     let gzip = fs::File::open(folder.path().join("part-0-0.gz")).unwrap();
     flate2::read::GzDecoder::new(gzip).read_to_string(&mut text).unwrap();
     assert!(text == expected);
+    let descriptor = fs::read(folder.path().join("part-0-1.zst")).unwrap()[4];
+    assert_ne!(descriptor & 0b100, 0, "the frame has no checksum");
     let zstd = fs::File::open(folder.path().join("part-0-1.zst")).unwrap();
     assert!(zstd::decode_all(zstd).unwrap() == expected.as_bytes());
 }
