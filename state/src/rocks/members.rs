@@ -11,7 +11,7 @@ use flott_schema::snapshot::RestoreFrom;
 use flott_schema::{Error, Result};
 
 use super::restore::Begun;
-use super::store::RocksStore;
+use super::store::{RocksStore, is_of};
 use crate::checks::Unchecked;
 use crate::layer::Layer;
 use crate::pipeline::{Pipeline, Store};
@@ -191,11 +191,6 @@ impl Members {
     pub(crate) fn wait_checked(&self) -> Result<()> {
         self.stores.iter().try_for_each(|store| store.checks.wait())
     }
-}
-
-/// Whether a row belongs to these key groups.
-pub(super) fn is_of(key_groups: KeyGroupRange, key_group: u16) -> bool {
-    key_groups.contains(key_group.into())
 }
 
 impl Store for Members {

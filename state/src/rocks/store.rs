@@ -11,7 +11,6 @@ use flott_schema::{Error, Result};
 
 use super::ROCKSDB_FORMAT;
 use super::database::Database;
-use super::members::is_of;
 use super::uploads::{Stored, Uploads};
 use crate::checks::Checks;
 use crate::files;
@@ -21,6 +20,11 @@ use crate::place::{OperatorFiles, discard, put_own};
 use crate::pool::{guarded, lock};
 use crate::rows::{ROWS_FORMAT, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
+
+/// Whether a row belongs to these key groups.
+pub(super) fn is_of(key_groups: KeyGroupRange, key_group: u16) -> bool {
+    key_groups.contains(key_group.into())
+}
 
 /// One operator's database and its upload state.
 pub(crate) struct RocksStore {

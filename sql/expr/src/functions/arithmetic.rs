@@ -2,7 +2,7 @@
 
 use flott_types::Type;
 
-use super::overflow::{self, narrow, reason};
+use super::overflow::{self, DIVISION_BY_ZERO, narrow, reason};
 use super::{Function, decimals, function, times};
 use crate::Expr;
 use crate::columns::Number;
@@ -10,8 +10,6 @@ use crate::kernel::{Call, Output};
 use crate::typing::{
     DIGITS_MAX, coerce, digits, is_float, is_interval, is_time_point, scale, unify, whole_digits,
 };
-
-pub(super) const DIVISION_BY_ZERO: &str = "division by zero; NULLIF(divisor, 0) gives NULL instead";
 
 #[derive(Clone, Copy, PartialEq)]
 enum Operator {

@@ -6,8 +6,7 @@ use arrow_buffer::i256;
 use flott_types::Type;
 use flott_types::text::POWERS_OF_TEN;
 
-use super::arithmetic::DIVISION_BY_ZERO;
-use super::overflow::{IN_CAST, largest, reason};
+use super::overflow::{DIVISION_BY_ZERO, IN_CAST, largest, reason};
 use crate::columns::{Number, primitive};
 use crate::kernel::{Call, Cell, Output};
 use crate::typing::{DIGITS_MAX, digits, scale, whole_digits};

@@ -8,6 +8,7 @@ use crate::{Expr, ExprKind};
 
 pub(super) const IN_CAST: &str =
     "the value does not fit the type; use a wider type, or TRY_CAST, which gives NULL instead";
+pub(super) const DIVISION_BY_ZERO: &str = "division by zero; NULLIF(divisor, 0) gives NULL instead";
 
 /// The error for a result beyond this type.
 pub(super) fn reason(ty: &Type) -> &'static str {

@@ -11,7 +11,8 @@ use super::binder::{Binder, error, unsupported};
 use super::from::rename;
 use super::names::Names;
 use super::scope::{Clause, order};
-use super::select::{Selected, output_column};
+use super::select::output_column;
+use super::subquery::Selected;
 use crate::logical::{Aggregate, Field, Op, Rel, Role};
 
 /// Casts the columns of several rows to common types.

@@ -10,24 +10,11 @@ use super::binder::{Binder, NODES_MAX, error, unknown, unsupported};
 use super::calls::{as_function, as_path, last_name};
 use super::names::Names;
 use super::scope::{AGGREGATE, Clause, DEFERRED, Deferred, OUTER, order};
-use super::subquery::{attach, decorrelate, matched};
+use super::subquery::{Selected, attach, decorrelate, matched};
 use crate::exprs::{ExprExt, columns, conjuncts, intern, unique_name};
-use crate::logical::{Order, Rel};
+use crate::logical::Rel;
 
 const COLUMNS_MAX: usize = 10_000;
-
-pub struct Selected {
-    /// The selected columns, then one per correlation, then what `ORDER BY` needs.
-    pub rel: Rel,
-    pub width: usize,
-    pub order: Vec<Order>,
-    /// Values of the outer query that the correlation columns must equal.
-    pub correlation: Vec<Expr>,
-    /// Other conditions on outer columns, over these and the columns of `rel`.
-    pub residual: Vec<Expr>,
-    /// If there is always exactly one row: its first value for empty input.
-    pub of_no_rows: Option<Expr>,
-}
 
 fn refuse_extensions(select: &ast::Select, span: Span) -> Result<()> {
     let clauses = [

@@ -8,9 +8,8 @@ use flott_types::Type;
 
 use super::binder::error;
 use super::scope::{AGGREGATE, Clause, Deferred, OUTER};
-use super::select::Selected;
 use crate::exprs::{ExprExt, columns, intern};
-use crate::logical::{Op, Rel};
+use crate::logical::{Op, Order, Rel};
 
 /// Removes the equalities between inner and outer values, and returns both lists.
 pub fn decorrelate(conditions: &mut Vec<Expr>) -> (Vec<Expr>, Vec<Expr>) {
@@ -52,6 +51,19 @@ fn has_one_row(rel: &Rel) -> bool {
         Op::Rank { partition, limit, .. } => partition.is_empty() && *limit == Some(1),
         _ => false,
     }
+}
+
+pub struct Selected {
+    /// The selected columns, then one per correlation, then what `ORDER BY` needs.
+    pub rel: Rel,
+    pub width: usize,
+    pub order: Vec<Order>,
+    /// Values of the outer query that the correlation columns must equal.
+    pub correlation: Vec<Expr>,
+    /// Other conditions on outer columns, over these and the columns of `rel`.
+    pub residual: Vec<Expr>,
+    /// If there is always exactly one row: its first value for empty input.
+    pub of_no_rows: Option<Expr>,
 }
 
 impl Selected {
