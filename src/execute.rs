@@ -19,7 +19,7 @@ use crate::environment::{process_configuration, wants_json_summary};
 use crate::restore::{note_plan, restore_from};
 use crate::result::JobResult;
 use crate::role::{ProcessRole, next_execution};
-use crate::submit::{note_run, parallelism_of, submit};
+use crate::submit::{ResultReader, note_run, parallelism_of, submit};
 use crate::unnamed;
 
 /// Runs the job defined on an environment.
@@ -68,6 +68,11 @@ impl PreparedJob {
 
     /// Runs the job as the role of this process demands.
     pub fn run(self, launch: Launch) -> Result<JobResult> {
+        self.run_reading(launch, None)
+    }
+
+    /// Like [`Self::run`]. In a client, `reader` gets what the job's last vertex writes to its `ResultBuffer`.
+    pub fn run_reading(self, launch: Launch, reader: Option<ResultReader<'_>>) -> Result<JobResult> {
         let PreparedJob { program, configuration } = self;
         let result = match ProcessRole::of_this_process()? {
             ProcessRole::Embedded => {
@@ -88,7 +93,14 @@ impl PreparedJob {
             ProcessRole::Client(target) => {
                 let program = Arc::new(program);
                 unnamed::warn(&program, &configuration)?;
-                submit(&target, &program, next_execution(), &configuration, !launch.is_self_contained)?
+                submit(
+                    &target,
+                    &program,
+                    next_execution(),
+                    &configuration,
+                    !launch.is_self_contained,
+                    reader,
+                )?
             }
             ProcessRole::Planner { notes, .. } => {
                 let program = Arc::new(program);

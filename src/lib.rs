@@ -99,6 +99,7 @@ pub mod internal {
     pub use crate::restarts::advise_flag_only;
     pub use crate::role::ProcessRole;
     pub use crate::secrets::hide as hide_secrets;
+    pub use crate::submit::ResultReader;
 
     /// The secrets of clusters that this user started.
     pub mod known {

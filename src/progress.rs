@@ -51,6 +51,11 @@ impl Progress {
         progress
     }
 
+    /// Shows sentences, but no line.
+    pub fn without_line() -> Self {
+        Progress { wanted: true, ..Progress::start("", false) }
+    }
+
     /// Redraws the line.
     pub fn update(&mut self, graph: &JobGraph, metrics: &JobMetrics) {
         let Some(bar) = self.bar.clone() else { return };

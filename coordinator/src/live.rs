@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use flott_schema::answer::ResultPiece;
 use flott_schema::error::{Error, Result};
 use flott_schema::ids::{AttemptId, JobId, TaskId, WorkerId};
 use flott_schema::job::ProgramRef;
@@ -56,6 +57,17 @@ pub trait AskWorkers: Send + Sync {
         tasks: Vec<AttemptId>,
     ) -> BoxFuture<'static, Result<Vec<SampledStack>>> {
         let _ = (job, tasks);
+        Box::pin(async move { Err(not_connected(worker)) })
+    }
+
+    /// Fetches the piece at `token` of a job's result, which acknowledges those before it.
+    fn fetch_result(
+        &self,
+        worker: WorkerId,
+        job: JobId,
+        token: u64,
+    ) -> BoxFuture<'static, Result<ResultPiece>> {
+        let _ = (job, token);
         Box::pin(async move { Err(not_connected(worker)) })
     }
 

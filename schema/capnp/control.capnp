@@ -139,6 +139,13 @@ interface Worker {
 
   listThreads @4 () -> (threads :List(ThreadInfo));
   sampleStacks @5 (job :Common.Id, tasks :List(Common.AttemptId)) -> (stacks :List(SampledStack));
+  fetchResult @6 (job :Common.Id, token :UInt64) -> (piece :ResultPiece);
+}
+
+struct ResultPiece {
+  bytes @0 :Data;
+  next @1 :UInt64;
+  isLast @2 :Bool;
 }
 
 struct ThreadInfo {
@@ -285,6 +292,7 @@ interface Supervisor {
 interface Executor {
   order @0 (order :Order) -> ();
   sampleStacks @1 (tasks :List(Common.AttemptId)) -> (stacks :List(SampledStack));
+  fetchResult @2 (token :UInt64) -> (piece :ResultPiece);
 }
 
 interface ExecutorSession {

@@ -11,6 +11,7 @@ mod like;
 mod output;
 mod printer;
 mod prompt;
+mod remote;
 mod session;
 mod settings;
 #[doc(hidden)]

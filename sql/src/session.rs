@@ -2,8 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
-use flott::internal::{Launch, PreparedJob, ProcessRole};
+use flott::internal::{Launch, PreparedJob, ProcessRole, ResultReader};
+use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::notices::printable;
+use flott_dataflow::sink::Sink;
 use flott_planner::{Plan, Planner};
 use flott_schema::config::options;
 use flott_schema::{Error, ErrorKind, Result};
@@ -16,6 +18,7 @@ use flott_types::connector::{Changelog, TableConnector};
 
 use crate::catalog::{CATALOG, DATABASE, Definition, Entry, MemoryCatalog, check_path, local_name, refusal};
 use crate::output::{Heading, Outcome, ResultSink, SharedOutput, lock};
+use crate::remote::{self, RemoteSink};
 use crate::settings::{self, Resolved, Settings};
 use crate::{like, shipment, show};
 
@@ -72,6 +75,18 @@ pub(crate) fn job_name(inserts: &[Insert]) -> String {
     format!("insert-into_{}", tables.join(","))
 }
 
+/// The job of a `SELECT`.
+pub(crate) fn query_job(
+    plan: &Plan,
+    settings: &Resolved,
+    sink: impl Sink<ChangeBatch>,
+) -> Result<PreparedJob> {
+    let env = settings.env()?;
+    let rows = plan.build(&env)?.ok_or_else(|| Error::internal("the query has no result"))?;
+    rows.global().sink_to(sink, "Result").uid("result").parallelism(1);
+    PreparedJob::new(&env, "collect")
+}
+
 fn is_client() -> Result<bool> {
     Ok(matches!(ProcessRole::of_this_process()?, ProcessRole::Client(_)))
 }
@@ -114,13 +129,13 @@ impl Session {
     /// Runs statements in order. Returns false at `QUIT`.
     pub(crate) fn run_all(&mut self, statements: &[Statement], output: &SharedOutput) -> Result<bool> {
         let end = statements.iter().take_while(|one| one.kind != StatementKind::Quit).count();
-        if is_client()?
+        if matches!(ProcessRole::of_this_process()?, ProcessRole::Client(target) if target.is_detached())
             && let Some(query) =
                 statements[..end].iter().find(|one| matches!(one.kind, StatementKind::Query(_)))
         {
-            let message = "a cluster cannot return the rows of a SELECT: run it without -m and FLOTT_COORDINATOR, \
-                or INSERT them into a table (`flott logs` shows those of the connector 'print')";
-            return Err(located(query.span, Error::user(message)));
+            let message =
+                "-d does not wait for the rows of a SELECT: run it without -d, or INSERT them into a table";
+            return Err(located(query.span, Error::configuration(message)));
         }
         for (index, statement) in statements[..end].iter().enumerate() {
             self.run(statement, output, index + 1 < end)?;
@@ -138,9 +153,9 @@ impl Session {
     fn dispatch(&mut self, statement: &Statement, output: &SharedOutput, has_next: bool) -> Result<()> {
         let settings = self.settings.resolve()?;
         match &statement.kind {
-            StatementKind::Query(query) => self.select(query, settings, output, has_next),
+            StatementKind::Query(query) => self.select(query, &statement.text, settings, output, has_next),
             StatementKind::Inserts(inserts) => {
-                self.launch(self.prepare(inserts, &statement.text, settings, has_next)?, false)
+                self.launch(self.prepare(inserts, &statement.text, settings, has_next)?, false, None)
             }
             StatementKind::Explain(inner) => {
                 let plan = match &**inner {
@@ -158,7 +173,7 @@ impl Session {
                 // Once its job has started the table may hold rows, so only then does it outlive an error.
                 let job = self.prepare(&inserts, &statement.text, settings, has_next);
                 let job = job.inspect_err(|_| drop(self.catalog.entries.remove(&name)))?;
-                self.launch(job, false)
+                self.launch(job, false, None)
             }
             StatementKind::Drop { kind, name, if_exists } => self.catalog.remove(*kind, name, *if_exists),
             StatementKind::Set(Some((key, value))) => {
@@ -304,16 +319,16 @@ impl Session {
     fn select(
         &self,
         query: &Query,
+        text: &str,
         mut settings: Resolved,
         output: &SharedOutput,
         has_next: bool,
     ) -> Result<()> {
+        self.catalog.used.take();
         let plan = self.planner(&settings).query(query)?;
         self.warn_about(&plan, has_next);
         // Rows that were shown cannot be taken back, and a restart would repeat them.
         settings.engine.set(options::RESTART_STRATEGY.key(), "none")?;
-        let env = settings.env()?;
-        let rows = plan.build(&env)?.ok_or_else(|| Error::internal("the query has no result"))?;
         let heading = Heading {
             columns: plan.columns().to_vec(),
             zone: settings.planner.zone,
@@ -321,16 +336,23 @@ impl Session {
             is_updating: plan.changelog() != Changelog::Append,
             is_document: false,
         };
-        let sink = ResultSink::new(heading, output.clone());
-        rows.global().sink_to(sink, "Result").uid("result").parallelism(1);
-        let ran = self.launch(PreparedJob::new(&env, "collect")?, true);
+        let ran = if is_client()? {
+            // A slow reader holds up checkpoints, which must not fail the job.
+            settings.engine.set_option(&options::CHECKPOINTING_TOLERABLE_FAILURES, i32::MAX as u32)?;
+            shipment::pack(text, &self.catalog, &mut settings)?;
+            let job = query_job(&plan, &settings, RemoteSink)?;
+            self.launch(job, true, Some(&mut remote::decoder(heading, output)))
+        } else {
+            self.launch(query_job(&plan, &settings, ResultSink::new(heading, output.clone()))?, true, None)
+        };
         let ended = lock(output).end(ran.is_ok());
         ran.and(ended)
     }
 
-    fn launch(&self, job: PreparedJob, shows_rows: bool) -> Result<()> {
+    fn launch(&self, job: PreparedJob, shows_rows: bool, reader: Option<ResultReader<'_>>) -> Result<()> {
         let is_quiet = shows_rows || !self.is_shell;
-        let result = job.run(Launch { is_self_contained: true, is_quiet, leaves_signals: !self.is_shell })?;
+        let launch = Launch { is_self_contained: true, is_quiet, leaves_signals: !self.is_shell };
+        let result = job.run_reading(launch, reader)?;
         // Without the summary, nothing else would say that rows are missing.
         for vertex in result.vertices.iter().filter(|_| is_quiet) {
             let dropped = [(vertex.late_records_dropped, "late"), (vertex.undecodable_records, "unreadable")];

@@ -52,11 +52,11 @@ struct Arguments {
     #[arg(short, long, value_name = "N")]
     parallelism: Option<u32>,
 
-    /// Submits INSERTs to this cluster: REST addresses of its coordinators
+    /// Submits jobs to this cluster: REST addresses of its coordinators
     #[arg(short = 'm', long, value_name = "HOST:PORT,..", env = COORDINATOR_VARIABLE)]
     coordinator: Option<String>,
 
-    /// Does not wait for submitted jobs to end
+    /// Does not wait for submitted jobs to end; not for SELECT
     #[arg(short, long)]
     detached: bool,
 

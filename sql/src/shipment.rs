@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::{Definition, Entry, MemoryCatalog};
 use crate::like;
-use crate::session::{Session, inserts_of, job_name};
+use crate::remote::RemoteSink;
+use crate::session::{Session, inserts_of, job_name, query_job};
 use crate::settings::{Pairs, Resolved};
 
 /// The word `secret` masks the value wherever configuration is shown.
@@ -75,10 +76,14 @@ pub fn unpack(configuration: &Configuration) -> Result<PreparedJob> {
         }
         session.catalog.entries.insert(name, entry.ok_or_else(damaged)?);
     }
-    let inserts = inserts_of(&parse(&shipment.statement)?.kind).ok_or_else(damaged)?;
+    let statement = parse(&shipment.statement)?.kind;
     session.catalog.functions = shipment.functions;
     session.settings.initial = shipment.settings;
     let settings = session.settings.resolve()?;
+    if let StatementKind::Query(query) = &statement {
+        return query_job(&session.planner(&settings).query(query)?, &settings, RemoteSink);
+    }
+    let inserts = inserts_of(&statement).ok_or_else(damaged)?;
     let env = settings.env()?;
     session.planner(&settings).inserts(&inserts)?.build(&env)?;
     PreparedJob::new(&env, &job_name(&inserts))

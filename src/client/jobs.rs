@@ -10,6 +10,15 @@ use super::views::{ExceptionHistory, JobDetails, JobOverview, JobsOverview, has_
 /// Maximum number of candidates listed in an error.
 const NAMED_MAX: usize = 5;
 
+/// A piece of a job's result.
+#[derive(serde::Deserialize)]
+pub(crate) struct Piece {
+    /// In base64.
+    pub data: String,
+    pub next: u64,
+    pub last: bool,
+}
+
 impl Client {
     /// All jobs the cluster knows.
     pub fn jobs(&self) -> Result<Vec<JobOverview>, ClientError> {
@@ -29,6 +38,11 @@ impl Client {
     /// Requests cancellation; the job ends asynchronously.
     pub fn cancel(&self, id: &str) -> Result<(), ClientError> {
         self.patch(&format!("/jobs/{id}?mode=cancel"))
+    }
+
+    /// The piece at `token` of a job's result. Acknowledges those before it.
+    pub(crate) fn result_piece(&self, id: &str, token: u64) -> Result<Piece, ClientError> {
+        self.post_json(&format!("/jobs/{id}/result/{token}"), "")
     }
 
     /// The job whose id starts with `text`, if unique.

@@ -3,10 +3,12 @@
 //! * [`submit`]: one execution of the program becomes a job of the cluster
 //! * `program`: the program's executable, and the arguments and settings to relaunch it with
 //! * `watch`: waits for the job and shows progress; `summary`: the final summary
+//! * `fetch`: reads the result that a job keeps for its client
 //!
 //! Used by [`crate::Execute`] when `flott run` or a worker has started this program as a client. Must never
 //! run a task.
 
+mod fetch;
 mod program;
 mod summary;
 mod watch;
@@ -28,6 +30,8 @@ use crate::client::{Addresses, Client, ClientError};
 use crate::embedded::new_job_id;
 use crate::restore::restore_from;
 use crate::result::JobResult;
+
+pub use fetch::ResultReader;
 
 /// The media type of a submission.
 const CONTENT_TYPE: &str = "application/x-flott-submission";
@@ -58,6 +62,11 @@ impl Target {
         }))
     }
 
+    /// Whether jobs are only submitted, and not waited for.
+    pub fn is_detached(&self) -> bool {
+        self.detached
+    }
+
     /// Records a line for the process that started this program.
     fn note(&self, line: &str) -> Result<()> {
         let Some(path) = &self.notes else { return Ok(()) };
@@ -81,6 +90,7 @@ pub fn submit(
     execution: u32,
     configuration: &Configuration,
     sends_arguments: bool,
+    reader: Option<ResultReader<'_>>,
 ) -> Result<JobResult> {
     let graph = program.graph.clone();
     refuse_collecting(program)?;
@@ -115,6 +125,9 @@ pub fn submit(
     let _: crate::client::views::Submitted =
         client.post("/jobs", CONTENT_TYPE, &body).map_err(|error| error.into_error().at(place()))?;
     target.note(&job.to_string())?;
+    if let Some(reader) = reader {
+        return fetch::to_the_end(&client, job, &graph, reader);
+    }
     match target.detached {
         true => {
             announce(job, &graph, "submitted");
@@ -122,7 +135,7 @@ pub fn submit(
         }
         false => {
             announce(job, &graph, "submitted; Ctrl-C cancels it");
-            watch::to_the_end(client, job, &graph)
+            watch::to_the_end(&client, job, &graph, None)
         }
     }
 }

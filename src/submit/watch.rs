@@ -22,45 +22,56 @@ const INTERVALS: [Duration; 2] = [Duration::from_millis(25), Duration::from_mill
 /// How long the initial interval applies, so that short jobs return promptly.
 const SOON: Duration = Duration::from_secs(1);
 /// How long coordinators may be unreachable before the wait fails. The job keeps running without them.
-const SILENCE_MAX: Duration = Duration::from_secs(180);
+pub const SILENCE_MAX: Duration = Duration::from_secs(180);
 /// Maximum number of workers checked for job output.
 const ASKED_FOR_OUTPUT_MAX: usize = 16;
+/// How often a job with a result is told that its client is alive.
+const KEEP_ALIVE: Duration = Duration::from_secs(10);
+
+/// For a job whose result is being read: tells whether the reader has given up, which cancels the job.
+type GaveUp<'a> = Option<&'a (dyn Fn() -> bool + Sync)>;
 
 /// Waits for the job to end, shows progress, and cancels it on Ctrl-C. Fails unless the job finished.
-pub fn to_the_end(client: Client, job: JobId, graph: &JobGraph) -> Result<JobResult> {
+pub fn to_the_end(client: &Client, job: JobId, graph: &JobGraph, gave_up: GaveUp<'_>) -> Result<JobResult> {
     // Use a separate thread: the caller may be inside a runtime.
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("flott-watch".into());
         let watched = thread.spawn_scoped(scope, || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
             let runtime = runtime.map_err(|error| Error::io("the wait for the job", error))?;
-            runtime.block_on(watch(&client, job, graph))
+            runtime.block_on(watch(client, job, graph, gave_up))
         });
         let watched = watched.map_err(|error| Error::io("the wait for the job", error))?;
         watched.join().unwrap_or_else(|_| Err(Error::internal("the wait for the job panicked")))
     })
 }
 
-async fn watch(client: &Client, job: JobId, graph: &JobGraph) -> Result<JobResult> {
+async fn watch(client: &Client, job: JobId, graph: &JobGraph, gave_up: GaveUp<'_>) -> Result<JobResult> {
     let interrupts = Interrupts::listen()?;
     let started = Instant::now();
+    let has_result = gave_up.is_some();
     let mut watch = Watch {
         client,
         job: job.to_string(),
         graph,
-        progress: Progress::start(&graph.name, true),
+        progress: if has_result { Progress::without_line() } else { Progress::start(&graph.name, true) },
         silent: None,
         waits: false,
         wanted: None,
         restarted_ms: 0,
         restarts: Restarts::default(),
     };
-    let mut cancelled = false;
+    let (mut cancelled, mut kept_alive) = (false, started);
     let outcome = loop {
         match watch.ask() {
             Ok(Some(details)) if has_ended(&details.state) => break Ok(details),
             Ok(_) => {}
             Err(error) => break Err(error),
+        }
+        if has_result && kept_alive.elapsed() > KEEP_ALIVE {
+            // The reader may be blocked by a pager. Token 0 acknowledges nothing.
+            let _ = client.result_piece(&watch.job, 0);
+            kept_alive = Instant::now();
         }
         let interval = INTERVALS[usize::from(started.elapsed() > SOON)];
         let interrupted = async {
@@ -69,7 +80,11 @@ async fn watch(client: &Client, job: JobId, graph: &JobGraph) -> Result<JobResul
                 false => interrupts.requested().await,
             }
         };
-        if tokio::time::timeout(interval, interrupted).await.is_ok() {
+        let is_interrupted = tokio::time::timeout(interval, interrupted).await.is_ok();
+        if is_interrupted {
+            watch.progress.say(&format!("cancelling job '{}'; a second Ctrl-C stops waiting", graph.name));
+        }
+        if is_interrupted || !cancelled && gave_up.is_some_and(|gave_up| gave_up()) {
             cancelled = true;
             if let Err(error) = watch.cancel() {
                 break Err(error);
@@ -77,7 +92,7 @@ async fn watch(client: &Client, job: JobId, graph: &JobGraph) -> Result<JobResul
         }
     };
     watch.progress.finish();
-    outcome.and_then(|details| ended(client, job, graph, &details))
+    outcome.and_then(|details| ended(client, job, graph, &details, has_result))
 }
 
 /// A job being watched.
@@ -192,8 +207,6 @@ impl Watch<'_> {
     }
 
     fn cancel(&self) -> Result<()> {
-        let name = &self.graph.name;
-        self.progress.say(&format!("cancelling job '{name}'; a second Ctrl-C stops waiting"));
         match self.client.cancel(&self.job) {
             Ok(()) => Ok(()),
             Err(error) => {
@@ -210,8 +223,15 @@ impl Watch<'_> {
 }
 
 /// Converts the job's final state to the program's result.
-fn ended(client: &Client, job: JobId, graph: &JobGraph, details: &JobDetails) -> Result<JobResult> {
+fn ended(
+    client: &Client,
+    job: JobId,
+    graph: &JobGraph,
+    details: &JobDetails,
+    has_result: bool,
+) -> Result<JobResult> {
     match details.state.as_str() {
+        "FINISHED" if has_result => Ok(summary::summarised(client, job, graph, details)),
         "FINISHED" => {
             let result = summary::summarised(client, job, graph, details);
             eprintln!("{result}");
@@ -228,6 +248,7 @@ fn ended(client: &Client, job: JobId, graph: &JobGraph, details: &JobDetails) ->
             let retained = client.retained(&job.to_string()).unwrap_or_default();
             // If the snapshot itself caused the failure, the error already suggests another.
             if failure.kind() != ErrorKind::Snapshot
+                && !has_result
                 && let Some(newest) = retained.iter().find(|one| one.exists != Some(false))
             {
                 eprintln!("{}", restarts::advice(&newest.external_path));

@@ -129,7 +129,7 @@ impl Filled<'_> {
         self.text(name).parse().map_err(|_| self.unresolved(name))
     }
 
-    fn job_id(&self) -> Result<JobId, ApiError> {
+    pub(super) fn job_id(&self) -> Result<JobId, ApiError> {
         self.id("jobid").map(JobId)
     }
 

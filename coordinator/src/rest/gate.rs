@@ -95,7 +95,12 @@ async fn respond(request: &HttpRequest, payload: Payload, api: &Api) -> Result<H
     {
         response.headers_mut().insert(ROLE, role);
     }
-    let is_worth_it = is_change && !matches!(route, Route::Job(..));
+    let is_worth_it = match route {
+        Route::Job(..) => false,
+        // A client fetches many times a second.
+        Route::ResultPiece(..) => answered.as_ref().is_err_and(|error| error.status == StatusCode::FORBIDDEN),
+        _ => is_change,
+    };
     if is_worth_it && !request.extensions().contains::<HandedOn>() {
         let (status, reason) = match &answered {
             Ok(response) => (response.status(), None),
@@ -241,6 +246,7 @@ fn needed(method: &Method, route: &Route) -> Role {
         | Route::CancelJob(_)
         | Route::CancelJobByGet(_)
         | Route::Job(..)
+        | Route::ResultPiece(..)
         | Route::Snapshots(
             _,
             SnapshotPart::Checkpoint

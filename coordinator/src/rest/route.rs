@@ -29,6 +29,8 @@ pub(super) enum Route {
     JobsTrends,
     Submit,
     Job(JobId, JobPart),
+    /// Flott extension: the piece of a job's result at a token.
+    ResultPiece(JobId, u64),
     /// The snapshots of a job, and requests for them.
     Snapshots(JobId, SnapshotPart),
     /// Delete a savepoint.

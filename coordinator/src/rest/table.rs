@@ -118,6 +118,11 @@ pub(super) const ENTRIES: &[Entry] = &[
         "Has no effect: jobs outlive clients",
     )
     .takes(&["expiredTimestamp"]),
+    post(
+        "/jobs/:jobid/result/:token",
+        |it| Ok(Route::ResultPiece(it.job_id()?, it.number("token")?)),
+        "A piece of the result of a SELECT; acknowledges those before it",
+    ),
     absent("POST", "/jobs/:jobid/coordinators/:operatorid", OPERATOR_COORDINATOR),
     // Their checkpoints, savepoints and parallelism.
     get("/jobs/:jobid/checkpoints", |it| it.snapshots(SnapshotPart::All), "Checkpoints, counted and listed")

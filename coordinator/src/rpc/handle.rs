@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use flott_schema::answer::{FilePart, ProgramRun};
+use flott_schema::answer::{FilePart, ProgramRun, ResultPiece};
 use flott_schema::error::{Error, ErrorKind, Result};
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::ProgramRef;
@@ -97,6 +97,15 @@ impl AskWorkers for RpcHandle {
         self.ask(worker, self.program_timeout_ms, |reply| Question::SampleStacks { job, tasks, reply })
     }
 
+    fn fetch_result(
+        &self,
+        worker: WorkerId,
+        job: JobId,
+        token: u64,
+    ) -> BoxFuture<'static, Result<ResultPiece>> {
+        self.ask(worker, self.ask_timeout_ms, |reply| Question::FetchResult { job, token, reply })
+    }
+
     fn list_logs(&self, worker: WorkerId) -> BoxFuture<'static, Result<Vec<LogFile>>> {
         self.ask(worker, self.ask_timeout_ms, Question::ListLogs)
     }
@@ -140,6 +149,11 @@ enum Question {
         tasks: Vec<AttemptId>,
         reply: oneshot::Sender<Result<Vec<SampledStack>>>,
     },
+    FetchResult {
+        job: JobId,
+        token: u64,
+        reply: oneshot::Sender<Result<ResultPiece>>,
+    },
     ListLogs(oneshot::Sender<Result<Vec<LogFile>>>),
     ReadLog {
         name: String,
@@ -165,6 +179,9 @@ impl Ask {
             Question::ListThreads(reply) => until_closed(reply, async { list_threads(client?).await }).await,
             Question::SampleStacks { job, tasks, reply } => {
                 until_closed(reply, async { sample_stacks(client?, job, &tasks).await }).await;
+            }
+            Question::FetchResult { job, token, reply } => {
+                until_closed(reply, async { fetch_result(client?, job, token).await }).await;
             }
             Question::ListLogs(reply) => until_closed(reply, async { list_logs(client?).await }).await,
             Question::ReadLog { name, offset, length_max, reply } => {
@@ -202,6 +219,14 @@ async fn sample_stacks(worker: worker::Client, job: JobId, tasks: &[AttemptId]) 
     write_list("tasks", tasks, |length| request.get().init_tasks(length))?;
     let response = request.send().promise.await.map_err(call_failed)?;
     list("stacks", response.get().map_err(broken)?.get_stacks())
+}
+
+async fn fetch_result(worker: worker::Client, job: JobId, token: u64) -> Result<ResultPiece> {
+    let mut request = worker.fetch_result_request();
+    job.write(request.get().init_job())?;
+    request.get().set_token(token);
+    let response = request.send().promise.await.map_err(call_failed)?;
+    ResultPiece::read(response.get().and_then(|results| results.get_piece()).map_err(broken)?)
 }
 
 async fn read_log(worker: worker::Client, name: &str, offset: u64, length_max: u32) -> Result<FilePart> {

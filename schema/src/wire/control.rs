@@ -2,19 +2,36 @@
 
 use std::sync::Arc;
 
-use super::Wire;
 use super::common::{FAILURE_BYTES_MAX, beginning};
 use super::fields::{known, list, optional, required, text, text_to_write, write_list};
 use super::generated::control_capnp::{
-    checkpoint_order, order, prepare_order, report, running_task, snapshot_report, task_report, waiting_task,
-    worker_host,
+    checkpoint_order, order, prepare_order, report, result_piece, running_task, snapshot_report, task_report,
+    waiting_task, worker_host,
 };
+use super::{Wire, broken};
+use crate::answer::ResultPiece;
 use crate::control::{
     CheckpointOrder, Order, PrepareOrder, Report, RunningTask, SnapshotReport, TaskReport, ToWorker,
     WorkerHost,
 };
 use crate::error::Result;
 use crate::ids::{AttemptId, JobId, WorkerId};
+
+impl Wire for ResultPiece {
+    type Form = result_piece::Owned;
+
+    fn write(&self, mut form: result_piece::Builder<'_>) -> Result<()> {
+        form.set_bytes(&self.bytes);
+        form.set_next(self.next);
+        form.set_is_last(self.is_last);
+        Ok(())
+    }
+
+    fn read(form: result_piece::Reader<'_>) -> Result<Self> {
+        let bytes = form.get_bytes().map_err(broken)?.to_vec();
+        Ok(ResultPiece { bytes, next: form.get_next(), is_last: form.get_is_last() })
+    }
+}
 
 impl Wire for RunningTask {
     type Form = running_task::Owned;

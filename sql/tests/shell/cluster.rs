@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::cluster_support::{Cluster, http_get, kill};
-use crate::process::{run, sql};
+use crate::process::{Started, run, sql};
 use crate::prompt::Terminal;
+use crate::scripts::ENDLESS;
 
 /// Emits each key once, and gets a new key with every tenth row. Other rows repeat keys from long before, so
 /// lost state shows as duplicates, and lost rows as gaps.
@@ -91,7 +95,10 @@ fn the_prompt_submits_one_job_after_another() {
     let (cluster, folder) = (Cluster::start(1), tempfile::tempdir().unwrap());
     let out = folder.path().join("out");
     let mut terminal = Terminal::open(&["-m", &cluster.address], folder.path());
-    terminal.enter("SELECT 1;\r", "run it without -m");
+    terminal.enter("SELECT 1;\r", "Received a total of 1 row");
+    terminal.press(&format!("{ENDLESS} SELECT * FROM endless;\r"), "| +I |");
+    terminal.enter("\x03", "Query terminated");
+    assert_eq!(cluster.jobs().iter().filter(|job| job["state"] == "CANCELED").count(), 1);
     let options =
         format!("WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv')", out.display());
     terminal.enter(&format!("CREATE TABLE t {options} AS SELECT 1 AS n;\r"), "finished");
@@ -101,5 +108,92 @@ fn the_prompt_submits_one_job_after_another() {
 
     let long = format!("CREATE TABLE t {options} AS SELECT '{}' AS s", "x".repeat(125_000));
     assert!(run(&mut sql(&["-m", &cluster.address, "-e", &long])).failed_with(1).contains("accepts 120 KiB"));
+    cluster.stop();
+}
+
+fn numbers(count: usize) -> String {
+    format!(
+        "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '1000000',
+           'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '{count}');"
+    )
+}
+
+/// The id of the one job that runs.
+fn running(cluster: &Cluster) -> String {
+    let job = cluster.jobs().into_iter().find(|job| job["state"] == "RUNNING").unwrap();
+    job["jid"].as_str().unwrap().into()
+}
+
+#[test]
+fn a_select_shows_what_it_shows_embedded() {
+    let (cluster, folder) = (Cluster::start(1), tempfile::tempdir().unwrap());
+    let queries = "
+        SET 'table.exec.batch-size' = '1';
+        SELECT NULL AS a, 1.50 AS b, ARRAY[1, NULL] AS c, MAP['k', x'00ff'] AS d, DATE '2026-01-02' AS e;
+        SELECT n FROM numbers WHERE n < 0;
+        SELECT COUNT(*) AS c FROM numbers WHERE n = 1 GROUP BY n;
+        SET 'execution.runtime-mode' = 'batch';
+        SET 'execution.checkpointing.interval' = '100 ms';
+        SET 'execution.checkpointing.dir' = 'checkpoints';
+        SELECT n FROM numbers ORDER BY n DESC";
+    let mut command = sql(&["-p", "1", "-o", "table", "-e", &numbers(5), "-e", queries]);
+    let embedded = run(command.current_dir(&folder)).succeeded();
+    assert!(embedded.contains("total of 0 rows"), "{embedded}");
+    assert_eq!(run(command.args(["-m", &cluster.address])).succeeded(), embedded);
+    assert!(run(command.arg("-d")).failed_with(2).contains("without -d"));
+    assert_eq!(Vec::from_iter(cluster.jobs().iter().map(|job| job["state"].clone())), ["FINISHED"; 4]);
+
+    // How many changes there are depends on timing, but each retracts the one before.
+    let slow = numbers(40).replace("1000000", "20") + "SELECT COUNT(*) AS c FROM numbers";
+    let changes = run(&mut sql(&["-m", &cluster.address, "-e", &slow])).succeeded();
+    assert!(changes.starts_with("op\tc\n+I\t") && changes.ends_with("+U\t40\n"), "{changes}");
+    for pair in Vec::from_iter(changes.lines().skip(1)).chunks_exact(2) {
+        assert_eq!(pair[1], format!("-U{}", &pair[0][2..]));
+    }
+    cluster.stop();
+}
+
+#[test]
+fn a_large_result_waits_for_its_reader_and_a_closed_pipe_cancels_it() {
+    // 40 MB, ten times the buffer.
+    const ROWS: usize = 40_000;
+    let cluster = Cluster::start(2);
+    let query = numbers(ROWS) + "SELECT LPAD(CAST(n AS STRING), 1000, '0') AS s FROM numbers";
+    for (wanted, code, state) in [(ROWS, 0, "FINISHED"), (0, 1, "CANCELED")] {
+        let mut command = sql(&["-m", &cluster.address, "-p", "3", "-e", &query]);
+        let mut shell = command.stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(shell.stdout.take().unwrap()).lines().map(Result::unwrap);
+        assert_eq!(lines.next().unwrap(), "s");
+        std::thread::sleep(Duration::from_secs(2));
+        let job = running(&cluster);
+        let mut seen: Vec<usize> = lines.take(2 * wanted).map(|line| line.parse().unwrap()).collect();
+        seen.sort_unstable();
+        assert_eq!(shell.wait().unwrap().code(), Some(code));
+        assert!(seen.into_iter().eq(1..=wanted));
+        cluster.wait_for(&job, state);
+    }
+    cluster.stop();
+}
+
+#[test]
+fn a_select_fails_if_its_result_cannot_be_complete() {
+    let (cluster, folder) = (Cluster::start(1), tempfile::tempdir().unwrap());
+    let fails = |reason: &str, disturb: &dyn Fn(&str)| {
+        let mut command =
+            sql(&["-m", &cluster.address, "-p", "1", "-e", ENDLESS, "-e", "SELECT * FROM endless"]);
+        command.args(["-Dexecution.checkpointing.interval=1s", "-Dexecution.checkpointing.dir=checkpoints"]);
+        let shell = Started::new(command.current_dir(&folder));
+        shell.next_line();
+        let job = running(&cluster);
+        cluster.wait_for(&job, "RUNNING");
+        disturb(&job);
+        let error = shell.wait().failed_with(1);
+        assert!(error.contains("the result is incomplete") && error.contains(reason), "{error}");
+    };
+    let flott = |arguments: &[&str]| drop(run(cluster.flott(arguments).current_dir(&folder)));
+    fails("executor", &|_| kill(cluster.executors()[0]));
+    fails("restarted or rescaled", &|job| flott(&["rescale", job, "-p", "2"]));
+    fails("was stopped", &|job| flott(&["stop", job, "-p", "savepoints"]));
+    fails("was stopped", &|job| flott(&["stop", job, "-p", "savepoints", "--drain"]));
     cluster.stop();
 }

@@ -45,7 +45,7 @@ impl Terminal {
     }
 
     /// Types keys, and returns the output up to `wanted`.
-    fn press(&mut self, keys: &str, wanted: &str) -> String {
+    pub fn press(&mut self, keys: &str, wanted: &str) -> String {
         self.screen.write_all(keys.as_bytes()).unwrap();
         let (mut seen, started) = (String::new(), Instant::now());
         while !seen.ends_with(wanted) {

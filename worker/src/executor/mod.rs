@@ -2,6 +2,7 @@
 //!
 //! * [`environment`]: how a program detects that it is an executor
 //! * [`run`]: becomes the executor; never returns
+//! * [`result`]: what a job keeps for its client to fetch
 //! * private: `session` talks to the worker, `incoming` receives connections that the worker hands over
 //!
 //! Called by the facade when a program executes a job. An executor must never outlive its worker, or run user
@@ -10,6 +11,7 @@
 pub mod environment;
 #[cfg(target_os = "linux")]
 pub mod incoming;
+pub mod result;
 #[cfg(target_os = "linux")]
 mod run;
 #[cfg(target_os = "linux")]

@@ -144,6 +144,15 @@ impl executor::Server for Orders {
         fields::write_list("stacks", &stacks, |length| results.get().init_stacks(length)).map_err(failed)
     }
 
+    async fn fetch_result(
+        self: Rc<Self>,
+        params: executor::FetchResultParams,
+        mut results: executor::FetchResultResults,
+    ) -> capnp::Result<()> {
+        let piece = super::result::fetch(params.get()?.get_token());
+        piece.write(results.get().init_piece()).map_err(|error| capnp::Error::failed(error.to_string()))
+    }
+
     async fn order(
         self: Rc<Self>,
         params: executor::OrderParams,

@@ -10,7 +10,7 @@ use flott_schema::error::{Error, ErrorKind, Result};
 use flott_schema::job::ProgramRef;
 use flott_schema::wire::fields::{list, list_length, required, text, write_list};
 use flott_schema::wire::generated::control_capnp::worker;
-use flott_schema::wire::write_id;
+use flott_schema::wire::{Wire, write_id};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::spawn_blocking;
 
@@ -131,6 +131,18 @@ impl worker::Server for Answers {
         let _room = self.questions.acquire().await;
         let stacks = self.shared.side.sample_stacks(job, tasks).await.map_err(failed)?;
         write_list("stacks", &stacks, |length| results.get().init_stacks(length)).map_err(failed)
+    }
+
+    async fn fetch_result(
+        self: Rc<Self>,
+        params: worker::FetchResultParams,
+        mut results: worker::FetchResultResults,
+    ) -> capnp::Result<()> {
+        let form = params.get()?;
+        let job = required("job", form.has_job(), form.get_job()).map_err(failed)?;
+        let _room = self.questions.acquire().await;
+        let piece = self.shared.side.fetch_result(job, form.get_token()).await.map_err(failed)?;
+        piece.write(results.get().init_piece()).map_err(failed)
     }
 
     async fn read_log(

@@ -1,7 +1,7 @@
 //! Requests to a worker other than orders.
 
-use flott_schema::answer::{FilePart, ProgramRun};
-use flott_schema::error::Result;
+use flott_schema::answer::{FilePart, ProgramRun, ResultPiece};
+use flott_schema::error::{Error, Result};
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::job::ProgramRef;
 use flott_schema::stats::{LogFile, SampledStack, ThreadInfo, WorkerStats};
@@ -37,6 +37,12 @@ pub trait WorkerSide: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Vec<SampledStack>>> {
         let _ = (job, tasks);
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// The piece at `token` of a job's result. The future must not block.
+    fn fetch_result(&self, job: JobId, token: u64) -> BoxFuture<'static, Result<ResultPiece>> {
+        let _ = (job, token);
+        Box::pin(async { Err(Error::internal("this worker serves no results")) })
     }
 
     /// The worker's log files. May block.

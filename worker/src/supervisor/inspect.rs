@@ -1,10 +1,11 @@
-//! Diagnostics of the worker and its executors: thread dumps and stack samples.
+//! Queries of the worker and its executors: thread dumps, stack samples and pieces of results.
 
 use std::rc::Rc;
 
+use flott_schema::answer::ResultPiece;
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::stats::{SampledStack, ThreadInfo};
-use flott_schema::wire::{broken, fields};
+use flott_schema::wire::{Wire, broken, fields};
 use flott_schema::{Error, ErrorKind, Result};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
@@ -22,24 +23,38 @@ pub(super) fn threads(statistics: &Statistics) -> Vec<ThreadInfo> {
     [(std::process::id(), None)].into_iter().chain(executors).flat_map(of_process).collect()
 }
 
-/// A request for the stacks of some tasks.
-pub(super) struct Sampling {
-    pub job: JobId,
-    pub tasks: Vec<AttemptId>,
-    pub answer: oneshot::Sender<Result<Vec<SampledStack>>>,
+/// A request to the executor of a job.
+pub(super) enum Question {
+    Stacks(JobId, Vec<AttemptId>, oneshot::Sender<Result<Vec<SampledStack>>>),
+    Piece(JobId, u64, oneshot::Sender<Result<ResultPiece>>),
 }
 
 /// Forwards requests to executors while their callers wait.
-pub(super) async fn serve(links: Rc<Links>, mut requests: mpsc::Receiver<Sampling>) {
-    while let Some(Sampling { job, tasks, mut answer }) = requests.recv().await {
+pub(super) async fn serve(links: Rc<Links>, mut questions: mpsc::Receiver<Question>) {
+    while let Some(question) = questions.recv().await {
         let links = links.clone();
         spawn_local(async move {
-            tokio::select! {
-                stacks = sample(&links, job, &tasks) => drop(answer.send(stacks)),
-                () = answer.closed() => {}
+            match question {
+                Question::Stacks(job, tasks, answer) => reply(answer, sample(&links, job, &tasks)).await,
+                Question::Piece(job, token, answer) => reply(answer, fetch(&links, job, token)).await,
             }
         });
     }
+}
+
+async fn reply<T>(mut answer: oneshot::Sender<T>, call: impl Future<Output = T>) {
+    tokio::select! {
+        value = call => drop(answer.send(value)),
+        () = answer.closed() => {}
+    }
+}
+
+async fn fetch(links: &Links, job: JobId, token: u64) -> Result<ResultPiece> {
+    let Some(executor) = links.client_of(job) else { return Ok(ResultPiece::empty(token)) };
+    let mut request = executor.fetch_result_request();
+    request.get().set_token(token);
+    let answer = request.send().promise.await.map_err(|error| Error::new(ErrorKind::Io, error.extra))?;
+    ResultPiece::read(answer.get().and_then(|results| results.get_piece()).map_err(broken)?)
 }
 
 async fn sample(links: &Links, job: JobId, tasks: &[AttemptId]) -> Result<Vec<SampledStack>> {

@@ -203,12 +203,12 @@ async fn serve(process: WorkerProcess) -> Result<()> {
         spawn_local(port.serve(listener));
     }
     let (wishes, clients) = mpsc::channel(CLIENTS_MAX);
-    let (samplings, sampling_requests) = mpsc::channel(CLIENTS_MAX);
+    let (questions, asked) = mpsc::channel(CLIENTS_MAX);
     let side = Arc::new(Side {
         logs: LogFolder::new(supervisor.logs.clone()),
         statistics: statistics.clone(),
         clients: wishes,
-        samplings,
+        questions,
         is_leaving: false.into(),
     });
     let mut signals = EndSignals::listen()?;
@@ -216,7 +216,7 @@ async fn serve(process: WorkerProcess) -> Result<()> {
     let source = Rc::new(FromCluster(handle.clone()));
     let supervisor = Supervisor::start(supervisor, source, data_port, statistics)?;
     spawn_local(supervisor.clients().serve(clients));
-    spawn_local(inspect::serve(supervisor.links(), sampling_requests));
+    spawn_local(inspect::serve(supervisor.links(), asked));
     let (stopper, links) = (handle.clone(), supervisor.links());
     spawn_local(async move {
         let signal = signals.next().await;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flott_schema::answer::{FilePart, ProgramRun};
+use flott_schema::answer::{FilePart, ProgramRun, ResultPiece};
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::job::ProgramRef;
 use flott_schema::stats::{LogFile, SampledStack, ThreadInfo, WorkerStats};
@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::session::WorkerSide;
 use crate::supervisor::clients::ClientRun;
-use crate::supervisor::inspect::{self, Sampling};
+use crate::supervisor::inspect::{self, Question};
 use crate::supervisor::logs::LogFolder;
 use crate::supervisor::statistics::Statistics;
 
@@ -21,8 +21,22 @@ pub(super) struct Side {
     pub logs: LogFolder,
     pub statistics: Statistics,
     pub clients: mpsc::Sender<ClientRun>,
-    pub samplings: mpsc::Sender<Sampling>,
+    pub questions: mpsc::Sender<Question>,
     pub is_leaving: AtomicBool,
+}
+
+impl Side {
+    fn ask<T: Send + 'static>(
+        &self,
+        question: impl FnOnce(oneshot::Sender<Result<T>>) -> Question,
+    ) -> BoxFuture<'static, Result<T>> {
+        let (answer, answered) = oneshot::channel();
+        let (questions, question) = (self.questions.clone(), question(answer));
+        Box::pin(async move {
+            questions.send(question).await.map_err(|_| stopping())?;
+            answered.await.map_err(|_| stopping())?
+        })
+    }
 }
 
 impl WorkerSide for Side {
@@ -47,12 +61,11 @@ impl WorkerSide for Side {
         job: JobId,
         tasks: Vec<AttemptId>,
     ) -> BoxFuture<'static, Result<Vec<SampledStack>>> {
-        let samplings = self.samplings.clone();
-        Box::pin(async move {
-            let (answer, answered) = oneshot::channel();
-            samplings.send(Sampling { job, tasks, answer }).await.map_err(|_| stopping())?;
-            answered.await.map_err(|_| stopping())?
-        })
+        self.ask(|answer| Question::Stacks(job, tasks, answer))
+    }
+
+    fn fetch_result(&self, job: JobId, token: u64) -> BoxFuture<'static, Result<ResultPiece>> {
+        self.ask(|answer| Question::Piece(job, token, answer))
     }
 
     fn list_logs(&self) -> Result<Vec<LogFile>> {

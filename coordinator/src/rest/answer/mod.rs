@@ -9,6 +9,7 @@ mod files;
 mod group;
 mod jobs;
 mod programs;
+mod result;
 mod submit;
 mod vertices;
 mod workers;
@@ -118,6 +119,7 @@ async fn now(
         Route::Submit => submit::submit(api, asked).await,
         Route::Job(job, part) => jobs::job(api, *job, *part, &asked.parameters).await,
         Route::Snapshots(job, part) => checkpoints::snapshots(api, *job, *part, asked).await,
+        Route::ResultPiece(job, token) => result::piece(api, *job, *token).await,
         Route::Dispose => checkpoints::dispose(api, asked).await,
         Route::Disposal(operation) => checkpoints::disposal(api, *operation),
         Route::CancelJob(job) => jobs::terminate(api, *job, &asked.parameters).await,

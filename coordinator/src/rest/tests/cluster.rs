@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flott_schema::answer::{FilePart, ProgramRun};
+use flott_schema::answer::{FilePart, ProgramRun, ResultPiece};
 use flott_schema::control::{TaskFailure, TaskReport, TaskState, ToCoordinator, ToWorker};
 use flott_schema::error::{Error, ErrorKind, Result};
 use flott_schema::graph::{Edge, Exchange, ExecutionMode, JobGraph, OperatorSpec, Partitioning, Vertex};
@@ -107,6 +107,10 @@ impl ReadStats for Played {
 }
 
 impl AskWorkers for Played {
+    fn fetch_result(&self, _: WorkerId, _: JobId, _: u64) -> BoxFuture<'static, Result<ResultPiece>> {
+        Box::pin(async { Ok(ResultPiece { bytes: b"rows".into(), next: 4, is_last: false }) })
+    }
+
     fn list_logs(&self, worker: WorkerId) -> BoxFuture<'static, Result<Vec<LogFile>>> {
         let file = |name: &str, size| LogFile { name: name.into(), size, modified_ms: START_MS };
         let files = vec![

@@ -331,3 +331,14 @@ async fn logs_of_the_coordinator_are_those_of_its_folder() {
     assert_eq!(cluster.call("GET", "/jobmanager/logs/..%2F..%2Fetc%2Fpasswd").await.status, 404);
     assert_eq!(cluster.call("GET", "/jobmanager/stdout").await.status, 404);
 }
+
+#[tokio::test]
+async fn a_result_is_fetched_by_token() {
+    let cluster = cluster().await;
+    let path = |job, token| format!("/jobs/{}/result/{token}", JobId(job));
+    let answer = cluster.call("POST", &path(2, 0)).await;
+    check("result_piece", &format!("POST {}", path(2, 0)), answer.status, answer.json());
+    assert_eq!(cluster.call("POST", &path(2, 9)).await.status, 409);
+    let ended = cluster.call("POST", &path(1, 9)).await;
+    assert_eq!(ended.json(), json!({ "data": "", "last": false, "next": 9 }));
+}

@@ -154,7 +154,7 @@ fn the_shapes_are_those_of_the_samples_and_no_path_is_without() {
 #[test]
 fn no_entry_hides_another() {
     let filled = |part: &str| match part {
-        ":checkpointid" | ":subtaskindex" | ":attempt" => "1".into(),
+        ":checkpointid" | ":subtaskindex" | ":attempt" | ":token" => "1".into(),
         ":jarid" => "1".repeat(64),
         id if id.starts_with(':') => "1".repeat(32),
         word => word.to_owned(),

@@ -56,6 +56,9 @@ async fn each_role_may_do_its_share_and_changes_are_noted() {
         refused.error()
     );
     assert_eq!(ask(&operate, "POST", "/jobs", &body).await.status, 202);
+    let fetch = format!("/jobs/{job}/result/0");
+    assert_eq!(ask(&see, "POST", &fetch, b"").await.status, 403);
+    assert_eq!(ask(&operate, "POST", &fetch, b"").await.status, 200);
     // A mutating GET counts as a change.
     let cancel = format!("/jobs/{job}/yarn-cancel?token=not-for-the-log");
     assert_eq!(ask(&see, "GET", &cancel, b"").await.status, 403);
@@ -69,6 +72,7 @@ async fn each_role_may_do_its_share_and_changes_are_noted() {
     let wanted = [
         ("may-see", 403),
         ("may-operate", 202),
+        ("may-see", 403),
         ("may-see", 403),
         ("may-operate", 403),
         ("may-administer", 200),
