@@ -66,6 +66,13 @@ impl PreparedJob {
         Ok(PreparedJob { program: compile(env, &name, &configuration)?, configuration })
     }
 
+    /// Keeps state to its budget even without periodic checkpoints.
+    #[must_use]
+    pub fn spilling(mut self) -> Self {
+        self.program.always_spills = true;
+        self
+    }
+
     /// Runs the job as the role of this process demands.
     pub fn run(self, launch: Launch) -> Result<JobResult> {
         self.run_reading(launch, None)

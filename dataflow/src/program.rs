@@ -226,6 +226,9 @@ pub struct Program {
     /// Operator of each node.
     operators: Vec<OperatorSpec>,
     commits: CommitSettings,
+    /// Whether state keeps to its budget even without periodic checkpoints.
+    #[doc(hidden)]
+    pub always_spills: bool,
 }
 
 struct Consumer {
@@ -267,7 +270,7 @@ impl Program {
             .collect();
         let settings = Settings { mode, ..options.settings };
         let commits = CommitSettings::from_configuration(&options.configuration)?;
-        Ok(Program { graph, settings, nodes, heads, consumers, operators, commits })
+        Ok(Program { always_spills: false, graph, settings, nodes, heads, consumers, operators, commits })
     }
 
     fn head(&self, vertex: VertexId) -> Result<usize> {

@@ -84,7 +84,7 @@ pub(crate) fn query_job(
     let env = settings.env()?;
     let rows = plan.build(&env)?.ok_or_else(|| Error::internal("the query has no result"))?;
     rows.global().sink_to(sink, "Result").uid("result").parallelism(1);
-    PreparedJob::new(&env, "collect")
+    PreparedJob::new(&env, "collect").map(PreparedJob::spilling)
 }
 
 fn is_client() -> Result<bool> {
@@ -313,7 +313,7 @@ impl Session {
         }
         let env = settings.env()?;
         plan.build(&env)?;
-        PreparedJob::new(&env, &job_name(inserts))
+        PreparedJob::new(&env, &job_name(inserts)).map(PreparedJob::spilling)
     }
 
     fn select(

@@ -86,5 +86,5 @@ pub fn unpack(configuration: &Configuration) -> Result<PreparedJob> {
     let inserts = inserts_of(&statement).ok_or_else(damaged)?;
     let env = settings.env()?;
     session.planner(&settings).inserts(&inserts)?.build(&env)?;
-    PreparedJob::new(&env, &job_name(&inserts))
+    PreparedJob::new(&env, &job_name(&inserts)).map(PreparedJob::spilling)
 }

@@ -232,11 +232,16 @@ fn changed_queries_refuse_the_old_state() {
 #[test]
 fn a_checkpoint_of_the_first_sql_release_restores() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/v1");
+    restores(&folder);
+    restores(&folder.join("multi_join"));
+}
+
+fn restores(folder: &Path) {
     for backend in ["state.backend.type=rocksdb", "state.backend.type=hashmap"] {
         let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
             .args(["-p", "1", "-D", backend, "--var", "RATE=100000", "-s", "checkpoint", "-f", "job.sql"])
             .env_remove(flott::client::COORDINATOR_VARIABLE)
-            .current_dir(&folder)
+            .current_dir(folder)
             .output()
             .unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -245,4 +250,30 @@ fn a_checkpoint_of_the_first_sql_release_restores() {
             fs::read_to_string(folder.join("output.txt")).unwrap()
         );
     }
+}
+
+#[test]
+fn state_spills_without_checkpoints() {
+    fn has_sst(path: &Path) -> bool {
+        path.extension().is_some_and(|end| end == "sst") || entries(path).iter().any(|path| has_sst(path))
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let script = Way { more: ROCKSDB.more, ..BATCH }.settings()
+        + "CREATE TABLE t (s STRING) WITH ('connector' = 'datagen', 'number-of-rows' = '1000000', 'rows-per-second' = '2000');
+           SELECT s, COUNT(*) FROM t GROUP BY s";
+    let mut process = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
+        .args(["-e", &script])
+        .env_remove(flott::client::COORDINATOR_VARIABLE)
+        .env("TMPDIR", folder.path())
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+    let (start, mut has_spilled) = (Instant::now(), false);
+    while !has_spilled && start.elapsed() < TIME_LIMIT {
+        sleep(Duration::from_millis(30));
+        has_spilled = has_sst(folder.path());
+    }
+    process.kill().unwrap();
+    process.wait().unwrap();
+    assert!(has_spilled);
 }

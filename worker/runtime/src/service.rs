@@ -263,7 +263,7 @@ impl Worker {
         };
         let links = Links::new(graph.clone(), options, exchange, spools);
         let state_folder = self.options.state_folder.as_ref().unwrap_or(&self.options.scratch);
-        let state = JobState::start(id, spec, program.operators(), state_folder, self.options.worker)?;
+        let state = JobState::start(id, spec, &program, state_folder, self.options.worker)?;
         let job = Job {
             program,
             graph: graph.clone(),

@@ -5,9 +5,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use flott_dataflow::program::Program;
 use flott_dataflow::snapshot::Snapshots;
 use flott_schema::control::CheckpointOrder;
-use flott_schema::graph::{ExecutionMode, JobGraph, OperatorSpec, Vertex};
+use flott_schema::graph::{ExecutionMode, JobGraph, Vertex};
 use flott_schema::ids::{AttemptId, JobId, OperatorId, TaskId, WorkerId};
 use flott_schema::job::JobSpec;
 use flott_schema::snapshot::{Barrier, RestoreFrom};
@@ -39,12 +40,11 @@ pub struct JobState {
 }
 
 impl JobState {
-    /// Starts state for a streaming job; batch execution takes no snapshots. `operators` are in program
-    /// order.
+    /// Starts state for a streaming job; batch execution takes no snapshots.
     pub fn start(
         job: JobId,
         spec: &JobSpec,
-        operators: &[OperatorSpec],
+        program: &Program,
         scratch: &Path,
         worker: WorkerId,
     ) -> Result<Option<Self>> {
@@ -56,11 +56,11 @@ impl JobState {
         leftovers::sweep(folder, FOLDER_PREFIX);
         let directory = folder.join(format!("{FOLDER_PREFIX}{job}-{}", worker.0));
         let mut options = StateOptions::of_job(&spec.settings, &directory);
-        if !checkpoints.are_taken() {
+        if !checkpoints.are_taken() && !program.always_spills {
             // Change tracking is useless without periodic checkpoints.
             options.backend = Backend::HashMap;
         }
-        let service = StateService::start_for(options, operators.to_vec())?;
+        let service = StateService::start_for(options, program.operators().to_vec())?;
         if folder != scratch {
             // Executors reuse their predecessors' files, so tie the folder to the worker's lifetime.
             leftovers::mark(&directory, scratch)?;
