@@ -2,8 +2,7 @@
 //! requests.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use flott_schema::ids::{AttemptId, WorkerId};
 use flott_schema::{Error, ErrorKind, Result};
@@ -26,7 +25,8 @@ pub(super) struct Peer {
     senders: Mutex<HashMap<(u32, ChannelId), Sender>>,
     /// By job epoch, vertex and reader.
     questions: Mutex<HashMap<(u32, u16, u32), Reply>>,
-    broken: AtomicBool,
+    /// Why the connection ended.
+    broken: OnceLock<String>,
 }
 
 /// The sending end of a channel, or of a spooled result.
@@ -50,7 +50,7 @@ impl Peer {
             window_bytes: window_bytes.max(1),
             senders: Mutex::default(),
             questions: Mutex::default(),
-            broken: AtomicBool::new(false),
+            broken: OnceLock::new(),
         })
     }
 
@@ -61,10 +61,7 @@ impl Peer {
 
     /// Fails if the connection is lost.
     pub fn check(&self) -> Result<()> {
-        match self.broken.load(Ordering::Acquire) {
-            true => Err(Error::new(ErrorKind::Io, format!("the connection to {} is lost", self.place()))),
-            false => Ok(()),
-        }
+        self.broken.get().map_or(Ok(()), |reason| Err(Error::new(ErrorKind::Io, reason.clone())))
     }
 
     /// Opens the sending end of a channel.
@@ -119,7 +116,7 @@ impl Peer {
     /// Marks the connection as lost and returns its sending tasks. They stay blocked until notified, because
     /// an unblocked task could finish.
     pub fn break_off(&self, reason: &str) -> Vec<AttemptId> {
-        self.broken.store(true, Ordering::Release);
+        self.broken.get_or_init(|| reason.into());
         self.outbox.close();
         let senders: Vec<Sender> = lock(&self.senders).drain().map(|(_, sender)| sender).collect();
         let questions: Vec<Reply> = lock(&self.questions).drain().map(|(_, reply)| reply).collect();
@@ -128,5 +125,17 @@ impl Peer {
             reply(Err(Error::new(ErrorKind::Io, reason)));
         }
         senders.into_iter().filter_map(|sender| sender.attempt).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sender_that_notices_the_loss_first_has_its_reason() {
+        let peer = Peer::new(WorkerId(2), "host:1".into(), 1);
+        peer.break_off("it refuses");
+        assert_eq!(peer.check().unwrap_err().to_string(), "it refuses");
     }
 }
