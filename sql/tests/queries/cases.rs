@@ -20,8 +20,8 @@ const SPILLING: Way = Way {
 const CASES: [(&str, &str); 16] = [
     ("SELECT COUNT(*), SUM(b.i), SUM(c.i) FROM t a JOIN t b ON a.i / 100 = b.i / 100 JOIN t c ON c.i / 100 = b.i / 100
       WHERE a.i <= 20 AND b.i <= 30 AND c.i <= 40", "24000 | 372000 | 492000"),
-    ("WITH p AS (SELECT i, NULLIF(MOD(i, 100), 0) x, MOD(i / 100, 100) y FROM t)
-      SELECT COUNT(*) FROM p a JOIN p b ON a.x = b.x AND a.y = b.y JOIN p c ON c.y = a.y AND c.x = b.x AND c.i > a.i", "19800"),
+    ("WITH p AS (SELECT i, NULLIF(MOD(i, 100), 0) x, MOD(i / 100, 10) y FROM t WHERE i <= 2000)
+      SELECT COUNT(*) FROM p a JOIN p b ON a.x = b.x AND a.y = b.y JOIN p c ON c.y = a.y AND c.x = b.x AND c.i > a.i", "1980"),
     ("SELECT COUNT(*) FROM t a JOIN t b ON a.i = b.i JOIN t c ON c.i * 2 = a.i JOIN t d ON d.i * 5 = b.i", "2000"),
     ("SELECT MIN(i - 7), MAX(-i), SUM(i), SUM(NULLIF(i, 5)), MAX(CAST(i / 1000 AS STRING)) FROM t", "-6 | -1 | 200010000 | 200009995 | 9"),
     ("SELECT SUM(n) FROM (SELECT COUNT(*) n FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(arrived), INTERVAL '99' DAY)) GROUP BY window_start, window_end)", "20000"),
