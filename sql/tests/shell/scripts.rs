@@ -148,3 +148,15 @@ fn the_flott_command_runs_the_example_or_says_what_is_missing() {
         run(Command::new(folder.path().join("flott")).arg("sql")).failed_with(1).contains("scripts/sql.sh")
     );
 }
+
+#[test]
+fn an_endless_job_that_would_commit_no_file_is_warned() {
+    let folder = tempfile::tempdir().unwrap();
+    let job = "CREATE TABLE files (n INT) WITH ('connector' = 'filesystem', 'path' = 'out', 'format' = 'csv');
+        CREATE TABLE shown (n INT) WITH ('connector' = 'print');
+        EXECUTE STATEMENT SET BEGIN INSERT INTO files SELECT n FROM endless; INSERT INTO shown SELECT n FROM endless; END";
+    let started = Started::new(sql(&["-e", ENDLESS, "-e", job]).current_dir(&folder));
+    started.next_line();
+    started.signal(libc::SIGINT);
+    assert!(started.wait().failed_with(1).contains("files appear only at checkpoints"));
+}

@@ -80,6 +80,16 @@ impl Plan {
         self.nodes.iter().all(|(node, _)| node.is_bounded)
     }
 
+    /// Whether a sink of this connector never sees the end of its input.
+    pub fn writes_endlessly_to(&self, connector: &str) -> bool {
+        self.nodes.iter().any(|(node, _)| match &node.step {
+            Step::Sink(sink) => {
+                !node.is_bounded && sink.info.options.get("connector").is_some_and(|name| name == connector)
+            }
+            _ => false,
+        })
+    }
+
     /// What the user should know before the job starts.
     pub fn warnings(&self) -> Vec<String> {
         let warning = |(node, _): &(Node, _)| match &node.step {
