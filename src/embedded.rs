@@ -133,7 +133,7 @@ impl EmbeddedCluster {
             ));
         }
         check_folders(&spec.settings.checkpoints)?;
-        crate::allocator::fit(&spec.settings.state);
+        crate::allocator::fit(&spec.settings, &program);
         // If the limit is too low for a job, its failure will say so.
         let _ = flott_runtime::open_files::raise_limit();
         // Use a separate thread: the caller may be inside another runtime.

@@ -10,7 +10,7 @@ use flott_dataflow::batch::Record;
 use flott_dataflow::program::Program;
 use flott_dataflow::sink::CommitSettings;
 use flott_schema::config::{Configuration, options};
-use flott_schema::job::StateSettings;
+use flott_schema::job::JobSettings;
 use flott_schema::{Error, Result};
 use tracing_subscriber::EnvFilter;
 
@@ -117,7 +117,9 @@ impl PreparedJob {
             ProcessRole::Executor(environment) => {
                 if launch.is_self_contained || next_execution() == environment.execution {
                     start_log();
-                    crate::allocator::fit(&StateSettings::from_configuration(&configuration)?);
+                    if let Ok(settings) = JobSettings::from_configuration(&configuration) {
+                        crate::allocator::fit(&settings, &program);
+                    }
                     #[cfg(target_os = "linux")]
                     flott_worker::executor::run(environment, program);
                 }
