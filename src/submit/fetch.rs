@@ -60,7 +60,7 @@ fn read(client: &Client, job: &str, reader: ResultReader<'_>, has_ended: &Atomic
                 (token, answered) = (piece.next, Instant::now());
                 is_complete |= piece.last;
             }
-            Err(error) if may_pass(&error) && answered.elapsed() < SILENCE_MAX => {}
+            Err(error) if (is_complete || may_pass(&error)) && answered.elapsed() < SILENCE_MAX => {}
             Err(error) => return Err(error.into_error().at(INCOMPLETE)),
         }
         if token == asked {
