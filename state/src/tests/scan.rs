@@ -192,4 +192,10 @@ fn the_parts_of_a_value_are_found_without_reading_other_files() {
         count(ScanRange { from: vec![0; 12], ..ScanRange::all(KeyGroupRange { start: 0, end: 1 }) }),
         2 * KEYS
     );
+    // As after a rescale, and with the files merged.
+    database.keep(KeyGroupRange { start: 0, end: 1 }).unwrap();
+    for _ in 0..2 {
+        (0..KEYS).for_each(|key| assert_eq!(count(ScanRange::of_parts(0, &key.to_be_bytes())), 2, "{key}"));
+        database.compact();
+    }
 }
