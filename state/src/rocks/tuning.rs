@@ -79,7 +79,8 @@ impl Tuning {
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(false);
         write_heavy.set_block_based_table_factory(&blocks);
         let mut universal = UniversalCompactOptions::default();
-        universal.set_size_ratio(20);
+        // Any slack lets a merge of small runs take the previous result along, like a carry in a binary counter.
+        universal.set_size_ratio(0);
         universal.set_min_merge_width(SORTED_RUNS / 2);
         universal.set_max_size_amplification_percent(400);
         write_heavy.set_compaction_style(DBCompactionStyle::Universal);
