@@ -323,3 +323,7 @@ impl Json<'_> {
         }
     }
 }
+
+pub(crate) fn report(error: &Error) {
+    eprintln!("flott: {}", printable(&error.to_string()));
+}

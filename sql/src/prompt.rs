@@ -14,8 +14,8 @@ use rustyline::validate::{ValidationContext, ValidationResult, Validator};
 use rustyline::{Behavior, CompletionType, Config, Context, Editor, Helper};
 
 use crate::output::SharedOutput;
+use crate::printer::report;
 use crate::session::Session;
-use crate::shell::report;
 
 const HISTORY_ENTRIES: usize = 1000;
 

@@ -11,13 +11,12 @@ use std::sync::{Arc, Mutex};
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use flott::client::{Addresses, COORDINATOR_VARIABLE};
 use flott::internal::{Launch, ProcessRole, known};
-use flott_dataflow::notices::printable;
 use flott_schema::config::options;
 use flott_schema::{Context, Error, ErrorKind, Result, variables};
 use flott_syntax::{MAX_SCRIPT_BYTES, Statement, decode, substitute};
 
 use crate::output::{SharedOutput, lock};
-use crate::printer::{Format, Printer};
+use crate::printer::{Format, Printer, report};
 use crate::session::{Session, inserts_of, on_large_stack};
 use crate::{prompt, settings, shipment};
 
@@ -119,10 +118,6 @@ pub unsafe fn main() -> ExitCode {
         report(&error);
     }
     ExitCode::from(if error.kind() == ErrorKind::Configuration { 2 } else { 1 })
-}
-
-pub(crate) fn report(error: &Error) {
-    eprintln!("flott: {}", printable(&error.to_string()));
 }
 
 fn is_submitting() -> bool {

@@ -1,4 +1,4 @@
-//! Reads, builds and merges columns by their layout rather than their type, which keeps kernels few.
+//! Reads and builds columns by their layout rather than their type, which keeps kernels few.
 //!
 //! Throughout this crate an array of one row stands for that value in every row.
 
@@ -6,12 +6,10 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::*;
-use arrow_array::{Array, ArrayRef, BooleanArray, PrimitiveArray, UInt32Array, make_array, new_null_array};
+use arrow_array::{Array, ArrayRef, BooleanArray, PrimitiveArray, UInt32Array, make_array};
 use arrow_buffer::{ArrowNativeType, BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow_schema::{ArrowError, DataType, TimeUnit};
 use flott_types::Type;
-
-use crate::views;
 
 /// What kernels compute in: `i64` for integers and times, `f64` for floats and `i128` for decimals.
 pub(crate) trait Number: ArrowNativeType {
@@ -22,7 +20,7 @@ pub(crate) trait Number: ArrowNativeType {
     fn build(ty: &Type, values: Vec<Self>, nulls: Option<NullBuffer>) -> ArrayRef;
 }
 
-fn native<T: ArrowNativeType>(column: &dyn Array) -> ScalarBuffer<T> {
+pub(crate) fn native<T: ArrowNativeType>(column: &dyn Array) -> ScalarBuffer<T> {
     let data = column.to_data();
     ScalarBuffer::new(data.buffers()[0].clone(), data.offset(), data.len())
 }
@@ -177,54 +175,4 @@ pub(crate) fn broadcast(column: &ArrayRef, rows: usize) -> Result<ArrayRef, Arro
         true => Ok(column.clone()),
         false => arrow_select::take::take(column, &UInt32Array::from(vec![0; rows]), None),
     }
-}
-
-/// The rows that take their value from a column.
-pub(crate) type Branch = (BooleanBuffer, ArrayRef);
-
-/// Merges disjoint branches. Rows that belong to none get any value.
-pub(crate) fn merge(ty: &Type, rows: usize, mut branches: Vec<Branch>) -> Result<ArrayRef, ArrowError> {
-    if branches.len() < 2 || *ty == Type::Null {
-        return Ok(branches.pop().map_or_else(|| new_null_array(&ty.arrow(), 1), |(_, column)| column));
-    }
-    // The largest branch is copied whole, and the others overwrite their rows.
-    branches.sort_by_cached_key(|(taken, _)| rows - taken.count_set_bits());
-    let gather = |bits: &dyn Fn(&ArrayRef) -> BooleanBuffer| {
-        branches
-            .iter()
-            .fold(BooleanBuffer::new_unset(rows), |all, (taken, column)| &all | &(taken & &bits(column)))
-    };
-    let nulls = to_nulls(gather(&|column| valid_rows(column, rows)));
-    let values = match (ty, ty.arrow().primitive_width()) {
-        (Type::Boolean, _) => return Ok(booleans(gather(&|column| rows_with(true, column, rows)), nulls)),
-        (Type::String, _) => return Ok(views::merge(rows, &branches, nulls)),
-        (_, Some(4)) => overlay::<i32>(rows, &branches, |_, value| value),
-        (_, Some(8)) => overlay::<i64>(rows, &branches, |_, value| value),
-        (_, Some(16)) => overlay::<i128>(rows, &branches, |_, value| value),
-        _ => {
-            let mut picks = vec![(0, 0); rows];
-            for (at, (taken, column)) in branches.iter().enumerate() {
-                let last = column.len() - 1;
-                taken.set_indices().for_each(|row| picks[row] = (at, row.min(last)));
-            }
-            let columns: Vec<&dyn Array> = branches.iter().map(|(_, column)| &**column).collect();
-            return arrow_select::interleave::interleave(&columns, &picks);
-        }
-    };
-    Ok(primitive(ty, values, nulls))
-}
-
-/// `adjust` sees the values of all branches but the first, with the position of the branch.
-pub(crate) fn overlay<T: ArrowNativeType>(
-    rows: usize,
-    branches: &[Branch],
-    adjust: impl Fn(usize, T) -> T,
-) -> Buffer {
-    let first = native::<T>(&branches[0].1);
-    let mut merged = if first.len() == rows { first.to_vec() } else { vec![first[0]; rows] };
-    for (at, (taken, column)) in branches.iter().enumerate().skip(1) {
-        let values = &*native::<T>(column);
-        taken.set_indices().for_each(|row| merged[row] = adjust(at, values[row.min(values.len() - 1)]));
-    }
-    Buffer::from_vec(merged)
 }

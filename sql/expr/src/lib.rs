@@ -4,6 +4,7 @@
 //! Constants are folded by the same kernels that later run on columns.
 
 mod bind;
+mod branches;
 mod columns;
 mod expr;
 mod functions;

@@ -15,9 +15,8 @@ use flott_dataflow::columnar::{ChangeBatch, Kinds};
 use flott_schema::{Error, Result};
 use flott_types::{Type, Tz};
 
-use crate::columns::{
-    booleans, broadcast, covers, field, merge, rows_with, to_nulls, valid_rows, with_nulls,
-};
+use crate::branches::merge;
+use crate::columns::{booleans, broadcast, covers, field, rows_with, to_nulls, valid_rows, with_nulls};
 use crate::functions::{self, Depends, Function};
 use crate::kernel::{Call, Fault, Prepared};
 use crate::show::show_value;

@@ -10,7 +10,6 @@ use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BinaryViewArray, StringViewArray};
 use arrow_buffer::{Buffer, NullBuffer, ScalarBuffer};
 
-use crate::columns::{Branch, overlay};
 use crate::kernel::{Call, Cell, Fault, Output};
 
 pub(crate) const INLINE_BYTES: usize = 12;
@@ -26,13 +25,17 @@ pub(crate) fn check_length(bytes: usize) -> Result<(), &'static str> {
 }
 
 #[inline]
-fn is_inline(view: u128) -> bool {
+pub(crate) fn is_inline(view: u128) -> bool {
     view as u32 as usize <= INLINE_BYTES
 }
 
 /// # Safety
 /// Every view must be well-formed, and hold or point at UTF-8 within `buffers`.
-unsafe fn strings(views: ScalarBuffer<u128>, buffers: Vec<Buffer>, nulls: Option<NullBuffer>) -> ArrayRef {
+pub(crate) unsafe fn strings(
+    views: ScalarBuffer<u128>,
+    buffers: Vec<Buffer>,
+    nulls: Option<NullBuffer>,
+) -> ArrayRef {
     // SAFETY: the caller's promise.
     Arc::new(unsafe { StringViewArray::new_unchecked(views, buffers, nulls) })
 }
@@ -197,16 +200,4 @@ fn write_in_case(text: &str, to_upper: bool, out: &mut String) {
     } else {
         out.extend(text.chars().flat_map(char::to_lowercase));
     }
-}
-
-pub(crate) fn merge(rows: usize, branches: &[Branch], nulls: Option<NullBuffer>) -> ArrayRef {
-    let (mut buffers, mut shifts) = (Vec::new(), Vec::new());
-    for (_, column) in branches {
-        shifts.push((buffers.len() as u128) << 64);
-        buffers.extend_from_slice(column.as_string_view().data_buffers());
-    }
-    let views =
-        overlay(rows, branches, |at, view: u128| if is_inline(view) { view } else { view + shifts[at] });
-    // SAFETY: each view comes from a column of strings, and follows its buffer to the new position.
-    unsafe { strings(views.into(), buffers, nulls) }
 }

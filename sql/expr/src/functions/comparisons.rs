@@ -16,7 +16,8 @@ use flott_types::Type;
 use flott_types::text::POWERS_OF_TEN;
 
 use super::{Function, form, function};
-use crate::columns::{Number, booleans, broadcast, merge, valid_rows, with_nulls};
+use crate::branches::merge;
+use crate::columns::{Number, booleans, broadcast, valid_rows, with_nulls};
 use crate::expr::check_size;
 use crate::kernel::{Call, Output, Prepared, pack};
 use crate::typing::{DIGITS_MAX, coerce, digits, is_float, is_time_point, scale, unify};
