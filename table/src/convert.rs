@@ -8,7 +8,7 @@ use flott_types::Type;
 
 use crate::row::token::{items, put_bytes, remove_item};
 use crate::row::{Encoder, Output, is_added};
-use crate::state::{Deadlines, Keys, RecordTable, RowsByKey};
+use crate::state::{Budget, Deadlines, Keys, RecordTable, RowsByKey};
 use crate::stateful::{Spec, Stateful};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,8 @@ struct Converting {
 
 impl Spec for Convert {
     fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        let (live, deadlines) = (RecordTable::open(ctx, "rows", 1)?, Deadlines::open(ctx, "rows")?);
+        let (live, deadlines) =
+            (RecordTable::open(ctx, "rows", &Budget::default())?, Deadlines::open(ctx, "rows")?);
         Ok(Box::new(Converting {
             ctx: ctx.clone(),
             spec: self.clone(),

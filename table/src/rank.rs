@@ -9,7 +9,7 @@ use flott_types::Type;
 
 use crate::row::token::{pairs, put_bytes, put_int};
 use crate::row::{Encoder, Output, SortKey, is_added};
-use crate::state::{Clock, Deadlines, Emit, Keys, RecordTable, RowsByKey, SortedBag};
+use crate::state::{Budget, Clock, Deadlines, Emit, Keys, RecordTable, RowsByKey, SortedBag};
 use crate::stateful::{Spec, Stateful};
 
 /// Emits the first `width` columns of its input, then the row number if wanted.
@@ -60,7 +60,7 @@ impl Spec for Rank {
         Ok(Box::new(Ranking {
             ctx: ctx.clone(),
             spec: self.clone(),
-            tops: RecordTable::open(ctx, "tops", 1)?,
+            tops: RecordTable::open(ctx, "tops", &Budget::default())?,
             all: SortedBag::open(ctx, "rows")?,
             deadlines: Deadlines::open(ctx, "tops")?,
             clock: Clock::open(ctx)?,

@@ -9,13 +9,14 @@ use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
 use flott_types::Tz;
 
-const KEYS: [&str; 7] = [
+const KEYS: [&str; 8] = [
     "table.exec.source.cdc-events-duplicate",
     "table.local-time-zone",
     "table.exec.source.idle-timeout",
     "table.exec.accept-changed-query",
     "table.exec.sink.not-null-enforcer",
     "table.exec.state.ttl",
+    "table.optimizer.multi-join.enabled",
     "table.optimizer.rules-enabled",
 ];
 /// Flink's tuning options, which cannot change a final result.
@@ -39,6 +40,8 @@ pub struct PlannerSettings {
     pub normalizes_changelogs: bool,
     /// Uses the general operators and shares no subplans, to test the special cases against.
     pub without_rules: bool,
+    /// Off by default: its state differs from that of a chain of joins.
+    pub uses_multi_join: bool,
 }
 
 impl PlannerSettings {
@@ -64,6 +67,7 @@ impl PlannerSettings {
                     "SQL state has no time to live yet; bound it with a window or an interval join",
                 ));
             }
+            "table.optimizer.multi-join.enabled" => self.uses_multi_join = either("false", "true")?,
             "table.optimizer.rules-enabled" => self.without_rules = !either("false", "true")?,
             _ if IGNORED.iter().any(|prefix| key.starts_with(prefix)) => {}
             _ => {

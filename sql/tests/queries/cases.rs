@@ -13,7 +13,9 @@ const TABLES: &str = "
 const SPILLING: Way = Way {
     name: "spilling",
     batch_rows: 500,
-    more: "SET 'pipeline.max-parallelism' = '2'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '512 kb';",
+    more:
+        "SET 'pipeline.max-parallelism' = '2'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '512 kb';
+           SET 'table.optimizer.multi-join.enabled' = 'true';",
     ..STREAMING
 };
 

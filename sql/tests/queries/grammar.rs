@@ -49,7 +49,7 @@ impl Grammar {
         let input = self.relation(depth - 1);
         let other_depth = self.below(depth.min(2));
         let other = if depth < 3 && self.below(5) == 0 { input.clone() } else { self.relation(other_depth) };
-        let select = match self.below(12) {
+        let select = match self.below(13) {
             0 => {
                 let k = self.pick(&["k + 1", "COALESCE(k, 0)", "CAST(MOD(n, 5) AS INT)"]);
                 let s = self.pick(&["UPPER(s)", "CASE WHEN n > 1 THEN s END", "COALESCE(s, 'a')"]);
@@ -84,6 +84,13 @@ impl Grammar {
                 format!("SELECT * FROM {input} a WHERE {test}")
             }
             9 => format!("SELECT * FROM {input} ORDER BY {} LIMIT {}", self.order(), 1 + self.below(12)),
+            10 => format!(
+                "SELECT a.* FROM {input} a {} (SELECT k, {}(n) AS best FROM {input} GROUP BY k) b ON {} a.n {} b.best",
+                self.pick(&JOINS),
+                self.pick(&["MIN", "MAX"]),
+                self.pick(&["a.k = b.k AND", "a.k IS NOT DISTINCT FROM b.k AND", "a.k = b.k + 1 AND"]),
+                self.pick(&["=", ">=", "<="])
+            ),
             _ => {
                 let key = self.pick(&["k", "s", "k, s"]);
                 self.top(&input, key)

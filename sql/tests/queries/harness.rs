@@ -26,7 +26,13 @@ pub struct Way {
 pub const STREAMING: Way = Way { name: "streaming", mode: "streaming", tasks: 1, batch_rows: 4096, more: "" };
 pub const BATCH: Way = Way { name: "batch", mode: "batch", tasks: 2, ..STREAMING };
 pub const SINGLE_ROWS: Way = Way { name: "1 row, 4 tasks", tasks: 4, batch_rows: 1, ..STREAMING };
-pub const FOUR_TASKS: Way = Way { name: "7 rows, 4 tasks", tasks: 4, batch_rows: 7, ..STREAMING };
+pub const FOUR_TASKS: Way = Way {
+    name: "7 rows, 4 tasks, multi-join",
+    tasks: 4,
+    batch_rows: 7,
+    more: "SET 'table.optimizer.multi-join.enabled' = 'true';",
+    ..STREAMING
+};
 pub const TINY_BUDGET: Way = Way {
     name: "tiny budget",
     batch_rows: 3,

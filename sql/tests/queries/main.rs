@@ -4,5 +4,6 @@ mod answers;
 mod cases;
 mod grammar;
 mod harness;
+mod prefilters;
 mod random;
 mod restarts;

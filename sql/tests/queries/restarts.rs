@@ -21,14 +21,15 @@ const ROCKSDB: Way = Way {
     name: "rocksdb, 2 to 3 tasks",
     tasks: 3,
     batch_rows: 16,
-    more: "SET 'state.backend.type' = 'rocksdb'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '64 kb';",
+    more: "SET 'state.backend.type' = 'rocksdb'; SET 'state.backend.rocksdb.memory.fixed-per-slot' = '64 kb';
+           SET 'table.optimizer.multi-join.enabled' = 'true';",
     ..STREAMING
 };
 const HASHMAP: Way =
     Way { name: "hashmap, 2 to 1 task", tasks: 1, more: "SET 'state.backend.type' = 'hashmap';", ..ROCKSDB };
 
 /// Each gives two integers and a string.
-const QUERIES: [&str; 15] = [
+const QUERIES: [&str; 16] = [
     "SELECT k, SUM(n) + AVG(n), MAX(s) FROM t GROUP BY k",
     "SELECT COUNT(DISTINCT k), COUNT(DISTINCT n) FILTER (WHERE k < 20), s FROM t GROUP BY s",
     "SELECT MOD(total, 7), MIN(total), MAX(s) FROM totals GROUP BY MOD(total, 7)",
@@ -51,6 +52,9 @@ const QUERIES: [&str; 15] = [
        SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end, s ORDER BY n, id) AS rn
        FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '90' SECOND))) WHERE rn <= 2",
     "SELECT a.id, c.id, b.s FROM t a JOIN t b ON a.n = b.id JOIN t c ON c.n = b.id",
+    "SELECT id, n, s FROM t JOIN (
+       SELECT MAX(n) AS best, window_end AS e FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '30' SECOND))
+       GROUP BY window_start, window_end) ON n = best AND ts BETWEEN e - INTERVAL '30' SECOND AND e",
 ];
 
 /// A query, and replacements in it after which its state would mean something else.
@@ -232,14 +236,17 @@ fn changed_queries_refuse_the_old_state() {
 #[test]
 fn a_checkpoint_of_the_first_sql_release_restores() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/v1");
-    restores(&folder);
-    restores(&folder.join("multi_join"));
+    restores(&folder, &[]);
+    restores(&folder.join("joins"), &[]);
+    restores(&folder.join("before_prefilter"), &[]);
+    restores(&folder.join("multi_join"), &["-D", "table.optimizer.multi-join.enabled=true"]);
 }
 
-fn restores(folder: &Path) {
+fn restores(folder: &Path, options: &[&str]) {
     for backend in ["state.backend.type=rocksdb", "state.backend.type=hashmap"] {
         let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
             .args(["-p", "1", "-D", backend, "--var", "RATE=100000", "-s", "checkpoint", "-f", "job.sql"])
+            .args(options)
             .env_remove(flott::client::COORDINATOR_VARIABLE)
             .current_dir(folder)
             .output()

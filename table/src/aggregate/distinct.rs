@@ -12,7 +12,7 @@ use flott_schema::Result;
 use super::function::Call;
 use crate::row::token::put_int;
 use crate::row::{Encoder, Values, is_added};
-use crate::state::{Deadlines, KeyList, RecordTable};
+use crate::state::{Budget, Deadlines, KeyList, RecordTable};
 
 const PAGE_BITS: u32 = 13;
 const PAGE: usize = 1 << PAGE_BITS;
@@ -63,14 +63,14 @@ impl Distinct {
         ctx: &OperatorContext,
         (column, calls): (usize, Vec<usize>),
         retracts: bool,
-        share: usize,
+        budget: &Budget,
     ) -> Result<Self> {
         let name = format!("distinct-{}", calls[0]);
         Ok(Distinct {
             column,
             calls,
             retracts,
-            seen: RecordTable::open(ctx, &name, share)?,
+            seen: RecordTable::open(ctx, &name, budget)?,
             deadlines: Deadlines::open(ctx, &name)?,
         })
     }

@@ -13,7 +13,7 @@ use super::distinct::Distinct;
 use super::function::{Call, Function};
 use crate::row::token::{items, put_bytes};
 use crate::row::{Output, Values, is_added};
-use crate::state::{Clock, Deadlines, Emit, Keys, RecordTable, SortedBag};
+use crate::state::{Budget, Clock, Deadlines, Emit, Keys, RecordTable, SortedBag};
 use crate::stateful::{Spec, Stateful};
 
 /// Emits the keys, then the results.
@@ -45,7 +45,7 @@ struct Grouping {
 impl Spec for Group {
     fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
         let distinct = Distinct::plan(&self.calls);
-        let share = 1 + distinct.len();
+        let budget = Budget::default();
         let is_extreme =
             |at: &usize| self.retracts && matches!(self.calls[*at].function, Function::Min | Function::Max);
         let extremes = (0..self.calls.len()).filter(is_extreme);
@@ -53,10 +53,10 @@ impl Spec for Group {
             ctx: ctx.clone(),
             spec: self.clone(),
             accumulators: Accumulators::new(&self.calls, self.retracts),
-            groups: RecordTable::open(ctx, "groups", share)?,
+            groups: RecordTable::open(ctx, "groups", &budget)?,
             distinct: distinct
                 .into_iter()
-                .map(|one| Distinct::open(ctx, one, self.retracts, share))
+                .map(|one| Distinct::open(ctx, one, self.retracts, &budget))
                 .collect::<Result<_>>()?,
             extremes: extremes
                 .map(|at| Ok((at, SortedBag::open(ctx, &format!("values-{at}"))?)))

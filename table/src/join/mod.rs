@@ -4,11 +4,13 @@ mod hashed;
 mod lookup;
 mod multi;
 mod pairs;
+mod prefilter;
 mod streaming;
 mod window;
 
 pub use lookup::{Load, LookupJoin};
 pub use multi::MultiJoin;
 pub use pairs::{Condition, Shape};
+pub use prefilter::{Closing, Prefilter, Prefiltering};
 pub use streaming::{Expiry, StreamingJoin};
 pub use window::WindowJoin;

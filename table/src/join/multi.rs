@@ -12,7 +12,7 @@ use flott_types::Type;
 use super::pairs::part_rows;
 use crate::row::token::{items, put_bytes};
 use crate::row::{BATCH_ROWS, Encoder, Output};
-use crate::state::{Keys, RecordTable, RowsByKey};
+use crate::state::{Budget, Keys, RecordTable, RowsByKey};
 use crate::stateful::{Spec, Stateful};
 
 /// Emits the columns of all inputs. A key with a NULL matches nothing.
@@ -75,8 +75,9 @@ impl Products {
 
 impl Spec for MultiJoin {
     fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+        let budget = Budget::default();
         let input = |(at, types): (usize, &Vec<Type>)| {
-            let rows = RecordTable::open_as(ctx, &format!("input-{at}"), self.types.len(), true)?;
+            let rows = RecordTable::open_as(ctx, &format!("input-{at}"), &budget, true)?;
             Ok(Input { rows, decoded: Output::new(types), part_rows: 64 })
         };
         let inputs = self.types.iter().enumerate().map(input).collect::<Result<_>>()?;
@@ -102,7 +103,8 @@ impl MultiJoining {
                 ahead.next().inspect(|row| encoder.prefetch(**row));
                 put_bytes(encoder.row(*row as usize, &mut item), &mut added);
             }
-            table.value_mut(slot).append(&mut added);
+            table.append(slot, &added);
+            added.clear();
         }
         Ok(rows)
     }

@@ -14,7 +14,7 @@ use flott_schema::Result;
 use super::pairs::{Probe, Shape, Stored, part_rows};
 use crate::row::token::{items, put_bytes, put_int, remove_items, take_bytes, take_int};
 use crate::row::{BATCH_ROWS, Encoder, Output, is_added, times};
-use crate::state::{Deadlines, Keys, RecordTable, RowsByKey};
+use crate::state::{Budget, Deadlines, Keys, RecordTable, RowsByKey};
 use crate::stateful::{Spec, Stateful};
 
 const COUNT_BYTES: usize = 8;
@@ -65,12 +65,13 @@ struct Joining {
 
 impl Spec for StreamingJoin {
     fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+        let budget = Budget::default();
         Ok(Box::new(Joining {
             ctx: ctx.clone(),
             spec: self.clone(),
             rows: [
-                RecordTable::open_as(ctx, "left", 2, self.is_log(0))?,
-                RecordTable::open_as(ctx, "right", 2, self.is_log(1))?,
+                RecordTable::open_as(ctx, "left", &budget, self.is_log(0))?,
+                RecordTable::open_as(ctx, "right", &budget, self.is_log(1))?,
             ],
             deadlines: [Deadlines::open(ctx, "left")?, Deadlines::open(ctx, "right")?],
             decoded: self.shape.types.each_ref().map(|types| Output::new(types)),
@@ -152,7 +153,6 @@ impl Joining {
             (Vec::new(), Vec::new(), Vec::new(), HashSet::new());
         let mut ahead = rows.all().iter().skip(8);
         for slot in table.slots() {
-            let list = table.value_mut(slot);
             for row in rows.of(slot).iter().map(|row| *row as usize) {
                 ahead.next().inspect(|row| encoder.prefetch(**row));
                 if unneeded.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
@@ -174,8 +174,9 @@ impl Joining {
                     put_bytes(&item[header..], &mut removed);
                 }
             }
-            list.append(&mut added);
-            remove_items(list, header, &removed);
+            table.append(slot, &added);
+            remove_items(table.value_mut(slot), header, &removed);
+            added.clear();
             removed.clear();
         }
         timers.into_iter().try_for_each(|(slot, time)| self.deadlines[side].set(table, slot, time))

@@ -2,6 +2,7 @@
 //!
 //! Every stored key ends with its key group, because a backend that loads all rows does not report it.
 
+mod budget;
 mod clock;
 mod deadlines;
 mod hash_index;
@@ -11,6 +12,7 @@ mod record_table;
 mod stored;
 mod time_log;
 
+pub(crate) use budget::Budget;
 pub(crate) use clock::Clock;
 pub(crate) use deadlines::Deadlines;
 pub use deadlines::Emit;

@@ -17,6 +17,7 @@ use flott_dataflow::state::paging::Lookups;
 use flott_dataflow::state::prefetch;
 use flott_schema::{Error, Result};
 
+use super::budget::Budget;
 use super::hash_index::HashIndex;
 use super::key_filter::{Ceiling, KeyFilter};
 use super::stored::{Maxima, spec, split_group};
@@ -25,12 +26,14 @@ use crate::row::token::{pairs, put_bytes};
 /// Rows go to the backend in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
 const VALUE_BYTES_MAX: usize = 1 << 30;
-/// The key filter's share of the budget.
+/// The key filters' share of the budget.
 const FILTER_SHARE: usize = 8;
 /// Empty entries are dropped when there are this many, and they are half of the table.
 const EMPTY_MIN: usize = 8192;
-/// Ages sampled to find the median.
+/// Ages sampled to choose the keys to evict.
 const SAMPLES: usize = 256;
+/// An eviction visits all entries, so it takes half of them; a quarter if their values have this size on average.
+const LARGE_VALUE_BYTES: usize = 512;
 
 // A part of a log ends with its sequence number and its key group.
 const _: () = assert!(ScanRange::PART_BYTES == size_of::<i64>() + size_of::<u16>());
@@ -60,7 +63,7 @@ struct Entry {
     key: SmallVec<[u8; 30]>,
     value: Vec<u8>,
     hash: u64,
-    /// The table's count of touches at the last one. Relative to the batch's first, this is the slot.
+    /// The operator's count of touches at the last one. Relative to the batch's first, this is the slot.
     touched: u64,
     /// Heap bytes included in the table's total.
     counted: u32,
@@ -83,8 +86,7 @@ pub struct RecordTable {
     heap_bytes: usize,
     emptied: usize,
     backend: Option<(Rc<dyn StateBackend>, TableId)>,
-    /// The table gets one in this many parts of the operator's budget.
-    share: usize,
+    budget: Budget,
     filter: KeyFilter,
     writer: Writer,
     saved: [Maxima; 2],
@@ -153,14 +155,17 @@ impl Writer {
 }
 
 impl RecordTable {
-    pub fn open(ctx: &OperatorContext, name: &str, share: usize) -> Result<Self> {
-        Self::open_as(ctx, name, share, false)
+    pub fn open(ctx: &OperatorContext, name: &str, budget: &Budget) -> Result<Self> {
+        Self::open_as(ctx, name, budget, false)
     }
 
     /// The values of a log are only appended to, which needs no fetch.
-    pub fn open_as(ctx: &OperatorContext, name: &str, share: usize, is_log: bool) -> Result<Self> {
-        let mut table =
-            RecordTable { share, writer: Writer { is_log, ..Writer::default() }, ..Self::default() };
+    pub fn open_as(ctx: &OperatorContext, name: &str, budget: &Budget, is_log: bool) -> Result<Self> {
+        let mut table = RecordTable {
+            budget: budget.share(),
+            writer: Writer { is_log, ..Writer::default() },
+            ..Self::default()
+        };
         let Some(state) = ctx.state.clone() else { return Ok(table) };
         let id = state.table(spec(name))?;
         table.saved = [
@@ -190,7 +195,7 @@ impl RecordTable {
 
     /// Ends the previous batch, and evicts what exceeds the budget.
     pub fn begin(&mut self) -> Result<()> {
-        self.first_touch += self.slots.len() as u64;
+        self.first_touch = self.budget.advance(self.first_touch + self.slots.len() as u64);
         for at in self.slots.drain(..) {
             let entry = &mut self.entries[at as usize];
             if entry.value.len() + entry.key.len() > VALUE_BYTES_MAX {
@@ -204,37 +209,59 @@ impl RecordTable {
             self.heap_bytes =
                 self.heap_bytes + bytes - std::mem::replace(&mut entry.counted, bytes as u32) as usize;
         }
-        let spilling = self.backend.clone().filter(|(state, _)| state.can_fetch());
-        let budget = spilling.as_ref().map_or(usize::MAX, |(state, _)| state.budget_bytes() / self.share);
-        while let Some((state, table)) = &spilling
-            && self.bytes() > budget - budget / FILTER_SHARE
-        {
-            let step = self.entries.len().div_ceil(SAMPLES);
-            let mut ages: Vec<u64> = self.entries.iter().step_by(step).map(|entry| entry.touched).collect();
-            ages.sort_unstable();
-            let median = ages[ages.len() / 2];
-            for at in 0..self.entries.len() {
-                if let Some(later) = self.entries.get(at + AHEAD).filter(|later| later.touched <= median) {
-                    self.filter.prefetch(later.hash);
-                    later.value.iter().step_by(64).take(8).for_each(prefetch);
-                }
-                let entry = &mut self.entries[at];
-                if entry.touched > median {
-                    continue;
-                }
-                self.writer.write(entry).map_or(Ok(()), |piece| state.write(*table, piece))?;
-                if entry.stored > 0 {
-                    self.filter.add(entry.hash, &entry.key, budget / FILTER_SHARE);
-                }
-                // Freeing writes to the value, which is in the cache now.
-                entry.value = Vec::new();
+        if let Some((state, table)) = self.backend.clone().filter(|(state, _)| state.can_fetch()) {
+            let filter_bytes = state.budget_bytes() / FILTER_SHARE;
+            let (limit, filter_bytes) =
+                (state.budget_bytes() - filter_bytes, filter_bytes / self.budget.tables());
+            if let Some(floor) = self.budget.new_floor() {
+                self.evict(&*state, table, floor, filter_bytes)?;
             }
-            state.write(*table, self.writer.take())?;
-            self.retain(|entry| entry.touched > median);
+            while self.budget.must_shrink(self.bytes(), limit) {
+                let step = self.entries.len().div_ceil(SAMPLES);
+                let mut ages: Vec<u64> =
+                    self.entries.iter().step_by(step).map(|entry| entry.touched).collect();
+                ages.sort_unstable();
+                let parts = if self.heap_bytes > self.entries.len() * LARGE_VALUE_BYTES { 4 } else { 2 };
+                let floor = self.budget.raise_floor(ages[ages.len() / parts] + 1);
+                self.evict(&*state, table, floor, filter_bytes)?;
+            }
         }
         if self.emptied > EMPTY_MIN.max(self.entries.len() / 2) {
             self.emptied = 0;
             self.retain(|entry| !entry.value.is_empty() || entry.stored > 0);
+        }
+        Ok(())
+    }
+
+    /// Evicts the keys last touched before `floor`.
+    fn evict(
+        &mut self,
+        state: &dyn StateBackend,
+        table: TableId,
+        floor: u64,
+        filter_bytes: usize,
+    ) -> Result<()> {
+        let mut is_any = false;
+        for at in 0..self.entries.len() {
+            if let Some(later) = self.entries.get(at + AHEAD).filter(|later| later.touched < floor) {
+                self.filter.prefetch(later.hash);
+                later.value.iter().step_by(64).take(8).for_each(prefetch);
+            }
+            let entry = &mut self.entries[at];
+            if entry.touched >= floor {
+                continue;
+            }
+            is_any = true;
+            self.writer.write(entry).map_or(Ok(()), |piece| state.write(table, piece))?;
+            if entry.stored > 0 {
+                self.filter.add(entry.hash, &entry.key, filter_bytes);
+            }
+            // Freeing writes to the value, which is in the cache now.
+            entry.value = Vec::new();
+        }
+        if is_any {
+            state.write(table, self.writer.take())?;
+            self.retain(|entry| entry.touched >= floor);
         }
         Ok(())
     }
@@ -337,6 +364,7 @@ impl RecordTable {
                 let unwritten =
                     &entry.value[std::mem::replace(&mut entry.stored, all.len() as u32) as usize..];
                 all.extend_from_slice(unwritten);
+                all.shrink_to_fit();
                 entry.value = all;
             } else {
                 missing.push(*at as usize);
@@ -371,6 +399,15 @@ impl RecordTable {
         let entry = &mut self.entries[self.slots[slot as usize] as usize];
         entry.is_dirty = true;
         &mut entry.value
+    }
+
+    /// Appends to a value. Doubling its capacity would leave a third of the budget unused.
+    pub fn append(&mut self, slot: u32, bytes: &[u8]) {
+        let value = self.value_mut(slot);
+        if value.capacity() - value.len() < bytes.len() {
+            value.reserve_exact(bytes.len() + value.len() / 4);
+        }
+        value.extend_from_slice(bytes);
     }
 
     /// Empties a table without a backend, visiting the key group, key and value of its rows.

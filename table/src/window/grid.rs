@@ -20,6 +20,18 @@ impl Grid {
         time - (time - self.offset - self.size).rem_euclid(self.step) + self.step
     }
 
+    /// [`Self::end_after`] for each time. Neighbouring rows mostly share their end, which saves the division.
+    pub(crate) fn ends_after(&self, times: &[i64]) -> Vec<i64> {
+        let mut end = self.end_after(0);
+        let end_of = |time: &i64| {
+            if !(end - self.step..end).contains(time) {
+                end = self.end_after(*time);
+            }
+            end
+        };
+        times.iter().map(end_of).collect()
+    }
+
     pub fn start_of(&self, end: i64) -> i64 {
         if self.cumulates { end - 1 - (end - 1 - self.offset).rem_euclid(self.size) } else { end - self.size }
     }

@@ -12,7 +12,7 @@ use super::grid::{bounds, encode_bounds};
 use crate::aggregate::{Accumulators, Call};
 use crate::row::token::{items, put_bytes, put_int, take_bytes, take_int};
 use crate::row::{Encoder, Output, times};
-use crate::state::{Clock, Deadlines, Keys, RecordTable, RowsByKey};
+use crate::state::{Budget, Clock, Deadlines, Keys, RecordTable, RowsByKey};
 use crate::stateful::{Spec, Stateful};
 
 /// Emits the keys, the results or else the other columns of each row, and the window columns.
@@ -67,7 +67,7 @@ impl Spec for Sessions {
             ctx: ctx.clone(),
             spec: self.clone(),
             accumulators: self.calls.as_ref().map(|calls| Accumulators::new(calls, false)),
-            open: RecordTable::open(ctx, "sessions", 1)?,
+            open: RecordTable::open(ctx, "sessions", &Budget::default())?,
             deadlines: Deadlines::open(ctx, "sessions")?,
             clock: Clock::open(ctx)?,
             output: Output::new(&self.output),

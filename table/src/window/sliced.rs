@@ -169,15 +169,7 @@ impl Stateful for Slicing {
             Some(time) => {
                 let all = times(&batch.columns()[time])?;
                 batch = self.clock.drop_late(batch, keys, &all, |time| grid.last_end(time) - 1)?;
-                // Neighbouring rows mostly share their slice, which saves the division.
-                let mut end = grid.end_after(0);
-                let slice_of = |time: &i64| {
-                    if !(end - grid.step..end).contains(time) {
-                        end = grid.end_after(*time);
-                    }
-                    end
-                };
-                times(&batch.columns()[time])?.iter().map(slice_of).collect()
+                grid.ends_after(&times(&batch.columns()[time])?)
             }
         };
         self.first_partial = slices.iter().copied().fold(self.first_partial, i64::min);

@@ -35,7 +35,7 @@ pub struct Joining {
 }
 
 /// The one side that an expression reads, and the expression over that side's columns.
-fn of_one_side(expr: &Expr, left_width: usize) -> Option<(usize, Expr)> {
+pub fn of_one_side(expr: &Expr, left_width: usize) -> Option<(usize, Expr)> {
     let read = columns([expr]);
     let side = usize::from(*read.first()? >= left_width);
     let fits = expr.is_deterministic() && usize::from(*read.last()? >= left_width) == side;
@@ -43,7 +43,7 @@ fn of_one_side(expr: &Expr, left_width: usize) -> Option<(usize, Expr)> {
 }
 
 /// A time column plus a constant.
-fn shifted_column(expr: &Expr) -> Option<(usize, i64)> {
+pub fn shifted_column(expr: &Expr) -> Option<(usize, i64)> {
     match expr.as_call() {
         Some((sign @ ("+" | "-"), [time, interval])) if interval.ty == Type::IntervalDayTime => {
             let (column, offset) = shifted_column(time)?;

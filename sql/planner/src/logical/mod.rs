@@ -1,8 +1,10 @@
 //! Relational algebra with time attributes and changelog modes.
 
+mod chain;
 mod filter;
 mod join;
 mod rel;
 
-pub use join::{Joining, Method};
+pub use chain::{Chain, Member};
+pub use join::{JoinKey, Joining, Method, of_one_side, shifted_column};
 pub use rel::{Aggregate, Field, Op, Order, Rel, Role, Window, Windowing};

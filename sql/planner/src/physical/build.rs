@@ -11,7 +11,7 @@ use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_expr::{Expr, Program};
 use flott_schema::Result;
-use flott_table::join::LookupJoin;
+use flott_table::join::{LookupJoin, Prefiltering};
 use flott_table::state::partition_key;
 use flott_table::stateful::{Runner, Signature};
 use flott_types::Type;
@@ -32,8 +32,10 @@ impl Plan {
         for (at, ((node, inputs), uid)) in self.nodes.iter().zip(self.uids()).enumerate() {
             let lineage = inputs.iter().map(|input| &*lineages[*input]).collect::<Vec<_>>().join(" and ");
             let from = if inputs.is_empty() { "" } else { " from " };
-            lineages
-                .push(shorten(format!("{}({}){from}{lineage}", node.kind, node.detail), LINEAGE_BYTES_MAX));
+            lineages.push(match node.step {
+                Step::Prefilter(_) => lineage.clone(),
+                _ => shorten(format!("{}({}){from}{lineage}", node.kind, node.detail), LINEAGE_BYTES_MAX),
+            });
             let (name, input) = (format!("{}[{at}]", node.kind), || &streams[inputs[0]]);
             streams.push(match &node.step {
                 Step::Scan(source) => self.scan(env, at, source, uid)?,
@@ -53,6 +55,10 @@ impl Plan {
                     input()
                         .transform(&name, move |ctx| Ok(LookupJoin::new(ctx, shape.clone(), load.clone())))
                         .uid(&uid)
+                }
+                Step::Prefilter(spec) => {
+                    let spec = spec.clone();
+                    input().transform(&name, move |ctx| Ok(Prefiltering::new(ctx, spec.clone()))).uid(&uid)
                 }
                 Step::Stateful { spec, keys, .. } => {
                     let key = partition_key(self.nodes[inputs[0]].0.types[..*keys].iter().map(Type::arrow));

@@ -12,6 +12,7 @@ use flott_types::connector::Changelog;
 
 use super::lower::Lowering;
 use super::node::{Node, State, Step, joined_names};
+use super::prefilter::Candidate;
 use super::stateless::JoinCondition;
 use crate::exprs::{ExprExt, all_of, columns, intern};
 use crate::logical::{Joining, Method, Op, Rel};
@@ -53,8 +54,16 @@ impl Lowering<'_> {
                 Some(at) => layouts[0].len() + intern(&mut layouts[1], rel.inputs[1].column(at)),
             };
         }
-        let (left, right) =
-            (self.input(&rel.inputs[0], &layouts[0])?, self.input(&rel.inputs[1], &layouts[1])?);
+        let input = |side: usize| -> Result<Node> {
+            let (layout, may_drop) = (&layouts[side], !outer[side] && !self.settings.without_rules);
+            let input = self.input(&rel.inputs[side], layout)?;
+            Ok(if may_drop {
+                Candidate { join: rel, side, on, keys: &keys, layout }.apply(input)
+            } else {
+                input
+            })
+        };
+        let (left, right) = (input(0)?, input(1)?);
         let (names, types) = (joined_names([&left, &right]), [left.types.clone(), right.types.clone()]);
         let condition = all_of(&rest).map(|all| all.remap(|at| positions[at]));
         let equalities = keys.iter().enumerate().map(|(at, key)| {

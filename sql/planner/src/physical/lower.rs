@@ -9,10 +9,9 @@ use flott_table::convert::{Conversion, Convert};
 use flott_table::state::Emit;
 use flott_types::connector::Changelog;
 
-use super::multi_join::Chain;
 use super::node::{Node, State, Step, shorten};
 use crate::exprs::{ExprExt, columns, intern};
-use crate::logical::{Op, Rel};
+use crate::logical::{Chain, Op, Rel};
 use crate::settings::PlannerSettings;
 use crate::table::{Sink, Source};
 
@@ -109,7 +108,7 @@ impl Lowering<'_> {
             Op::Window(window) => self.window(rel, window, needed),
             Op::Group { keys, calls } => self.group(rel, keys, calls, needed, with_before),
             Op::Join { .. }
-                if !self.settings.without_rules
+                if self.settings.uses_multi_join
                     && let Some(chain) = Chain::of(rel) =>
             {
                 self.multi_join(rel, chain, needed)

@@ -7,6 +7,7 @@ mod lower;
 mod multi_join;
 mod node;
 mod plan;
+mod prefilter;
 mod rank;
 mod stateless;
 

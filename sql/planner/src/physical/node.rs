@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use flott_expr::Expr;
-use flott_table::join::{Load, Shape};
+use flott_table::join::{Load, Prefilter, Shape};
 use flott_table::stateful::Spec;
 use flott_table::window::Assign;
 use flott_types::Type;
@@ -28,6 +28,8 @@ pub enum Step {
     Union,
     Assign(Assign),
     LookupJoin(Shape, Load),
+    /// Changes no result, so snapshots do not describe it.
+    Prefilter(Prefilter),
     /// Its inputs are partitioned by their first `keys` columns.
     Stateful {
         spec: Arc<dyn Spec>,

@@ -56,6 +56,7 @@ impl Plan {
             }
             (Step::Union, Step::Union) => true,
             (Step::Assign(one), Step::Assign(other)) => one == other,
+            (Step::Prefilter(one), Step::Prefilter(other)) => one == other,
             (Step::Stateful { spec, .. }, Step::Stateful { spec: other, .. }) => {
                 format!("{spec:?}") == format!("{other:?}")
             }

@@ -1,0 +1,58 @@
+//! The memory of one operator's tables. They share a clock, so memory goes to the most recent keys of any of them.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+#[derive(Default)]
+struct Shared {
+    tables: Cell<usize>,
+    bytes: Cell<usize>,
+    touches: Cell<u64>,
+    floor: Cell<u64>,
+}
+
+/// One table's part of the budget.
+#[derive(Default)]
+pub struct Budget {
+    shared: Rc<Shared>,
+    bytes: usize,
+    /// The floor that this table has last evicted to.
+    floor: u64,
+}
+
+impl Budget {
+    /// The part of another table.
+    pub(super) fn share(&self) -> Self {
+        self.shared.tables.update(|tables| tables + 1);
+        Budget { shared: self.shared.clone(), ..Budget::default() }
+    }
+
+    pub(super) fn tables(&self) -> usize {
+        self.shared.tables.get()
+    }
+
+    /// Advances the clock to a table's count of touches, and returns the time.
+    pub(super) fn advance(&self, touches: u64) -> u64 {
+        self.shared.touches.update(|latest| latest.max(touches));
+        self.shared.touches.get()
+    }
+
+    /// Records the table's size. If the operator is over `limit`, the tables of at least average size must shrink.
+    pub(super) fn must_shrink(&mut self, bytes: usize, limit: usize) -> bool {
+        self.shared.bytes.update(|total| total - std::mem::replace(&mut self.bytes, bytes) + bytes);
+        self.shared.bytes.get() > limit && bytes * self.tables() >= self.shared.bytes.get()
+    }
+
+    /// Has the other tables evict the keys last touched before this time, and returns this one's floor.
+    pub(super) fn raise_floor(&mut self, floor: u64) -> u64 {
+        self.shared.floor.update(|old| old.max(floor));
+        self.floor = self.shared.floor.get();
+        self.floor
+    }
+
+    /// The floor, if it has risen since the last call.
+    pub(super) fn new_floor(&mut self) -> Option<u64> {
+        let floor = self.shared.floor.get();
+        (std::mem::replace(&mut self.floor, floor) < floor).then_some(floor)
+    }
+}
