@@ -13,6 +13,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
+from measure import FLOTT_SETTINGS
 from suite import BASE_TIME, FLINK, Failure, Suite, for_flink
 
 EVENTS = 100_000
@@ -75,7 +76,7 @@ def fold(suite: Suite) -> Counter[str]:
 
 def run_flott(text: str, args: Namespace) -> None:
     # One task, since the order of arrival breaks the ties of q19.
-    settings = {"parallelism.default": "1", "table.local-time-zone": "UTC"} | dict(args.D)
+    settings = {"parallelism.default": "1", "table.local-time-zone": "UTC"} | FLOTT_SETTINGS | dict(args.D)
     command = [args.flott, *(f"-D{key}={value}" for key, value in settings.items()), "-e", text]
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=args.seconds)

@@ -5,7 +5,8 @@ Both keep state in RocksDB, with incremental checkpoints every 10 s, and generat
 
 Flott's figure counts its whole process. Flink's leaves out JVM start, planning, warm-up and JIT compilation, and, when
 time runs out, the windows that are still open. Flink's memory includes what it touches of a fixed heap (FLOTT_FLINK_HEAP)
-and of 1 GiB for RocksDB per task: sizes chosen for speed, not the least that it could run in.
+and of 1 GiB for RocksDB per task: sizes chosen for speed, not the least that it could run in. Private memory is the peak
+less the resident pages of mapped files.
 """
 
 import argparse
@@ -83,6 +84,8 @@ def print_table(results: Results) -> None:
         *((f"{engine}, M events", 1, column(engine, "events", 1e6)) for engine in ENGINES),
         *((f"{engine}, peak MiB", 0, column(engine, "peak_mib")) for engine in ENGINES),
         ("memory, flink / plain", 1, ratio("flink", "plain", "peak_mib")),
+        *((f"{engine}, private MiB", 0, column(engine, "private_mib")) for engine in ENGINES[:2]),
+        ("private memory, flink / plain", 1, ratio("flink", "plain", "private_mib")),
     ]
     columns = [one for one in columns if one[2]]
     rows = [["query", *(title for title, _, _ in columns)], ["---", *["---:"] * len(columns)]]

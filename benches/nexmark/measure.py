@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from suite import BASE_TIME, FLINK, QUERIES, Failure, Suite, for_flink
+from suite import BASE_TIME, FLINK, Failure, Suite, for_flink
 
 FLINK_SETTINGS = {
     "pipeline.object-reuse": "true",
@@ -20,8 +20,9 @@ FLINK_SETTINGS = {
     "table.exec.mini-batch.size": "50000",
 }
 STATE_BUDGET = "state.backend.rocksdb.memory.fixed-per-slot"
+FLOTT_SETTINGS = {STATE_BUDGET: "64 mb", "table.optimizer.multi-join.enabled": "true"}
 # Most queries touch only recent keys. Those of q23 do not fit the smaller budget.
-STATE_BUDGETS = dict.fromkeys(QUERIES, "64 mb") | {"q23": "256 mb"}
+QUERY_SETTINGS = {"q23": {STATE_BUDGET: "192 mb"}}
 # Warm-up takes at most this share of the events.
 WARM_UP_SHARE = 0.2
 # A JVM that compiles for more than this share of the measured CPU time is not warm yet.
@@ -38,10 +39,16 @@ class Result:
     memory_mib: list[int]
     settings: str
     is_warm: bool = True
+    # Resident pages of files, mostly code. The kernel shares them between processes, and can drop them.
+    mapped_mib: int = 0
 
     @property
     def speed(self) -> float:
         return self.events / self.cpu_seconds
+
+    @property
+    def private_mib(self) -> float:
+        return self.peak_mib - self.mapped_mib
 
 
 def shared_settings(suite: Suite, args: Namespace) -> dict[str, str]:
@@ -84,7 +91,7 @@ def flott(suite: Suite, query: str, is_plain: bool, args: Namespace) -> Result:
     source.write_text(f"CREATE TABLE events WITH ({BASE_TIME}, 'scan.push-down' = '{push_down}') LIKE datagen;\n")
     variables = suite.variables() | {"NEXMARK_TABLE": "events"}
     command = [args.flott]
-    settings = shared_settings(suite, args) | {STATE_BUDGET: STATE_BUDGETS[query]} | dict(args.D)
+    settings = shared_settings(suite, args) | FLOTT_SETTINGS | QUERY_SETTINGS.get(query, {}) | dict(args.D)
     for flag, pairs in (("-D", settings), ("--var", variables)):
         for key, value in pairs.items():
             command += [flag, f"{key}={value}"]
@@ -92,6 +99,7 @@ def flott(suite: Suite, query: str, is_plain: bool, args: Namespace) -> Result:
         command += ["-f", path]
     log, start = suite.work / "log", time.monotonic()
     memory: list[int] = []
+    mapped = 0
     env = os.environ | {"TMPDIR": str(suite.work)}
     with log.open("w") as out, subprocess.Popen(command, stdout=out, stderr=out, env=env) as process:
         while (seconds := time.monotonic() - start) < args.seconds:
@@ -100,9 +108,10 @@ def flott(suite: Suite, query: str, is_plain: bool, args: Namespace) -> Result:
                 raise Failure(log.read_text()[-2000:])
             if pid:
                 cpu = usage.ru_utime + usage.ru_stime
-                return Result(suite.events, cpu, seconds, usage.ru_maxrss / 1024, memory, describe(args, args.D))
+                return Result(suite.events, cpu, seconds, usage.ru_maxrss / 1024, memory, describe(args, args.D), mapped_mib=mapped)
             if seconds > len(memory) + 1:
                 memory.append(memory_mib(process.pid, "VmRSS"))
+            mapped = max(mapped, memory_mib(process.pid, "RssFile"))
             time.sleep(0.05)
         process.kill()
     if suite.events < args.events or suite.events < 4:
@@ -154,5 +163,6 @@ def follow_flink(process: "subprocess.Popen[str]", total: int, args: Namespace) 
             # The last windows also hold the events of the warm-up.
             cpu -= (cpu - (cpu_at_last_event or cpu)) * warm_events / events
             peak, settings = memory_mib(process.pid, "VmHWM"), describe(args, args.flink_set)
-            return Result(events - warm_events, cpu - warm_cpu, seconds - warm_seconds, peak, memory, settings, is_warm)
+            mapped = memory_mib(process.pid, "RssFile")
+            return Result(events - warm_events, cpu - warm_cpu, seconds - warm_seconds, peak, memory, settings, is_warm, mapped)
     return None
