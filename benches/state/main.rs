@@ -188,12 +188,12 @@ fn compare(scale: u64) {
     verdict("throughput kept, a CPU-second", rate / base, 0.85);
     verdict("throughput kept", without_outcome.wall_seconds / outcome.wall_seconds, 0.85);
 
-    memory(scale);
+    [16 << 20, 64 << 20].into_iter().for_each(|budget_bytes| memory(budget_bytes / scale));
 }
 
 /// With state ten times the budget, measures the extra memory over the same job with few keys.
-fn memory(scale: u64) {
-    let (budget_bytes, value_bytes) = ((64 << 20) / scale, 1_000);
+fn memory(budget_bytes: u64) {
+    let value_bytes = 1_000;
     let keys = 10 * budget_bytes / (value_bytes + 24);
     println!("state of ten times a budget of {} MiB, rows of {value_bytes} bytes", budget_bytes >> 20);
     let few = Case {
