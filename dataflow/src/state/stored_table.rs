@@ -14,7 +14,7 @@ use flott_schema::Result;
 use super::epochs::{Epochs, Tracking};
 use super::paging::{ClockHand, Lookups};
 use super::rows::{TypedRows, Written, group_of, push_key};
-use super::update_table::UpdateTable;
+use super::update_table::{UpdateTable, scattering_stride};
 use crate::batch::Record;
 use crate::codec::{decode_value, encode_value};
 use crate::context::OperatorContext;
@@ -31,6 +31,8 @@ const DRAINED_BYTES: usize = 512 << 10;
 const LOOKED_AT_A_ROW: usize = 32;
 /// Extra entries evicted per round, to amortize the write pause while keeping it unnoticeable.
 const FORGOTTEN_AHEAD: usize = 16 << 10;
+/// Neighbouring slots that the clock hand visits in a row. It divides every capacity.
+const SWEPT_TOGETHER: usize = 8;
 /// Load factor of the slots that the budget allows, in twentieths; above 15 the table would grow.
 const FILLED_OF_20: usize = 14;
 /// Marks scanned at a time.
@@ -262,14 +264,21 @@ impl<K: Key, V: Record> StoredTable<K, V> {
         let goal = entries - (entries / 32).min(FORGOTTEN_AHEAD);
         let mut dirty = Vec::new();
         let slots = self.table.capacity();
+        // In slot order, the part ahead of the hand would fill up completely, and each probe would cross it.
+        let (blocks, stride) = (slots / SWEPT_TOGETHER, scattering_stride(slots / SWEPT_TOGETHER));
+        let slot_at = |step: usize| {
+            let block = (step / SWEPT_TOGETHER) as u128 * stride as u128 % blocks as u128;
+            block as usize * SWEPT_TOGETHER + step % SWEPT_TOGETHER
+        };
         self.hand.begin(slots);
         while self.table.len() > goal
-            && let Some(position) = self.hand.next_cold(&mut self.table, 0..slots, |table, at| {
+            && let Some(step) = self.hand.next_cold(&mut self.table, 0..slots, |table, step| {
+                let at = slot_at(step);
                 table.at(at).is_some().then(|| table.mark_mut(at))
             })
         {
             self.hand.revisit();
-            let (key, value, mark) = self.table.remove_at(position);
+            let (key, value, mark) = self.table.remove_at(slot_at(step));
             if !self.epochs.is_clean(mark) {
                 dirty.push((key, value));
             }
@@ -375,7 +384,36 @@ fn allowed(budget_bytes: usize, slot_bytes: usize, owned_bytes: usize) -> (usize
 
 #[cfg(test)]
 mod tests {
+    use flott_schema::ids::OperatorId;
+
     use super::*;
+    use crate::harness::memory::{MemoryKind, MemoryState};
+    use crate::snapshot::TaskState;
+
+    #[test]
+    fn eviction_leaves_no_long_run_of_filled_slots() {
+        let state = MemoryState::new(MemoryKind::Fetching { budget_bytes: 400_000 }, 0, 1, 128);
+        let state = state.operator(OperatorId::of_uid("sum"), "sum");
+        let (key_type, value_type) = Default::default();
+        let table =
+            state.table(TableSpec { name: "sums".into(), holds: "value", key_type, value_type }).unwrap();
+        let backend = Some(Backend { state, table, max_parallelism: 128, can_fetch: true });
+        let mut sums =
+            StoredTable { backend, epochs: Epochs::new(Tracking::Changes), ..StoredTable::default() };
+        sums.table.keep_marks();
+        let mut longest = 0;
+        for batch in 0..300u64 {
+            sums.begin_batch(256).unwrap();
+            // Squares, because the hashes of consecutive keys are more even than random ones.
+            (batch * 256..)
+                .take(256)
+                .for_each(|key| sums.insert_new(stable_hash(&(key * key)), key * key, key));
+            let filled: Vec<bool> =
+                (0..sums.table.capacity()).map(|at| sums.table.at(at).is_some()).collect();
+            longest = filled.split(|is_filled| !is_filled).map(<[_]>::len).fold(longest, usize::max);
+        }
+        assert!(sums.partial && longest < 600, "{longest}");
+    }
 
     #[test]
     fn a_table_fills_its_budget_with_slots_and_what_entries_own() {

@@ -78,6 +78,13 @@ fn is_coprime(mut one: usize, mut other: usize) -> bool {
     one == 1
 }
 
+/// A step that visits each of `count` positions once, and keeps consecutive ones far apart (the golden ratio).
+pub(super) fn scattering_stride(count: usize) -> usize {
+    let golden = (count as f64 * 0.618_033_988_75) as usize | 1;
+    let mut strides = (golden..).step_by(2).map(|stride| stride % count);
+    strides.find(|stride| is_coprime(*stride, count)).unwrap_or(1)
+}
+
 impl<K, V> Default for UpdateTable<K, V> {
     fn default() -> Self {
         UpdateTable::of_size(SMALLEST)
@@ -190,12 +197,7 @@ impl<K, V> UpdateTable<K, V> {
     pub fn take_entries(&mut self) -> Vec<(K, V)> {
         let mut entries = Vec::with_capacity(self.len);
         let capacity = self.slots.len();
-        // A golden-ratio stride keeps consecutive results far apart; being coprime with the capacity, it
-        // visits each slot once.
-        let golden = (capacity as f64 * 0.618_033_988_75) as usize | 1;
-        let strides = (golden..).step_by(2);
-        let stride = strides.map(|stride| stride % capacity).find(|stride| is_coprime(*stride, capacity));
-        let stride = stride.unwrap_or(1);
+        let stride = scattering_stride(capacity);
         self.len = 0;
         let mut next = 0;
         for _ in 0..capacity {
