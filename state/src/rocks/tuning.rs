@@ -25,6 +25,8 @@ const SORTED_RUNS: i32 = 32;
 const BITS_PER_KEY: f64 = 10.0;
 /// Readahead per compaction input file. There are about ten, and this memory is outside the cache budget.
 const COMPACTION_READ_BYTES: usize = 128 << 10;
+/// Buffer of each file being written; also outside the budget.
+const FILE_BUFFER_BYTES: u64 = 256 << 10;
 
 /// Settings of the databases of an executor.
 pub(crate) struct Tuning {
@@ -63,6 +65,7 @@ impl Tuning {
         // Most lookups are hits, so filters on the last level would only waste memory.
         options.set_optimize_filters_for_hits(true);
         options.set_compaction_readahead_size(COMPACTION_READ_BYTES);
+        options.set_writable_file_max_buffer_size(FILE_BUFFER_BYTES);
         options.set_max_open_files(OPEN_FILES_MAX);
         options.set_max_background_jobs(state.threads.clamp(1, 64) as i32);
         options.set_target_file_size_base(FILE_BYTES);
