@@ -260,7 +260,7 @@ fn restores(folder: &Path, options: &[&str]) {
 }
 
 #[test]
-fn state_spills_without_checkpoints() {
+fn state_spills_without_checkpoints_and_is_swept_after_a_kill() {
     fn has_sst(path: &Path) -> bool {
         path.extension().is_some_and(|end| end == "sst") || entries(path).iter().any(|path| has_sst(path))
     }
@@ -283,4 +283,10 @@ fn state_spills_without_checkpoints() {
     process.kill().unwrap();
     process.wait().unwrap();
     assert!(has_spilled);
+    let mut next = Command::new(env!("CARGO_BIN_EXE_flott-sql"));
+    next.args(["-e", "SELECT 1"])
+        .env_remove(flott::client::COORDINATOR_VARIABLE)
+        .env("TMPDIR", folder.path());
+    assert!(next.output().unwrap().status.success());
+    assert_eq!(entries(folder.path()), Vec::<PathBuf>::new());
 }

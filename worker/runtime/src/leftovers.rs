@@ -34,7 +34,15 @@ pub fn hold(folder: &Path) -> Result<FolderLock> {
         fs::rename(&unnamed, &lock)?;
         Ok(file)
     };
-    held().map(FolderLock).map_err(|error: io::Error| Error::io(lock.display(), error))
+    held().map(FolderLock).map_err(|error: io::Error| {
+        let _ = fs::remove_file(&unnamed);
+        Error::io(lock.display(), error)
+    })
+}
+
+/// Whether a process holds the folder, or did.
+pub(crate) fn is_held(folder: &Path) -> bool {
+    folder.join(LOCK).is_file()
 }
 
 /// Marks a folder as in use while the process that holds `by` lives. Does nothing if `by` has no lock file.
@@ -48,10 +56,12 @@ pub fn mark(folder: &Path, by: &Path) -> Result<()> {
     fs::write(&owner, text).map_err(|error| Error::io(owner.display(), error))
 }
 
-/// Removes the mark, so that the owner can delete the folder once it is empty.
+/// Removes the marks, so that the owner can delete the folder once it is empty.
 pub fn unmark(folder: &Path) {
     // The folder may not have been marked.
-    let _ = fs::remove_file(folder.join(OWNER));
+    for mark in [OWNER, LOCK] {
+        let _ = fs::remove_file(folder.join(mark));
+    }
 }
 
 /// Deletes the folders in `parent` that start with `prefix` and whose process is gone, and returns their

@@ -31,6 +31,7 @@ pub struct JobState {
     service: Arc<StateService>,
     /// The folder of working files.
     directory: PathBuf,
+    _lock: Option<Arc<leftovers::FolderLock>>,
     /// Memory budget shared by the tasks in a slot.
     memory_bytes: usize,
     /// Whether barriers may overtake records.
@@ -61,6 +62,9 @@ impl JobState {
             options.backend = Backend::HashMap;
         }
         let service = StateService::start_for(options, program.operators().to_vec())?;
+        // No worker cleans up after an embedded job that is killed. Without file locks, its folder stays.
+        let lock =
+            if leftovers::is_held(scratch) { None } else { leftovers::hold(&directory).ok().map(Arc::new) };
         if folder != scratch {
             // Executors reuse their predecessors' files, so tie the folder to the worker's lifetime.
             leftovers::mark(&directory, scratch)?;
@@ -68,6 +72,7 @@ impl JobState {
         Ok(Some(JobState {
             service,
             directory,
+            _lock: lock,
             memory_bytes: usize::try_from(state.memory_bytes).unwrap_or(usize::MAX),
             overtaking: checkpoints.unaligned,
             on_demand: !checkpoints.are_taken(),
