@@ -37,13 +37,22 @@ fn csv_as_people_save_it_gives_the_same_rows_or_names_the_option() {
         ("café,\"1,234.5\",2024-02-01".as_bytes(), "csv.decimal-comma=false"),
         ("café,1234.5,1/2/2024".as_bytes(), "csv.day-first=true"),
         ("Ware,Preis,Tag\ncafé,1234.5,2024-02-01".as_bytes(), "csv.header=true"),
-        ("Orders,,\nitem,price,day\ncafé,1234.5,2024-02-01".as_bytes(), "csv.skip-lines=1"),
+        ("Orders,,\n,,\nday,price,item\n2024-02-01,1234.5,café".as_bytes(), ""),
+        ("Orders,2024,\nitem,price,day\ncafé,1234.5,2024-02-01".as_bytes(), "csv.skip-lines=1"),
         ("café,1234.5,2024-02-01,x".as_bytes(), "csv.ignore-trailing-unmappable=true"),
     ] {
         assert_eq!(load("csv", &ORDERS, option, content).unwrap(), ["café|1234.50|2024-02-01"]);
         if let Some((name, _)) = option.split_once('=') {
             assert_fails(load("csv", &ORDERS, "", content), &format!("'{name}'"));
         }
+    }
+}
+
+#[test]
+fn a_padded_title_does_not_hide_the_header() {
+    let columns = [("name", Type::String), ("city", Type::String)];
+    for options in ["", "csv.header=true"] {
+        assert_eq!(load("csv", &columns, options, "Report,\ncity,name\nOslo,Ann").unwrap(), ["Ann|Oslo"]);
     }
 }
 

@@ -29,10 +29,12 @@ impl CsvDecoder {
             if let Err(mut why) = self.line(text, line.terminator, &mut rows) {
                 if !self.has_detected_header && (at == begin || !text.contains(|c: char| c.is_ascii_digit()))
                 {
-                    why += &format!(
-                        "; if this line is a header or title, set '{0}header' = 'true' or '{0}skip-lines'",
-                        declared.prefix
-                    );
+                    let prefix = &declared.prefix;
+                    why += "; if this line is a header or title, set ";
+                    if declared.has_header != Some(true) {
+                        why += &format!("'{prefix}header' = 'true' or ");
+                    }
+                    why += &format!("'{prefix}skip-lines'");
                 }
                 return Err((at, Undecodable(format!("{why}: {}", excerpt(line.bytes)))));
             }
@@ -84,8 +86,8 @@ impl CsvDecoder {
             let is_moved =
                 found.iter().enumerate().any(|(column, field)| field.is_some_and(|field| field != column));
             first.get_or_insert((at + 1, found.iter().position(Option::is_none).filter(|_| is_moved)));
-            // A title has one field, so it cannot be a record of a wider table.
-            if names.len() == 1 || fields.len() > 1 {
+            // A title has one value; spreadsheets pad it with empty fields.
+            if names.len() == 1 || fields.iter().filter(|field| !field.trim().is_empty()).count() > 1 {
                 break;
             }
         }
