@@ -141,6 +141,11 @@ impl BadRecords {
         Ok(())
     }
 
+    /// Counts records that were lost along with the last rejected one.
+    pub(crate) fn count_more(&mut self, records: usize) {
+        self.skipped += records;
+    }
+
     /// Writes and counts the rejected records; called once per batch.
     #[inline]
     pub fn flush(&mut self) -> Result<()> {

@@ -282,7 +282,10 @@ impl OpenSplit {
         }
         let why: Undecodable = decoder.unfinished();
         let raw = std::mem::take(&mut self.unfinished);
-        bad.reject(self.place(), &why, &raw)
+        bad.reject(self.place(), &why, &raw)?;
+        // The lines after an open quote were probably records.
+        bad.count_more((self.line_count - self.record.lines).saturating_sub(1) as usize);
+        Ok(())
     }
 
     fn place(&self) -> Place<'_> {
