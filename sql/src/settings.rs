@@ -106,6 +106,7 @@ impl Settings {
             }
             for_planning.push((key, value));
         }
+        planner.without_chaining = !engine.get(&options::OPERATOR_CHAINING_ENABLED)?;
         let key = options::RUNTIME_MODE.key();
         planner.is_batch = match engine.get(&options::RUNTIME_MODE)? {
             RuntimeMode::Streaming => false,

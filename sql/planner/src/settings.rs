@@ -40,8 +40,16 @@ pub struct PlannerSettings {
     pub normalizes_changelogs: bool,
     /// Uses the general operators and shares no subplans, to test the special cases against.
     pub without_rules: bool,
+    /// Whether each operator is a vertex of its own.
+    pub without_chaining: bool,
     /// Off by default: its state differs from that of a chain of joins.
     pub uses_multi_join: bool,
+}
+
+/// Whether only punctuation tells a key from one of ours.
+fn is_misspelled(key: &str) -> bool {
+    let letters = |key: &str| key.replace(['.', '-', '_'], "");
+    KEYS.iter().any(|known| letters(known) == letters(key))
 }
 
 impl PlannerSettings {
@@ -69,7 +77,7 @@ impl PlannerSettings {
             }
             "table.optimizer.multi-join.enabled" => self.uses_multi_join = either("false", "true")?,
             "table.optimizer.rules-enabled" => self.without_rules = !either("false", "true")?,
-            _ if IGNORED.iter().any(|prefix| key.starts_with(prefix)) => {}
+            _ if IGNORED.iter().any(|prefix| key.starts_with(prefix)) && !is_misspelled(key) => {}
             _ => {
                 let hint = nearest(key, KEYS).map_or_else(
                     || format!("the options are {}", KEYS.join(", ")),

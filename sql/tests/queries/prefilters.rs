@@ -23,7 +23,7 @@ const QUERIES: [(bool, &str); 13] = [
     (true, "SELECT i FROM t WHERE i > 100 AND n = (SELECT MAX(n) FROM t)"),
     (
         true,
-        "SELECT i, b.k FROM t RIGHT JOIN (SELECT k, MIN(-n) AS m FROM t GROUP BY k) b ON t.k = b.k AND -n = m",
+        "SELECT i, b.k FROM t RIGHT JOIN (SELECT k, MIN(n) AS m FROM t GROUP BY k) b ON t.k = b.k AND n = m",
     ),
     (
         true,
@@ -63,6 +63,15 @@ fn only_rows_that_cannot_match_are_dropped() {
         assert!(wanted.len() > 10, "{query}");
         in_each_way(query, &[&STREAMING, &FOUR_TASKS], &|way| same_rows(&wanted, &way.table(TABLES, query)?))
     });
+}
+
+#[test]
+fn a_prefilter_never_adds_an_exchange() {
+    let unchained = format!("SET 'pipeline.operator-chaining.enabled' = 'false'; {TABLES}");
+    for tables in [unchained, TABLES.replace("'connector'", "'scan.parallelism' = '2', 'connector'")] {
+        let plan = STREAMING.table(&tables, &format!("EXPLAIN {}", QUERIES[0].1)).unwrap().concat();
+        assert!(plan.contains("Join") && !plan.contains("Prefilter"), "{plan}");
+    }
 }
 
 #[test]

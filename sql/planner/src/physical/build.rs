@@ -1,6 +1,6 @@
 //! Adds a plan to a job.
 //!
-//! Every operator has the job's parallelism, and only keyed edges move rows between tasks. A retraction therefore
+//! Operators have the job's parallelism, and only keyed edges move updates between tasks. A retraction therefore
 //! takes the same path as its row, and cannot overtake it.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -55,7 +55,9 @@ impl Lowering<'_> {
             };
         }
         let input = |side: usize| -> Result<Node> {
-            let (layout, may_drop) = (&layouts[side], !outer[side] && !self.settings.without_rules);
+            // Without chaining a prefilter adds an edge, and unaligned checkpoints identify edges by number.
+            let may_drop = !outer[side] && !self.settings.without_rules && !self.settings.without_chaining;
+            let layout = &layouts[side];
             let input = self.input(&rel.inputs[side], layout)?;
             Ok(if may_drop {
                 Candidate { join: rel, side, on, keys: &keys, layout }.apply(input)

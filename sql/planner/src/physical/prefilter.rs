@@ -44,7 +44,10 @@ impl<'a> Derivation<'a> {
 /// Whether two relations surely have the same rows.
 fn is_same(one: &Rel, other: &Rel) -> bool {
     let has_same_op = match (&one.op, &other.op) {
-        (Op::Scan(one), Op::Scan(other)) => Rc::ptr_eq(one, other),
+        (Op::Scan(one), Op::Scan(other)) => {
+            // With a parallelism of its own, a scan has an exchange for each reader. They would disagree on late rows.
+            Rc::ptr_eq(one, other) && !one.info.options.contains_key("scan.parallelism")
+        }
         (Op::Calc { filter, project }, Op::Calc { filter: other_filter, project: other }) => {
             (filter, project) == (other_filter, other)
                 && filter.iter().chain(project).all(Expr::is_deterministic)
