@@ -282,6 +282,7 @@ fn as_call(node: &ast::Expr) -> Option<(&'static str, Vec<&ast::Expr>, bool)> {
         E::Substring { expr, substring_from: Some(from), substring_for, .. } => {
             ("SUBSTRING", given(&[expr, from], substring_for), false)
         }
+        E::Substring { expr, substring_for: none @ None, .. } => ("SUBSTRING", given(&[expr], none), false),
         E::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
             ("OVERLAY", given(&[expr, overlay_what, overlay_from], overlay_for), false)
         }

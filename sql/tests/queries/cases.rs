@@ -65,6 +65,36 @@ fn a_failing_watermark_fails_the_job() {
 }
 
 #[test]
+fn slips_are_named() {
+    for (sql, message) in [
+        (
+            "SET 'table.optimizer.multijoin.enabled' = 'true'",
+            "did you mean 'table.optimizer.multi-join.enabled'",
+        ),
+        ("SELECT SUBSTRING('a')", "'SUBSTRING' cannot be applied to (STRING)"),
+    ] {
+        let error = STREAMING.table("", sql).unwrap_err();
+        assert!(error.contains(message), "{error}");
+    }
+}
+
+#[test]
+fn lines_lost_to_an_open_quote_are_counted() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "1,a\n2,\"b\n3,c\n").unwrap();
+    let script = format!(
+        "CREATE TABLE t (a INT, b STRING) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv',
+           'csv.ignore-parse-errors' = 'true'); SELECT * FROM t",
+        file.path().display()
+    );
+    let mut shell = std::process::Command::new(env!("CARGO_BIN_EXE_flott-sql"));
+    let output =
+        shell.args(["-e", &script]).env_remove(flott::client::COORDINATOR_VARIABLE).output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && errors.contains("unreadable rows dropped: 2"), "{errors}");
+}
+
+#[test]
 fn repeated_column_names_are_numbered() {
     assert_eq!(
         BATCH.table(TABLES, "SELECT kind, text AS kind FROM mixed").unwrap()[0],
