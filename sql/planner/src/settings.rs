@@ -9,13 +9,14 @@ use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
 use flott_types::Tz;
 
+/// For suggestions. The batch size is a setting of the session.
 const KEYS: [&str; 8] = [
     "table.exec.source.cdc-events-duplicate",
     "table.local-time-zone",
     "table.exec.source.idle-timeout",
     "table.exec.accept-changed-query",
     "table.exec.sink.not-null-enforcer",
-    "table.exec.state.ttl",
+    "table.exec.batch-size",
     "table.optimizer.multi-join.enabled",
     "table.optimizer.rules-enabled",
 ];

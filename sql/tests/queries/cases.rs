@@ -71,6 +71,7 @@ fn slips_are_named() {
             "SET 'table.optimizer.multijoin.enabled' = 'true'",
             "did you mean 'table.optimizer.multi-join.enabled'",
         ),
+        ("SET 'table.exec.batchsize' = '3'", "did you mean 'table.exec.batch-size'"),
         ("SELECT SUBSTRING('a')", "'SUBSTRING' cannot be applied to (STRING)"),
     ] {
         let error = STREAMING.table("", sql).unwrap_err();
