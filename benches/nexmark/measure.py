@@ -19,6 +19,7 @@ FLINK_SETTINGS = {
     "table.exec.mini-batch.allow-latency": "2 s",
     "table.exec.mini-batch.size": "50000",
 }
+FLINK_QUERY_SETTINGS = {"q23": {"table.optimizer.multi-join.enabled": "true"}}
 STATE_BUDGET = "state.backend.rocksdb.memory.fixed-per-slot"
 FLOTT_SETTINGS = {STATE_BUDGET: "64 mb", "table.optimizer.multi-join.enabled": "true"}
 # Most queries touch only recent keys. Those of q23 do not fit the smaller budget.
@@ -121,7 +122,7 @@ def flott(suite: Suite, query: str, is_plain: bool, args: Namespace) -> Result:
 
 def flink(suite: Suite, query: str, args: Namespace) -> Result:
     """Counts from the end of warm-up. Each query has its own JVM, so no other spoils its compiled code or its memory."""
-    settings = shared_settings(suite, args) | FLINK_SETTINGS | dict(args.flink_set)
+    settings = shared_settings(suite, args) | FLINK_SETTINGS | FLINK_QUERY_SETTINGS.get(query, {}) | dict(args.flink_set)
     script, log = suite.work / "script.sql", suite.work / "log"
     head = "".join(f"SET '{key}' = '{value}';\n" for key, value in settings.items())
     script.write_text(head + for_flink(suite.text("ddl_gen", "ddl_views", query)))
