@@ -2,10 +2,17 @@
 
 mod support;
 
-use std::time::Instant;
+use std::sync::mpsc;
+use std::task::Context;
+use std::time::{Duration, Instant};
 
+use flott::dataflow::batch::Batch;
+use flott::dataflow::context::OperatorContext;
+use flott::dataflow::operator::Operator;
+use flott::dataflow::stage::Flow;
 use flott::prelude::*;
 use flott::{EmbeddedOptions, ErrorKind};
+use flott_schema::snapshot::Barrier;
 use support::shapes;
 
 #[test]
@@ -201,4 +208,60 @@ fn impossible_parallelism_is_refused_and_not_tried() {
     env.sequence(1, 5).parallelism(2000).discard();
     let error = env.execute_with("wide", EmbeddedOptions::default()).unwrap_err();
     assert!(error.to_string().contains("needs 2000 slots"), "{error}");
+}
+
+/// Fails while its part of a checkpoint is being written.
+struct FailsDuringSnapshot {
+    ctx: OperatorContext,
+    /// Dropped to let the write end.
+    writing: Option<mpsc::SyncSender<()>>,
+    fails_at_ms: i64,
+}
+
+impl Operator for FailsDuringSnapshot {
+    type In = u64;
+    type Out = u64;
+
+    fn process(&mut self, _batch: Batch<u64>, _out: &mut Collector<u64>) -> flott::Result<()> {
+        Ok(())
+    }
+
+    fn snapshot(&mut self, _barrier: &Barrier) -> flott::Result<()> {
+        let (writing, closed) = mpsc::sync_channel(1);
+        self.writing = Some(writing);
+        self.fails_at_ms = self.ctx.task.now_ms() + 200;
+        let write = move || closed.recv().map_err(|_| flott::Error::user("the file was discarded"));
+        self.ctx.state.as_ref().unwrap().complete_later(Box::new(write))
+    }
+
+    fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, _out: &mut Collector<u64>) -> flott::Result<Flow> {
+        if now_ms < self.fails_at_ms { Ok(Flow::Done) } else { Err(flott::Error::user("no such account")) }
+    }
+
+    fn next_deadline_ms(&self) -> i64 {
+        self.fails_at_ms
+    }
+
+    fn close(&mut self) -> flott::Result<()> {
+        self.writing = None;
+        // Long enough for the failed write to be reported first.
+        std::thread::sleep(Duration::from_millis(200));
+        Ok(())
+    }
+}
+
+#[test]
+fn a_task_that_fails_during_a_checkpoint_reports_its_own_error() {
+    let folder = tempfile::tempdir().unwrap();
+    let env = StreamEnv::new();
+    env.set_parallelism(1).enable_checkpointing(Duration::from_millis(20));
+    env.set("execution.checkpointing.dir", &folder.path().display().to_string());
+    env.set("restart-strategy.type", "none");
+    let fails = |ctx: &OperatorContext| {
+        Ok(FailsDuringSnapshot { ctx: ctx.clone(), writing: None, fails_at_ms: i64::MAX })
+    };
+    env.sequence(0, u64::MAX / 2).transform("Fails", fails).discard();
+    let error = env.execute("test").unwrap_err();
+    assert!(error.to_string().ends_with("no such account"), "{error}");
+    assert_eq!(error.kind(), ErrorKind::UserCode);
 }

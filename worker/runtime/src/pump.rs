@@ -246,6 +246,9 @@ impl Pump {
 
     /// Closes the task's operators; to be called once, whatever happened.
     pub fn close(&mut self) -> Result<()> {
+        if let Some(snapshots) = &self.snapshots {
+            snapshots.close();
+        }
         let closed = self.task.close();
         self.ctx.snapshots.close();
         closed

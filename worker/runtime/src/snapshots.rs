@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::Instant;
 
@@ -152,6 +152,7 @@ pub struct TaskSnapshots {
 struct Writing {
     parts: AtomicUsize,
     waker: AtomicWaker,
+    is_task_closed: AtomicBool,
 }
 
 impl Writing {
@@ -338,11 +339,19 @@ impl TaskSnapshots {
         let order = CheckpointOrder { barrier, ..CheckpointOrder::clone(&order) };
         let writing = self.writing.clone();
         writing.begin();
-        let taken = move |task| {
-            reporter.report(checkpoint, task);
+        let taken = move |task: Result<TaskSnapshot>| {
+            if task.is_ok() || !writing.is_task_closed.load(Ordering::Acquire) {
+                reporter.report(checkpoint, task);
+            }
             writing.end();
         };
         self.keeper.end(&order, extras, Box::new(taken));
+    }
+
+    /// Call before closing the task, which fails its unwritten parts. Reporting those would hide why the task
+    /// ended; its end aborts their snapshots anyway.
+    pub(crate) fn close(&self) {
+        self.writing.is_task_closed.store(true, Ordering::Release);
     }
 
     /// Handles a snapshot's completion or abort.
