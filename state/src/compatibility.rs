@@ -3,17 +3,19 @@
 //! Used by the client, which has the program's operators. Must never disagree with a task that restores the
 //! snapshot (`operator`, `restored`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flott_dataflow::declared::DeclaredOperator;
 use flott_dataflow::snapshot::{ListMode, TableSpec};
 use flott_schema::fitting;
 use flott_schema::graph::{JobGraph, Vertex};
-use flott_schema::ids::OperatorId;
+use flott_schema::ids::{OperatorId, VertexId};
 use flott_schema::nearest::nearest;
 use flott_schema::snapshot::{
-    KeyedSnapshot, Manifest, ManifestOperator, ManifestVertex, OperatorSnapshot, SnapshotFile, TableSnapshot,
+    KeyedSnapshot, Manifest, ManifestOperator, ManifestVertex, OperatorSnapshot, RestoreFrom, SnapshotFile,
+    TableSnapshot,
 };
+use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::evolution;
@@ -426,15 +428,38 @@ fn compared(stored: &str, now: &str) -> (Fate, Vec<String>) {
     }
 }
 
+/// Rejects a snapshot whose in-flight records would be lost, or reach another input.
+pub fn check_in_flight(from: &RestoreFrom, manifest: &Manifest, graph: &JobGraph) -> Result<()> {
+    match in_flight(manifest, graph, from.ignore_unclaimed).first() {
+        Some(obstacle) => Err(Error::configuration(format!("{from}: {obstacle}"))),
+        None => Ok(()),
+    }
+}
+
+/// Whether a vertex's records could reach the wrong input. They are stored by edge number, and edges are numbered
+/// in the order of their targets. With one edge, the task notices another number by itself.
+fn may_mix_inputs(manifest: &Manifest, graph: &JobGraph, vertex: VertexId) -> bool {
+    let sources: BTreeSet<VertexId> =
+        graph.vertices.iter().filter(|one| one.is_source).map(|one| one.id).collect();
+    let before = |all: Vec<VertexId>| -> BTreeSet<VertexId> {
+        all.into_iter().take_while(|id| *id != vertex).filter(|id| !sources.contains(id)).collect()
+    };
+    graph.edges.iter().filter(|edge| edge.target == vertex).count() > 1
+        && before(manifest.vertices.iter().map(|one| one.vertex).collect())
+            != before(graph.vertices.iter().map(|one| one.id).collect())
+}
+
 /// Reasons why in-flight records cannot be restored.
 fn in_flight(manifest: &Manifest, graph: &JobGraph, ignore_unclaimed: bool) -> Vec<String> {
-    let has_records = |vertex: &&ManifestVertex| {
-        let mut tasks = manifest.tasks.iter().filter(|task| task.task.vertex == vertex.vertex);
-        tasks.any(|task| !task.channels.is_empty())
-    };
+    let receivers: BTreeSet<VertexId> =
+        manifest.tasks.iter().filter(|task| !task.channels.is_empty()).map(|task| task.task.vertex).collect();
     let obstacle = |saved: &ManifestVertex| {
         let what = "it is an unaligned checkpoint with records in flight into";
         match graph.vertex(saved.vertex) {
+            Some(_) if may_mix_inputs(manifest, graph, saved.vertex) => Some(format!(
+                "{what} '{}', and the job has changed before it; start from a savepoint or an aligned checkpoint",
+                saved.name
+            )),
             Some(vertex) if vertex.parallelism == saved.parallelism => None,
             Some(vertex) => Some(format!(
                 "{what} '{}', which had {} tasks and has {} now; keep the parallelism, or start from a savepoint or an aligned \
@@ -449,7 +474,7 @@ fn in_flight(manifest: &Manifest, graph: &JobGraph, ignore_unclaimed: bool) -> V
             )),
         }
     };
-    manifest.vertices.iter().filter(has_records).filter_map(obstacle).collect()
+    manifest.vertices.iter().filter(|saved| receivers.contains(&saved.vertex)).filter_map(obstacle).collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! A plan must match what a task does when it restores the snapshot.
 
-use flott_schema::graph::{ExecutionMode, OperatorSpec};
+use flott_schema::graph::{Edge, Exchange, ExecutionMode, OperatorSpec, Partitioning};
 use flott_schema::ids::{JobId, TaskId};
 use flott_schema::key_group::KeyGroupRange;
 use flott_schema::snapshot::{ChannelSnapshot, ListSnapshot, SnapshotKind, SnapshotTimes, TaskSnapshot};
@@ -208,4 +208,31 @@ fn records_in_flight_need_their_tasks() {
     assert!(obstacles(&graph("sum", 3, 128), false)[0].contains("which had 2 tasks and has 3 now"));
     assert!(obstacles(&graph("other", 2, 128), false)[0].contains("which the job does not have"));
     assert!(obstacles(&graph("other", 2, 128), true).is_empty());
+}
+
+#[test]
+fn records_in_flight_do_not_change_inputs() {
+    let mut manifest = snapshot(&[]);
+    manifest.tasks[0].channels.push(ChannelSnapshot { edge: 1, source: 0, file: file("channel", 9) });
+    let from = RestoreFrom { folder: "chk-1".into(), checkpoint: 1, ignore_unclaimed: false, own: false };
+    let mut job = graph("sum", 2, 128);
+    let source = Vertex { is_source: true, ..graph("source", 2, 128).vertices.remove(0) };
+    let edge = |target: &Vertex, input| Edge {
+        source: source.id,
+        target: target.id,
+        input,
+        partitioning: Partitioning::Forward,
+        exchange: Exchange::Pipelined,
+    };
+    job.edges = vec![edge(&job.vertices[0], 0), edge(&job.vertices[0], 1)];
+    job.vertices.insert(0, source.clone());
+    job.vertices.push(graph("later", 2, 128).vertices.remove(0));
+    job.edges.push(edge(&job.vertices[2], 0));
+    check_in_flight(&from, &manifest, &job).unwrap();
+
+    // Edge 1 is now the first input.
+    job.vertices.swap(1, 2);
+    job.edges.rotate_right(1);
+    let error = check_in_flight(&from, &manifest, &job).unwrap_err().to_string();
+    assert!(error.contains("into 'sum', and the job has changed before it"), "{error}");
 }

@@ -41,7 +41,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-pub use compatibility::{Fate, OperatorPlan, RestorePlan, StatePlan};
+pub use compatibility::{Fate, OperatorPlan, RestorePlan, StatePlan, check_in_flight};
 pub use options::{Backend, StateOptions, TaskIdentity};
 pub use restored::{check_operators, enumerator_state};
 pub use service::StateService;

@@ -79,10 +79,11 @@ impl JobState {
         }))
     }
 
-    /// Rejects a snapshot with state that no operator claims, unless it may be dropped. Each task checks
+    /// Rejects a snapshot with state or records that nothing claims, unless they may be dropped. Each task checks
     /// separately, because the manifest may be slow to load and must not delay orders.
     fn check(&self, from: &RestoreFrom, graph: &JobGraph) -> Result<()> {
         let manifest = self.service.manifest(from).map_err(of_snapshot)?;
+        flott_state::check_in_flight(from, &manifest, graph)?;
         let operators = graph.vertices.iter().flat_map(|vertex| &vertex.operators);
         flott_state::check_operators(
             from,
