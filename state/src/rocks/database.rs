@@ -101,6 +101,13 @@ impl Database {
             .map_err(|error| self.refused(&error))
     }
 
+    /// Defers or resumes the compaction of a write-heavy database.
+    pub(crate) fn defer_compaction(&self, is_deferred: bool) -> Result<()> {
+        let changes = Tuning::merging(is_deferred);
+        let changes = changes.each_ref().map(|(name, value)| (*name, value.as_str()));
+        self.database.set_options(&changes).map_err(|error| self.refused(&error))
+    }
+
     /// Hard-links the current files into a new directory.
     pub(crate) fn checkpoint(&self, to: &Path) -> Result<()> {
         Checkpoint::new(&self.database)

@@ -1,7 +1,7 @@
 //! Keyed state in RocksDB: one database for each operator with keyed state in a task.
 //!
 //! Modules: `tuning`, shared settings and memory; `database`, one database and its files; `expiry`, the TTL
-//! compaction filter; `uploads`, which files are already uploaded; `store`, writing rows and snapshots;
+//! compaction filter; `deferral`, when compaction can wait; `uploads`, which files are already uploaded; `store`, writing rows and snapshots;
 //! `restore`, initialising a database. Used by a task's backend. Rows must never enter a memtable: they are
 //! ingested as sorted files, so snapshots have nothing to flush and lookups never wait.
 //!
@@ -10,6 +10,7 @@
 //! have more than one.
 
 mod database;
+mod deferral;
 mod expiry;
 mod members;
 mod restore;

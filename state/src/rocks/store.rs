@@ -11,6 +11,7 @@ use flott_schema::{Error, Result};
 
 use super::ROCKSDB_FORMAT;
 use super::database::Database;
+use super::deferral::{Deferral, Usage};
 use super::uploads::{Stored, Uploads};
 use crate::checks::Checks;
 use crate::files;
@@ -18,7 +19,7 @@ use crate::layer::Layer;
 use crate::pipeline::{Store, nothing_to_write};
 use crate::place::{OperatorFiles, discard, put_own};
 use crate::pool::{guarded, lock};
-use crate::rows::{ROWS_FORMAT, RowsWriter, Run, merge};
+use crate::rows::{ROWS_FORMAT, RowRef, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
 
 /// Whether a row belongs to these key groups.
@@ -35,6 +36,7 @@ pub(crate) struct RocksStore {
     is_closed: Arc<AtomicBool>,
     /// Verification of the restored files.
     pub(super) checks: Arc<Checks>,
+    deferral: Mutex<Deferral>,
 }
 
 /// A snapshot whose files are pinned, waiting for its target.
@@ -67,7 +69,36 @@ impl RocksStore {
         let uploads = reusable.map(|(folder, files)| Uploads::restored(folder, files)).unwrap_or_default();
         let checks = if awaits_checks { Arc::default() } else { Checks::none() };
         let (uploads, is_closed) = (Arc::new(Mutex::new(uploads)), Arc::default());
-        RocksStore { database, place, uploads, is_closed, checks }
+        RocksStore { database, place, uploads, is_closed, checks, deferral: Mutex::default() }
+    }
+
+    /// Adapts compaction to how the database is used.
+    pub(super) fn record(&self, usage: Usage) -> Result<()> {
+        if !self.place.is_write_heavy {
+            return Ok(());
+        }
+        // Held during the change, so that changes apply in order.
+        let mut deferral = lock(&self.deferral);
+        deferral.record(usage).map_or(Ok(()), |is_deferred| self.database.defer_compaction(is_deferred))
+    }
+
+    /// Writes those of a layer's sorted rows that are in this store's key groups.
+    fn write(
+        &self,
+        layer: &Layer,
+        rows: impl FnOnce(&mut dyn FnMut(RowRef<'_>) -> Result<()>) -> Result<()>,
+    ) -> Result<()> {
+        let (key_groups, mut bytes) = (self.place.key_groups, 0);
+        self.database.write(|row| {
+            rows(&mut |one| {
+                if !is_of(key_groups, one.key_group) {
+                    return Ok(());
+                }
+                bytes += (one.key.len() + one.value.map_or(0, <[u8]>::len)) as u64;
+                row(one)
+            })
+        })?;
+        self.record(if layer.snapshot.is_some() { Usage::Snapshot(bytes) } else { Usage::Evicted(bytes) })
     }
 
     pub(super) fn place(&self) -> &Arc<OperatorFiles> {
@@ -127,23 +158,14 @@ fn delete(stored: Stored) {
 
 impl Store for RocksStore {
     // Keeps the rows of aborted snapshots too: the database is the task's working state.
-    fn part(&self, _: &Layer, runs: &[Arc<Run>]) -> Result<()> {
-        let key_groups = self.place.key_groups;
-        self.database.write(|row| {
-            merge(runs.iter().map(|run| &**run), &mut |one| match is_of(key_groups, one.key_group) {
-                true => row(one),
-                false => Ok(()),
-            })
-        })
+    fn part(&self, layer: &Layer, runs: &[Arc<Run>]) -> Result<()> {
+        self.write(layer, |row| merge(runs.iter().map(|run| &**run), row))
     }
 
     fn apply(&self, layer: &Layer) -> Result<()> {
         if !layer.is_empty() {
             flott_faults::point("rows.write");
-            let key_groups = self.place.key_groups;
-            self.database.write(|row| {
-                layer.each(&mut |one| if is_of(key_groups, one.key_group) { row(one) } else { Ok(()) })
-            })?;
+            self.write(layer, |row| layer.each(row))?;
             flott_faults::point("rows.written");
         }
         let Some(pending) = &layer.snapshot else { return Ok(()) };

@@ -20,13 +20,36 @@ pub(crate) const FILE_BYTES: u64 = 64 << 20;
 const OPEN_FILES_MAX: i32 = 512;
 /// Overlapping files allowed: each checkpoint adds one or more, and they cause no stalls.
 const OVERLAPPING_FILES: i32 = 8;
-/// Sorted runs of a write-heavy database before some are merged.
-const SORTED_RUNS: i32 = 32;
 const BITS_PER_KEY: f64 = 10.0;
 /// Readahead per compaction input file. There are about ten, and this memory is outside the cache budget.
 const COMPACTION_READ_BYTES: usize = 128 << 10;
 /// Buffer of each file being written; also outside the budget.
 const FILE_BUFFER_BYTES: u64 = 256 << 10;
+
+/// How a write-heavy database merges its sorted runs.
+struct Merging {
+    /// Runs before some are merged.
+    runs: i32,
+    width_min: i32,
+    /// Whether a run joins a merge depending on the size of the previous run, or of all so far.
+    stop_style: &'static str,
+    /// The percentage by which it may be larger.
+    size_ratio: i32,
+    /// Everything is merged when the newer runs are this large, relative to the oldest.
+    amplification_percent: i32,
+}
+
+/// Any slack in the ratio lets a merge of small runs take the previous result along, like a carry in a counter.
+const PROMPT: Merging =
+    Merging { runs: 32, width_min: 16, stop_style: "TotalSize", size_ratio: 0, amplification_percent: 400 };
+/// Rewrites the first 3,000 files once, where [`PROMPT`] does so three times.
+const DEFERRED: Merging = Merging {
+    runs: 96,
+    width_min: 24,
+    stop_style: "SimilarSize",
+    size_ratio: 1_200,
+    amplification_percent: 6_400,
+};
 
 /// Settings of the databases of an executor.
 pub(crate) struct Tuning {
@@ -81,16 +104,15 @@ impl Tuning {
         // Level 0 holds whole sorted runs here.
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(false);
         write_heavy.set_block_based_table_factory(&blocks);
-        let mut universal = UniversalCompactOptions::default();
-        // Any slack lets a merge of small runs take the previous result along, like a carry in a binary counter.
-        universal.set_size_ratio(0);
-        universal.set_min_merge_width(SORTED_RUNS / 2);
-        universal.set_max_size_amplification_percent(400);
         write_heavy.set_compaction_style(DBCompactionStyle::Universal);
+        write_heavy.set_level_zero_slowdown_writes_trigger(2 * DEFERRED.runs);
+        write_heavy.set_level_zero_stop_writes_trigger(4 * DEFERRED.runs);
+        let mut universal = UniversalCompactOptions::default();
+        universal.set_size_ratio(PROMPT.size_ratio);
+        universal.set_min_merge_width(PROMPT.width_min);
+        universal.set_max_size_amplification_percent(PROMPT.amplification_percent);
         write_heavy.set_universal_compaction_options(&universal);
-        write_heavy.set_level_zero_file_num_compaction_trigger(SORTED_RUNS);
-        write_heavy.set_level_zero_slowdown_writes_trigger(4 * SORTED_RUNS);
-        write_heavy.set_level_zero_stop_writes_trigger(8 * SORTED_RUNS);
+        write_heavy.set_level_zero_file_num_compaction_trigger(PROMPT.runs);
         write_heavy.set_compaction_readahead_size(COMPACTION_READ_BYTES / 2);
         write_heavy.set_optimize_filters_for_hits(false);
         // Files store this name, and their filters are used only if it matches.
@@ -111,6 +133,20 @@ impl Tuning {
     /// Write-heavy databases trade disk space and lookup time for fewer compactions.
     pub(crate) fn options_for(&self, is_write_heavy: bool) -> &Options {
         if is_write_heavy { &self.write_heavy } else { &self.options }
+    }
+
+    /// The changes to an open write-heavy database that defer compaction, or resume it.
+    pub(crate) fn merging(is_deferred: bool) -> [(&'static str, String); 2] {
+        let Merging { runs, width_min, stop_style, size_ratio, amplification_percent } =
+            if is_deferred { DEFERRED } else { PROMPT };
+        let universal = format!(
+            "{{min_merge_width={width_min};stop_style=kCompactionStopStyle{stop_style};size_ratio={size_ratio};\
+             max_size_amplification_percent={amplification_percent}}}"
+        );
+        [
+            ("level0_file_num_compaction_trigger", runs.to_string()),
+            ("compaction_options_universal", universal),
+        ]
     }
 
     /// Adds or removes a task's share of the cache.

@@ -199,3 +199,24 @@ fn the_parts_of_a_value_are_found_without_reading_other_files() {
         database.compact();
     }
 }
+
+#[test]
+fn deferred_compaction_keeps_more_files_until_it_resumes() {
+    use crate::rocks::{Database, Tuning};
+
+    let folder = tempfile::tempdir().unwrap();
+    let tuning = Tuning::new(&crate::options::StateOptions::new(folder.path()));
+    let database = Database::open(folder.path(), tuning.options_for(true)).unwrap();
+    database.defer_compaction(true).unwrap();
+    for file in 0..80 {
+        let keys = [[0, file], [1, file]];
+        let rows =
+            keys.iter().map(|key| crate::rows::RowRef { key_group: 0, table: 0, key, value: Some(b"v") });
+        database.write(|row| rows.clone().try_for_each(row)).unwrap();
+    }
+    database.settle();
+    assert_eq!(database.files(), 80);
+    database.defer_compaction(false).unwrap();
+    database.settle();
+    assert!(database.files() < 32, "{}", database.files());
+}
