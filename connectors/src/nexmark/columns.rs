@@ -1,7 +1,4 @@
 //! Bids as columns. Each field is one short loop over a run of bids.
-//!
-//! Strings are Arrow views on the generator's text. A view includes the first bytes of its string, so it is made in
-//! two steps, with time for a prefetch in between.
 
 use std::ops::Range;
 
@@ -11,12 +8,11 @@ use super::event_maker::EventMaker;
 use super::price::price;
 use super::random::{Random, halves};
 use super::timeline::EventPosition;
+use super::views::complete_view;
 use super::word_pools::WordPools;
 
 /// The most bids in a run.
 pub(super) const RUN_MAX: usize = 64;
-/// A view holds up to this many bytes itself.
-const INLINE_BYTES: usize = 12;
 
 /// Each column has a value per event, or is empty to be skipped.
 pub struct BidColumns<'a> {
@@ -29,58 +25,34 @@ pub struct BidColumns<'a> {
     pub extra: &'a mut [u128],
 }
 
-/// Keeps the first bytes of a word.
-static MASKS: [u128; INLINE_BYTES + 1] = {
-    let mut masks = [0; INLINE_BYTES + 1];
-    let mut bytes = 0;
-    while bytes < masks.len() {
-        masks[bytes] = (1 << (8 * bytes)) - 1;
-        bytes += 1;
-    }
-    masks
-};
-
-/// The length and offset of a string of `pool`.
-#[inline(always)]
-pub fn begin_view(text: &str, pool: &[u8]) -> u128 {
-    text.as_bytes().first().into_iter().for_each(prefetch);
-    text.len() as u128 | (text.as_ptr().addr().wrapping_sub(pool.as_ptr().addr()) as u128) << 96
-}
-
-/// Adds the first bytes to a result of [`begin_view`]. The pool ends with a word of padding.
-#[inline(always)]
-pub fn complete_view(view: &mut u128, pool: &[u8]) {
-    let (len, offset) = (*view as u32 as usize, (*view >> 96) as usize);
-    let mut head = [0; 16];
-    head.copy_from_slice(&pool[offset..offset + 16]);
-    *view = match MASKS.get(len) {
-        Some(mask) => len as u128 | (u128::from_le_bytes(head) & mask) << 32,
-        None => *view | u128::from(u128::from_le_bytes(head) as u32) << 32,
-    };
-}
-
 #[inline(always)]
 pub(super) fn part<'a, T>(column: &'a mut [T], rows: &Range<usize>) -> &'a mut [T] {
     column.get_mut(rows.clone()).unwrap_or_default()
 }
 
-/// Fills a column from one word of each bid's random sequence. The words have a loop of their own, which vectorizes.
+/// Bids whose fields are computed together, in one vector.
+const LANES: usize = 8;
+
+/// Fills a column from one word of each bid's random sequence. `number_of` has a loop of its own, which vectorizes.
 #[inline(always)]
 fn draw<T>(
     column: &mut [T],
-    sequences: &[Random],
-    words: &mut [u64],
+    sequences: &[[Random; LANES]],
+    numbers: &mut [[u64; LANES]; RUN_MAX / LANES],
     index: u64,
+    number_of: impl Fn(u64) -> u64,
     value_of: impl Fn(u64) -> T,
 ) {
     if column.is_empty() {
         return;
     }
-    for (word, random) in words.iter_mut().zip(sequences) {
-        *word = random.word_at(index);
+    for (numbers, sequences) in numbers.iter_mut().zip(sequences) {
+        for lane in 0..LANES {
+            numbers[lane] = number_of(sequences[lane].word_at(index));
+        }
     }
-    for (value, word) in column.iter_mut().zip(words) {
-        *value = value_of(*word);
+    for (value, number) in column.iter_mut().zip(numbers.as_flattened()) {
+        *value = value_of(*number);
     }
 }
 
@@ -88,10 +60,26 @@ impl BidColumns<'_> {
     /// Writes all but the times of bids of one epoch, as [`EventMaker::bid`] makes them.
     pub(super) fn begin(&mut self, maker: &EventMaker, first: EventPosition, step: u64, rows: &Range<usize>) {
         #[cfg(target_arch = "x86_64")]
-        if is_x86_feature_detected!("avx2") {
+        if is_x86_feature_detected!("avx512dq") && is_x86_feature_detected!("avx512vl") {
+            // SAFETY: the processor has the features.
+            return unsafe { self.write_with_avx512(maker, first, step, rows) };
+        } else if is_x86_feature_detected!("avx2") {
             // SAFETY: the processor has the feature.
             return unsafe { self.write_with_avx2(maker, first, step, rows) };
         }
+        self.write(maker, first, step, rows);
+    }
+
+    /// Only AVX-512 multiplies 64-bit lanes.
+    #[cfg(target_arch = "x86_64")]
+    #[target_feature(enable = "avx512dq,avx512vl")]
+    fn write_with_avx512(
+        &mut self,
+        maker: &EventMaker,
+        first: EventPosition,
+        step: u64,
+        rows: &Range<usize>,
+    ) {
         self.write(maker, first, step, rows);
     }
 
@@ -103,34 +91,52 @@ impl BidColumns<'_> {
 
     #[inline(always)]
     fn write(&mut self, maker: &EventMaker, first: EventPosition, step: u64, rows: &Range<usize>) {
-        let (mut sequences, mut words) = ([Random::default(); RUN_MAX], [0; RUN_MAX]);
-        let (words, pool) = (&mut words[..rows.len().next_multiple_of(4)], maker.words.bytes());
-        for (at, random) in sequences[..words.len()].iter_mut().enumerate() {
-            *random = maker.random(first.number + at as u64 * step);
-        }
         // A copy cannot alias the columns, so its fields stay in registers.
         let maker = maker.clone();
-        let channel = |word| maker.words.channel(WordPools::channel_number(halves(word)));
-        draw(part(self.extra, rows), &sequences, words, 4, |word| {
-            begin_view(&maker.bid_extra(halves(word)), pool)
+        let (mut sequences, numbers) =
+            ([[Random::default(); LANES]; RUN_MAX / LANES], &mut [[0; LANES]; RUN_MAX / LANES]);
+        let sequences = &mut sequences[..rows.len().div_ceil(LANES)];
+        for (at, sequences) in sequences.iter_mut().enumerate() {
+            for (lane, random) in sequences.iter_mut().enumerate() {
+                *random = maker.random(first.number + (at * LANES + lane) as u64 * step);
+            }
+        }
+        let (pool, views) = (maker.words.bytes(), maker.words.channel_views());
+        let extra = |word| {
+            let (start, len) = maker.bid_extra_span(halves(word));
+            u64::from(start) << 32 | u64::from(len)
+        };
+        draw(part(self.extra, rows), sequences, numbers, 4, extra, |span| {
+            prefetch(&pool[(span >> 32) as usize]);
+            u128::from(span >> 32) << 96 | u128::from(span as u32)
         });
-        draw(part(self.auction, rows), &sequences, words, 0, |word| maker.bid_auction(first, halves(word)));
-        draw(part(self.channel, rows), &sequences, words, 3, |word| begin_view(&channel(word).0, pool));
-        draw(part(self.bidder, rows), &sequences, words, 1, |word| maker.bidder(first, halves(word)));
-        draw(part(self.url, rows), &sequences, words, 3, |word| begin_view(&channel(word).1, pool));
-        draw(part(self.price, rows), &sequences, words, 2, price);
+        let mut channels = [&views[0]; RUN_MAX];
+        let channels =
+            &mut channels[..if self.channel.is_empty() && self.url.is_empty() { 0 } else { rows.len() }];
+        let channel = |word| WordPools::channel_number(halves(word)).into();
+        draw(channels, sequences, numbers, 3, channel, |number| {
+            prefetch(&views[number as usize]);
+            &views[number as usize]
+        });
+        let auction = |word| maker.bid_auction(first, halves(word)) as u64;
+        draw(part(self.auction, rows), sequences, numbers, 0, auction, u64::cast_signed);
+        let bidder = |word| maker.bidder(first, halves(word)) as u64;
+        draw(part(self.bidder, rows), sequences, numbers, 1, bidder, u64::cast_signed);
+        draw(part(self.price, rows), sequences, numbers, 2, |word| price(word) as u64, u64::cast_signed);
+        for (at, column) in [&mut self.channel, &mut self.url].into_iter().enumerate() {
+            part(column, rows).iter_mut().zip(&*channels).for_each(|(view, views)| *view = views[at]);
+        }
     }
 
     /// Completes the views of a run.
     pub(super) fn complete(&mut self, rows: &Range<usize>, pool: &[u8]) {
-        for column in [&mut self.extra, &mut self.channel, &mut self.url] {
-            part(column, rows).iter_mut().for_each(|view| complete_view(view, pool));
-        }
+        part(self.extra, rows).iter_mut().for_each(|view| complete_view(view, pool));
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::views::INLINE_BYTES;
     use super::super::{Event, Generator, NexmarkConfig};
     use super::*;
 

@@ -71,8 +71,13 @@ impl ExtraLength {
     }
 
     #[inline]
+    fn length(self, draw: u32) -> u32 {
+        self.shortest + below(draw, self.choices)
+    }
+
+    #[inline]
     fn cut(self, words: &WordPools, (length_draw, draw): (u32, u32)) -> Text {
-        words.filler(draw, self.shortest + below(length_draw, self.choices))
+        words.filler(draw, self.length(length_draw))
     }
 }
 
@@ -156,14 +161,22 @@ impl EventMaker {
         self.bid_extra.cut(self.words, draws)
     }
 
-    /// Prefetches the text that an auction at this position trims.
+    /// The start and length of [`Self::bid_extra`] in the pool.
+    #[inline(always)]
+    pub fn bid_extra_span(&self, (length_draw, draw): (u32, u32)) -> (u32, u32) {
+        let length = self.bid_extra.length(length_draw);
+        (WordPools::filler_start(draw, length), length)
+    }
+
+    /// Prefetches what a person at this position looks up, or the text that an auction trims.
     #[inline]
     pub fn prefetch(&self, place: EventPosition) {
         let random = self.random(place.number);
+        if place.offset < self.auction_offset {
+            return self.words.prefetch_email(halves(random.word_at(0)).1);
+        }
         for (word, end) in [(3, ITEM_NAME_BYTES_END), (4, DESCRIPTION_BYTES_END)] {
-            if place.offset >= self.auction_offset
-                && let [first, .., last] = self.words.untrimmed_prose(halves(random.word_at(word)), end).1
-            {
+            if let [first, .., last] = self.words.untrimmed_prose(halves(random.word_at(word)), end).1 {
                 prefetch(first);
                 prefetch(last);
             }

@@ -23,12 +23,15 @@ mod source_tests;
 mod tests;
 mod text;
 mod timeline;
+mod views;
 mod word_pools;
 
 #[doc(hidden)]
-pub use columns::{BidColumns, begin_view, complete_view};
+pub use columns::BidColumns;
 pub use config::{LAST_EVENT_NUMBER, NexmarkConfig, NexmarkError};
 pub use generator::Generator;
 pub use model::{Auction, Bid, Event, Person};
 pub use source::{NexmarkLane, NexmarkRecord, NexmarkSource};
 pub use text::Text;
+#[doc(hidden)]
+pub use views::{begin_view, complete_view};

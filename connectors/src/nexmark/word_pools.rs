@@ -6,8 +6,11 @@
 use std::hint::select_unpredictable;
 use std::sync::OnceLock;
 
+use flott_dataflow::state::prefetch;
+
 use super::random::{Random, below};
 use super::text::Text;
+use super::views::{begin_view, complete_view};
 
 /// Length of the text that `extra` is cut from, as in Java.
 pub(super) const FILLER_BYTES: usize = 1 << 20;
@@ -51,7 +54,6 @@ const CARD_GROUP_BYTES: usize = "0000 ".len();
 pub(super) struct WordPools {
     /// ASCII only, so any range is a valid `str`.
     bytes: &'static [u8],
-    filler_start: usize,
     prose_start: usize,
     card_start: usize,
     names: Vec<Piece>,
@@ -60,6 +62,7 @@ pub(super) struct WordPools {
     states: [Piece; STATES.len()],
     /// Hot channels first.
     channels: Vec<Channel>,
+    channel_views: Vec<[u128; 2]>,
 }
 
 /// The range of a string: 8 bytes rather than the 16 of a [`Text`], as the tables are accessed randomly.
@@ -91,8 +94,23 @@ impl WordPools {
     /// `length` bytes of letters.
     #[inline]
     pub fn filler(&self, draw: u32, length: u32) -> Text {
-        let start = below(draw, FILLER_BYTES as u32 - length) as usize;
-        self.cut(self.filler_start + start, length as usize)
+        self.cut(Self::filler_start(draw, length) as usize, length as usize)
+    }
+
+    /// Where [`Self::filler`] starts. The filler is first in the pool.
+    #[inline]
+    pub fn filler_start(draw: u32, length: u32) -> u32 {
+        below(draw, FILLER_BYTES as u32 - length)
+    }
+
+    #[inline]
+    pub fn prefetch_email(&self, draw: u32) {
+        prefetch(&self.emails[below(draw, CONTACTS) as usize]);
+    }
+
+    /// The Arrow views of each channel's name and URL.
+    pub fn channel_views(&self) -> &[[u128; 2]] {
+        &self.channel_views
     }
 
     /// A random string as in Java: 3 to `length_end - 1` letters and spaces, trimmed.
@@ -178,7 +196,6 @@ struct Builder {
 impl Builder {
     fn build() -> WordPools {
         let mut builder = Builder { text: String::with_capacity(9 << 19), random: Random::new(0, 0) };
-        let filler_start = builder.text.len();
         (0..FILLER_BYTES).for_each(|_| builder.push_letter());
         let prose_start = builder.text.len();
         (0..PROSE_BYTES).for_each(|_| builder.push_letter_or(' '));
@@ -208,7 +225,26 @@ impl Builder {
         let text: &'static str = builder.text.leak();
         assert!(text.is_ascii(), "the pools are cut at any byte");
         let bytes = text.as_bytes();
-        WordPools { bytes, filler_start, prose_start, card_start, names, emails, cities, states, channels }
+        let channel_views = Vec::new();
+        let pools = WordPools {
+            bytes,
+            prose_start,
+            card_start,
+            names,
+            emails,
+            cities,
+            states,
+            channels,
+            channel_views,
+        };
+        let view = |text: Text| {
+            let mut view = begin_view(&text, bytes);
+            complete_view(&mut view, bytes);
+            view
+        };
+        let views =
+            (0..pools.channels.len()).map(|number| <[_; 2]>::from(pools.channel(number as u32)).map(view));
+        WordPools { channel_views: views.collect(), ..pools }
     }
 
     fn draw(&mut self, bound: u32) -> u32 {
