@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow_array::{Array, ArrayRef, NullArray, UInt32Array, new_null_array};
 use arrow_buffer::{BooleanBuffer, NullBuffer};
 
-use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, RowKind};
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput, Kinds, RowKind};
 use flott_schema::Result;
 use flott_types::Type;
 
@@ -143,6 +143,14 @@ impl Probe {
             let holds =
                 condition.test(&self.gather(stored, &pairs, |column| condition.reads(column))?, now_ms)?;
             pairs = holds.set_indices().map(|at| pairs[at]).collect();
+        }
+        let only_inserts = matches!(self.batch.kinds(), Kinds::Same(RowKind::Insert));
+        // An inner join of inserts needs no match counts.
+        if shape.outer == [false; 2] && only_inserts {
+            if !pairs.is_empty() {
+                out.push(self.gather(stored, &pairs, |_| true)?)?;
+            }
+            return Ok(self.next < self.batch.len());
         }
         let (mut rows, mut kinds) = (Vec::with_capacity(pairs.len()), Vec::with_capacity(pairs.len()));
         let mut emit = |is_added: bool, pair: [u32; 2]| {
