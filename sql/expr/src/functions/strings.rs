@@ -54,7 +54,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         let (text, part) = (call.bytes(0), call.bytes(1));
         call.booleans(|row| Ok(Some(text(row).ends_with(part(row)))))
     }),
-    function("SPLIT_INDEX", "STRING, STRING, INTEGER -> STRING", split_index).costly(),
+    function("SPLIT_INDEX", "STRING, STRING, INTEGER -> STRING", split_index),
     function("ASCII", "STRING -> INT", |call| {
         let text = call.bytes(0);
         call.numbers(|row| Ok(Some(text(row).first().map_or(0, |byte| i64::from(*byte as i8)))))
