@@ -21,9 +21,9 @@ FLINK_SETTINGS = {
 }
 FLINK_QUERY_SETTINGS = {"q23": {"table.optimizer.multi-join.enabled": "true"}}
 STATE_BUDGET = "state.backend.rocksdb.memory.fixed-per-slot"
-FLOTT_SETTINGS = {STATE_BUDGET: "64 mb", "table.optimizer.multi-join.enabled": "true"}
-# Most queries touch only recent keys. Those of q23 do not fit the smaller budget.
-QUERY_SETTINGS = {"q23": {STATE_BUDGET: "192 mb"}}
+FLOTT_SETTINGS = {STATE_BUDGET: "32 mb", "table.optimizer.multi-join.enabled": "true"}
+# Most queries touch only recent keys. Those of q16 and q23 do not fit the smaller budget.
+QUERY_SETTINGS = {"q16": {STATE_BUDGET: "64 mb"}, "q23": {STATE_BUDGET: "192 mb"}}
 # Warm-up takes at most this share of the events.
 WARM_UP_SHARE = 0.2
 # A JVM that compiles for more than this share of the measured CPU time is not warm yet.
