@@ -328,9 +328,9 @@ impl Pipeline {
                     return;
                 }
             } else if let Some(layer) = state.front_is_ready().then(|| state.layers[0].clone()) {
-                let is_broken = state.broken.is_some();
+                let broken = state.broken.clone();
                 drop(state);
-                self.store(&layer, is_broken);
+                self.store(&layer, broken);
                 lock(&self.state).layers.pop_front();
                 self.keep_spares(layer.take_runs());
                 if self.gives_way() {
@@ -368,12 +368,13 @@ impl Pipeline {
         true
     }
 
-    fn store(&self, layer: &Layer, is_broken: bool) {
-        let lost = layer.is_lost.load(Ordering::Acquire);
-        let result = if is_broken || lost {
-            Err(Error::internal("not all of its rows were submitted"))
-        } else {
-            guarded(|| self.store.apply(layer))
+    fn store(&self, layer: &Layer, broken: Option<String>) {
+        let result = match broken {
+            Some(why) => Err(Error::internal(format!("its state is unusable after an error: {why}"))),
+            None if layer.is_lost.load(Ordering::Acquire) => {
+                Err(Error::internal("not all of its rows were submitted"))
+            }
+            None => guarded(|| self.store.apply(layer)),
         };
         if let Err(error) = result {
             let mut state = lock(&self.state);
@@ -480,5 +481,47 @@ impl Drop for Sink {
 pub(crate) fn nothing_to_write(layer: &Layer) {
     if let Some(snapshot) = &layer.snapshot {
         snapshot.part_done(Ok((Part::None, 0)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flott_schema::ids::{TaskId, VertexId};
+    use flott_schema::snapshot::Barrier;
+
+    use super::*;
+    use crate::snapshot::{SnapshotTarget, TaskExtras};
+
+    struct FullDisk;
+
+    impl Store for FullDisk {
+        fn part(&self, layer: &Layer, _: &[Arc<Run>]) -> Result<()> {
+            self.apply(layer)
+        }
+
+        fn apply(&self, _: &Layer) -> Result<()> {
+            Err(Error::new(ErrorKind::Io, "no space left"))
+        }
+
+        fn needs_all_layers(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn a_snapshot_behind_a_failed_write_names_its_cause() {
+        let (pool, memory) = (Arc::new(Pool::start("state", 1).unwrap()), Arc::new(TaskMemory::new(0)));
+        let pipeline = Pipeline::new("sum".into(), Arc::new(FullDisk), pool, memory, 1 << 20);
+        pipeline.write(0, Box::new(Nothing)).unwrap();
+        let task = TaskId { vertex: VertexId(1), subtask: 0 };
+        let pending = Arc::new(Pending::new(task, Barrier::of_checkpoint(1)));
+        pipeline.begin(pending.clone(), Vec::new()).unwrap().close();
+        pipeline.drain();
+        let (sender, outcome) = std::sync::mpsc::sync_channel(1);
+        let target = SnapshotTarget { folder: String::new(), shared_folder: None };
+        let done = Box::new(move |result| sender.send(result).unwrap());
+        pending.end(target, TaskExtras::default(), Default::default(), done);
+        let error = outcome.recv().unwrap().unwrap_err().to_string();
+        assert!(error.contains("no space left"), "{error}");
     }
 }
