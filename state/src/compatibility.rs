@@ -436,17 +436,12 @@ pub fn check_in_flight(from: &RestoreFrom, manifest: &Manifest, graph: &JobGraph
     }
 }
 
-/// Whether a vertex's records could reach the wrong input. They are stored by edge number, and edges are numbered
-/// in the order of their targets. With one edge, the task notices another number by itself.
+/// Whether records could reach the other input of a two-input vertex. They are stored by edge number, and edges are
+/// numbered in the order of their targets. A manifest lacks the edges, so this goes by the vertex's position.
 fn may_mix_inputs(manifest: &Manifest, graph: &JobGraph, vertex: VertexId) -> bool {
-    let sources: BTreeSet<VertexId> =
-        graph.vertices.iter().filter(|one| one.is_source).map(|one| one.id).collect();
-    let before = |all: Vec<VertexId>| -> BTreeSet<VertexId> {
-        all.into_iter().take_while(|id| *id != vertex).filter(|id| !sources.contains(id)).collect()
-    };
-    graph.edges.iter().filter(|edge| edge.target == vertex).count() > 1
-        && before(manifest.vertices.iter().map(|one| one.vertex).collect())
-            != before(graph.vertices.iter().map(|one| one.id).collect())
+    graph.edges.iter().any(|edge| edge.target == vertex && edge.input > 0)
+        && manifest.vertices.iter().position(|one| one.vertex == vertex)
+            != graph.vertices.iter().position(|one| one.id == vertex)
 }
 
 /// Reasons why in-flight records cannot be restored.

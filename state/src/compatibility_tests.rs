@@ -226,6 +226,8 @@ fn records_in_flight_do_not_change_inputs() {
     };
     job.edges = vec![edge(&job.vertices[0], 0), edge(&job.vertices[0], 1)];
     job.vertices.insert(0, source.clone());
+    // The source has a new id, which moves no edge.
+    manifest.vertices.insert(0, ManifestVertex { vertex: VertexId(1), ..manifest.vertices[0].clone() });
     job.vertices.push(graph("later", 2, 128).vertices.remove(0));
     job.edges.push(edge(&job.vertices[2], 0));
     check_in_flight(&from, &manifest, &job).unwrap();
