@@ -30,14 +30,17 @@ pub(super) struct Deferral {
 }
 
 impl Deferral {
-    /// Records a usage. If that changes the decision, returns whether compaction is now deferred.
-    pub(super) fn record(&mut self, usage: Usage) -> Option<bool> {
+    pub(super) fn record(&mut self, usage: Usage) {
         self.balance = match usage {
             Usage::Evicted(bytes) => self.balance.saturating_add(bytes).min(BALANCE_BYTES_MAX),
             Usage::Snapshot(bytes) => self.balance.saturating_sub(bytes),
             Usage::Lookups(keys) => self.balance.saturating_sub(keys * LOOKUP_BYTES),
             Usage::Seeks(seeks) => self.balance.saturating_sub(seeks * SEEK_BYTES),
         };
+    }
+
+    /// Decides anew. If the decision changes, returns whether compaction is now deferred.
+    pub(super) fn decide(&mut self) -> Option<bool> {
         let is_deferred = self.balance >= if self.is_deferred { 1 } else { START_BYTES };
         (std::mem::replace(&mut self.is_deferred, is_deferred) != is_deferred).then_some(is_deferred)
     }
@@ -50,7 +53,15 @@ mod tests {
     const FILE: u64 = 8 << 20;
 
     fn changes(deferral: &mut Deferral, usages: &[Usage], times: usize) -> Vec<bool> {
-        usages.iter().cycle().take(times * usages.len()).filter_map(|usage| deferral.record(*usage)).collect()
+        usages
+            .iter()
+            .cycle()
+            .take(times * usages.len())
+            .filter_map(|usage| {
+                deferral.record(*usage);
+                deferral.decide()
+            })
+            .collect()
     }
 
     #[test]

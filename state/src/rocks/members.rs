@@ -90,7 +90,7 @@ impl Members {
                 &some
             };
             if !here.is_empty() {
-                store.record(Usage::Lookups(here.len() as u64))?;
+                store.record(Usage::Lookups(here.len() as u64));
                 store.database.get(table, keys, here, found).map_err(|error| store.explain(error))?;
             }
         }
@@ -129,7 +129,7 @@ impl Members {
             let after = after.filter(|place| is_of(key_groups, place.key_group));
             let range = ScanRange { key_groups, ..range.clone() };
             let seeks = u64::from(key_groups.end - key_groups.start);
-            store.record(if range.is_of_parts() { Usage::Lookups(1) } else { Usage::Seeks(seeks) })?;
+            store.record(if range.is_of_parts() { Usage::Lookups(1) } else { Usage::Seeks(seeks) });
             let stopped = scan(&store.database, waiting, table, &range, after, &mut *row);
             if let Some(place) = stopped.map_err(|error| store.explain(error))? {
                 return Ok(Some(place));

@@ -72,14 +72,16 @@ impl RocksStore {
         RocksStore { database, place, uploads, is_closed, checks, deferral: Mutex::default() }
     }
 
-    /// Adapts compaction to how the database is used.
-    pub(super) fn record(&self, usage: Usage) -> Result<()> {
-        if !self.place.is_write_heavy {
-            return Ok(());
+    pub(super) fn record(&self, usage: Usage) {
+        lock(&self.deferral).record(usage);
+    }
+
+    /// Adapts compaction to how the database is used. This writes a file, so readers leave it to the write path.
+    fn adapt(&self) {
+        let change = lock(&self.deferral).decide().filter(|_| self.place.is_write_heavy);
+        if let Some(Err(error)) = change.map(|is_deferred| self.database.defer_compaction(is_deferred)) {
+            tracing::warn!("compaction keeps its settings: {error}");
         }
-        // Held during the change, so that changes apply in order.
-        let mut deferral = lock(&self.deferral);
-        deferral.record(usage).map_or(Ok(()), |is_deferred| self.database.defer_compaction(is_deferred))
     }
 
     /// Writes those of a layer's sorted rows that are in this store's key groups.
@@ -98,7 +100,8 @@ impl RocksStore {
                 row(one)
             })
         })?;
-        self.record(if layer.snapshot.is_some() { Usage::Snapshot(bytes) } else { Usage::Evicted(bytes) })
+        self.record(if layer.snapshot.is_some() { Usage::Snapshot(bytes) } else { Usage::Evicted(bytes) });
+        Ok(())
     }
 
     pub(super) fn place(&self) -> &Arc<OperatorFiles> {
@@ -168,6 +171,7 @@ impl Store for RocksStore {
             self.write(layer, |row| layer.each(row))?;
             flott_faults::point("rows.written");
         }
+        self.adapt();
         let Some(pending) = &layer.snapshot else { return Ok(()) };
         let checkpoint = pending.barrier.checkpoint;
         if !pending.is_wanted() {
