@@ -9,8 +9,8 @@ const START_BYTES: u64 = 64 << 20;
 const BALANCE_BYTES_MAX: u64 = 1 << 30;
 /// Checking the filters of the additional files takes as long as rewriting this much.
 const LOOKUP_BYTES: u64 = 8 << 10;
-/// The same for a seek without filters, which reads a block of each file.
-const SEEK_BYTES: u64 = 128 << 10;
+/// The same for a seek, which opens an iterator on each file.
+const SEEK_BYTES: u64 = 64 << 10;
 
 /// Something done with a database.
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +69,7 @@ mod tests {
         for (cost, expected) in [
             (Usage::Lookups(100), &[true][..]),
             (Usage::Lookups(2_000), &[]),
-            (Usage::Seeks(128), &[]),
+            (Usage::Seeks(200), &[]),
             (Usage::Snapshot(FILE), &[]),
         ] {
             assert_eq!(

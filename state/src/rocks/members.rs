@@ -128,8 +128,7 @@ impl Members {
             }
             let after = after.filter(|place| is_of(key_groups, place.key_group));
             let range = ScanRange { key_groups, ..range.clone() };
-            let seeks = u64::from(key_groups.end - key_groups.start);
-            store.record(if range.is_of_parts() { Usage::Lookups(1) } else { Usage::Seeks(seeks) });
+            store.record(Usage::Seeks((key_groups.end - key_groups.start).into()));
             let stopped = scan(&store.database, waiting, table, &range, after, &mut *row);
             if let Some(place) = stopped.map_err(|error| store.explain(error))? {
                 return Ok(Some(place));

@@ -78,7 +78,8 @@ impl RocksStore {
 
     /// Adapts compaction to how the database is used. This writes a file, so readers leave it to the write path.
     fn adapt(&self) {
-        let change = lock(&self.deferral).decide().filter(|_| self.place.is_write_heavy);
+        let may_defer = self.place.is_write_heavy && self.place.service.tuning.may_defer;
+        let change = lock(&self.deferral).decide().filter(|_| may_defer);
         if let Some(Err(error)) = change.map(|is_deferred| self.database.defer_compaction(is_deferred)) {
             tracing::warn!("compaction keeps its settings: {error}");
         }

@@ -20,6 +20,8 @@ pub(crate) const FILE_BYTES: u64 = 64 << 20;
 const OPEN_FILES_MAX: i32 = 512;
 /// Overlapping files allowed: each checkpoint adds one or more, and they cause no stalls.
 const OVERLAPPING_FILES: i32 = 8;
+/// Deferred compaction keeps three times as many files open, so it needs this limit on them.
+const OPEN_FILES_TO_DEFER: u64 = 16_384;
 const BITS_PER_KEY: f64 = 10.0;
 /// Readahead per compaction input file. There are about ten, and this memory is outside the cache budget.
 const COMPACTION_READ_BYTES: usize = 128 << 10;
@@ -55,6 +57,7 @@ const DEFERRED: Merging = Merging {
 pub(crate) struct Tuning {
     options: Options,
     write_heavy: Options,
+    pub(super) may_defer: bool,
     /// Block, index and filter cache of all databases, and the sum of their tasks' shares.
     cache: Mutex<(Cache, usize)>,
 }
@@ -123,7 +126,8 @@ impl Tuning {
         ));
         // A negative level makes LZ4 skip faster over data without matches.
         write_heavy.set_compression_options(-14, -32, 0, 0);
-        Tuning { options, write_heavy, cache: Mutex::new((cache, 0)) }
+        let may_defer = flott_host::raise_open_files().is_ok_and(|limit| limit >= OPEN_FILES_TO_DEFER);
+        Tuning { options, write_heavy, may_defer, cache: Mutex::new((cache, 0)) }
     }
 
     pub(crate) fn options(&self) -> &Options {
