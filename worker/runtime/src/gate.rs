@@ -347,7 +347,9 @@ impl InputGate {
         // A finishing channel must not end event time for idle ones, which may resume.
         let active =
             active.filter(|time| *time < i64::MAX || live.clone().all(|channel| channel.watermark == *time));
-        if active.is_none() && live.count() > 0 {
+        if active.is_none() && live.clone().count() > 0 {
+            // The result must not depend on the order in which the channels went idle.
+            self.advance(live.map(|channel| channel.watermark).filter(|time| *time < i64::MAX).max());
             if !std::mem::replace(&mut self.idle, true) {
                 self.out.push_back(Input::Signal(Signal::Idle(true)));
             }
@@ -357,7 +359,10 @@ impl InputGate {
             self.out.push_back(Input::Signal(Signal::Idle(false)));
         }
         // Once all channels have ended, their last watermarks apply; sources end with the final one.
-        let combined = active.or_else(|| self.channels.iter().map(|channel| channel.watermark).min());
+        self.advance(active.or_else(|| self.channels.iter().map(|channel| channel.watermark).min()));
+    }
+
+    fn advance(&mut self, combined: Option<i64>) {
         if let Some(watermark) = combined.filter(|watermark| *watermark > self.watermark) {
             self.watermark = watermark;
             self.out.push_back(Input::Signal(Signal::Watermark(watermark)));

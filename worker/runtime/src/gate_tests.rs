@@ -71,6 +71,21 @@ fn the_watermark_is_the_minimum_over_active_channels() {
 }
 
 #[test]
+fn idle_channels_leave_their_highest_watermark_in_any_order() {
+    for order in [[0, 1], [1, 0]] {
+        let (mut gate, mut writers) = gate(&[0, 1]);
+        signal(&mut writers[0], Signal::Watermark(10));
+        signal(&mut writers[1], Signal::Watermark(5));
+        let mut seen = drain(&mut gate);
+        for channel in order {
+            signal(&mut writers[channel], Signal::Idle(true));
+            seen.extend(drain(&mut gate));
+        }
+        assert_eq!(seen, ["watermark 5", "watermark 10", "idle true"], "{order:?}");
+    }
+}
+
+#[test]
 fn a_finishing_channel_does_not_end_time_for_an_idle_one() {
     let (mut gate, mut writers) = gate(&[0, 0]);
     signal(&mut writers[1], Signal::Idle(true));

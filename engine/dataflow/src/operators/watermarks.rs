@@ -32,6 +32,8 @@ pub struct AssignWatermarks<T> {
     emitted: i64,
     emitted_at_ms: i64,
     due_ms: i64,
+    /// No watermark is due before this; see [`Self::wake`].
+    settled_ms: i64,
     /// A watermark held back by backpressure.
     pending: Option<i64>,
     /// Whether this task was reported downstream as idle.
@@ -70,6 +72,7 @@ impl<T: 'static> AssignWatermarks<T> {
             emitted: i64::MIN,
             emitted_at_ms: i64::MIN,
             due_ms: i64::MAX,
+            settled_ms: i64::MIN,
             pending: None,
             is_idle: false,
             rests: false,
@@ -123,14 +126,23 @@ impl<T: 'static> AssignWatermarks<T> {
         if !rests {
             return self.wake(now_ms, out);
         }
-        // Go idle only after the last watermark.
-        self.goes_idle = true;
-        self.look_soon(now_ms);
+        self.go_idle(now_ms);
         Ok(())
     }
 
-    /// Marks the task as active.
+    /// Signals idleness after the last watermark.
+    fn go_idle(&mut self, now_ms: i64) {
+        if !std::mem::replace(&mut self.goes_idle, true) {
+            self.look_soon(now_ms);
+        }
+    }
+
+    /// Marks the task as active. After idleness, its first watermark waits for one interval. It would otherwise
+    /// overtake the records of splits and tasks that wake with it, but still count as idle.
     fn wake(&mut self, now_ms: i64, out: &mut Collector<T>) -> Result<()> {
+        if self.is_idle {
+            self.settled_ms = now_ms.saturating_add(self.ctx.task.settings.watermark_interval_ms);
+        }
         self.goes_idle = false;
         if let Some(idleness) = &mut self.idleness {
             idleness.last_record_ms = now_ms;
@@ -194,7 +206,7 @@ impl<T: 'static> AssignWatermarks<T> {
         let Some(aligned) = &mut self.alignment else { return };
         let Alignment { group, max_drift_ms, update_interval_ms } = &aligned.settings;
         aligned.due_ms = now_ms.saturating_add(*update_interval_ms);
-        let known = known.filter(|_| !self.is_idle);
+        let known = known.filter(|_| !self.is_idle && !self.goes_idle);
         let lowest = self.ctx.task.alignment.report(group, aligned.member, known);
         let is_ahead = |own: i64, lowest: i64| own.saturating_sub(lowest) > *max_drift_ms;
         let ahead = known.zip(lowest).is_some_and(|(own, lowest)| is_ahead(own, lowest));
@@ -218,7 +230,7 @@ impl<T: 'static> AssignWatermarks<T> {
         }
     }
 
-    fn check_idle(&mut self, now_ms: i64, out: &mut Collector<T>) -> Result<()> {
+    fn check_idle(&mut self, now_ms: i64) {
         // A task blocked by backpressure or alignment is not idle: its idleness timer is paused.
         let is_held_back = self.ctx.task.congestion.is_input_blocked();
         let are_idle = match self.splits().filter(|splits| !splits.is_empty()) {
@@ -235,19 +247,21 @@ impl<T: 'static> AssignWatermarks<T> {
             }
             None => None,
         };
-        let Some(idleness) = &mut self.idleness else { return Ok(()) };
+        let Some(idleness) = &mut self.idleness else { return };
         if is_held_back {
             idleness.last_record_ms = now_ms;
         }
         let is_over = || now_ms >= idleness.last_record_ms.saturating_add(idleness.timeout_ms);
-        if are_idle.unwrap_or_else(is_over) { self.tell_idle(true, out) } else { Ok(()) }
+        if !self.is_idle && are_idle.unwrap_or_else(is_over) {
+            self.go_idle(now_ms);
+        }
     }
 
     /// When [`Self::check_idle`] next has something to do.
     fn idle_from_ms(&self) -> i64 {
         match (&self.idleness, &self.per_split) {
             (Some(_), Some(splits)) if !splits.is_empty() => splits.deadline_ms(),
-            (Some(idleness), _) if !self.is_idle => {
+            (Some(idleness), _) if !self.is_idle && !self.goes_idle => {
                 idleness.last_record_ms.saturating_add(idleness.timeout_ms)
             }
             _ => i64::MAX,
@@ -300,9 +314,9 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
     fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, out: &mut Collector<T>) -> Result<Flow> {
         self.follow_splits(now_ms, out)?;
         self.follow_reader(now_ms, out)?;
-        self.check_idle(now_ms, out)?;
+        self.check_idle(now_ms);
         self.align(now_ms);
-        if now_ms >= self.due_ms {
+        if now_ms >= self.due_ms.max(self.settled_ms) {
             self.due_ms = i64::MAX;
             let watermark = self.current();
             if watermark > self.emitted {
@@ -317,7 +331,7 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
             }
             self.pending = None;
         }
-        if std::mem::take(&mut self.goes_idle) {
+        if self.due_ms == i64::MAX && std::mem::take(&mut self.goes_idle) {
             self.tell_idle(true, out)?;
         }
         Ok(Flow::Done)
@@ -330,7 +344,7 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
             return i64::MIN;
         }
         let aligned = self.alignment.as_ref().map_or(i64::MAX, |aligned| aligned.due_ms);
-        self.due_ms.min(self.idle_from_ms()).min(aligned)
+        self.due_ms.max(self.settled_ms).min(self.idle_from_ms()).min(aligned)
     }
 
     fn close(&mut self) -> Result<()> {

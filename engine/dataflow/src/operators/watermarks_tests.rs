@@ -57,6 +57,24 @@ fn the_lowest_split_counts_until_it_is_idle_or_has_ended() {
 }
 
 #[test]
+fn splits_that_go_idle_together_leave_their_highest_watermark() {
+    let mut both = behind_two();
+    assert_eq!(read(&mut both, A, 1000), []);
+    assert_eq!(read(&mut both, B, 990), [Signal::Watermark(989)]);
+    assert_eq!(signals(&mut both, 200), [Signal::Watermark(999), Signal::Idle(true)]);
+}
+
+#[test]
+fn the_first_split_that_wakes_does_not_make_the_next_one_late() {
+    let mut both = behind_two();
+    assert_eq!(signals(&mut both, 0), []);
+    assert_eq!(signals(&mut both, 200), [Signal::Idle(true)]);
+    assert_eq!(read(&mut both, A, 1000), [Signal::Idle(false)]);
+    let later = Vec::from_iter((0..20).flat_map(|_| read(&mut both, B, 990)));
+    assert_eq!(later, [Signal::Watermark(989)]);
+}
+
+#[test]
 fn a_split_that_is_ahead_of_the_group_is_paused_and_the_reader_goes_on() {
     let mut both = behind_two();
     read(&mut both, B, 1000);
@@ -95,6 +113,7 @@ fn a_reader_without_splits_holds_nobody_back() {
     one.push(0, 1000).unwrap();
     task.splits.clear();
     task.splits.set_resting(true);
-    assert_eq!(signals(&mut one, 1), [Signal::Watermark(999), Signal::Idle(true)]);
+    assert_eq!(signals(&mut one, 1), []);
+    assert_eq!(signals(&mut one, 199), [Signal::Watermark(999), Signal::Idle(true)]);
     assert_eq!(signals(&mut one, 1000), []);
 }

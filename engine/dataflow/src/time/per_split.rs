@@ -124,9 +124,12 @@ impl<T: 'static> PerSplit<T> {
         !self.splits.is_empty() && self.splits.iter().all(|split| split.is_idle)
     }
 
-    /// The reader's watermark: `i64::MIN` while an active split has none. Without active splits, the
-    /// watermark when the last one was removed.
+    /// The reader's watermark: `i64::MIN` while an active split has none. If all splits are idle, it is their highest,
+    /// whichever went idle last. Without splits, it is the watermark when the last one was removed.
     pub fn lowest(&mut self) -> i64 {
+        if self.are_idle() {
+            return self.splits.iter_mut().map(|split| split.marks.current()).fold(i64::MIN, i64::max);
+        }
         let active = self.splits.iter_mut().filter(|split| !split.is_idle);
         active.map(|split| split.marks.current()).min().unwrap_or(self.reached)
     }
