@@ -3,6 +3,7 @@
 #
 #   scripts/lib/flink-sql.sh fetch            fetches Flink into the cache, once, and compiles the runners
 #   scripts/lib/flink-sql.sh run [FILE...]    runs the statements in the files, or on standard input
+#   scripts/lib/flink-sql.sh patterns         answers the cases of engine/cep/src/tests/flink.txt, on standard input
 #   scripts/lib/flink-sql.sh bench ARGS...    runs benches/nexmark/flink/Bench.java; see its header for arguments
 #   scripts/lib/flink-sql.sh timed ARGS...    the same for Timed.java
 #
@@ -68,10 +69,10 @@ fetch() {
 case ${1:-} in
   fetch) fetch ;;
   # Short jobs never repay the optimising compiler.
-  run) shift; fetch; exec "${JAVA[@]}" -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:+UseSerialGC -XX:MetaspaceSize=512m -Xms1g -Xmx3g \
-    -cp "$CLASSES:$JARS/*:$BENCH${FLOTT_FLINK_JARS:+:$FLOTT_FLINK_JARS}" Answers "$@" ;;
+  run | patterns) main=${1/run/answers}; shift; fetch; exec "${JAVA[@]}" -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:+UseSerialGC -XX:MetaspaceSize=512m -Xms1g -Xmx3g \
+    -cp "$CLASSES:$JARS/*:$BENCH${FLOTT_FLINK_JARS:+:$FLOTT_FLINK_JARS}" "${main^}" "$@" ;;
   # Compiler threads must stay, for the driver to subtract their CPU time.
   bench | timed) main=${1^}; shift; fetch; exec "${JAVA[@]}" -XX:+UseParallelGC -XX:-UseDynamicNumberOfCompilerThreads -XX:MetaspaceSize=512m "-Xms${FLOTT_FLINK_HEAP:-2g}" "-Xmx${FLOTT_FLINK_HEAP:-2g}" \
     -cp "$CLASSES:$JARS/*:$BENCH${FLOTT_FLINK_JARS:+:$FLOTT_FLINK_JARS}" "$main" "$@" ;;
-  *) sed -n '2,23p' "${BASH_SOURCE[0]}"; exit 2 ;;
+  *) sed -n '2,24p' "${BASH_SOURCE[0]}"; exit 2 ;;
 esac

@@ -1,5 +1,6 @@
 //! Patterns on a keyed stream, in the operator harness.
 
+mod flink;
 mod model;
 mod stream;
 

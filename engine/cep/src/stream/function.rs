@@ -75,7 +75,7 @@ pub(super) struct Held<T> {
     /// Events that wait for the watermark, by their time.
     waiting: BTreeMap<i64, Vec<T>>,
     /// By the name of their pattern.
-    pub buffers: BTreeMap<String, Buffer<T>>,
+    buffers: BTreeMap<String, Buffer<T>>,
     /// The latest time so far. The clock may go back, and so may the watermark after a restore.
     time: i64,
 }
@@ -83,6 +83,7 @@ pub(super) struct Held<T> {
 /// Finds the matches of some patterns.
 #[derive(Clone)]
 pub(crate) struct Finder<T, C> {
+    /// Sorted by name.
     pub patterns: Vec<Arc<Compiled<C>>>,
     pub domain: TimeDomain,
     pub limits: Limits,
@@ -128,15 +129,6 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
         }
     }
 
-    /// Drops a key's partial matches of one pattern.
-    pub(super) fn forget(&self, ctx: &mut impl KeyedScope, name: &str) {
-        if self.state.get(ctx).is_some_and(|held| held.buffers.contains_key(name)) {
-            let mut held = self.load(ctx);
-            held.buffers.remove(name);
-            self.store(ctx, held);
-        }
-    }
-
     pub(super) fn on_event(&self, event: T, ctx: &mut impl Context<T>) -> Result<()> {
         let (Some(time), watermark) = ctx.times(self.domain) else {
             return Err(Error::user(
@@ -173,6 +165,11 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
 
     fn offer(&self, held: &mut Held<T>, time: i64, events: &[T], ctx: &mut impl Context<T>) -> Result<()> {
         held.time = held.time.max(time);
+        // An update visits no key, so each drops the partial matches of removed and replaced patterns here.
+        held.buffers.retain(|name, buffer| {
+            let place = self.patterns.binary_search_by(|pattern| pattern.name.cmp(name));
+            place.is_ok_and(|at| self.patterns[at].version == buffer.version)
+        });
         let timed_out = self.timed_out.as_ref().map(|_| Vec::new());
         let mut found = Found { matches: Vec::new(), timed_out, excess: None, scratch: Scratch::default() };
         for pattern in &self.patterns {
@@ -181,10 +178,6 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
                 Some(buffer) => (true, buffer),
                 None => (false, &mut fresh),
             };
-            // The tasks of a snapshot may have held different versions.
-            if buffer.version != pattern.version {
-                *buffer = Buffer::new(pattern);
-            }
             if buffer.fingerprint != pattern.fingerprint {
                 return Err(Error::configuration(format!(
                     "pattern '{}' has changed since the snapshot; run the original, or give the operator another uid",

@@ -89,6 +89,10 @@ impl<K: Key, T: Record, C: Condition<T> + Record>
         self.finder.register(ctx)
     }
 
+    fn spills_keyed_state(&self) -> bool {
+        true
+    }
+
     fn process(&mut self, event: T, ctx: &mut KeyedReadOnlyContext<'_, K, Match<T>>) -> Result<()> {
         self.load(ctx.broadcast_state(&self.state)?)?;
         self.finder.on_event(event, ctx)
@@ -120,22 +124,12 @@ impl<K: Key, T: Record, C: Condition<T> + Record>
         match (compiled.transpose(), &self.rejected) {
             (Ok(compiled), _) => {
                 patterns.splice(place.map_or_else(|at| at..at, |at| at..at + 1), compiled);
-                updates.put(id.clone(), update);
+                updates.put(id, update);
             }
-            (Err(error), Some(tag)) => {
-                if self.is_first_task {
-                    ctx.side(tag, error.message().to_owned());
-                }
-                return Ok(());
-            }
+            (Err(error), Some(tag)) if self.is_first_task => ctx.side(tag, error.message().to_owned()),
+            (Err(_), Some(_)) => {}
             (Err(error), None) => return Err(error),
         }
-        if place.is_err() {
-            return Ok(());
-        }
-        ctx.apply_to_keyed_state(|_, ctx| {
-            self.finder.forget(ctx, &id);
-            Ok(())
-        })
+        Ok(())
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use flott_dataflow::context::Settings;
 use flott_dataflow::harness::memory::{MemoryKind, MemoryState};
+use flott_dataflow::harness::parallel::Parallel;
 use flott_dataflow::harness::{Harness, HarnessBuilder};
 use flott_dataflow::key::ByValue;
 use flott_dataflow::operator::OutputTag;
@@ -162,4 +163,48 @@ fn patterns_are_added_replaced_removed_and_restored() {
     rig.push_right(PatternUpdate::put("p", 4, pair('a', 'c').next("1")), 0).unwrap();
     assert_eq!(feed(&mut rig, "acb"), ["p 3"]);
     assert!(rig.take_side(&rejected)[0].0.starts_with("pattern 'p' is invalid: two steps"));
+}
+
+/// Two tasks with the pattern `a` then `b`, in event time.
+fn broadcast_tasks(kind: MemoryKind) -> Parallel<Event, PatternUpdate<Letter>, Match<Event>> {
+    let mut tasks = Parallel::new(2, kind, |builder| {
+        let (function, key) = (Updated::new(Finder::new(), None), ByValue::new(|event: &Event| event.0));
+        let states = [function.state.declare()];
+        builder.two_inputs(move |ctx| Ok(KeyedBroadcastProcess::new(key, function, &states, ctx)))
+    })
+    .unwrap();
+    let pair = Pattern::begin("a").when_condition(Letter('a')).followed_by("b").when_condition(Letter('b'));
+    tasks.broadcast_right(PatternUpdate::put("p", 1, pair.within(Duration::from_millis(50))), 0).unwrap();
+    tasks
+}
+
+#[test]
+fn partial_matches_of_broadcast_patterns_spill_rescale_and_go_with_their_pattern() {
+    let mut tasks = broadcast_tasks(MemoryKind::Fetching { budget_bytes: 1 << 10 });
+    for (letter, time, parallelism) in [('a', 1, 3), ('b', 2, 1), ('a', 3, 2)] {
+        tasks.push_all(|event| event.0, (0..200).map(|key| ((key, letter, time), time))).unwrap();
+        tasks.restart(parallelism).unwrap();
+        tasks.watermark(time).unwrap();
+    }
+    assert!(tasks.states().iter().all(|state| state.fetched_and_written().0 > 0), "all keys were in memory");
+    assert_eq!(Vec::from_iter(tasks.take_records().iter().map(show)), ["ab"; 200]);
+    tasks.broadcast_right(PatternUpdate::remove("p", 2), 0).unwrap();
+    tasks.push(&7u8, (7, 'b', 4), 4).unwrap();
+    tasks.watermark(100).unwrap();
+    assert_eq!(tasks.take_records(), []);
+    assert!(tasks.snapshot().unwrap().iter().all(|part| part.row_count("cep.1") == 0));
+}
+
+/// The sample has a pattern, two partial matches and a waiting event. It never changes.
+#[test]
+fn the_stored_bytes_are_frozen() {
+    let mut tasks = broadcast_tasks(MemoryKind::AllRows);
+    tasks.push_all(|event| event.0, [1, 2, 9].map(|time| ((7, 'a', time), time))).unwrap();
+    tasks.watermark(5).unwrap();
+    tasks.restart(1).unwrap();
+    let operator = tasks.snapshot().unwrap().remove(0).operators.into_values().next().unwrap();
+    let stored =
+        operator.tables["cep.1"].rows.values().chain(&operator.lists["broadcast.cep.patterns.1"].items);
+    let hex = |bytes: &Vec<u8>| String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))) + "\n";
+    assert_eq!(String::from_iter(stored.map(hex)), include_str!("frozen.txt"));
 }

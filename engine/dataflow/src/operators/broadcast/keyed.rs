@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::task::Context;
 
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 
 use super::state::{BroadcastMap, BroadcastState, BroadcastStates, DeclaredState};
 use crate::batch::{Batch, Record};
@@ -26,6 +26,12 @@ pub trait KeyedBroadcastProcessFunction<K, I, B, O>: Function {
     /// Called once before the first record: registers keyed states.
     fn open(&mut self, _ctx: &mut OpenContext<'_>) -> Result<()> {
         Ok(())
+    }
+
+    /// Whether keyed state may exceed memory. Such a function cannot call
+    /// [`apply_to_keyed_state`](KeyedBroadcastContext::apply_to_keyed_state).
+    fn spills_keyed_state(&self) -> bool {
+        false
     }
 
     /// Processes a record; broadcast state can be read.
@@ -107,7 +113,8 @@ impl<K: Key, O> KeyedScope for KeyedReadOnlyContext<'_, K, O> {
 /// through [`Self::apply_to_keyed_state`].
 pub struct KeyedBroadcastContext<'a, K, O> {
     states: &'a mut BroadcastStates,
-    keyed: &'a mut KeyedState<K>,
+    /// `None` if some keys may be on disk.
+    keyed: Option<&'a mut KeyedState<K>>,
     inner: ProcessContext<'a, O>,
 }
 
@@ -128,9 +135,14 @@ impl<K: Key, O: 'static> KeyedBroadcastContext<'_, K, O> {
         &mut self,
         mut apply: impl FnMut(&K, &mut OtherKeyContext<'_, '_, O>) -> Result<()>,
     ) -> Result<()> {
-        self.keyed.store().refuse_large("a function that calls `apply_to_keyed_state`")?;
+        let Some(keyed) = &mut self.keyed else {
+            return Err(Error::user(
+                "`apply_to_keyed_state` needs all keys in memory; let `spills_keyed_state` return false",
+            ));
+        };
+        keyed.store().refuse_large("a function that calls `apply_to_keyed_state`")?;
         let mut result = Ok(());
-        self.keyed.for_each_key(|key, store| {
+        keyed.for_each_key(|key, store| {
             if result.is_ok() {
                 result = apply(key, &mut OtherKeyContext { store, inner: &mut self.inner });
             }
@@ -161,6 +173,7 @@ pub struct KeyedBroadcastProcess<S: KeySelector<I>, I, B, O, F> {
     function: F,
     states: BroadcastStates,
     core: KeyedCore<S::Key>,
+    spills: bool,
     records: PhantomData<fn(I, B) -> O>,
 }
 
@@ -172,6 +185,7 @@ impl<S: KeySelector<I>, I, B, O, F> KeyedBroadcastProcess<S, I, B, O, F> {
             function,
             states: BroadcastStates::new(declared, &ctx.name),
             core: KeyedCore::new(ctx),
+            spills: false,
             records: PhantomData,
         }
     }
@@ -191,8 +205,11 @@ where
 
     fn open(&mut self, ctx: &OperatorContext) -> Result<()> {
         self.states.restore(ctx)?;
-        // A broadcast record may access all keys.
-        self.core.open_resident(|ctx| self.function.open(ctx))
+        self.spills = self.function.spills_keyed_state();
+        match self.spills {
+            true => self.core.open(|ctx| self.function.open(ctx)),
+            false => self.core.open_resident(|ctx| self.function.open(ctx)),
+        }
     }
 
     fn process_left(&mut self, batch: Batch<I>, out: &mut Collector<O>) -> Result<()> {
@@ -210,6 +227,7 @@ where
         for (record, timestamp) in batch {
             out.set_timestamp(timestamp);
             let inner = ProcessContext::new(out, watermark_ms, now_ms);
+            let keyed = (!self.spills).then_some(&mut *keyed);
             let ctx = &mut KeyedBroadcastContext { states: &mut self.states, keyed, inner };
             self.function.process_broadcast(record, ctx)?;
         }
