@@ -31,11 +31,11 @@ macro_rules! sources {
 const PYTHON: [Sources; 1] =
     [sources!("python/flott_host/", ".py": __init__ calls columns main pyflink vectors wire)];
 const JAVA: [Sources; 3] = [
-    sources!("java/host/", ".java": Call Columns Extraction Main SqlType Values Wire),
+    sources!("java/host/", ".java": Accumulators Aggregation Call Columns Extraction Main Overload SqlType Values Wire),
     sources!("java/flink/", ".java":
         AbstractDataType AggregateFunction ArgumentHint BasicTypeInfo CallContext Collector Counter DataType DataTypeFactory DataTypeHint
-        DataTypes FunctionContext FunctionDefinition FunctionHint FunctionHints Gauge InputGroup MetricGroup Row RowKind RowTypeInfo
-        ScalarFunction TableFunction Tuple Tuple2 Tuple3 Tuple4 TypeInference TypeInformation TypeStrategies TypeStrategy
+        DataTypes FunctionContext FunctionDefinition FunctionHint FunctionHints Gauge InputGroup ListView MapView MetricGroup Row RowKind
+        RowTypeInfo ScalarFunction TableFunction Tuple Tuple2 Tuple3 Tuple4 TypeInference TypeInformation TypeStrategies TypeStrategy
         Types UserDefinedFunction),
     sources!("java/slf4j/", ".java": Logger LoggerFactory),
 ];

@@ -7,14 +7,14 @@ mod watermark;
 
 use std::process::Command;
 
-use flott_sql::Session;
+use flott_sql::{Outcome, Session};
 
 use crate::harness::{STREAMING, Way};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/integration/user_functions");
 
 /// The path that `scripts/lib/function-tools.sh` prints. Only outside CI may it be missing.
-fn tool(name: &str) -> Option<String> {
+pub fn tool(name: &str) -> Option<String> {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/lib/function-tools.sh");
     let output = Command::new(script).arg(name).output().unwrap();
     let complaint = String::from_utf8_lossy(&output.stderr);
@@ -40,9 +40,15 @@ fn session(setup: &str) -> Session {
 #[track_caller]
 fn rows(session: &mut Session, sql: &str) -> Vec<String> {
     let outcome = session.execute(sql).unwrap_or_else(|error| panic!("{sql}\n{error}")).pop().unwrap();
+    folded(&outcome, |values| {
+        Vec::from_iter(values.iter().map(|value| value.as_deref().unwrap_or("NULL"))).join(" | ")
+    })
+}
+
+fn folded(outcome: &Outcome, spell: impl Fn(&[Option<String>]) -> String) -> Vec<String> {
     let mut rows = Vec::new();
-    for (kind, values) in outcome.rows {
-        let line = Vec::from_iter(values.iter().map(|value| value.as_deref().unwrap_or("NULL"))).join(" | ");
+    for (kind, values) in &outcome.rows {
+        let line = spell(values);
         match kind {
             flott_sql::RowKind::Insert | flott_sql::RowKind::UpdateAfter => rows.push(line),
             _ => _ = rows.remove(rows.iter().position(|row| *row == line).unwrap()),

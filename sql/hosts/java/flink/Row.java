@@ -2,8 +2,10 @@ package org.apache.flink.types;
 
 import java.util.*;
 
-/** Fields by position, by name, or both. */
+/** Fields by position, by name, or both. Stored accumulators hold the names of these members. */
 public final class Row implements java.io.Serializable {
+    private static final long serialVersionUID = 1;
+
     private final Object[] byPosition;
     private final Map<String, Integer> positions;
     private final Map<String, Object> byName;

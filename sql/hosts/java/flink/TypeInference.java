@@ -36,6 +36,11 @@ public final class TypeInference {
             return this;
         }
 
+        /** Accumulators are stored by their classes. */
+        public Builder accumulatorTypeStrategy(TypeStrategy strategy) {
+            return this;
+        }
+
         public TypeInference build() {
             return built;
         }

@@ -22,18 +22,35 @@ final class Extraction {
 
     private Extraction() {}
 
+    /** The name of the methods that take a row. */
+    static String entry(Object function) {
+        return function instanceof AggregateFunction ? "accumulate" : "eval";
+    }
+
+    /** How many of their parameters are accumulators. */
+    static int accumulators(Object function) {
+        return function instanceof AggregateFunction ? 1 : 0;
+    }
+
+    static String kind(Object function) {
+        if (!(function instanceof AggregateFunction)) return function instanceof TableFunction ? "table" : "scalar";
+        StringBuilder kind = new StringBuilder("aggregate");
+        for (Method method : function.getClass().getMethods()) if (method.getName().matches("retract|merge")) kind.append(" " + method.getName() + "s");
+        return kind.toString();
+    }
+
     /** In Flink's order, which decides among overloads that all need casts. */
-    static List<Method> methods(Object function) {
+    static List<Method> methods(Object function, String name) {
         List<Method> methods = new ArrayList<>(Arrays.asList(function.getClass().getMethods()));
-        methods.removeIf(method -> !method.getName().equals("eval") || method.isBridge() || method.isSynthetic() && !method.isVarArgs());
-        if (methods.isEmpty()) throw new Main.Refusal(function.getClass().getName() + " has no public method 'eval'");
+        methods.removeIf(method -> !method.getName().equals(name) || method.isBridge() || method.isSynthetic() && !method.isVarArgs());
+        if (methods.isEmpty()) throw new Main.Refusal(function.getClass().getName() + " has no public method '" + name + "'");
         methods.sort(Comparator.comparing(Method::toString));
         return methods;
     }
 
     /** Four words for each overload; see {@code sql/hosts/src/hosts.rs}. */
     static List<String> overloads(UserDefinedFunction function) {
-        List<Method> methods = methods(function);
+        List<Method> methods = methods(function, entry(function));
         TypeInference inference = function.getTypeInference(SqlType::parse);
         if (inference != null) {
             List<String> types = new ArrayList<>();
@@ -88,7 +105,7 @@ final class Extraction {
         }
         if (inputs.isEmpty()) {
             List<String> names = new ArrayList<>(), types = new ArrayList<>();
-            for (Parameter parameter : method.getParameters()) {
+            for (Parameter parameter : Arrays.copyOfRange(method.getParameters(), accumulators(function), method.getParameterCount())) {
                 ArgumentHint argument = parameter.getAnnotation(ArgumentHint.class);
                 Type type = parameter.getParameterizedType();
                 DataTypeHint hint = argument != null && isGiven(argument.type()) ? argument.type() : parameter.getAnnotation(DataTypeHint.class);
@@ -110,9 +127,10 @@ final class Extraction {
         if (hint == null) hint = method.getAnnotation(DataTypeHint.class);
         Type type = method.getGenericReturnType();
         TypeInformation<?> legacy;
-        if (function instanceof TableFunction) {
+        if (!(function instanceof ScalarFunction)) {
+            Class<?> base = function instanceof TableFunction ? TableFunction.class : AggregateFunction.class;
             Map<Type, Type> given = new HashMap<>();
-            for (Class<?> owner = function.getClass(); owner != TableFunction.class; owner = owner.getSuperclass()) {
+            for (Class<?> owner = function.getClass(); owner != base; owner = owner.getSuperclass()) {
                 if (hint == null) hint = owner.getAnnotation(DataTypeHint.class);
                 Type[] variables = owner.getSuperclass().getTypeParameters();
                 for (int at = 0; at < variables.length; at++) {
@@ -120,8 +138,8 @@ final class Extraction {
                     given.put(variables[at], given.getOrDefault(argument, argument));
                 }
             }
-            type = given.get(TableFunction.class.getTypeParameters()[0]);
-            legacy = ((TableFunction<?>) function).getResultType();
+            type = given.get(base.getTypeParameters()[0]);
+            legacy = function instanceof TableFunction ? ((TableFunction<?>) function).getResultType() : ((AggregateFunction<?, ?>) function).getResultType();
         } else {
             legacy = ((ScalarFunction) function).getResultType(method.getParameterTypes());
         }

@@ -110,7 +110,8 @@ public final class Main {
 
     private byte[] answer(String[] words, List<String> reply) throws Exception {
         switch (words[0]) {
-            case "call": return calls.get(Integer.parseInt(words[1])).run(new Wire.Reader(wire.body));
+            case "call": case "update": case "merge": case "results":
+                return calls.get(Integer.parseInt(words[1])).run(words[0], new Wire.Reader(wire.body, 0));
             case "close":
                 calls.set(Integer.parseInt(words[1]), null).function.close();
                 return NOTHING;
@@ -124,13 +125,14 @@ public final class Main {
         List<SqlType> types = new ArrayList<>();
         for (int at = 3; at < words.length; at++) types.add(SqlType.parse(words[at]));
         if (words[0].equals("describe")) {
-            reply.addAll(List.of("", function instanceof TableFunction ? "table" : "scalar", String.valueOf(function.isDeterministic())));
+            reply.addAll(List.of("", Extraction.kind(function), String.valueOf(function.isDeterministic())));
             reply.addAll(Extraction.overloads(function));
         } else if (words[0].equals("infer")) {
             Optional<DataType> result = function.getTypeInference(SqlType::parse).outputTypeStrategy.inferType(() -> new ArrayList<>(types));
             reply.add(result.orElseThrow(() -> new Refusal("it has no result type for " + types)).toString());
         } else {
-            Call call = new Call(function, types.get(0), types.subList(1, types.size()));
+            SqlType result = types.remove(0);
+            Call call = function instanceof AggregateFunction ? new Aggregation((AggregateFunction<?, ?>) function, result, types) : new Call(function, result, types);
             call.open(new FunctionContext(parameters, jars));
             reply.add(String.valueOf(calls.size()));
             calls.add(call);
@@ -141,8 +143,7 @@ public final class Main {
     private UserDefinedFunction create(String name) throws ReflectiveOperationException {
         try {
             Class<?> found = Class.forName(name, true, jars);
-            if (AggregateFunction.class.isAssignableFrom(found)) throw new Refusal("an aggregate function in Java is not supported; write it in Rust or Python");
-            if (!UserDefinedFunction.class.isAssignableFrom(found)) throw new Refusal(name + " is neither a ScalarFunction nor a TableFunction of Flink");
+            if (!UserDefinedFunction.class.isAssignableFrom(found)) throw new Refusal(name + " is no ScalarFunction, TableFunction or AggregateFunction of Flink");
             return (UserDefinedFunction) found.getConstructor().newInstance();
         } catch (ClassNotFoundException error) {
             throw new Refusal("no jar has the class '" + name + "'; name its jar in USING JAR or ADD JAR");
@@ -156,7 +157,7 @@ public final class Main {
         StringBuilder text = new StringBuilder();
         int end = stack.length;
         while (end > 0 && stack[end - 1].getClassName().matches("(flott\\.host|jdk\\.internal\\.reflect|java\\.lang\\.reflect)\\..*")) end--;
-        for (int at = 0; at < Math.min(end, FRAMES_MAX); at++) text.append("\tat ").append(stack[at]).append('\n');
+        for (int at = 0; at < Math.min(end, FRAMES_MAX); at++) text.append("    at ").append(stack[at]).append('\n');
         return text.toString();
     }
 
@@ -167,11 +168,13 @@ public final class Main {
         StringBuilder text = new StringBuilder();
         boolean isMissing = error instanceof NoClassDefFoundError || error instanceof IncompatibleClassChangeError || error instanceof TypeNotPresentException;
         if (isMissing && message.contains("org.apache.flink.")) text.append("it uses a part of Flink that is not supported: ");
+        else if (isMissing) text.append("it uses a class that its jars lack: ");
         else if (error instanceof OutOfMemoryError) text.append("it ran out of memory; if it needs more, raise 'table.exec.function.memory': ");
         else text.append("it threw ");
         for (int depth = 0; error != null && depth < 8; error = error.getCause(), depth++) {
             text.append(depth > 0 ? "Caused by: " : "").append(String.format("%.1000s\n", error)).append(frames(error.getStackTrace()));
         }
+        if (isMissing) text.append("ADD JAR supplies a library; flink-dist has Flink's utilities and those that it bundles\n");
         return text.toString();
     }
 }

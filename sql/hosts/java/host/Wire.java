@@ -42,16 +42,23 @@ final class Wire {
         final int rows;
         private final ByteBuffer data;
         private final int start;
+        private final int end;
         private int node;
         private int buffer;
 
-        Reader(ByteBuffer data) {
+        Reader(ByteBuffer data, int from) {
             this.data = data;
-            start = 8 + data.getInt(4);
-            int batch = follow(field(follow(8), 2));
+            start = from + 8 + data.getInt(from + 4);
+            int message = follow(from + 8), batch = follow(field(message, 2));
+            end = start + (field(message, 3) == 0 ? 0 : data.getInt(field(message, 3)));
             rows = field(batch, 0) == 0 ? 0 : data.getInt(field(batch, 0));
             node = follow(field(batch, 1)) + 4;
             buffer = follow(field(batch, 2)) + 4;
+        }
+
+        /** The message after this one. */
+        Reader next() {
+            return new Reader(data, end);
         }
 
         private int follow(int at) {

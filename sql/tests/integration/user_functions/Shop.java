@@ -7,6 +7,7 @@ import org.apache.flink.api.java.tuple.Tuple2;
 import org.apache.flink.metrics.Counter;
 import org.apache.flink.table.annotation.*;
 import org.apache.flink.table.api.DataTypes;
+import org.apache.flink.table.api.dataview.*;
 import org.apache.flink.table.catalog.DataTypeFactory;
 import org.apache.flink.table.functions.*;
 import org.apache.flink.table.types.inference.TypeInference;
@@ -184,6 +185,112 @@ public class Shop {
 
     public static class Builts extends TableFunction<Built> {
         public void eval(String zone, Integer amount) { collect(new Built(zone, amount)); }
+    }
+
+    public static class Weights {
+        public long sum;
+        public int weight;
+    }
+
+    public static class Weighted extends AggregateFunction<Double, Weights> {
+        @Override
+        public Weights createAccumulator() { return new Weights(); }
+
+        @Override
+        public Double getValue(Weights all) { return all.weight == 0 ? null : (double) all.sum / all.weight; }
+
+        public void accumulate(Weights all, Long value, Integer weight) {
+            if (value == null) return;
+            all.sum += value * weight;
+            all.weight += weight;
+        }
+
+        public void retract(Weights all, Long value, Integer weight) { accumulate(all, value, -weight); }
+
+        public void merge(Weights all, Iterable<Weights> others) {
+            for (Weights other : others) {
+                all.sum += other.sum;
+                all.weight += other.weight;
+            }
+        }
+    }
+
+    public static class Ledger {
+        public MapView<String, Integer> counts = new MapView<>();
+        public ListView<Built> entries = new ListView<>();
+        public @DataTypeHint("DECIMAL(30, 3)") BigDecimal total = BigDecimal.ZERO;
+        public LocalDateTime latest = LocalDateTime.of(1900, 1, 1, 0, 0);
+        public long[] parities = new long[2];
+    }
+
+    public static class Summary extends AggregateFunction<String, Ledger> {
+        @Override
+        public Ledger createAccumulator() { return new Ledger(); }
+
+        public void accumulate(Ledger all, String zone, Integer amount, LocalDateTime time) throws Exception {
+            if (zone == null) return;
+            all.counts.put(zone, all.counts.contains(zone) ? all.counts.get(zone) + 1 : 1);
+            all.entries.add(new Built(zone, amount));
+            all.total = all.total.add(BigDecimal.valueOf(amount, 3));
+            all.latest = time.isAfter(all.latest) ? time : all.latest;
+            all.parities[amount % 2]++;
+        }
+
+        @Override
+        public String getValue(Ledger all) {
+            try {
+                Map<String, Integer> counts = new TreeMap<>();
+                all.counts.entries().forEach(entry -> counts.put(entry.getKey(), entry.getValue()));
+                int sum = 0;
+                for (Built entry : all.entries.get()) sum += entry.amount;
+                return counts + " " + sum + " " + all.total + " " + all.latest + " " + Arrays.toString(all.parities);
+            } catch (Exception error) {
+                throw new IllegalStateException(error);
+            }
+        }
+    }
+
+    @FunctionHint(accumulator = @DataTypeHint("ROW<n INT>"), output = @DataTypeHint("ROW<n INT>"))
+    public static class Arity extends AggregateFunction<Row, Row> {
+        @Override
+        public Row createAccumulator() { return Row.of(0); }
+
+        public void accumulate(Row all, String... texts) { all.setField(0, (Integer) all.getField(0) + texts.length); }
+
+        @Override
+        public Row getValue(Row all) { return all; }
+    }
+
+    public static class ByAmount implements Comparator<Built> {
+        @Override
+        public int compare(Built one, Built other) { return other.amount - one.amount; }
+    }
+
+    public static class Ranking {
+        public Set<Tuple2<String, Integer>> seen = new HashSet<>();
+        public PriorityQueue<Built> heap = new PriorityQueue<>(new ByAmount());
+    }
+
+    public static class Best extends AggregateFunction<String, Ranking> {
+        @Override
+        public Ranking createAccumulator() { return new Ranking(); }
+
+        public void accumulate(Ranking all, String zone, Integer amount) {
+            if (all.seen.add(Tuple2.of(zone, amount))) all.heap.add(new Built(zone, amount));
+        }
+
+        @Override
+        public String getValue(Ranking all) { return all.heap.isEmpty() ? null : all.heap.peek().zone + " of " + all.heap.size(); }
+    }
+
+    public static class Unstorable extends AggregateFunction<Integer, List<Object>> {
+        @Override
+        public List<Object> createAccumulator() { return new ArrayList<>(); }
+
+        public void accumulate(List<Object> all, String how) { all.add(how.equals("cycle") ? all : Thread.currentThread()); }
+
+        @Override
+        public Integer getValue(List<Object> all) { return all.size(); }
     }
 
     public static class Next extends ScalarFunction {

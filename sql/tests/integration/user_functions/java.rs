@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{FOLDER, fails, rows, session, tool};
+use super::{FOLDER, fails, folded, rows, session, tool};
 
 #[test]
 fn functions_answer_as_in_flink() {
@@ -15,10 +15,8 @@ fn functions_answer_as_in_flink() {
         let outcome = session.execute(&sql).unwrap_or_else(|error| panic!("{sql}\n{error}")).pop().unwrap();
         let Some(wanted) = answer["rows"].as_array() else { continue };
         let mut wanted = Vec::from_iter(wanted.iter().map(Value::to_string));
-        let mut found =
-            Vec::from_iter(outcome.rows.iter().map(|(_, values)| serde_json::to_string(values).unwrap()));
+        let found = folded(&outcome, |values| serde_json::to_string(values).unwrap());
         wanted.sort();
-        found.sort();
         assert_eq!(found, wanted, "{sql}");
         for (at, column) in outcome.columns.iter().enumerate() {
             assert_eq!(answer["names"][at], column.name, "{sql}");
@@ -34,10 +32,21 @@ fn functions_answer_as_in_flink() {
 }
 
 #[test]
+fn an_accumulator_keeps_its_comparator_and_finds_its_tuples() {
+    let Some(jar) = tool("jar") else { return };
+    let setup = format!(
+        "SET 'table.exec.batch-size' = '1'; CREATE FUNCTION best AS 'shop.Shop$Best' USING JAR '{jar}'"
+    );
+    let sql = "SELECT best(z, n) FROM (VALUES ('a', 1), ('b', 3), ('a', 1), ('c', 2)) AS v (z, n)";
+    assert_eq!(rows(&mut session(&setup), sql), ["b of 3"]);
+}
+
+#[test]
 fn a_bad_function_fails_its_job_with_its_name_and_stack() {
     let Some(jar) = tool("jar") else { return };
     let create = |name: &str| format!("CREATE FUNCTION my_{name} AS 'shop.Shop${name}';");
-    let mut session = session(&["Bad", "Next", "Async", "Absent", "Primitive"].map(create).concat());
+    let mut session =
+        session(&["Bad", "Next", "Async", "Absent", "Primitive", "Unstorable"].map(create).concat());
     let session = &mut session;
     fails(session, "SELECT my_bad('')", &["function 'my_bad'", "no jar has the class 'shop.Shop$Bad'"]);
     fails(session, "ADD JAR 'absent.jar'", &["cannot load absent.jar"]);
@@ -56,6 +65,12 @@ fn a_bad_function_fails_its_job_with_its_name_and_stack() {
     fails(session, "SELECT my_bad('halt')", &["function 'my_bad'", "exit status: 7"]);
     fails(session, "SELECT my_bad(1)", &["cannot be applied to (INT); it accepts (STRING)"]);
     fails(session, "SELECT my_primitive(ARRAY[1, CAST(NULL AS INT)])", &["NULL for a primitive int"]);
+    fails(
+        session,
+        "SELECT my_unstorable('thread')",
+        &["function 'my_unstorable'", "holds a java.lang.Thread"],
+    );
+    fails(session, "SELECT my_unstorable('cycle')", &["function 'my_unstorable'", "has a cycle"]);
     fails(session, "SELECT my_absent()", &["no jar has the class"]);
     fails(session, "SELECT my_async()", &["not supported", "AsyncScalarFunction"]);
     let small = "SET 'table.exec.function.memory' = '128 mb'; SELECT my_bad('grow')";

@@ -40,3 +40,14 @@ SELECT x.* FROM t, LATERAL TABLE(my_builts(s, n)) AS x;
 SELECT * FROM TABLE(my_split('only constants'));
 SELECT my_hinted(n) k, COUNT(*) c, my_hinted(MAX(s)) m FROM t WHERE my_hinted(n) > 1 GROUP BY my_hinted(n);
 SELECT reverse(s) a FROM t;
+CREATE TEMPORARY FUNCTION my_weighted AS 'shop.Shop$Weighted';
+CREATE TEMPORARY FUNCTION my_summary AS 'shop.Shop$Summary';
+CREATE TEMPORARY FUNCTION my_arity AS 'shop.Shop$Arity';
+CREATE TEMPORARY TABLE ticks (i INT, k AS MOD(i, 2), ts AS TO_TIMESTAMP_LTZ(i * i, 0), WATERMARK FOR ts AS ts - INTERVAL '1' HOUR)
+  WITH ('connector' = 'datagen', 'fields.i.kind' = 'sequence', 'fields.i.start' = '1', 'fields.i.end' = '9');
+SELECT my_weighted(n, 2) a, my_summary(s, n, ts) b, my_arity(s, 'x') c, my_weighted(DISTINCT MOD(n, 2), 1) e FROM t;
+SELECT my_weighted(total, k + 1) a FROM (SELECT k, SUM(i) total FROM ticks GROUP BY k);
+SELECT window_end, my_weighted(i, i) a FROM HOP(TABLE ticks, DESCRIPTOR(ts), INTERVAL '20' SECOND, INTERVAL '40' SECOND) GROUP BY window_start, window_end;
+SELECT my_weighted(i, i) a FROM ticks GROUP BY SESSION(ts, INTERVAL '10' SECOND);
+SELECT i, my_weighted(i, i) OVER (PARTITION BY k ORDER BY ts ROWS 2 PRECEDING) a FROM ticks;
+SELECT * FROM ticks MATCH_RECOGNIZE (ORDER BY ts MEASURES my_weighted(A.i, A.i) AS a PATTERN (A+ B) DEFINE A AS my_weighted(A.i, 1) < 4);
