@@ -202,10 +202,14 @@ impl Binder<'_> {
         check_size(operand.as_ref().map_or(0, Expr::size) * branches.len())?;
         let mut args = Vec::new();
         for branch in branches {
-            let when = self.bind(&branch.condition)?;
-            args.push(match &operand {
-                Some(operand) => Expr::call("=", vec![operand.clone(), when])?,
-                None => when,
+            args.push(match (&operand, alternatives(&branch.condition)) {
+                (Some(operand), Some(values)) => {
+                    Expr::call("IN", [vec![operand.clone()], self.all(&values)?].concat())?
+                }
+                (Some(operand), None) => {
+                    Expr::call("=", vec![operand.clone(), self.bind(&branch.condition)?])?
+                }
+                (None, _) => self.bind(&branch.condition)?,
             });
             args.push(self.bind(&branch.result)?);
         }
@@ -230,10 +234,7 @@ impl Binder<'_> {
                 AccessExpr::Dot(E::Identifier(name)) => {
                     field(value, &name.value).map_err(|error| located(name.span, error))?
                 }
-                AccessExpr::Subscript(ast::Subscript::Index { index }) => Expr::call(
-                    if value.ty.is_variant() { "$VARIANT_ITEM" } else { "$ITEM" },
-                    vec![value, self.bind(index)?],
-                )?,
+                AccessExpr::Subscript(ast::Subscript::Index { index }) => item(value, self.bind(index)?)?,
                 _ => {
                     return Err(Error::user(format!(
                         "{step} is not supported; use .field, [index] or ARRAY_SLICE"
@@ -349,6 +350,47 @@ fn as_call(node: &ast::Expr) -> Option<(&'static str, Vec<&ast::Expr>, bool)> {
 
 fn negate(is_negated: bool, expr: Result<Expr>) -> Result<Expr> {
     if is_negated { Expr::call("NOT", vec![expr?]) } else { expr }
+}
+
+/// The values of `WHEN 1, 2`.
+fn alternatives(when: &ast::Expr) -> Option<Vec<&ast::Expr>> {
+    let ast::Expr::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. }) = when
+    else {
+        return None;
+    };
+    let values = list.args.iter().map(|arg| match arg {
+        ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(value)) => Some(value),
+        _ => None,
+    });
+    (name.to_string() == "$ANY_OF").then(|| values.collect())?
+}
+
+/// `value[index]`. A row takes the name of a field, or its position from 1.
+fn item(value: Expr, index: Expr) -> Result<Expr> {
+    match &value.ty {
+        _ if value.ty.is_variant() => Expr::call("$VARIANT_ITEM", vec![value, index]),
+        Type::Row(fields) if !value.ty.is_bitmap() => {
+            let numbered = || {
+                fields.get(
+                    usize::try_from(index.as_i64().filter(|_| index.ty.is_integer())?)
+                        .ok()?
+                        .checked_sub(1)?,
+                )
+            };
+            let name =
+                index.as_str().map(String::from).or_else(|| Some(numbered()?.name.clone())).ok_or_else(
+                    || {
+                        Error::user(format!(
+                            "{} has no such field; write a name in quotes, or 1 to {}",
+                            value.ty,
+                            fields.len()
+                        ))
+                    },
+                )?;
+            field(value, &name)
+        }
+        _ => Expr::call("$ITEM", vec![value, index]),
+    }
 }
 
 fn field(row: Expr, name: &str) -> Result<Expr> {

@@ -6,8 +6,8 @@ use std::any::TypeId;
 use std::cell::Cell;
 
 use sqlparser::ast::{
-    BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, ObjectName, TypedString, UnaryOperator, Value,
+    BinaryOperator, CaseWhen, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
+    FunctionArgumentList, FunctionArguments, Ident, ObjectName, TypedString, UnaryOperator, Value,
 };
 use sqlparser::dialect::{Dialect, GenericDialect, Precedence};
 use sqlparser::keywords::Keyword;
@@ -96,6 +96,8 @@ impl Dialect for Flink {
             match (word.value.to_ascii_uppercase().as_str(), &p.peek_nth_token_ref(1).token) {
                 ("TABLE", _) => table_argument,
                 ("INTERVAL", _) => |p, _| p.parse_interval(),
+                ("CASE", _) if !p.sees("CASE WHEN") => simple_case,
+                ("GROUPING", _) if p.sees("GROUPING SETS") => |p, _| inner_sets(p),
                 ("CAST", Token::LParen) => |p, _| cast(p, CastKind::Cast),
                 ("TRY_CAST", Token::LParen) => |p, _| cast(p, CastKind::TryCast),
                 ("CEILING", Token::LParen) => |p, _| p.parse_ceil_floor_expr(true),
@@ -237,6 +239,37 @@ fn difference(p: &mut Parser) -> Option<Parsed<Expr>> {
         }
         Ok(call("$DIFFERENCE", span, vec![text(&unit), *left, *right]))
     }))
+}
+
+/// `CASE x WHEN 1, 2 THEN ..`. Several values become `$ANY_OF(1, 2)`.
+fn simple_case(p: &mut Parser, _: Span) -> Parsed<Expr> {
+    let (case_token, operand) = (p.get_current_token().clone().into(), Some(Box::new(p.parse_expr()?)));
+    let mut conditions = Vec::new();
+    while conditions.is_empty() || p.sees("WHEN") {
+        p.need("WHEN")?;
+        let (span, mut values) = (p.here(), p.parse_comma_separated(Parser::parse_expr)?);
+        let condition = if values.len() == 1 { values.remove(0) } else { call("$ANY_OF", span, values) };
+        p.need("THEN")?;
+        conditions.push(CaseWhen { condition, result: p.parse_expr()? });
+    }
+    let else_result = p.eat("ELSE").then(|| p.parse_expr().map(Box::new)).transpose()?;
+    Ok(Expr::Case {
+        case_token,
+        end_token: p.expect_keyword(Keyword::END)?.into(),
+        operand,
+        conditions,
+        else_result,
+    })
+}
+
+/// `GROUPING SETS` within others.
+fn inner_sets(p: &mut Parser) -> Parsed<Expr> {
+    p.need("SETS")?;
+    let set = |p: &mut Parser| match p.consume_tokens(&[Token::LParen, Token::RParen]) {
+        true => Ok(Vec::new()),
+        false => p.parse_expr().map(|set| if let Expr::Tuple(keys) = set { keys } else { vec![set] }),
+    };
+    p.list(set).map(Expr::GroupingSets)
 }
 
 /// `POSITION(part IN text [FROM start])`, or a plain call.

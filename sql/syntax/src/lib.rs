@@ -24,6 +24,7 @@ mod sources;
 mod statement;
 mod tokens;
 mod types;
+mod values;
 
 pub use canonical::canonical;
 pub use command::*;

@@ -15,7 +15,7 @@ use crate::script::{Piece, pieces};
 use crate::tokens::{ON_CONFLICT, tokenize};
 use crate::{
     Action, Command, Insert, OnConflict, Span, StatementKind, Write, alter, catalogs, create, hints, located,
-    missing, show,
+    missing, show, values,
 };
 
 /// The words offered for typos and completion, separated by spaces.
@@ -93,7 +93,8 @@ pub(crate) fn command(text: &str, at: Location) -> Result<Command> {
     let parse = || {
         let tokens = hints::rewrite(&tokenize(text, at)?)?;
         missing::refuse_known(&tokens)?;
-        attempt(&tokens).or_else(|error| advise(&tokens, error))
+        let with_bare_rows = || whole(&values::parenthesized(&tokens)?, statement).ok();
+        attempt(&tokens).or_else(|error| with_bare_rows().map_or_else(|| advise(&tokens, error), Ok))
     };
     let bare = bare_setting(text).map(Action::Plain).or_else(|| bare_jar(text));
     let mut action = bare.map_or_else(parse, Ok).map_err(|error| located(span, to_error(error)))?;

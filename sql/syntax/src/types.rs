@@ -46,9 +46,9 @@ fn part(p: &mut Parser, depth: usize, at: usize, required: &mut Paths) -> Parsed
     Ok(ty)
 }
 
-/// Parses an optional `[NOT] NULL`.
+/// Parses an optional `[NOT] NULL`. In JSON's functions, `NULL ON ..` may follow a type.
 pub(crate) fn not_null(p: &mut Parser) -> bool {
-    !p.eat("NULL") && p.eat("NOT NULL")
+    !p.sees("NULL ON") && !p.eat("NULL") && p.eat("NOT NULL")
 }
 
 fn height(ty: &Type) -> usize {

@@ -9,7 +9,7 @@ words! {
     /// The state backend, by its Flink name.
     StateBackend {
         /// In-memory tables only: the fastest, for state that fits.
-        HashMap = "hashmap",
+        HashMap = "hashmap" | "filesystem" | "jobmanager" | "memory",
         /// A cache in memory over RocksDB: state may be larger than memory, and checkpoints share files.
         RocksDb = "rocksdb",
         /// Flink's store with remote files; means RocksDB.

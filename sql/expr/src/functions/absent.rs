@@ -3,10 +3,7 @@
 /// What Flink has: names, separated by spaces, and why a call cannot run.
 const FLINKS: &[(&str, &str)] = &[
     ("ML_PREDICT ML_EVALUATE VECTOR_SEARCH", "there are no models; call yours from a user's function"),
-    (
-        "FROM_CHANGELOG TO_CHANGELOG",
-        "there are no process table functions; use a format of changes, such as debezium-json",
-    ),
+    ("FROM_CHANGELOG TO_CHANGELOG", "it gives a table; call it in FROM"),
     ("PRINT", "write to a table with the connector 'print'"),
     ("CURRENT_DATABASE", "this place has no catalog; write the name as a string"),
     ("CURRENT_WATERMARK", "this place has no watermark; call it in SELECT or WHERE"),

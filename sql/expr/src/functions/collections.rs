@@ -315,9 +315,9 @@ fn distinct(call: &Call) -> Output {
 fn slice(call: &Call) -> Output {
     let (first, last) = (call.number::<i64>(1), call.integer_or(2, i64::MAX));
     select(call, 0, |row, items| {
-        let [first, last] = [first(row), last(row)]
-            .map(|at| if at < 0 { at + items.len() as i64 + 1 } else { at }.max(1) as usize);
-        items.take(last).skip(first - 1)
+        let [first, last] =
+            [first(row), last(row)].map(|at| if at < 0 { at + items.len() as i64 + 1 } else { at });
+        items.take(if last < 0 { 0 } else { last.max(1) as usize }).skip(first.max(1) as usize - 1)
     })
 }
 

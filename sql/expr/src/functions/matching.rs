@@ -165,7 +165,8 @@ impl Pattern for Similar {
             plain += class.ok_or("write a named class within brackets, as in [[:ALPHA:]]")?.1;
             rest = after;
         }
-        to_regex(&unescape(&(plain + rest), args, "%_[]()|^-+*?{}")?).map(Similar)
+        // Unlike the standard, Flink lets a period match any character.
+        to_regex(&unescape(&(plain + rest), args, "%_[]()|^-+*?{}.")?).map(Similar)
     }
 }
 
