@@ -125,7 +125,7 @@ fetch_servers() {
 PACKAGES=(--locked --quiet --workspace --exclude flott-benches)
 # Those that tests run. The others measure rates, and are only linted.
 EXAMPLES=(--example executor_job)
-for example in batch_report fraud_alerts nexmark_windows page_views slow_service word_count; do EXAMPLES+=(--example "$example"); done
+for example in batch_report card_alerts fraud_alerts nexmark_windows page_views slow_service word_count; do EXAMPLES+=(--example "$example"); done
 
 FEATURES=(kafka avro protobuf columnar clickhouse elasticsearch hbase hive iceberg mongodb mysql postgres redis)
 

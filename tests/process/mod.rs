@@ -28,7 +28,9 @@ pub fn flott(arguments: &[&str]) -> Command {
 
 /// The path of an example, or of another program that the workspace builds.
 pub fn example(name: &str) -> PathBuf {
-    let is_example = root().join("examples").join(name).with_extension("rs").exists();
+    let is_example = ["examples", "sql/examples"]
+        .iter()
+        .any(|folder| root().join(folder).join(name).with_extension("rs").exists());
     built().join(if is_example { "examples" } else { "" }).join(name)
 }
 

@@ -5,6 +5,7 @@ mod functions;
 mod older_scripts;
 mod prompt;
 mod scripts;
+mod table_api;
 
 fn sql(arguments: &[&str]) -> std::process::Command {
     crate::process::flott(&[&["sql"], arguments].concat())
