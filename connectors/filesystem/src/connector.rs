@@ -53,6 +53,8 @@ pub struct Reading {
     pub reports_statistics: bool,
     /// Whether the query takes rows in any order.
     pub is_unordered: bool,
+    /// Whether the query takes its rows for changes.
+    pub is_journal: bool,
 }
 
 impl Reading {
@@ -149,6 +151,7 @@ fn parse(table: &TableInfo) -> Result<(Reading, Option<Writing>)> {
             .choice("source.report-statistics", &[("ALL", true), ("NONE", false)])?
             .unwrap_or(true),
         is_unordered: false,
+        is_journal: false,
         partitions,
     };
     if reading.changes() != Changelog::Append {

@@ -92,7 +92,7 @@ impl Source for FileSource {
             any_kind!(&mut files, files => *files = files.clone().split_bytes(SHARED_SPLIT_BYTES));
         }
         let files = any_kind!(files, files => files.enumerator(parallelism))?;
-        let is_ordered = self.reading.changes() != Changelog::Append;
+        let is_ordered = self.reading.is_journal || self.reading.changes() != Changelog::Append;
         Ok(Enumerator { files, is_ordered, cutting: is_shared.then_some(decoding), rest: None })
     }
 
@@ -196,6 +196,10 @@ impl Scan for Reading {
         let partitions = self.partitions.clone();
         let folders = FolderFilter::new(move |folder| filter(&partitions.values(folder)));
         Some(Box::new(Reading { folders, ..self.clone() }))
+    }
+
+    fn in_order(&self) -> Option<Box<dyn Scan>> {
+        Some(Box::new(Reading { is_journal: true, ..self.clone() }))
     }
 
     fn pushed_down(&self, pushdown: &Pushdown) -> Option<Box<dyn Scan>> {

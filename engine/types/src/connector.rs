@@ -149,6 +149,11 @@ pub trait Scan {
         None
     }
 
+    /// A scan that keeps the order in which the rows were written, if this one would not.
+    fn in_order(&self) -> Option<Box<dyn Scan>> {
+        None
+    }
+
     /// The size of a bounded table, if it can be estimated quickly. Only the client asks, so this may read files or ask
     /// a server, with a deadline.
     fn statistics(&self) -> Option<Statistics> {

@@ -7,6 +7,7 @@ pub mod aggregate;
 mod amend;
 pub mod bare;
 pub mod batch;
+pub mod changelog;
 pub mod conflict;
 pub mod convert;
 pub mod first;

@@ -12,6 +12,7 @@ use flott_dataflow::stage::Flow;
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
+use crate::row::with_time_origin;
 use crate::state::Ttl;
 
 /// The list state that holds a [`Signature`].
@@ -157,6 +158,7 @@ pub struct Runner {
     signature: Option<Signature>,
     inherited: Option<Inherited>,
     ttl: Ttl,
+    time_origin: String,
     operator: Option<Box<dyn Stateful>>,
     pause: Pause,
     /// A signal was forwarded and waits downstream, so nothing may be emitted.
@@ -183,6 +185,7 @@ impl Runner {
             signature: None,
             inherited: None,
             ttl: Ttl::default(),
+            time_origin: String::new(),
             operator: None,
             pause: Pause::None,
             is_forwarding: false,
@@ -191,6 +194,11 @@ impl Runner {
 
     pub fn expiring(self, ttl: Ttl) -> Self {
         Runner { ttl, ..self }
+    }
+
+    /// Names the columns and tables of its event times, for errors.
+    pub fn timed_by(self, time_origin: String) -> Self {
+        Runner { time_origin, ..self }
     }
 
     pub fn inheriting(self, inherited: Option<Inherited>) -> Self {
@@ -233,7 +241,7 @@ impl ColumnarOperator for Runner {
     fn process(&mut self, input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let operator = self.operator()?;
         while operator.resume(out)? {}
-        operator.process(input.into(), batch, out)
+        operator.process(input.into(), batch, out).map_err(|error| with_time_origin(error, &self.time_origin))
     }
 
     fn poll(&mut self, _now_ms: i64, _cx: &mut Context<'_>, out: &mut ColumnarOutput<'_>) -> Result<Flow> {

@@ -9,11 +9,12 @@ use flott_types::ZoneId;
 use serde::{Deserialize, Serialize};
 
 /// For suggestions. The batch size is a setting of the session.
-const KEYS: [&str; 15] = [
+const KEYS: [&str; 16] = [
     "table.exec.pattern.max-partial-matches",
     "table.exec.pattern.max-rows",
     "table.exec.state.ttl",
     "table.optimizer.former-planner",
+    "table.optimizer.former-windows",
     "table.exec.sink.conflict-timeout",
     "table.exec.sink.require-on-conflict",
     "table.exec.source.cdc-whole-rows",
@@ -67,6 +68,13 @@ pub struct PlannerSettings {
     pub max_partial_matches: Option<usize>,
     /// The most rows, or matches, that one key holds for a pattern.
     pub max_pattern_rows: Option<usize>,
+    /// Copies rows for each window in front of distinct counts, grouping sets and projections.
+    #[serde(default = "in_older_plans")]
+    pub has_former_windows: bool,
+}
+
+fn in_older_plans() -> bool {
+    true
 }
 
 /// Whether only punctuation tells a key from one of ours.
@@ -79,6 +87,10 @@ impl PlannerSettings {
     /// Whether the plan may use the operators of `flott_table::batch`.
     pub fn uses_batch_operators(&self) -> bool {
         self.is_batch && !self.is_former && !self.has_snapshots && !self.without_rules
+    }
+
+    pub(crate) fn slices_all_windows(&self) -> bool {
+        !self.is_former && !self.has_former_windows && !self.without_rules
     }
 
     /// Whether a plan that was made with these settings gives the rows that the others ask for.
@@ -98,8 +110,8 @@ impl PlannerSettings {
 
     /// These settings with the other's choice of rules.
     pub fn planning_as(&self, other: &Self) -> Self {
-        let &PlannerSettings { without_rules, uses_multi_join, is_former, .. } = other;
-        PlannerSettings { without_rules, uses_multi_join, is_former, ..self.clone() }
+        let &PlannerSettings { without_rules, uses_multi_join, is_former, has_former_windows, .. } = other;
+        PlannerSettings { without_rules, uses_multi_join, is_former, has_former_windows, ..self.clone() }
     }
 
     pub fn set(&mut self, key: &str, value: &str) -> Result<()> {
@@ -130,6 +142,7 @@ impl PlannerSettings {
             "table.exec.source.cdc-whole-rows" => self.trusts_whole_rows = either("false", "true")?,
             "table.exec.state.ttl" => self.state_ttl = duration()?,
             "table.optimizer.former-planner" => self.is_former = either("false", "true")?,
+            "table.optimizer.former-windows" => self.has_former_windows = either("false", "true")?,
             "table.optimizer.multi-join.enabled" => self.uses_multi_join = either("false", "true")?,
             "table.optimizer.rules-enabled" => self.without_rules = !either("false", "true")?,
             _ if is_known_key(key) => {}
@@ -166,6 +179,9 @@ impl PlannerSettings {
             "table.exec.legacy-cast-behaviour" => "a CAST that fails is an error; TRY_CAST gives NULL",
             "table.exec.sink.type-length-enforcer" if is("ignore") => return None,
             "table.exec.sink.type-length-enforcer" => "strings are neither cut nor padded",
+            "table.column-expansion-strategy" => {
+                "* includes all metadata columns; name the columns that you want"
+            }
             _ if is_known_key(key) => "Flott ignores this key of Flink",
             _ => return Some(format!("it is unknown; did you mean '{}'?", nearest_known_key(key))),
         };

@@ -157,12 +157,20 @@ fn strategy(
         let duration = || parse_duration(value).map_err(|why| Error::user(format!("option '{key}': {why}")));
         match &key[WATERMARK_OPTIONS.len()..] {
             "idle-timeout" => idle = duration()?,
+            // Either way a watermark follows its batch as soon as the task would wait.
+            "emit.strategy"
+                if ["on-event", "on-periodic"].contains(&&*value.to_lowercase().replace('_', "-")) => {}
+            "emit.strategy" => {
+                return Err(Error::user(format!(
+                    "option '{key}' is '{value}', but must be on-event or on-periodic"
+                )));
+            }
             "alignment.group" => group = Some(value),
             "alignment.max-drift" => drift = Some(duration()?),
             "alignment.update-interval" => interval = duration()?,
             _ => {
                 return Err(Error::user(format!(
-                    "unknown option '{key}'; after {WATERMARK_OPTIONS} use idle-timeout, alignment.group, alignment.max-drift or alignment.update-interval"
+                    "unknown option '{key}'; after {WATERMARK_OPTIONS} use idle-timeout, emit.strategy, alignment.group, alignment.max-drift or alignment.update-interval"
                 )));
             }
         }

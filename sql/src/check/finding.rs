@@ -99,7 +99,7 @@ impl Kind {
             Kind::SyntaxError => ("syntax error", "correct the statement at or just before this place"),
             Kind::UnknownName => ("unknown name", "correct the name, or define it first"),
             Kind::TypeError => ("type error", "CAST the value to the type that is needed"),
-            Kind::MissingFeature => ("missing Flink feature", "docs/book/sql.md lists what Flott has"),
+            Kind::MissingFeature => ("missing Flink feature", "docs/book/sql-flink.md lists what Flott has"),
             Kind::BadOption => ("bad option", "correct or remove the option"),
             Kind::InvalidStatement => ("invalid statement", "change the statement; see docs/book/sql.md"),
             Kind::UnreadableFile => ("unreadable file", "check the path and the permissions"),

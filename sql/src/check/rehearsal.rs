@@ -11,7 +11,7 @@ use flott_syntax::{
 use flott_types::connector::TableConnector;
 
 use super::connectors::{Complaint, Lenient, Log, UNKNOWN};
-use super::finding::{Finding, Kind};
+use super::finding::{Finding, Kind, Severity};
 use super::{Script, catalogs, excerpts};
 use crate::catalog::{Definition, Path, Resolver, Space};
 use crate::ddl::{NewTables, first_insert};
@@ -241,6 +241,20 @@ impl Rehearsal {
 
     /// `has_next` is `None` for a job that is only explained.
     fn job(&mut self, action: &Action, settings: &Resolved, has_next: Option<bool>) {
+        let first = self.found.len();
+        self.plan(action, settings, has_next);
+        // Planning ends at its first error, so each insert of a set then gets a plan of its own.
+        if let Action::Writes(writes) = action
+            && writes.len() > 1
+            && self.found[first..].iter().any(|finding| finding.kind.severity() == Severity::Obstacle)
+        {
+            for write in writes.iter().filter(|write| !matches!(write, Write::Create(_))) {
+                self.plan(&Action::Writes(vec![write.clone()]), settings, None);
+            }
+        }
+    }
+
+    fn plan(&mut self, action: &Action, settings: &Resolved, has_next: Option<bool>) {
         let (mut surveys, mut warnings) = (Vec::new(), Vec::new());
         let (catalogs, writes) =
             (&self.session.catalogs, if let Action::Writes(writes) = action { &writes[..] } else { &[] });

@@ -41,12 +41,10 @@ const OBJECTS: [(&str, &str); 6] = [
     ("CONNECTIONS", "tables hold their own options; see SHOW CREATE TABLE"),
 ];
 
-const TABLE_FUNCTIONS: [(&str, &str); 5] = [
+const TABLE_FUNCTIONS: [(&str, &str); 3] = [
     ("ML_PREDICT", AS_FUNCTION),
     ("ML_EVALUATE", AS_FUNCTION),
     ("VECTOR_SEARCH", "search from a Python or Java table function"),
-    ("FROM_CHANGELOG", "read the table with a format of changes, such as 'debezium-json'"),
-    ("TO_CHANGELOG", "write the table with a format of changes, such as 'debezium-json'"),
 ];
 
 fn starts_with(tokens: &[TokenWithSpan], words: &str) -> bool {

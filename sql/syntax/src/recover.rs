@@ -12,7 +12,7 @@ use crate::parse::{after, command, split};
 use crate::script::{Piece, pieces};
 use crate::sources::position;
 use crate::tokens::tokenize;
-use crate::{Command, ObjectKind, Span};
+use crate::{Command, ObjectKind, Span, located};
 
 /// Each costs another parse of the statement.
 const ERRORS_PER_STATEMENT_MAX: usize = 100;
@@ -91,6 +91,10 @@ fn statement(mut text: &str, mut at: Location, found: &mut Vec<Salvaged>) {
         let (before, rest) = text.split_at(start);
         (text, at) = (rest, before.chars().fold(at, after));
     }
+    let message = format!(
+        "after {ERRORS_PER_STATEMENT_MAX} missing semicolons, nothing is checked up to the next one; end each statement with one"
+    );
+    found.push(Salvaged::Error(located(Span::new(at, at), Error::user(message))));
 }
 
 /// Where a later line begins with `CREATE`, which no statement has in its middle.

@@ -57,3 +57,33 @@ fn bad_calls_and_values_are_named() {
         assert!(error.contains(wanted), "{call}: {error}");
     }
 }
+
+#[test]
+fn a_null_event_time_names_its_column_and_table() {
+    let table = "CREATE TABLE sales (i INT, ts AS TO_TIMESTAMP_LTZ(NULLIF(i, 2), 3), WATERMARK FOR ts AS ts)
+        WITH ('connector' = 'datagen', 'fields.i.kind' = 'sequence', 'fields.i.start' = '1', 'fields.i.end' = '3');";
+    for sql in [
+        "SELECT * FROM TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '1' HOUR)",
+        "SELECT COUNT(*) FROM sales GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)",
+        "SELECT SUM(i) OVER (ORDER BY ts) FROM sales",
+    ] {
+        let error = STREAMING.table(table, sql).unwrap_err();
+        assert!(error.contains("an event time from column 'i' of table 'sales' is NULL"), "{error}");
+    }
+}
+
+#[test]
+fn overlapping_windows_copy_no_rows() {
+    let table = "SET 'state.backend' = 'filesystem';
+        CREATE TABLE visits (who INT, page INT, ts TIMESTAMP(3), pt AS PROCTIME(), WATERMARK FOR ts AS ts)
+        WITH ('connector' = 'datagen', 'scan.watermark.emit.strategy' = 'on-event');";
+    for (time, keys) in [("ts", "page"), ("ts", "CUBE (page)"), ("pt", "page"), ("pt", "CUBE (page)")] {
+        let windows =
+            format!("CUMULATE(TABLE visits, DESCRIPTOR({time}), INTERVAL '1' SECOND, INTERVAL '1' DAY)");
+        let sql = format!(
+            "EXPLAIN SELECT COUNT(DISTINCT n) FROM (SELECT *, who + 1 AS n FROM {windows}) WHERE n > 0 GROUP BY window_start, window_end, {keys}"
+        );
+        let plan = STREAMING.table(table, &sql).unwrap().join("\n");
+        assert!(plan.contains("WindowAggregate") && !plan.contains("UA"), "{plan}");
+    }
+}

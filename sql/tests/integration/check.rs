@@ -164,6 +164,46 @@ fn all_bad_options_are_listed_and_the_columns_still_count() {
 }
 
 #[test]
+fn sets_and_patterns_list_all_their_obstacles() {
+    expect(
+        "EXECUTE STATEMENT SET BEGIN
+           INSERT INTO sink SELECT 1, 2 FROM HOP(TABLE orders, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '1' DAY);
+           INSERT INTO sink SELECT typo, 1 FROM orders;
+           INSERT INTO sink SELECT 1, 2 FROM CUMULATE(TABLE orders, DESCRIPTOR(ts), INTERVAL '1' SECOND, INTERVAL '1' DAY);
+         END;
+         SELECT * FROM orders MATCH_RECOGNIZE (ORDER BY ts MEASURES A.idd AS a, frob(B.id) AS b
+           PATTERN (A B) DEFINE A AS A.nope > 1, B AS NEXT(B.id) > 1);",
+        "obstacles",
+        &[
+            "invalid-statement@HOP", "unknown-name@typo", "invalid-statement@CUMULATE", "unknown-name@idd", "unknown-name@frob",
+            "unknown-name@nope", "missing-feature@NEXT",
+        ],
+    );
+}
+
+#[test]
+fn a_time_to_live_allows_a_join_without_an_equality() {
+    let join = "SELECT a.id FROM orders a JOIN orders b ON a.id = b.id OR a.buyer = b.buyer";
+    assert_eq!(report(join)["ok"], false);
+    assert_eq!(report(&format!("SET 'table.exec.state.ttl' = '1 min'; {join}"))["ok"], true);
+}
+
+#[test]
+fn it_says_where_it_gives_up() {
+    let report = report(&"SELECT 1 FROM orders WHERE id = 1\n".repeat(110));
+    assert!(report["obstacles"].to_string().contains("after 100 missing semicolons"), "{report:#}");
+}
+
+#[test]
+fn a_time_to_live_does_not_bound_a_pattern() {
+    let report = report(
+        "SET 'table.exec.state.ttl' = '1 h';
+         SELECT * FROM orders MATCH_RECOGNIZE (ORDER BY ts MEASURES A.id AS a PATTERN (A B) DEFINE A AS A.id > 1);",
+    );
+    assert!(report["warnings"][0]["remedy"].to_string().contains("WITHIN"), "{report:#}");
+}
+
+#[test]
 fn what_flink_has_is_no_typo() {
     let statements = [
         "CREATE MATERIALIZED TABLE m FRESHNESS = INTERVAL '1' MINUTE AS SELECT 1",
@@ -182,9 +222,8 @@ fn what_flink_has_is_no_typo() {
         "STOP JOB 'a' WITH SAVEPOINT",
         "SHOW PROCEDURES",
         "SET 'table.exec.emit.early-fire.enabled' = 'true'",
-        "SELECT * FROM orders /*+ OPTIONS('scan.watermark.emit.strategy' = 'on-event') */",
+        "SELECT * FROM orders /*+ OPTIONS('scan.auto-commit' = 'true') */",
         "SELECT * FROM ML_PREDICT(TABLE orders, MODEL m, DESCRIPTOR(buyer))",
-        "SELECT * FROM TO_CHANGELOG(input => TABLE orders)",
         "CREATE CATALOG p WITH ('type' = 'paimon')",
     ];
     expect(&statements.join(";\n"), "obstacles", &statements.map(|_| "missing-feature@"));

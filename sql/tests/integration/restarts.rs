@@ -31,7 +31,7 @@ const HASHMAP: Way =
     Way { name: "hashmap, 2 to 1 task", tasks: 1, more: "SET 'state.backend.type' = 'hashmap';", ..ROCKSDB };
 
 /// Each gives two integers and a string.
-const QUERIES: [&str; 20] = [
+const QUERIES: [&str; 23] = [
     "SELECT k, SUM(n) + AVG(n), MAX(s) FROM t GROUP BY k",
     "SELECT COUNT(DISTINCT k), COUNT(DISTINCT n) FILTER (WHERE k < 20), s FROM t GROUP BY s",
     "SELECT MOD(total, 7), MIN(total), MAX(s) FROM totals GROUP BY MOD(total, 7)",
@@ -65,6 +65,11 @@ const QUERIES: [&str; 20] = [
     "SELECT id, SUM(n) OVER w, MIN(s) OVER w FROM t WINDOW w AS (PARTITION BY s ORDER BY n, id ROWS 2 PRECEDING)",
     "WITH v AS (SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY id ORDER BY ts DESC) AS rn FROM t) WHERE rn = 1)
      SELECT a.id, b.k + e, b.s FROM t a LEFT JOIN v FOR SYSTEM_TIME AS OF a.ts b ON a.n = b.id, UNNEST(ARRAY[0, a.k]) AS u (e)",
+    "SELECT began, total, s FROM t MATCH_RECOGNIZE (PARTITION BY s ORDER BY ts MEASURES A.id AS began, SUM(B.n) AS total
+       PATTERN (A B+ C) WITHIN INTERVAL '5' MINUTE DEFINE B AS B.n > A.n AND COUNT(B.n) < 40)",
+    "SELECT VAR_POP(n) + CAST(PERCENTILE(n, 0.5) AS BIGINT), CARDINALITY(COLLECT(k)) + CHAR_LENGTH(LISTAGG(s)), s FROM t GROUP BY s",
+    "SELECT COUNT(DISTINCT n), STDDEV_POP(id), s FROM TABLE(CUMULATE(TABLE t, DESCRIPTOR(ts), INTERVAL '50' SECOND, INTERVAL '900' SECOND))
+     GROUP BY window_start, window_end, ROLLUP (s)",
 ];
 
 /// A query, and replacements in it after which its state would mean something else.

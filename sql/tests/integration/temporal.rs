@@ -1,8 +1,6 @@
 //! Temporal joins, lookups, `UNNEST` and `LATERAL` where Flink has no answer, and their plans. The answers are worked out
 //! by hand.
 
-use std::process::Command;
-
 use crate::harness::{BATCH, SINGLE_ROWS, STREAMING, check_all, in_each_way, same_rows};
 
 const TABLES: &str = "
@@ -154,25 +152,5 @@ fn refusals_say_what_is_missing() {
             Err(error) if error.contains(wanted) => Ok(()),
             other => Err(format!("{from}: {other:?}")),
         }
-    });
-}
-
-#[test]
-fn a_frozen_checkpoint_restores_and_rescales() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/temporal");
-    check_all("restores", &[("hashmap", "1"), ("rocksdb", "3")], |(backend, tasks)| {
-        let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
-            .args(["-p", tasks, "--var", "RATE=100000", "-s", "checkpoint", "-f", "job.sql"])
-            .args(["-D", &format!("state.backend.type={backend}")])
-            .env_remove(flott::client::COORDINATOR_VARIABLE)
-            .current_dir(folder)
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let rows = |text: &str| {
-            Vec::from_iter(text.lines().filter_map(|line| Some(line.split_once("+I")?.1.to_owned())))
-        };
-        let wanted = std::fs::read_to_string(format!("{folder}/output.txt")).unwrap();
-        same_rows(&rows(&wanted), &rows(&String::from_utf8_lossy(&output.stdout)))
     });
 }

@@ -350,6 +350,24 @@ impl Accumulators {
         rest
     }
 
+    /// Changes the result of a COUNT of values, without adding a row.
+    pub(crate) fn add_to_count(&self, value: &mut Vec<u8>, call: usize, more: i64) {
+        if value.is_empty() {
+            value.extend_from_slice(&self.empty);
+        }
+        if let Cell::Count(at) = self.calls[call].1 {
+            add_count(value, at, more);
+        }
+    }
+
+    pub(crate) fn clear_distinct_counts(&self, value: &mut [u8]) {
+        for (call, cell) in &self.calls {
+            if let (true, Cell::Count(at)) = (call.is_distinct, *cell) {
+                value[at..at + COUNT_BYTES].fill(0);
+            }
+        }
+    }
+
     /// Sets the encoded result of a MIN or MAX over retracting input.
     pub fn set_extreme(&self, value: &mut Vec<u8>, call: usize, encoded: &[u8]) {
         if let Cell::Encoded(part) = self.calls[call].1 {

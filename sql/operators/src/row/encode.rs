@@ -46,14 +46,23 @@ pub fn integers(column: &dyn Array) -> ScalarBuffer<i64> {
     buffer(column)
 }
 
+const BAD_TIME: &str =
+    "an event time is NULL or out of range; filter such rows out, or give the column a default with COALESCE";
+
+/// If the error is of a bad event time, adds where such times come from.
+pub fn with_time_origin(error: Error, origin: &str) -> Error {
+    match error.message() == BAD_TIME && !origin.is_empty() {
+        true => Error::bad_input(BAD_TIME.replacen(" is ", &format!(" from {origin} is "), 1)),
+        false => error,
+    }
+}
+
 /// The milliseconds of an event-time column.
 pub fn times(column: &dyn Array) -> Result<ScalarBuffer<i64>> {
     let times = integers(column);
     if column.null_count() > 0 || times.iter().fold(0, |bits, time| bits | time.unsigned_abs()) >= TIME_MAX_MS
     {
-        return Err(Error::bad_input(
-            "an event time is NULL or out of range; filter such rows out, or give the column a default with COALESCE",
-        ));
+        return Err(Error::bad_input(BAD_TIME));
     }
     Ok(times)
 }

@@ -8,8 +8,8 @@ mod encode;
 pub(crate) mod token;
 
 pub(crate) use decode::{Output, narrow};
-pub use encode::SortKey;
 pub(crate) use encode::{Encoder, Values, float_of, integers, put_unordered, times};
+pub use encode::{SortKey, with_time_origin};
 
 use flott_dataflow::columnar::RowKind;
 use flott_schema::Error;

@@ -4,6 +4,7 @@
 //! session's time zone.
 
 mod assign;
+mod distinct;
 mod grid;
 mod numbered;
 mod partials;
@@ -16,4 +17,4 @@ pub use grid::Grid;
 pub use session::Sessions;
 pub(crate) use shift::WallClock;
 pub use shift::{Delay, Shift};
-pub use sliced::Sliced;
+pub use sliced::{CountingDistinct, Sliced};

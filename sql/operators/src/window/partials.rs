@@ -2,6 +2,8 @@
 //!
 //! The states of open calls stay out of the table, so that they grow in place. A value has the number of its states instead.
 
+use arrow_buffer::BooleanBuffer;
+
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
 
@@ -39,17 +41,23 @@ impl Partials {
         take_int(&mut accumulators.generation(self.table.get(slot).2)) as usize
     }
 
-    pub fn add(&mut self, accumulators: &Accumulators, keys: &Keys, batch: &ChangeBatch) -> Result<()> {
-        let (slots, masks) = (keys.slots(&mut self.table)?, accumulators.masks(batch));
+    pub fn add(
+        &mut self,
+        accumulators: &Accumulators,
+        keys: &Keys,
+        batch: &ChangeBatch,
+        masks: &[BooleanBuffer],
+    ) -> Result<()> {
+        let slots = keys.slots(&mut self.table)?;
         if !self.open.is_empty() {
             let numbers = Vec::from_iter(self.table.slots().map(|slot| self.number(slot, accumulators)));
             let bytes = |open: &OpenCalls| numbers.iter().map(|number| open.bytes(*number)).sum::<usize>();
             let groups = Vec::from_iter(slots.iter().map(|slot| numbers[*slot as usize] as u32));
             let before = bytes(&self.open);
-            self.open.update(&groups, batch, &masks)?;
+            self.open.update(&groups, batch, masks)?;
             self.open_bytes = (self.open_bytes + bytes(&self.open)).saturating_sub(before);
         }
-        accumulators.add(&mut self.table, &slots, batch, &masks)
+        accumulators.add(&mut self.table, &slots, batch, masks)
     }
 
     /// Adds a value that [`Self::drain`] gave.

@@ -1,4 +1,4 @@
-//! Aggregates over aligned windows, without ever looking a key up in the backend.
+//! Aggregates over aligned windows, which look up nothing in the backend but distinct values.
 //!
 //! Rows are pre-aggregated by slice and key in memory. These partial results go to a time log when memory is
 //! full, at a barrier, or when due. A firing merges a window's slices, one key group at a time.
@@ -14,6 +14,7 @@ use flott_schema::Result;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
+use super::distinct::DistinctValues;
 use super::grid::{Grid, encode_bounds};
 use super::partials::{Partials, Wanted};
 use super::shift::{Shift, WallClock};
@@ -43,6 +44,10 @@ pub struct Sliced {
     pub output: Vec<Type>,
 }
 
+/// A [`Sliced`] whose DISTINCT calls are all counts. Their values are rows of a table, and no part of a slice.
+#[derive(Debug)]
+pub struct CountingDistinct(pub Sliced);
+
 struct Slicing {
     ctx: OperatorContext,
     spec: Sliced,
@@ -54,6 +59,7 @@ struct Slicing {
     allowance: HashMap<(u16, i64), usize>,
     must_compact: bool,
     merged: Partials,
+    distinct: Option<DistinctValues>,
     wall: WallClock,
     /// In window time, like the slices.
     clock: Clock,
@@ -64,7 +70,23 @@ struct Slicing {
 
 impl Spec for Sliced {
     fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        let accumulators = Accumulators::merging(&self.calls);
+        self.start(ctx, Accumulators::merging(&self.calls), None)
+    }
+}
+
+impl Spec for CountingDistinct {
+    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+        self.0.start(ctx, Accumulators::new(&self.0.calls, false), Some(DistinctValues::open(ctx, &self.0)?))
+    }
+}
+
+impl Sliced {
+    fn start(
+        &self,
+        ctx: &OperatorContext,
+        accumulators: Accumulators,
+        distinct: Option<DistinctValues>,
+    ) -> Result<Box<dyn Stateful>> {
         Ok(Box::new(Slicing {
             ctx: ctx.clone(),
             spec: self.clone(),
@@ -74,6 +96,7 @@ impl Spec for Sliced {
             allowance: HashMap::new(),
             must_compact: false,
             merged: Partials::new(&accumulators)?,
+            distinct,
             accumulators,
             wall: self.shift.wall_clock(),
             clock: Clock::open(ctx)?,
@@ -83,7 +106,7 @@ impl Spec for Sliced {
     }
 }
 
-fn log(slices: &mut TimeLog, group: u16, slice: i64, key: &[u8], value: &[u8]) -> Result<()> {
+pub(super) fn log(slices: &mut TimeLog, group: u16, slice: i64, key: &[u8], value: &[u8]) -> Result<()> {
     slices.push(group, slice, |chunk| [key, value].into_iter().for_each(|part| put_bytes(part, chunk)))
 }
 
@@ -93,6 +116,7 @@ impl Slicing {
         if self.allowance.len() > TRACKED_MAX {
             self.allowance.clear();
         }
+        self.distinct.iter_mut().try_for_each(DistinctValues::spill)?;
         self.partial.drain(&self.accumulators, Wanted::States, |group, mut key, value| {
             let slice = take_int(&mut key);
             let left = self.allowance.entry((group, slice)).or_insert(GROWTH * COMPACTED_BYTES_MIN);
@@ -139,10 +163,16 @@ impl Slicing {
         }
         let next = self.clock.groups().filter_map(|group| Some((self.next_end(group)?, group))).min();
         let Some((end, group)) = next.filter(|(end, _)| end - 1 <= until) else {
+            self.clock.advance(until);
+            self.output.flush(out)?;
+            if let Some(distinct) = &mut self.distinct
+                && distinct.expire(until)?
+            {
+                return Ok(true);
+            }
             let first = next.map_or(i64::MAX, |(end, _)| end).min(self.first_partial);
             self.next_due = if first == i64::MAX { first } else { first - 1 };
-            self.clock.advance(until);
-            return self.output.flush(out).map(|()| false);
+            return Ok(false);
         };
         let grid = self.spec.grid;
         let (start, next_start) = (grid.start_of(end), grid.start_of(end + grid.step));
@@ -150,14 +180,29 @@ impl Slicing {
         let carries = next_start == start;
         self.merge(group, i64::MIN..=end, Some(if carries { end } else { next_start }))?;
         self.allowance.remove(&(group, end));
-        let (mut window, mut results) = (Vec::new(), Vec::new());
+        if let Some(distinct) = &mut self.distinct {
+            let accumulators = &self.accumulators;
+            distinct.fire(accumulators, (group, end), |key, counts| {
+                self.merged.merge(accumulators, group, key, counts)
+            })?;
+        }
+        let (mut window, mut results, mut carried) = (Vec::new(), Vec::new(), Vec::new());
         encode_bounds(self.wall.bounds(start, end), &mut window);
         let wanted = if carries { Wanted::Both } else { Wanted::Results };
         self.merged.drain(&self.accumulators, wanted, |_, key, value| {
             results.clear();
             self.accumulators.results(value, &mut results)?;
             self.output.emit(RowKind::Insert, &[key, &results, &window], out)?;
-            if carries { log(&mut self.slices, group, end, key, value) } else { Ok(()) }
+            match &self.distinct {
+                _ if !carries => Ok(()),
+                // Distinct counts come from their deltas again.
+                Some(_) => {
+                    value.clone_into(&mut carried);
+                    self.accumulators.clear_distinct_counts(&mut carried);
+                    log(&mut self.slices, group, end, key, &carried)
+                }
+                None => log(&mut self.slices, group, end, key, value),
+            }
         })?;
         self.clock.advance_group(group, end - 1);
         Ok(true)
@@ -189,16 +234,22 @@ impl Stateful for Slicing {
         };
         self.first_partial = slices.iter().copied().fold(self.first_partial, i64::min);
         self.next_due = self.next_due.min(self.first_partial - 1);
+        let mut masks = self.accumulators.masks(&batch);
+        if let Some(distinct) = &mut self.distinct {
+            distinct.add(&self.ctx, &self.accumulators, (&batch, &slices), &mut masks)?;
+        }
         self.partial.add(
             &self.accumulators,
             &Keys::prefixed(Some(slices), &batch, keys, &self.ctx)?,
             &batch,
+            &masks,
         )?;
+        let bytes = self.partial.bytes() + self.distinct.as_ref().map_or(0, DistinctValues::bytes);
         if self
             .ctx
             .state
             .as_ref()
-            .is_some_and(|state| self.partial.bytes() > PARTIAL_BYTES_MAX.min(state.budget_bytes() / 2))
+            .is_some_and(|state| bytes > PARTIAL_BYTES_MAX.min(state.budget_bytes() / 2))
         {
             self.spill()?;
         }
@@ -228,6 +279,7 @@ impl Stateful for Slicing {
 
     fn freeze(&mut self) -> Result<()> {
         self.slices.hold();
+        self.distinct.iter_mut().try_for_each(DistinctValues::freeze)?;
         self.spill()?;
         self.slices.freeze()?;
         self.clock.freeze()

@@ -7,7 +7,7 @@ use flott_syntax::{Span, located};
 use flott_table::aggregate::{Bits, Function, UserAggregate};
 use flott_types::Type;
 
-use super::binder::{error, unsupported};
+use super::binder::{error, unsupported_aggregate};
 use super::calls::{OF_OVER, arguments, positional};
 use super::scope::{AGGREGATE, Clause, DEFERRED, boolean};
 use crate::exprs::{columns, intern};
@@ -81,7 +81,7 @@ fn packed(function: Function, arguments: &[Expr], ignores_nulls: bool) -> Result
 
 /// Whether a call has DISTINCT, and whether it has IGNORE NULLS.
 fn modifiers(function: Function, name: &str, call: &ast::Function) -> Result<(bool, bool)> {
-    let refusal = || unsupported(call.name.span(), format!("this form of {name}"));
+    let refusal = || unsupported_aggregate(call.name.span(), format!("this form of {name}"));
     let FunctionArguments::List(list) = &call.args else { return Err(refusal()) };
     let nulls = match &list.clauses[..] {
         [] => call.null_treatment,

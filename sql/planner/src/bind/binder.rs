@@ -86,7 +86,19 @@ pub fn error(span: Span, message: impl Into<String>) -> Error {
 }
 
 pub fn unsupported(span: Span, what: impl Display) -> Error {
-    error(span, format!("{what} is not supported; docs/book/sql.md lists what is"))
+    refusal(span, what, "sql")
+}
+
+pub fn unsupported_aggregate(span: Span, what: impl Display) -> Error {
+    refusal(span, what, "sql-aggregates")
+}
+
+pub fn unsupported_pattern(span: Span, what: impl Display) -> Error {
+    refusal(span, what, "patterns")
+}
+
+fn refusal(span: Span, what: impl Display, page: &str) -> Error {
+    error(span, format!("{what} is not supported; docs/book/{page}.md lists what is"))
 }
 
 impl Planner<'_> {

@@ -90,3 +90,37 @@ pub fn as_path(expr: &ast::Expr) -> Option<&[ast::Ident]> {
         _ => None,
     }
 }
+
+/// The items of `(a, b)`, or else the expression alone.
+pub fn members(expr: &ast::Expr) -> &[ast::Expr] {
+    if let ast::Expr::Tuple(all) = expr { all } else { std::slice::from_ref(expr) }
+}
+
+/// The argument for each parameter. `None` if one is surplus, unknown or repeated.
+pub fn by_parameter<'a>(
+    arguments: &'a [FunctionArg],
+    parameters: &[&str],
+) -> Option<Vec<Option<&'a ast::Expr>>> {
+    let mut ordered = vec![None; parameters.len()];
+    for (position, argument) in arguments.iter().enumerate() {
+        let (at, value) = match argument {
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => (position, value),
+            FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }
+            | FunctionArg::ExprNamed {
+                name: ast::Expr::Identifier(name),
+                arg: FunctionArgExpr::Expr(value),
+                ..
+            } => (parameters.iter().position(|one| one.eq_ignore_ascii_case(&name.value))?, value),
+            _ => return None,
+        };
+        if ordered.get_mut(at)?.replace(value).is_some() {
+            return None;
+        }
+    }
+    Some(ordered)
+}
+
+/// The arguments, if this is a call of `wanted`, such as `DESCRIPTOR`.
+pub fn inside<'a>(expr: &'a ast::Expr, wanted: &str) -> Option<Vec<&'a ast::Expr>> {
+    positional(as_function(expr).filter(|(name, _)| name == wanted)?.1).ok()
+}

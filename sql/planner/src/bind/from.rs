@@ -127,7 +127,10 @@ impl Binder<'_> {
 
     fn table_factor(&mut self, factor: &TableFactor, is_lookup: bool) -> Result<(Rel, Names)> {
         if let Some(Call { name, args, alias, with_ordinality: false }) = Call::of(factor) {
-            let rel = self.table_function(&last_name(name).to_uppercase(), args, name.span())?;
+            let rel = match &*last_name(name).to_uppercase() {
+                upper @ ("TO_CHANGELOG" | "FROM_CHANGELOG") => self.changelog(upper, args, name.span())?,
+                upper => self.table_function(upper, args, name.span())?,
+            };
             return aliased(rel, Vec::new(), "", alias);
         }
         let mut qualifiers = Vec::new();

@@ -1,13 +1,15 @@
 //! `GROUP BY`, with `ROLLUP`, `CUBE` and `GROUPING SETS`.
 
+mod windowed;
+
 use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
 use flott_syntax::ast::{self, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unsupported};
-use super::calls::as_function;
+use super::binder::{Binder, error, unsupported_aggregate};
+use super::calls::{as_function, members, positional};
 use super::former::refusal;
 use super::scope::{Clause, DEFERRED};
 use crate::exprs::intern;
@@ -30,28 +32,47 @@ pub fn set_number() -> Expr {
     Expr::column(DEFERRED - 1, Type::BigInt)
 }
 
+type Sets<'a> = Vec<Vec<&'a ast::Expr>>;
+
+fn rollup<'a>(parts: &[&'a [ast::Expr]]) -> Sets<'a> {
+    (0..=parts.len()).rev().map(|end| parts[..end].iter().copied().flatten().collect()).collect()
+}
+
+fn cube<'a>(parts: &[&'a [ast::Expr]], element: &ast::Expr) -> Result<Sets<'a>> {
+    if parts.len() > SETS_MAX.ilog2() as usize {
+        return Err(too_many(element.span()));
+    }
+    let chosen = |bits: usize| parts.iter().enumerate().filter(move |(at, _)| bits >> at & 1 == 0);
+    Ok((0..1 << parts.len()).map(|bits| chosen(bits).flat_map(|(_, keys)| *keys).collect()).collect())
+}
+
 /// The sets that one element of `GROUP BY` stands for.
-fn sets_of(element: &ast::Expr) -> Result<Vec<Vec<&ast::Expr>>> {
+fn sets_of(element: &ast::Expr) -> Result<Sets<'_>> {
     Ok(match element {
-        ast::Expr::Tuple(all) => vec![all.iter().collect()],
-        ast::Expr::Rollup(all) => {
-            (0..=all.len()).rev().map(|end| all[..end].iter().flatten().collect()).collect()
-        }
-        ast::Expr::Cube(all) if all.len() > SETS_MAX.ilog2() as usize => {
-            return Err(too_many(element.span()));
-        }
-        ast::Expr::Cube(all) => {
-            let chosen = |bits: usize| all.iter().enumerate().filter(move |(at, _)| bits >> at & 1 == 0);
-            (0..1 << all.len()).map(|bits| chosen(bits).flat_map(|(_, keys)| keys).collect()).collect()
-        }
+        ast::Expr::Rollup(all) => rollup(&Vec::from_iter(all.iter().map(Vec::as_slice))),
+        ast::Expr::Cube(all) => cube(&Vec::from_iter(all.iter().map(Vec::as_slice)), element)?,
         ast::Expr::GroupingSets(all) => {
-            let mut calls = all.iter().flatten().filter_map(as_function);
-            if let Some((name, call)) = calls.find(|(name, _)| matches!(&**name, "ROLLUP" | "CUBE")) {
-                return Err(unsupported(call.name.span(), format!("{name} inside GROUPING SETS")));
+            let mut sets = Vec::new();
+            for set in all {
+                match &set[..] {
+                    // Here the parser takes them for calls.
+                    [only]
+                        if let Some((name, call)) = as_function(only)
+                            && matches!(&*name, "ROLLUP" | "CUBE") =>
+                    {
+                        let parts = Vec::from_iter(positional(call)?.into_iter().map(members));
+                        sets.extend(if name == "CUBE" { cube(&parts, only)? } else { rollup(&parts) });
+                    }
+                    [inner @ ast::Expr::GroupingSets(_)] => sets.extend(sets_of(inner)?),
+                    keys => sets.push(keys.iter().collect()),
+                }
+                if sets.len() > SETS_MAX {
+                    return Err(too_many(element.span()));
+                }
             }
-            all.iter().map(|set| set.iter().collect()).collect()
+            sets
         }
-        key => vec![vec![key]],
+        keys => vec![members(keys).iter().collect()],
     })
 }
 
@@ -87,7 +108,10 @@ impl Clause<'_, '_> {
         }
         if let Some((name, call)) = window {
             if sets.len() > 1 {
-                return Err(unsupported(call.name.span(), format!("GROUP BY {name}(..) with grouping sets")));
+                return Err(unsupported_aggregate(
+                    call.name.span(),
+                    format!("GROUP BY {name}(..) with grouping sets"),
+                ));
             }
             let (arguments, width) = (self.scalars(call)?, rel.width());
             let partition = if name == "SESSION" { keys.clone() } else { Vec::new() };
@@ -194,7 +218,10 @@ impl Grouping {
         binder: &mut Binder,
         span: Span,
     ) -> Result<Rel> {
-        if self.sets.len() == 1 {
+        if let Some(grouped) = self.over_slices(&rel, calls.clone(), binder, span)? {
+            self.keys.extend((self.sets.len() > 1).then(set_number));
+            return Ok(grouped);
+        } else if self.sets.len() == 1 {
             return Ok(rel.group(self.keys.clone(), calls));
         }
         let (mut values, first) = (Vec::new(), self.keys.len() + 1);

@@ -3,6 +3,7 @@
 mod aggregates;
 mod binder;
 mod calls;
+mod changelog;
 mod event_time;
 mod former;
 mod from;

@@ -10,7 +10,7 @@ use flott_table::over::{Extent, Offset, Pick, Unit};
 use flott_types::Type;
 
 use self::window::Window;
-use super::binder::{error, unsupported};
+use super::binder::{error, unsupported_aggregate};
 use super::calls::{arguments, positional};
 use super::names::Names;
 use super::scope::{Clause, DEFERRED, Deferred, boolean};
@@ -48,7 +48,8 @@ fn skips_nulls(name: &str, call: &ast::Function) -> Result<Option<bool>> {
         }
         _ => None,
     };
-    let treatment = treatment.ok_or_else(|| unsupported(call.name.span(), format!("this form of {name}")))?;
+    let treatment =
+        treatment.ok_or_else(|| unsupported_aggregate(call.name.span(), format!("this form of {name}")))?;
     Ok(treatment.map(|treatment| treatment == NullTreatment::IgnoreNulls))
 }
 
@@ -56,7 +57,9 @@ fn skips_nulls(name: &str, call: &ast::Function) -> Result<Option<bool>> {
 fn whole_number(what: &str, value: &Expr, least: i64, span: Span) -> Result<i64> {
     match value.as_i64().filter(|_| value.ty.is_integer()) {
         Some(number) if number >= least => Ok(number),
-        None if !columns([value]).is_empty() => Err(unsupported(span, format!("{what} that is no constant"))),
+        None if !columns([value]).is_empty() => {
+            Err(unsupported_aggregate(span, format!("{what} that is no constant")))
+        }
         _ if least < 0 => Err(error(span, format!("{what} must be a whole number"))),
         _ => Err(error(span, format!("{what} must be a whole number of at least {least}"))),
     }
@@ -112,7 +115,7 @@ impl Clause<'_, '_> {
                 return Err(error(span, format!("{name} takes no frame; remove ROWS or RANGE")));
             }
             if skips_nulls(name, call)? == Some(true) || call.filter.is_some() {
-                return Err(unsupported(span, format!("{name} with IGNORE NULLS or FILTER")));
+                return Err(unsupported_aggregate(span, format!("{name} with IGNORE NULLS or FILTER")));
             }
             if window.order.is_empty() && name != "ROW_NUMBER" {
                 return Err(error(span, format!("{name} needs an order; write OVER (.. ORDER BY ..)")));

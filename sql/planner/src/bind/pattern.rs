@@ -11,7 +11,7 @@ use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, Spanned, TableFactor
 use flott_syntax::{Span, pattern};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unsupported};
+use super::binder::{Binder, error, unsupported_pattern};
 use super::calls::last_name;
 use super::event_time::with_event_time;
 use super::names::Names;
@@ -39,7 +39,7 @@ impl Binder<'_> {
         };
         let span = order_by.first().map_or_else(|| table.span(), |key| key.expr.span());
         if let Some(ast::RowsPerMatch::AllRows(_)) = rows_per_match {
-            return Err(unsupported(span, "ALL ROWS PER MATCH"));
+            return Err(unsupported_pattern(span, "ALL ROWS PER MATCH"));
         }
         let (input, names) = self.match_input(table)?;
         self.count(1, span)?;
@@ -65,12 +65,14 @@ impl Binder<'_> {
         }
         let mut scope =
             Navigation::new(self, &names, &parsed, found.time.as_ref().map(|time| time.ty.clone()));
-        let mut conditions = Vec::new();
+        let mut results = Vec::new();
         for (variable, definition) in &parsed.definitions {
-            conditions.push(boolean(scope.bind(definition, Some(*variable))?, definition)?);
+            results.push(scope.bind(definition, Some(*variable)).and_then(|test| boolean(test, definition)));
         }
-        let bound =
-            measures.iter().map(|measure| scope.bind(&measure.expr, None)).collect::<Result<Vec<_>>>()?;
+        results.extend(measures.iter().map(|measure| scope.bind(&measure.expr, None)));
+        let (reads, keys) = (scope.reads, partition.len());
+        let mut conditions = self.all_or_first(results)?;
+        let bound = conditions.split_off(parsed.definitions.len());
         let mut columns: Vec<String> =
             partition.iter().filter_map(|key| Some(input.fields[key.as_column()?].name.clone())).collect();
         for ast::Measure { alias, .. } in measures {
@@ -85,7 +87,6 @@ impl Binder<'_> {
         if columns.is_empty() {
             return Err(error(span, "MATCH_RECOGNIZE gives no columns; add MEASURES"));
         }
-        let (reads, keys) = (scope.reads, partition.len());
         let found = Match {
             partition,
             time: found.time.take(),
@@ -97,7 +98,7 @@ impl Binder<'_> {
             measures: bound.clone(),
         };
         if found.exprs().into_iter().any(has_parameter) {
-            return Err(unsupported(span, "a column of the outer query in MATCH_RECOGNIZE"));
+            return Err(unsupported_pattern(span, "a column of the outer query in MATCH_RECOGNIZE"));
         }
         let rel = input.recognize(Rc::new(found)).at(span);
         // Only in a projection is it a time attribute.

@@ -186,6 +186,9 @@ impl Binder<'_> {
                     _ => compare_counts(both, *op == SetOperator::Intersect, is_all, right.span()),
                 }
             }
+            SetExpr::Table(_) => {
+                Err(error(body.span(), "TABLE is not supported: write SELECT * FROM the table"))
+            }
             other => Err(unsupported(other.span(), "this kind of query")),
         }
     }

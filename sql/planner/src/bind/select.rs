@@ -201,9 +201,7 @@ impl Binder<'_> {
         if is_grouped {
             refuse_row_numbers(&in_aggregates)?;
             rel = stage.apply(rel, in_aggregates, &[])?;
-            for expr in
-                aggregates.iter_mut().flat_map(|call| call.argument.iter_mut().chain(&mut call.filter))
-            {
+            for expr in aggregates.iter_mut().flat_map(|call| call.exprs_mut()) {
                 *expr = stage.rewrite(expr, span)?;
             }
             stage.restart();

@@ -3,12 +3,12 @@
 use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
-use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr};
+use flott_syntax::ast::{self, FunctionArg};
 use flott_table::window::{Grid, Shift};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unknown, unsupported};
-use super::calls::{as_function, as_path, positional};
+use super::binder::{Binder, error, unknown, unsupported_aggregate};
+use super::calls::{as_path, by_parameter, inside, members};
 use super::names::Names;
 use super::scope::Clause;
 use crate::logical::{Rel, Role, Window, Windowing};
@@ -39,45 +39,39 @@ impl Binder<'_> {
         let usage = || {
             error(span, format!("expected {name}(TABLE t, DESCRIPTOR(time), {})", parameters[2..].join(", ")))
         };
-        let mut ordered = vec![None; arguments.len()];
-        for (position, argument) in arguments.iter().enumerate() {
-            let (at, value) = match argument {
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => (Some(position), value),
-                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }
-                | FunctionArg::ExprNamed {
-                    name: ast::Expr::Identifier(name),
-                    arg: FunctionArgExpr::Expr(value),
-                    ..
-                } => (parameters.iter().position(|one| one.eq_ignore_ascii_case(&name.value)), value),
-                _ => return Err(usage()),
-            };
-            *at.and_then(|at| ordered.get_mut(at)).ok_or_else(usage)? = Some(value);
-        }
-        let ordered: Vec<&ast::Expr> = ordered.into_iter().collect::<Option<_>>().ok_or_else(usage)?;
+        let ordered = by_parameter(arguments, parameters).ok_or_else(usage)?;
+        let ordered: Vec<&ast::Expr> =
+            ordered.into_iter().take(arguments.len()).collect::<Option<_>>().ok_or_else(usage)?;
         let [data, time, intervals @ ..] = &ordered[..] else { return Err(usage()) };
-        let inside = |expr, wanted: &str| {
-            positional(as_function(expr).filter(|(name, _)| name == wanted).ok_or_else(usage)?.1)
-        };
-        let data =
-            if matches!(data, ast::Expr::Subquery(_)) { vec![*data] } else { inside(*data, "$TABLE")? };
-        let ([table, partition @ ..], [time]) = (&data[..], &inside(*time, "DESCRIPTOR")?[..]) else {
-            return Err(usage());
-        };
-        let rel = match table {
-            ast::Expr::Subquery(query) => self.query(query)?,
-            _ => {
-                self.relation(&as_path(table).ok_or_else(usage)?.to_vec().into(), Default::default(), None)?.0
-            }
-        };
+        let [time] = &inside(time, "DESCRIPTOR").ok_or_else(usage)?[..] else { return Err(usage()) };
+        let (rel, partition) = self.table_argument(data)?.ok_or_else(usage)?;
         let names = Names::of("", &rel);
         let mut clause = Clause::new(self, &names);
         let values: Vec<Expr> =
             [time].into_iter().chain(intervals).map(|value| clause.scalar(value)).collect::<Result<_>>()?;
-        let partition = partition
-            .iter()
-            .flat_map(|key| if let ast::Expr::Tuple(all) = key { all } else { std::slice::from_ref(*key) });
-        let partition = partition.map(|key| clause.scalar(key)).collect::<Result<_>>()?;
+        let partition =
+            partition.into_iter().flat_map(members).map(|key| clause.scalar(key)).collect::<Result<_>>()?;
         self.window(rel, name, &values, partition, span)
+    }
+
+    /// The rows of `TABLE t` or of a query, and the keys of its `PARTITION BY`.
+    pub(super) fn table_argument<'a>(
+        &mut self,
+        data: &'a ast::Expr,
+    ) -> Result<Option<(Rel, Vec<&'a ast::Expr>)>> {
+        let parts = if matches!(data, ast::Expr::Subquery(_)) {
+            vec![data]
+        } else {
+            inside(data, "$TABLE").unwrap_or_default()
+        };
+        let rel = match parts.first() {
+            Some(ast::Expr::Subquery(query)) => self.query(query)?,
+            Some(table) if let Some(path) = as_path(table) => {
+                self.relation(&path.to_vec().into(), Default::default(), None)?.0
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some((rel, parts[1..].to_vec())))
     }
 
     /// `arguments` are the time and the intervals.
@@ -109,6 +103,9 @@ impl Binder<'_> {
         let (role, settings) = (rel.role_of(time), self.planner.settings);
         let is_processing_time = role == Role::ProcessingTime;
         let (ty, shift) = match time.ty {
+            _ if rel.updates && rel.was_processing_time(time) => {
+                return Err(unsupported_aggregate(span, "a processing-time window over an updating table"));
+            }
             _ if !rel.is_batch && !is_processing_time && !role.is_row_time() => {
                 return Err(error(
                     span,
@@ -138,13 +135,10 @@ impl Binder<'_> {
             })),
         };
         let windowing = match (name, &intervals[..]) {
-            _ if rel.updates && is_processing_time => {
-                return Err(unsupported(span, "a processing-time window over an updating table"));
-            }
             ("TUMBLE", [size @ (1..), offset @ ..]) => grid(*size, *size, offset)?,
             ("HOP" | "CUMULATE", [step @ (1..), size @ (1..), offset @ ..]) => grid(*step, *size, offset)?,
             ("SESSION", _) if rel.updates => {
-                return Err(unsupported(span, "SESSION over an updating table"));
+                return Err(unsupported_aggregate(span, "SESSION over an updating table"));
             }
             ("SESSION", [gap_ms @ (1..)]) => Windowing::Session { gap_ms: *gap_ms, partition },
             _ => return Err(usage()),

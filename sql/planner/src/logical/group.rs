@@ -17,6 +17,23 @@ pub struct Aggregate {
     pub ty: Type,
 }
 
+impl Aggregate {
+    fn merges_cheaply(&self) -> bool {
+        !self.is_distinct && !matches!(self.function, Function::User(_))
+    }
+
+    pub fn exprs_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
+        self.argument.iter_mut().chain(&mut self.filter)
+    }
+}
+
+impl Window {
+    /// Whether a row can be in several windows.
+    pub fn overlaps(&self) -> bool {
+        matches!(self.windowing, Windowing::Aligned(grid) if grid.size > grid.step)
+    }
+}
+
 impl Rel {
     pub fn window(self, window: Window) -> Self {
         let holds_rows = matches!(window.windowing, Windowing::Session { .. });
@@ -55,6 +72,25 @@ impl Rel {
 
     /// The window that a grouping can be computed with directly, without repeating or buffering rows.
     pub fn fused_window(&self, keys: &[Expr], calls: &[Aggregate]) -> Option<&Window> {
+        let window = self.grouped_window(keys, calls)?;
+        let needs_clock = window.is_processing_time
+            && (!self.is_bounded || matches!(window.windowing, Windowing::Session { .. }));
+        // Elsewhere DISTINCT values are rows of a table, and a user's function gets whole batches.
+        (needs_clock || calls.iter().all(Aggregate::merges_cheaply)).then_some(window)
+    }
+
+    /// The same for windows that overlap, if some calls are distinct counts.
+    pub fn counted_window(&self, keys: &[Expr], calls: &[Aggregate]) -> Option<&Window> {
+        let window = self.grouped_window(keys, calls)?;
+        let counts = window.overlaps()
+            && !(window.is_processing_time && self.is_bounded)
+            && calls.iter().any(|call| call.is_distinct)
+            && calls.iter().all(|call| call.merges_cheaply() || call.function == Function::Count);
+        counts.then_some(window)
+    }
+
+    /// This window, if its bounds are among the keys and nothing else reads its columns.
+    pub fn grouped_window(&self, keys: &[Expr], calls: &[Aggregate]) -> Option<&Window> {
         let Op::Window(window) = &self.op else { return None };
         let width = self.width() - 3;
         let own: Vec<&Expr> = keys.iter().filter(|key| key.as_column().is_none_or(|at| at < width)).collect();
@@ -66,13 +102,8 @@ impl Rel {
                     && partition.iter().all(|key| own.contains(&key))
             }
         };
-        let needs_clock = window.is_processing_time
-            && (!self.is_bounded || matches!(window.windowing, Windowing::Session { .. }));
         let fuses = fits
             && !self.updates
-            // Elsewhere DISTINCT values are rows of a table, and a user's function gets whole batches.
-            && (needs_clock
-                || calls.iter().all(|call| !call.is_distinct && !matches!(call.function, Function::User(_))))
             && [width, width + 1].iter().all(|at| keys.contains(&self.column(*at)))
             && crate::exprs::columns(arguments.chain(own)).iter().all(|at| *at < width);
         fuses.then_some(window)

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use flott_expr::Expr;
 use flott_syntax::Span;
+use flott_table::changelog::Recode;
 use flott_table::window::{Delay, Grid, Shift};
 use flott_types::Type;
 
@@ -138,6 +139,8 @@ pub enum Op {
     Over(Over),
     /// `MATCH_RECOGNIZE`.
     Match(Rc<Match>),
+    /// `TO_CHANGELOG` or `FROM_CHANGELOG`.
+    Recode(Recode),
 }
 
 #[derive(Clone)]
@@ -272,6 +275,15 @@ impl Rel {
         Rel { updates: false, ..Rel::over(Op::Sort(order), vec![self], fields) }
     }
 
+    pub fn recode(self, recode: Recode) -> Self {
+        let (mut fields, updates) = (self.fields.clone(), matches!(recode, Recode::FromColumn(_)));
+        match updates {
+            true => _ = fields.pop(),
+            false => fields.push(Field::plain("op", Type::String)),
+        }
+        Rel { updates, ..Rel::over(Op::Recode(recode), vec![self], fields) }
+    }
+
     /// The same operator over other inputs with the same columns, derived again.
     pub fn over_others(self, mut inputs: Vec<Rel>) -> Self {
         let names: Vec<String> = self.fields.iter().map(|field| field.name.clone()).collect();
@@ -287,6 +299,7 @@ impl Rel {
             Op::Unnest(unnest) => next().unnest(unnest),
             Op::Apply(apply) => next().apply(next(), apply),
             Op::Rank { partition, order, limit } => next().rank(partition, order, limit),
+            Op::Recode(recode) => next().recode(recode),
             Op::Sort(order) => next().sort(order),
             Op::Over(over) => next().analyze(over),
             Op::Match(pattern) => next().recognize(pattern),

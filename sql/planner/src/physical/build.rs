@@ -23,7 +23,7 @@ use flott_types::connector::{Delivery, TableInfo};
 use super::node::{Node, Step, shorten};
 use super::plan::Plan;
 use super::scan::Scans;
-use super::stateless::{Calc, NotNull};
+use super::stateless::{Assigning, Calc, NotNull};
 use super::stored::novelty;
 use crate::exprs::all_of;
 use crate::table::wall_clock_ms;
@@ -47,9 +47,10 @@ impl Plan {
     /// Returns the rows of a query, and nothing for inserts.
     pub fn build(&self, env: &StreamEnv) -> Result<Option<ChangeStream>> {
         let (mut streams, mut scans) = (Vec::<ChangeStream>::new(), Scans::new(self, &self.uids));
+        let time_origins = self.time_origins();
         for (at, ((node, inputs), (layout, lineage))) in self.nodes.iter().zip(self.signatures()).enumerate()
         {
-            let uid = self.uids[at].clone();
+            let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
             let (name, input) = (format!("{}[{at}]", node.kind), || &streams[inputs[0]]);
             let all: Vec<&ChangeStream> = inputs.iter().map(|input| &streams[*input]).collect();
             streams.push(match &node.step {
@@ -67,7 +68,13 @@ impl Plan {
                 Step::Union => {
                     inputs[1..].iter().fold(input().clone(), |all, other| all.union(&streams[*other]))
                 }
-                &Step::Assign(assign) => input().transform(&name, move |_| Ok(assign)).uid(&uid),
+                &Step::Assign(assign) => {
+                    input().transform(&name, move |_| Ok(Assigning(assign, time_origin.clone()))).uid(&uid)
+                }
+                Step::Recode(recode) => {
+                    let recode = recode.clone();
+                    input().transform(&name, move |_| Ok(recode.clone())).uid(&uid)
+                }
                 Step::LoadedLookup(table, join) => {
                     self.load_and_join(at, (table, join), input(), &name)?.uid(&uid)
                 }
@@ -86,7 +93,7 @@ impl Plan {
                     let (others, inherited) = (Vec::from_iter(&keyed[1..]), self.inherited.get(&at).cloned());
                     let rows = keyed[0].transform_with(&others, &name, move |ctx| {
                         let runner = Runner::new(ctx, spec.clone(), signature.clone());
-                        Ok(runner.expiring(ttl).inheriting(inherited.clone()))
+                        Ok(runner.expiring(ttl).timed_by(time_origin.clone()).inheriting(inherited.clone()))
                     });
                     self.guarded(at, rows.uid(&uid))?
                 }

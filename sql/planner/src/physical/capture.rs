@@ -56,6 +56,7 @@ impl Node {
     /// Whether the changes of any table reach this node, also from files or Kafka.
     pub fn reads_changes(&self) -> bool {
         matches!(&self.step, Step::Scan(source) if source.scan.changelog() != Changelog::Append)
+            || matches!(self.step, Step::Recode(_)) && self.retracts()
             || self.inputs.iter().any(Node::reads_changes)
     }
 

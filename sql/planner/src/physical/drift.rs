@@ -37,11 +37,12 @@ impl Drift {
     }
 
     pub fn of_calc(input: &Node, filter: &[Expr], project: &[Expr]) -> Self {
-        if !input.retracts() {
-            return Drift::default();
-        }
+        if input.retracts() { input.drift.through(filter, project) } else { Drift::default() }
+    }
+
+    pub fn through(&self, filter: &[Expr], project: &[Expr]) -> Self {
         let varies = |expr: &Expr| {
-            let read: Vec<Varies> = columns([expr]).into_iter().map(|at| input.drift.of(at)).collect();
+            let read: Vec<Varies> = columns([expr]).into_iter().map(|at| self.of(at)).collect();
             let all = |wanted: Varies| read.iter().all(|one| *one == wanted);
             if expr.is_deterministic() && all(Varies::Never) {
                 Varies::Never
@@ -53,19 +54,20 @@ impl Drift {
         };
         Drift {
             columns: project.iter().map(varies).collect(),
-            of_rows: input.drift.of_rows || filter.iter().any(|one| varies(one) != Varies::Never),
+            of_rows: self.of_rows || filter.iter().any(|one| varies(one) != Varies::Never),
         }
     }
 
     pub fn of_union(inputs: &[Node]) -> Self {
+        Self::of_any(&Vec::from_iter(inputs.iter().map(|input| input.drift.clone())), inputs[0].types.len())
+    }
+
+    pub fn of_any(all: &[Drift], width: usize) -> Self {
         let varies = |at: usize| {
-            let first = inputs[0].drift.of(at);
-            if inputs.iter().all(|input| input.drift.of(at) == first) { first } else { Varies::WithData }
+            let first = all[0].of(at);
+            if all.iter().all(|one| one.of(at) == first) { first } else { Varies::WithData }
         };
-        Drift {
-            columns: (0..inputs[0].types.len()).map(varies).collect(),
-            of_rows: inputs.iter().any(|input| input.drift.of_rows),
-        }
+        Drift { columns: (0..width).map(varies).collect(), of_rows: all.iter().any(|one| one.of_rows) }
     }
 }
 

@@ -78,8 +78,9 @@ impl Lowering<'_> {
         add_window_columns(window, &mut names, &mut types);
         let step = match window.windowing {
             Windowing::Aligned(grid) if grid.size / grid.step > COPIES_MAX => {
+                let cause = if from.updates { " of this updating table" } else { "" };
                 let message = format!(
-                    "each row would be copied for more than {COPIES_MAX} windows; use a longer step, or group directly by window_start, window_end without DISTINCT"
+                    "each row{cause} would be copied for more than {COPIES_MAX} windows; use a longer step, or see docs/book/sql-aggregates.md for the aggregates that need no copies"
                 );
                 return Err(located(rel.span, Error::user(message)));
             }
@@ -116,8 +117,10 @@ impl Lowering<'_> {
         needed: &[usize],
         with_before: bool,
     ) -> Result<Node> {
-        let fused = rel.inputs[0]
-            .fused_window(all_keys, all_calls)
+        let counted =
+            rel.inputs[0].counted_window(all_keys, all_calls).filter(|_| self.settings.slices_all_windows());
+        let fused = counted
+            .or(rel.inputs[0].fused_window(all_keys, all_calls))
             .filter(|window| window.is_processing_time || !self.settings.without_rules);
         if fused.is_none()
             && !rel.is_bounded
@@ -183,6 +186,9 @@ impl Lowering<'_> {
             add_window_columns(window, &mut names, &mut types);
             let (shift, output) = (window.shift, types.clone());
             let spec = match window.windowing {
+                Windowing::Aligned(grid) if counted.is_some() => {
+                    Operator::CountingDistinct(Sliced { keys, calls, grid, time, shift, output })
+                }
                 Windowing::Aligned(grid) => {
                     Operator::Sliced(Sliced { keys, calls, grid, time, shift, output })
                 }

@@ -3,6 +3,7 @@
 mod batch;
 mod build;
 mod capture;
+mod changelog;
 mod drift;
 mod group;
 mod hash_join;

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 
 use flott_expr::{Expr, ExprKind};
+use flott_table::changelog::Recode;
 use flott_table::join::Prefilter;
 use flott_table::state::Ttl;
 use flott_table::upserts::Upserts;
@@ -58,6 +59,7 @@ pub enum Step<Read = Rc<Source>, Asked = Rc<LookupTable>, Written = Sink> {
     Upserts(Upserts),
     Sink(Written),
     Unnest(UnnestStep),
+    Recode(Recode),
 }
 
 impl<Read, Asked, Written> Step<Read, Asked, Written> {
@@ -85,6 +87,7 @@ impl<Read, Asked, Written> Step<Read, Asked, Written> {
             Step::HashJoin(step) => Step::HashJoin(step.clone()),
             Step::Upserts(step) => Step::Upserts(step.clone()),
             Step::Unnest(step) => Step::Unnest(step.clone()),
+            Step::Recode(step) => Step::Recode(step.clone()),
             Step::Sink(table) => Step::Sink(written(table)),
         }
     }

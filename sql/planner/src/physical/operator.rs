@@ -12,7 +12,7 @@ use flott_table::join::{ClockedJoin, MultiJoin, Shape, StreamingJoin, TemporalJo
 use flott_table::rank::Rank;
 use flott_table::sort::Sort;
 use flott_table::stateful::{Repeating, Spec};
-use flott_table::window::{Sessions, Sliced};
+use flott_table::window::{CountingDistinct, Sessions, Sliced};
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +52,7 @@ pub enum Operator {
     },
     MultiJoin(MultiJoin),
     Sliced(Sliced),
+    CountingDistinct(Sliced),
     Sessions(Sessions),
     Rank(Rank),
     FirstRow(FirstRow),
@@ -98,6 +99,7 @@ impl Operator {
             }
             Operator::MultiJoin(spec) => Arc::new(spec),
             Operator::Sliced(spec) => Arc::new(spec),
+            Operator::CountingDistinct(spec) => Arc::new(CountingDistinct(spec)),
             Operator::Sessions(spec) => Arc::new(spec),
             Operator::Rank(spec) => Arc::new(spec),
             Operator::FirstRow(spec) => Arc::new(spec),

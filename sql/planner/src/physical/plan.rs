@@ -122,7 +122,7 @@ impl Plan {
     fn lifetimes(&self, at: usize) -> Vec<Option<i64>> {
         let (node, inputs) = &self.nodes[at];
         let ttl = Some(node.ttl(&self.settings))
-            .filter(|_| !matches!(node.kind, "Sort" | "Materialize"))
+            .filter(|_| !matches!(node.kind, "Sort" | "Materialize" | "Match"))
             .unwrap_or_default();
         (0..inputs.len().max(1)).map(|input| ttl.of(input)).collect()
     }
@@ -172,6 +172,11 @@ impl Plan {
         let warnings = |(at, (node, _)): (usize, &(Node, _))| {
             let is_endless = !node.is_bounded && self.lifetimes(at).contains(&None);
             let grows = node.state().filter(|state| state.bound == Bound::Input && is_endless).map(|state| {
+                let remedy = if node.kind == "Match" {
+                    "give the pattern a WITHIN, and use LAST in place of PREV"
+                } else {
+                    remedy
+                };
                 let part = if self.lifetimes(at).iter().any(Option::is_some) { "a part of " } else { "" };
                 format!(
                     "{}({}) keeps {part}{} forever, so its state can grow without end; {remedy}",

@@ -162,10 +162,19 @@ fn needs_order(step: &Step, is_wanted: bool) -> bool {
     match step {
         Step::Batch(Batch::Aggregate(spec)) if is_ordered(&spec.calls) => true,
         Step::Stateful { spec: Operator::Group { spec, .. }, .. } if is_ordered(&spec.calls) => true,
-        Step::Stateful { spec: Operator::Sliced(spec), .. } if is_ordered(&spec.calls) => true,
+        Step::Stateful { spec: Operator::Sliced(spec) | Operator::CountingDistinct(spec), .. }
+            if is_ordered(&spec.calls) =>
+        {
+            true
+        }
         Step::Batch(Batch::Aggregate(_))
         | Step::Stateful {
-            spec: Operator::Group { .. } | Operator::Sliced(_) | Operator::Sessions(_), ..
+            spec:
+                Operator::Group { .. }
+                | Operator::Sliced(_)
+                | Operator::CountingDistinct(_)
+                | Operator::Sessions(_),
+            ..
         } => false,
         // Arrival decides if there is no order, and between the equal rows of a deduplication.
         Step::Batch(Batch::Sort(sort)) => sort.order.is_empty() || sort.keys > 0 && sort.limit == Some(1),

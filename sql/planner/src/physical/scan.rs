@@ -1,6 +1,6 @@
 //! Adds the scans of a plan to a job: alone, or together with those that share their source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_expr::{Expr, Program};
@@ -11,33 +11,39 @@ use super::node::{Node, Step};
 use super::plan::Plan;
 use super::remember::key_columns;
 use super::stateless::Check;
-use crate::exprs::paths;
+use crate::exprs::{columns, paths};
 use crate::table::Source;
+
+const TIME_ORIGINS_MAX: usize = 8;
 
 pub struct Scans<'a> {
     plan: &'a Plan,
     uids: &'a [String],
     /// These are by position in the plan.
     sources: BTreeMap<usize, &'a Source>,
-    pruned: BTreeMap<usize, Source>,
+    /// Those that are pruned, or read in order.
+    adapted: BTreeMap<usize, Source>,
+    journals: Vec<bool>,
     /// Streams that were built together with an earlier scan.
     built: BTreeMap<usize, ChangeStream>,
 }
 
 impl<'a> Scans<'a> {
     pub fn new(plan: &'a Plan, uids: &'a [String]) -> Self {
-        let (mut sources, mut pruned) = (BTreeMap::new(), BTreeMap::new());
+        let (mut sources, mut adapted, journals) = (BTreeMap::new(), BTreeMap::new(), plan.journals());
         for (at, (node, _)) in plan.nodes.iter().enumerate() {
             let Step::Scan(source) = &node.step else { continue };
             let filters = plan.readers(at).map(|(_, reader)| reader.filter());
-            pruned.extend(source.pruned(filters, &plan.settings).map(|source| (at, source)));
+            let pruned = source.pruned(filters, &plan.settings);
+            let ordered = journals[at].then(|| pruned.as_ref().unwrap_or(source).scan.in_order()).flatten();
+            adapted.extend(ordered.map(|scan| source.with_scan(scan)).or(pruned).map(|source| (at, source)));
             sources.insert(at, &**source);
         }
-        Scans { plan, uids, sources, pruned, built: BTreeMap::new() }
+        Scans { plan, uids, sources, adapted, journals, built: BTreeMap::new() }
     }
 
     fn source(&self, at: usize) -> &Source {
-        self.pruned.get(&at).unwrap_or(self.sources[&at])
+        self.adapted.get(&at).unwrap_or(self.sources[&at])
     }
 
     fn request(&self, at: usize) -> ScanRequest {
@@ -87,6 +93,8 @@ impl<'a> Scans<'a> {
                 [] => rows.global(),
                 key => rows.key_by(&key_columns(key, &node.types)),
             };
+        } else if self.journals[at] && source.info.options.contains_key("scan.parallelism") {
+            rows = rows.global();
         }
         if let Some(watermark) = source.watermark.clone().filter(Expr::can_fail) {
             let program = Program::new(None, &[watermark], plan.settings.zone)?.with_names(&node.names);
@@ -107,6 +115,24 @@ impl Plan {
     pub(super) fn readers(&self, of: usize) -> impl Iterator<Item = (usize, &Node)> {
         let readers = self.nodes.iter().enumerate().filter(move |(_, (_, inputs))| inputs.contains(&of));
         readers.map(|(at, (node, _))| (at, node))
+    }
+
+    /// For each node, the columns and tables that the watermarks below it are computed from.
+    pub(super) fn time_origins(&self) -> Vec<String> {
+        let mut origins = Vec::<BTreeSet<String>>::new();
+        for (node, inputs) in &self.nodes {
+            origins.push(match &node.step {
+                Step::Scan(source) => {
+                    let named =
+                        |at: usize| format!("column '{}' of table '{}'", node.names[at], source.info.name);
+                    columns(&source.watermark).into_iter().map(named).collect()
+                }
+                _ => {
+                    inputs.iter().flat_map(|input| &origins[*input]).take(TIME_ORIGINS_MAX).cloned().collect()
+                }
+            });
+        }
+        origins.into_iter().map(|all| Vec::from_iter(all).join(" or ")).collect()
     }
 
     /// What the readers of a scan use of it.

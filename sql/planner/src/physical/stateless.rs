@@ -13,6 +13,8 @@ use flott_schema::{Error, Result};
 use flott_table::join::Condition;
 use flott_table::recall::Evaluate;
 use flott_table::repair::Gaps;
+use flott_table::row::with_time_origin;
+use flott_table::window::Assign;
 use flott_types::ZoneId;
 
 use crate::exprs::{all_of, columns};
@@ -50,6 +52,15 @@ impl ColumnarOperator for Check {
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         self.1.run(&batch, self.0.task.now_ms())?;
         out.push(batch)
+    }
+}
+
+/// Assigns windows, and names the origin of a bad time.
+pub struct Assigning(pub Assign, pub String);
+
+impl ColumnarOperator for Assigning {
+    fn process(&mut self, input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        self.0.process(input, batch, out).map_err(|error| with_time_origin(error, &self.1))
     }
 }
 

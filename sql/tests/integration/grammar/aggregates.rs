@@ -3,7 +3,9 @@
 use super::Grammar;
 
 /// BIGINTs that do not depend on the order of the rows.
-const CALLS: [&str; 11] = [
+const CALLS: [&str; 13] = [
+    "COUNT(DISTINCT n) + VAR_POP(MOD(n, 50))",
+    "COUNT(DISTINCT s) + COUNT(DISTINCT n) FILTER (WHERE n < 4)",
     "VAR_POP(MOD(n, 50))",
     "STDDEV(DISTINCT MOD(n, 50))",
     "CAST(4 * PERCENTILE(n, 0.25) AS BIGINT)",
@@ -30,6 +32,7 @@ impl Grammar {
             _ => (self.relation(depth - 1), false),
         };
         let bounds = if window { ", window_start, window_end" } else { "" };
-        format!("SELECT k, {call} AS n, MAX(s) AS s FROM {from} GROUP BY k{bounds}")
+        let sets = if window && seconds % 3 == 0 { ", ROLLUP (n > 2)" } else { "" };
+        format!("SELECT k, {call} AS n, MAX(s) AS s FROM {from} GROUP BY k{bounds}{sets}")
     }
 }

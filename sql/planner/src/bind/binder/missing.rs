@@ -33,7 +33,7 @@ const FORMATS: &str = "json csv raw avro avro-confluent avro-glue protobuf parqu
     maxwell-json ogg-json debezium-avro-confluent changelog-json changelog-csv sequence-file compatible-debezium-json";
 
 /// The ends of the keys of Flink's own connectors and formats. It does no harm if Flott has one.
-const OPTIONS: &str = "scan.watermark.emit.strategy scan.parallelism sink.parallelism source.path.regex-pattern \
+const OPTIONS: &str = "scan.parallelism sink.parallelism source.path.regex-pattern \
     sink.partitioner sink.partition-commit.policy.class sink.partition-commit.policy.class.parameters \
     partition.time-extractor.class scan.bounded.specific-offsets scan.bounded.timestamp-millis \
     sink.buffer-flush.max-rows sink.buffer-flush.interval sink.transaction-naming-strategy \

@@ -189,6 +189,18 @@ impl Binder<'_> {
         }
     }
 
+    /// All results, or the first error. A survey lists the other errors too.
+    pub(in crate::bind) fn all_or_first<T>(&mut self, results: Vec<Result<T>>) -> Result<Vec<T>> {
+        let mut results = results.into_iter();
+        let all = results.by_ref().collect();
+        if let Some(survey) = &mut self.survey {
+            let doubts = survey.doubts;
+            results.filter_map(Result::err).for_each(|error| survey.record(error, doubts > 0));
+            survey.doubts = doubts;
+        }
+        all
+    }
+
     fn doubt_columns(&mut self) {
         if let Some(survey) = &mut self.survey {
             (survey.doubts, survey.has_opaque) = (survey.doubts + 1, true);

@@ -9,7 +9,7 @@ use flott_syntax::ast::{self, NamedWindowExpr, Spanned, WindowFrameBound, Window
 use flott_table::over::{Extent, Offset, Unit};
 use flott_types::Type;
 
-use crate::bind::binder::{error, unknown, unsupported};
+use crate::bind::binder::{error, unknown, unsupported_aggregate};
 use crate::bind::scope::{Clause, order};
 use crate::logical::Order;
 
@@ -62,7 +62,7 @@ fn unit_of(key: &mut Expr, offsets: &[&Expr], span: Span) -> Result<Unit> {
     let is_time = matches!(key.ty, Type::Date | Type::Time(_) | Type::Timestamp(_) | Type::TimestampLtz(_));
     for offset in offsets {
         match offset.ty {
-            Type::IntervalYearMonth => return Err(unsupported(span, "a RANGE of months or years")),
+            Type::IntervalYearMonth => return Err(unsupported_aggregate(span, "a RANGE of months or years")),
             Type::IntervalDayTime if is_time => {}
             _ if offset.ty.is_numeric() && key.ty.is_numeric() => {}
             _ => {
@@ -141,7 +141,7 @@ impl Clause<'_, '_> {
         }
         let given: Vec<&Expr> = values.iter().flatten().map(|(value, _)| value).collect();
         let (unit, ty) = match (frame.units, &mut window.order[..]) {
-            (WindowFrameUnits::Groups, _) => return Err(unsupported(span, "a frame of GROUPS")),
+            (WindowFrameUnits::Groups, _) => return Err(unsupported_aggregate(span, "a frame of GROUPS")),
             (WindowFrameUnits::Rows, _) if given.iter().all(|value| value.ty.is_integer()) => {
                 (Unit::Rows, Type::BigInt)
             }

@@ -10,7 +10,7 @@ use flott_table::pattern::Row;
 use flott_types::Type;
 
 use super::sequence::Parsed;
-use crate::bind::binder::{Binder, error, unknown, unsupported};
+use crate::bind::binder::{Binder, error, unknown, unsupported_pattern};
 use crate::bind::calls::{RELATIONAL, as_function, as_path, last_name, positional};
 use crate::bind::names::{Name, Names};
 use crate::bind::scope::Clause;
@@ -223,11 +223,11 @@ impl<'a, 'b> Navigation<'a, 'b> {
         let mut clause = Clause::new(self.binder, &arguments);
         let expr = bind(&ast::Expr::Function(named), &mut clause)?;
         if !clause.deferred.is_empty() || clause.aggregates.len() > 1 {
-            return Err(unsupported(span, format!("{} in MATCH_RECOGNIZE", call.name)));
+            return Err(unsupported_pattern(span, format!("{} in MATCH_RECOGNIZE", call.name)));
         }
         let Some(mut aggregate) = clause.aggregates.pop() else { return Ok(expr) };
         if aggregate.is_distinct {
-            return Err(unsupported(span, "DISTINCT in an aggregate of MATCH_RECOGNIZE"));
+            return Err(unsupported_pattern(span, "DISTINCT in an aggregate of MATCH_RECOGNIZE"));
         } else if self.moves > before {
             return Err(error(
                 span,
@@ -254,11 +254,13 @@ impl Scope for Navigation<'_, '_> {
         }
         let Some((name, call)) = as_function(syntax) else { return Ok(None) };
         Ok(Some(match &*name {
-            _ if call.over.is_some() => return Err(unsupported(call.name.span(), "OVER in MATCH_RECOGNIZE")),
+            _ if call.over.is_some() => {
+                return Err(unsupported_pattern(call.name.span(), "OVER in MATCH_RECOGNIZE"));
+            }
             "FIRST" | "LAST" | "PREV" => self.navigate(&name, call)?,
             "CLASSIFIER" | "MATCH_ROWTIME" | "MATCH_PROCTIME" => self.of_match(&name, call)?,
             "NEXT" | "MATCH_NUMBER" | "GROUPING" | "GROUPING_ID" | "GROUP_ID" | "CURRENT_WATERMARK" => {
-                return Err(unsupported(call.name.span(), format!("{name} in MATCH_RECOGNIZE")));
+                return Err(unsupported_pattern(call.name.span(), format!("{name} in MATCH_RECOGNIZE")));
             }
             _ if self.is_planned(&name, call)? => self.planned(call)?,
             _ => return Ok(None),

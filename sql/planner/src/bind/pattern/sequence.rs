@@ -10,7 +10,7 @@ use flott_syntax::ast::{
 use flott_syntax::pattern::{SUBSET, WITHIN};
 use flott_types::Type;
 
-use crate::bind::binder::{Binder, error, unknown, unsupported};
+use crate::bind::binder::{Binder, error, unknown, unsupported_pattern};
 use crate::bind::names::Names;
 use crate::bind::scope::Clause;
 use crate::logical::pattern::{Sequence, Variable};
@@ -59,11 +59,11 @@ fn flatten(pattern: &MatchRecognizePattern, span: Span, all: &mut Vec<(Variable,
     }
     let name = match base {
         P::Symbol(MatchRecognizeSymbol::Named(name)) => name,
-        P::Symbol(_) => return Err(unsupported(span, "an anchor, ^ or $, in a PATTERN")),
-        P::Exclude(_) => return Err(unsupported(span, "an exclusion, {- -}, in a PATTERN")),
-        P::Permute(_) => return Err(unsupported(span, "PERMUTE")),
-        P::Alternation(_) => return Err(unsupported(span, "an alternation, |, in a PATTERN")),
-        _ => return Err(unsupported(span, "a quantifier on a group in a PATTERN")),
+        P::Symbol(_) => return Err(unsupported_pattern(span, "an anchor, ^ or $, in a PATTERN")),
+        P::Exclude(_) => return Err(unsupported_pattern(span, "an exclusion, {- -}, in a PATTERN")),
+        P::Permute(_) => return Err(unsupported_pattern(span, "PERMUTE")),
+        P::Alternation(_) => return Err(unsupported_pattern(span, "an alternation, |, in a PATTERN")),
+        _ => return Err(unsupported_pattern(span, "a quantifier on a group in a PATTERN")),
     };
     let (min, max) = match *quantifier {
         Q::ZeroOrMore => (0, None),
@@ -75,7 +75,7 @@ fn flatten(pattern: &MatchRecognizePattern, span: Span, all: &mut Vec<(Variable,
         Q::Range(min, max) => (min, Some(max)),
     };
     if is_reluctant && (min, max) == (0, Some(1)) {
-        return Err(unsupported(span, "a reluctant optional variable, ??,"));
+        return Err(unsupported_pattern(span, "a reluctant optional variable, ??,"));
     } else if all.iter().any(|(other, _)| other.name == name.value) {
         return Err(error(
             span,

@@ -141,7 +141,7 @@ pub struct Shape {
 pub fn calls(operator: &Operator) -> Option<&[Call]> {
     match operator {
         Operator::Group { spec, .. } => Some(&spec.calls),
-        Operator::Sliced(spec) => Some(&spec.calls),
+        Operator::Sliced(spec) | Operator::CountingDistinct(spec) => Some(&spec.calls),
         Operator::Sessions(spec) => spec.calls.as_deref(),
         _ => None,
     }
@@ -198,7 +198,9 @@ impl Terms {
                     of_state(step)
                 }
                 Step::Sink(table) => plan.tables.sinks[*table].name.clone().into(),
-                Step::Assign(_) | Step::Prefilter(_) | Step::Upserts(_) => of_state(&node.step),
+                Step::Assign(_) | Step::Prefilter(_) | Step::Upserts(_) | Step::Recode(_) => {
+                    of_state(&node.step)
+                }
                 other => {
                     columns.clear();
                     of_state(other)
@@ -288,6 +290,7 @@ impl Terms {
             Step::Assign(_)
             | Step::Prefilter(_)
             | Step::Unnest(_)
+            | Step::Recode(_)
             | Step::LoadedLookup(..)
             | Step::KeyLookup(..) => {
                 // Columns that only pass by do not change its rows.

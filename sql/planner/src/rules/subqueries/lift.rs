@@ -78,8 +78,8 @@ impl Outer<'_> {
             Op::SemiJoin { kind, on } => self.semi_join(rel, [input(0)?, input(1)?], *kind, on),
             Op::Over(over) => self.over(rel, input(0)?, over),
             Op::Unnest(unnest) => self.unnest(input(0)?, unnest),
-            Op::Temporal(_) | Op::Match(_) => {
-                let message = "a temporal join or MATCH_RECOGNIZE that uses columns of an outer query is not supported; filter after it";
+            Op::Temporal(_) | Op::Match(_) | Op::Recode(_) => {
+                let message = "a temporal join, changelog function or MATCH_RECOGNIZE that uses columns of an outer query is not supported; filter after it";
                 Err(located(self.span, Error::user(message)))
             }
             _ => {

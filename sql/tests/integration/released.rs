@@ -1,0 +1,45 @@
+//! Frozen checkpoints from the middle of a job's input. Each `output.txt` is that of a run without a restore.
+
+use std::process::Command;
+
+use crate::harness::{check_all, same_rows};
+use crate::user_functions::tool;
+
+fn restores_and_rescales(sample: &str, flags: &[&str]) {
+    let folder = format!("{}/tests/released/{sample}", env!("CARGO_MANIFEST_DIR"));
+    check_all("restores", &[("hashmap", "1"), ("rocksdb", "3")], |(backend, tasks)| {
+        let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
+            .args(["-p", tasks, "--var", "RATE=100000", "-s", "checkpoint", "-f", "job.sql"])
+            .args(["-D", &format!("state.backend.type={backend}")])
+            .args(flags)
+            .env_remove(flott::client::COORDINATOR_VARIABLE)
+            .current_dir(&folder)
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let rows = |text: &str| {
+            Vec::from_iter(text.lines().filter_map(|line| Some(line.split_once("+I")?.1.to_owned())))
+        };
+        let wanted = std::fs::read_to_string(format!("{folder}/output.txt")).unwrap();
+        same_rows(&rows(&wanted), &rows(&String::from_utf8_lossy(&output.stdout)))
+    });
+}
+
+#[test]
+fn temporal_joins() {
+    restores_and_rescales("temporal", &[]);
+}
+
+/// An edited statement is planned anew, and must find the former windows again.
+#[test]
+fn patterns_aggregates_and_former_windows() {
+    restores_and_rescales("analytics", &["--var", "EDIT="]);
+    restores_and_rescales("analytics", &["--var", "EDIT=AS edited"]);
+}
+
+#[test]
+fn distinct_counts_and_accumulators_of_java() {
+    if let Some(jar) = tool("jar") {
+        restores_and_rescales("distinct", &["--var", &format!("JAR={jar}")]);
+    }
+}
