@@ -5,8 +5,9 @@
   tasks     the wall time of those jobs with one task and with two
   skew      the wall time of aggregates with two tasks, if one key has half of the rows
   expiry    the size of checkpoints over time, with a time to live and without
-  timed     OVER and a temporal join: their cost, and their growth with even keys and with a hot one
+  timed     OVER, distinct counts in windows and a temporal join: their cost, and their growth with even keys and with a hot one
   patterns  the same for Nexmark's four pattern queries
+  functions the rate of functions in Python over 20 million rows, with their child processes
   tpch      the queries of TPC-H, whose answers are compared with DuckDB's
   tpcds     which queries of TPC-DS plan, and which have a join without an equality; --run compares their answers too
   nexmark   Nexmark's queries over JSON lines in a file, or with --kafka in a topic
@@ -34,6 +35,7 @@ from statistics import geometric_mean
 from subprocess import check_output
 
 import expiry
+import functions
 import nexmark
 import shop
 import timed
@@ -95,8 +97,8 @@ class Bench:
         return min((duckdb_cost(views, query) for _ in range(self.args.runs)), key=lambda cost: cost.cpu)
 
     def on_flink(self, small: str, script: str, settings: Settings) -> Cost:
-        self.flink.run(small, FLINK | settings)
-        return self.flink.run(script, FLINK | settings)
+        warm_up = self.flink.run(small, FLINK | settings)
+        return warm_up if warm_up.is_cut else self.flink.run(script, FLINK | settings)
 
     def each_shape(self, measure: Callable[[shop.Shape, Path, Settings], None]) -> None:
         folder = shop.generate(self.args.data, self.args.scale)
@@ -176,6 +178,8 @@ class Bench:
             peer = self.peer(f"flink {rows} {name}", partial(self.on_flink, script(rows // 10, False), script(rows, False), {}))
             costs = [self.ours(script(count, is_hot), CHECKPOINTS).cpu for is_hot in (False, True) for count in (rows, rows // 10)]
             peers = [rows / peer / 1e3, peer / costs[0]] if peer else ["", ""]
+            if peer and self.known[f"flink {rows} {name}"].is_cut:
+                peers = [f"below {rows / peer / 1e3:.0f}", f"above {peer / costs[0]:.0f}"]
             row(title, rows / costs[0] / 1e3, *peers, costs[0] / costs[1], rows / costs[2] / 1e3, costs[2] / costs[3])
         except Failure as failure:
             self.fail(name, failure)
@@ -196,6 +200,14 @@ class Bench:
         heading(*WITH_GROWTH)
         for query in filter(self.wants, timed.PATTERNS):
             self.with_growth(f"pattern {query}", f"pattern {query}", partial(script, query))
+
+    def functions(self) -> None:
+        rows = int(self.args.scale * 20_000_000)
+        folder = functions.generate(self.args.data, rows)
+        heading("formula in", "million rows per CPU-second", "per second")
+        for title, formula in functions.FORMULAS.items():
+            cost = self.ours(functions.script(formula, folder), functions.settings(folder))
+            row(title, rows / cost.cpu / 1e6, rows / cost.seconds / 1e6)
 
     def tpch(self) -> None:
         folder, ratios = tpc.generate(self.args.data, "tpch", self.args.scale), []
@@ -285,7 +297,7 @@ class Bench:
 def main() -> bool:
     parser = argparse.ArgumentParser("scripts/sql-bench.sh", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
-    add("suite", choices=["shapes", "budget", "tasks", "skew", "expiry", "timed", "patterns", "tpch", "tpcds", "nexmark"])
+    add("suite", choices=["shapes", "budget", "tasks", "skew", "expiry", "timed", "patterns", "functions", "tpch", "tpcds", "nexmark"])
     add("--flott", required=True, help=argparse.SUPPRESS)
     add("--data", type=lambda text: Path(text).resolve(), metavar="DIR", help="where input is kept; default: the cache")
     add("--queries", type=Path, metavar="DIR", help="the query files of patterns, tpch, tpcds or nexmark")

@@ -1,4 +1,4 @@
-"""Jobs that follow event time: `OVER`, a temporal join, and Nexmark's pattern queries.
+"""Jobs that follow event time: `OVER`, distinct counts in windows, a temporal join, and Nexmark's pattern queries.
 
 At scale 1 there are a million payments, 10 ms apart and up to a second out of order, of 10,000 accounts in 100 currencies. For every
 ten payments there is one new rate. With a hot key, one account has half of the payments, and one currency half of the payments and rates.
@@ -26,10 +26,18 @@ def over(name: str, title: str, frame: str) -> Shape:
     return Shape(name, title, False, "id BIGINT, payments BIGINT, total DECIMAL(38, 2), highest DECIMAL(10, 2)", query)
 
 
+def distinct(window: str, title: str, intervals: str) -> Shape:
+    query = f"""SELECT currency, COUNT(DISTINCT account), COUNT(*) FROM {window}(TABLE payments, DESCRIPTOR(ts), {intervals})
+        GROUP BY window_start, window_end, currency"""
+    return Shape(window.lower(), title, False, "currency STRING, accounts BIGINT, payments BIGINT", query)
+
+
 SHAPES = [
     over("rows", "`OVER` the last 20 rows", "ROWS BETWEEN 19"),
     over("range", "`OVER` the last 10 minutes", "RANGE BETWEEN INTERVAL '10' MINUTE"),
     over("unbounded", "`OVER` all earlier rows", "RANGE BETWEEN UNBOUNDED"),
+    distinct("HOP", "distinct count of the last 10 minutes, each minute", "INTERVAL '1' MINUTE, INTERVAL '10' MINUTE"),
+    distinct("CUMULATE", "distinct count of the day so far, each minute", "INTERVAL '1' MINUTE, INTERVAL '1' DAY"),
     Shape(
         "temporal",
         "temporal join",
