@@ -32,7 +32,7 @@ impl Grammar {
             _ => (self.relation(depth - 1), false),
         };
         let bounds = if window { ", window_start, window_end" } else { "" };
-        let sets = if window && seconds % 3 == 0 { ", ROLLUP (n > 2)" } else { "" };
+        let sets = if window && seconds.is_multiple_of(3) { ", ROLLUP (n > 2)" } else { "" };
         format!("SELECT k, {call} AS n, MAX(s) AS s FROM {from} GROUP BY k{bounds}{sets}")
     }
 }
