@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import Any
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "scripts/lib"
-FLINK_CPU_SECONDS_MAX = 200.0
 Settings = dict[str, str]
 
 
@@ -64,9 +63,9 @@ class Flott:
 class Flink:
     """One JVM for all scripts. Its start, planning and JIT compilation are not counted."""
 
-    def __init__(self, work: Path, jars: str = "") -> None:
+    def __init__(self, work: Path, limit_cpu_seconds: float, jars: str = "") -> None:
         self.work, self.env = work, os.environ | {"FLOTT_FLINK_JARS": jars}
-        self.process = self.start()
+        self.limit_cpu_seconds, self.process = limit_cpu_seconds, self.start()
 
     def start(self) -> "subprocess.Popen[bytes]":
         pipe = subprocess.PIPE
@@ -98,10 +97,10 @@ class Flink:
             self.expect("started")
             cpu, start = self.cpu(), time.monotonic()
             while self.process.stdout and not select.select([self.process.stdout], [], [], 1)[0]:
-                if self.cpu() - cpu > FLINK_CPU_SECONDS_MAX:
+                if self.cpu() - cpu > self.limit_cpu_seconds:
                     self.stop()
                     self.process = self.start()
-                    return Cost(FLINK_CPU_SECONDS_MAX, time.monotonic() - start, is_cut=True)
+                    return Cost(self.limit_cpu_seconds, time.monotonic() - start, is_cut=True)
             self.expect("done")
             return Cost(self.cpu() - cpu, time.monotonic() - start)
 

@@ -20,13 +20,7 @@ def over_pandas(price, quantity):
 def over_rows(price: float, quantity: float) -> float:
     return price * quantity
 """
-# By title.
-FORMULAS = {
-    "SQL": "price * quantity",
-    "Python, Arrow's columns": "over_arrow(price, quantity)",
-    "Python, pandas' series": "over_pandas(price, quantity)",
-    "Python, row by row": "over_rows(price, quantity)",
-}
+FORMULAS = {"sql": "price * quantity"} | {kind: f"over_{kind}(price, quantity)" for kind in ("arrow", "pandas", "rows")}
 
 
 def generate(data: Path, rows: int) -> Path:

@@ -7,7 +7,7 @@
   expiry    the size of checkpoints over time, with a time to live and without
   timed     OVER, distinct counts in windows and a temporal join: their cost, and their growth with even keys and with a hot one
   patterns  the same for Nexmark's four pattern queries
-  functions the rate of functions in Python over 20 million rows, with their child processes
+  functions the rate of functions in Python over 100 million rows, with their child processes
   tpch      the queries of TPC-H, whose answers are compared with DuckDB's
   tpcds     which queries of TPC-DS plan, and which have a join without an equality; --run compares their answers too
   nexmark   Nexmark's queries over JSON lines in a file, or with --kafka in a topic
@@ -70,7 +70,7 @@ class Bench:
     @cached_property
     def flink(self) -> Flink:
         jars = check_output([SCRIPTS / "flink-kafka.sh", "jars"], text=True).strip() if self.args.kafka else ""
-        flink = Flink(Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="flink-bench-"))), jars)
+        flink = Flink(Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="flink-bench-"))), self.args.flink_seconds, jars)
         self.stack.callback(flink.stop)
         return flink
 
@@ -179,7 +179,7 @@ class Bench:
             costs = [self.ours(script(count, is_hot), CHECKPOINTS).cpu for is_hot in (False, True) for count in (rows, rows // 10)]
             peers = [rows / peer / 1e3, peer / costs[0]] if peer else ["", ""]
             if peer and self.known[f"flink {rows} {name}"].is_cut:
-                peers = [f"below {rows / peer / 1e3:.0f}", f"above {peer / costs[0]:.0f}"]
+                peers = [f"below {rows / peer / 1e3:.1f}", f"above {peer / costs[0]:.0f}"]
             row(title, rows / costs[0] / 1e3, *peers, costs[0] / costs[1], rows / costs[2] / 1e3, costs[2] / costs[3])
         except Failure as failure:
             self.fail(name, failure)
@@ -202,12 +202,12 @@ class Bench:
             self.with_growth(f"pattern {query}", f"pattern {query}", partial(script, query))
 
     def functions(self) -> None:
-        rows = int(self.args.scale * 20_000_000)
+        rows = int(self.args.scale * 100_000_000)
         folder = functions.generate(self.args.data, rows)
         heading("formula in", "million rows per CPU-second", "per second")
-        for title, formula in functions.FORMULAS.items():
-            cost = self.ours(functions.script(formula, folder), functions.settings(folder))
-            row(title, rows / cost.cpu / 1e6, rows / cost.seconds / 1e6)
+        for name in filter(self.wants, functions.FORMULAS):
+            cost = self.ours(functions.script(functions.FORMULAS[name], folder), functions.settings(folder))
+            row(name, rows / cost.cpu / 1e6, rows / cost.seconds / 1e6)
 
     def tpch(self) -> None:
         folder, ratios = tpc.generate(self.args.data, "tpch", self.args.scale), []
@@ -305,6 +305,7 @@ def main() -> bool:
     add("--only", help=f"queries such as q4,q9, or some of {','.join(shape.name for shape in shop.SHAPES)}")
     add("--runs", type=int, default=3, help="the cheapest run of Flott and DuckDB counts; default: 3")
     add("--seconds", type=float, default=300, help="Flott's time limit; default: 300")
+    add("--flink-seconds", type=float, default=200, help="Flink's limit in CPU-seconds; default: 200")
     add("--without", default="", help="peers to leave out: flink,duckdb")
     add("--peers", type=Path, metavar="FILE", help="keeps the peers' figures, and reuses those that it has")
     add("--kafka", action="store_true", help="nexmark reads a topic of a broker that it starts")

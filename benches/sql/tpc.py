@@ -37,9 +37,12 @@ def tables(folder: Path) -> str:
 
 
 def statements(path: Path) -> tuple[str, list[str]]:
-    """The views and the queries of a file, with intervals and quotes as Flink spells them."""
+    """The views and the queries of a file, with intervals and quotes as Flink spells them, and names in one case."""
     text = re.sub(r"--.*", "", path.read_text()).replace('"', "`")
     text = re.sub(r"(?i)interval '(\d+) days'|\b(\d+) days\b(?![^`\n]*`)", lambda found: f"interval '{found[1] or found[2]}' day", text)
+    text = re.sub(r"('[^']*')|\w+", lambda found: found[1] or found[0].lower(), text)
+    # DuckDB reserves this word, which q90 has as an alias.
+    text = text.replace(") at,", ") `at`,")
     parts = [part.strip() for part in text.split(";") if part.strip() and not part.strip().lower().startswith("drop")]
     views = "".join(f"{part};\n" for part in parts if part.lower().startswith("create"))
     return views, [part for part in parts if not part.lower().startswith("create")]
@@ -71,7 +74,11 @@ def compare(output: str, wanted: list[Row]) -> None:
 
 
 def with_integer_arithmetic(query: str) -> str:
-    """For DuckDB: as in Flink, the quotient and the average of integers are integers. A macro cannot have a window."""
-    average = "CASE WHEN typeof(min(x)) IN ('INTEGER', 'BIGINT') THEN trunc(avg(x)) ELSE avg(x) END"
-    query = re.sub(r"(?i)\bavg\s*\((?!\s*sum)", "flink_avg(", query)
-    return f"SET integer_division = true; CREATE MACRO flink_avg(x) AS {average}; {query}"
+    """For DuckDB: as in Flink, the quotient, average and deviation of integers are integers. A macro cannot have a window."""
+    macros = "".join(
+        f"CREATE MACRO flink_{name}(x) AS IF(typeof(min(x)) IN ('INTEGER', 'BIGINT'), trunc({name}(x)), {name}(x));"
+        for name in ("avg", "stddev_samp")
+    )
+    query = re.sub(r"\b(avg|stddev_samp)\s*\((?!\s*sum)", r"flink_\1(", query)
+    # The macros give doubles, so q39's quotient of two of them needs truncating too.
+    return f"SET integer_division = true; {macros} {query.replace('stdev/mean', 'trunc(stdev/mean)')}"
