@@ -20,11 +20,18 @@ public class Client {
   static final int PER_REQUEST = 5000;
   static Connection connection;
 
+  // The tests' servers have a short scanner lease, whose key is also the client's deadline for a call.
+  static Connection connect() throws IOException {
+    var configuration = HBaseConfiguration.create();
+    configuration.setInt(HConstants.HBASE_CLIENT_SCANNER_TIMEOUT_PERIOD, HConstants.DEFAULT_HBASE_CLIENT_SCANNER_TIMEOUT_PERIOD);
+    return ConnectionFactory.createConnection(configuration);
+  }
+
   public static void main(String[] arguments) throws Exception {
     var lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
     for (String line; (line = lines.readLine()) != null; OUT.flush()) {
       try {
-        if (connection == null) connection = ConnectionFactory.createConnection();
+        if (connection == null) connection = connect();
         var words = List.of(line.split("\t", -1));
         var name = TableName.valueOf(words.get(1));
         try (var admin = connection.getAdmin(); var table = connection.getTable(name)) {
@@ -110,7 +117,11 @@ public class Client {
         admin.modifyTable(definition.build());
       }
       case "disable" -> admin.disableTable(name);
-      case "enable" -> admin.enableTable(name);
+      // Its regions may open on other servers than before.
+      case "enable" -> {
+        admin.enableTable(name);
+        connection.clearRegionLocationCache();
+      }
       case "drop" -> {
         admin.disableTable(name);
         admin.deleteTable(name);
