@@ -6,7 +6,8 @@
 //! on demand; [`live`], unreplicated worker statistics and queries; [`rpc`], the control port; [`programs`],
 //! the stored programs of jobs; [`copies`], a copy of the state in the storage; [`rest`], the REST API,
 //! [`archive`], its archives of ended jobs, [`metrics`], the Prometheus metrics, and [`trends`], metric
-//! history; [`sql_description`], the text of SQL jobs; [`process`], which assembles them. Callers: the
+//! history; [`scaling`], the adaptive scheduler and the autoscaler;
+//! [`sql_description`], the text of SQL jobs; [`process`], which assembles them. Callers: the
 //! `flott` binary and the embedded cluster, through a [`Handle`]. Not allowed here: user code, knowledge of
 //! operators, a job's data records.
 
@@ -24,6 +25,7 @@ pub mod process;
 pub mod programs;
 pub mod rest;
 pub mod rpc;
+pub mod scaling;
 pub mod scheduler;
 pub mod service;
 pub mod sql_description;

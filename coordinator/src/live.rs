@@ -1,7 +1,7 @@
 //! Unreplicated data on workers and tasks: heartbeat statistics, and on-demand worker queries.
 //!
 //! The REST API reads through these traits, so that it depends on neither the control port nor the worker
-//! link. No decision may rely on this data.
+//! link. The state machine never reads this data.
 
 use std::collections::BTreeMap;
 

@@ -24,6 +24,7 @@ use crate::launch::{self, DemandPolicy, Launcher};
 use crate::programs::{Library, ProgramError, Programs};
 use crate::rest;
 use crate::rpc::{self, RpcHandle, RpcLink};
+use crate::scaling::Driver;
 use crate::service::{self, Coordinator, Handle};
 
 /// Timeout for connecting to another coordinator.
@@ -165,6 +166,8 @@ impl Process {
         let (ending, ended) = watch::channel(());
         let (kept, keeping) = (copies.clone(), fence.clone());
         let has_copies = copies.is_some();
+        let (configuration, launcher) =
+            (configuration.flattened(), workers.as_ref().map(|workers| workers.policy));
         let body = move || {
             let _ending = ending;
             runtime.block_on(async {
@@ -177,6 +180,9 @@ impl Process {
                             tokio::spawn(copies.keep(keeping, handle, group, files.clone()));
                         }
                         tokio::spawn(files.keep_swept(parts.handle.clone(), programs_total));
+                        let (handle, group, stats) =
+                            (parts.handle.clone(), parts.group.clone(), Arc::new(rpc.stats()));
+                        tokio::spawn(Driver { handle, stats, group, configuration, launcher }.run());
                         let _ = begun.send(Ok(parts));
                         coordinator.run().await;
                         rpc.stop();

@@ -23,9 +23,10 @@ interface Coordinator {
 
 interface Cluster {
   # What a caller that belongs to the cluster may ask of a coordinator.
-  register @0 (profile :WorkerProfile, previous :UInt64, tasks :List(RunningTask), worker :Worker) -> (registration :Registration);
+  register @0 (profile :WorkerProfile, previous :UInt64, tasks :List(RunningTask), worker :Worker, replaces :List(Text))
+    -> (registration :Registration);
   # Offers the slots of a worker. A worker that had a session before names its id (0: none) and the tasks it still runs, and keeps
-  # both if the cluster has not given it up.
+  # both if the cluster has not given it up. `replaces` names workers that this one knows to have ended.
   raft @1 () -> (peer :Raft.RaftPeer);
   readProgram @2 (digest :Data, offset :UInt64, length :UInt32) -> (part :Data, size :UInt64);
 }
@@ -249,6 +250,22 @@ struct TaskStats {
   inputWatermarkMs @12 :Int64;
   operators @13 :List(OperatorStats);
   inputs @14 :List(InputStats);
+  load @15 :LoadStats;
+}
+
+struct LoadStats {
+  blockedMs @0 :UInt64;
+  slowestSink @1 :Common.Id;
+  # Null: no sink has waited.
+  sinkWaitedMs @2 :UInt64;
+  frequentKeys @3 :List(FrequentKey);
+  ageMs @4 :UInt64;
+}
+
+struct FrequentKey {
+  edge @0 :UInt32;
+  key @1 :Text;
+  percent @2 :UInt8;
 }
 
 struct InputStats {

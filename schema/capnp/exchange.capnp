@@ -42,6 +42,8 @@ enum FrameKind {
   # The lowest watermark of an alignment group in the executor that sends it.
   failure @8;
   # A spooled result cannot be read; addressed as the request.
+  window @9;
+  # Detail: records given back. Body: the records that the channel may have in flight from now on, 4 bytes, little-endian.
 }
 
 struct FrameHeader {

@@ -119,6 +119,8 @@ struct CheckpointSettings {
   afterTasksFinish @13 :Bool;
   inlineThresholdBytes @14 :UInt64;
   compress @15 :Bool;
+  debloatTargetMs @16 :UInt64 = 500;
+  # 0: off.
 }
 
 enum StateBackend {

@@ -80,6 +80,15 @@ struct Event {
     workerDraining :group {
       worker @37 :UInt64;
     }
+    boundsSet :group {
+      job @38 :Common.Id;
+      bounds @39 :List(VertexBounds);
+    }
+    scalingDecided :group {
+      job @40 :Common.Id;
+      decision @41 :ScalingDecision;
+    }
+    rollbackRequested @42 :Common.Id;
   }
 }
 
@@ -327,6 +336,44 @@ struct JobRecord {
   exceptionsTotal @19 :UInt64;
   checkpoints @20 :Checkpoints;
   # Null: none was ever taken.
+  bounds @21 :List(VertexBounds);
+  decisions @22 :List(ScalingDecision);
+  scheduledSavepoints @23 :List(ScheduledSavepoint);
+}
+
+struct ScheduledSavepoint {
+  triggeredMs @0 :UInt64;
+  folder @1 :Text;
+}
+
+struct VertexBounds {
+  vertex @0 :Common.Id;
+  lower @1 :UInt32;
+  upper @2 :UInt32;
+}
+
+enum ScalingCause {
+  slots @0;
+  load @1;
+  advice @2;
+  hotKey @3;
+  slowSink @4;
+  limit @5;
+}
+
+struct VertexChange {
+  vertex @0 :Common.Id;
+  from @1 :UInt32;
+  to @2 :UInt32;
+}
+
+struct ScalingDecision {
+  atMs @0 :UInt64;
+  cause @1 :ScalingCause;
+  reason @2 :Text;
+  changes @3 :List(VertexChange);
+  recordsPerMinute @4 :UInt64;
+  # Read by the job's sources before the decision; 0: not measured.
 }
 
 struct Vertex {

@@ -148,6 +148,14 @@ struct PeerStatus {
   # Of its group, as far as it knows; empty while it waits for one.
   restAddress @6 :Text;
   version @7 :Text;
+  acknowledged @8 :List(Acknowledged);
+  # Only of a leader.
+}
+
+struct Acknowledged {
+  # How much of the log a member has reported to be on its disk.
+  member @0 :UInt64;
+  entries @1 :UInt64;
 }
 
 interface RaftPeer {
@@ -160,4 +168,6 @@ interface RaftPeer {
   status @5 () -> (status :PeerStatus);
   dismiss @6 (member :UInt64) -> ();
   # The group has removed that member: it ends, if it is this one.
+  campaign @7 (member :UInt64) -> ();
+  # The leader is stopping: that member starts an election, if it is this one.
 }

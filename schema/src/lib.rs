@@ -29,3 +29,7 @@ pub mod variables;
 pub mod wire;
 
 pub use error::{Context, Error, ErrorKind, Result};
+
+/// The version that coordinators and workers report. The revision after the `+` grows when the coordinators' log gets new
+/// kinds of events, which a leader writes only once all members can read them.
+pub const CLUSTER_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+r2");

@@ -1,5 +1,5 @@
-//! Statistics that workers report about themselves and their tasks: for display and metrics, never for
-//! decisions. They are not replicated; the leader keeps the latest.
+//! Statistics that workers report about themselves and their tasks: for display, metrics and the autoscaler. They are
+//! not replicated; the leader keeps the latest.
 
 use serde::{Deserialize, Serialize};
 
@@ -95,6 +95,29 @@ pub struct TaskStats {
     pub operators: Vec<OperatorStats>,
     /// Its input queues, one for each pipelined edge.
     pub inputs: Vec<InputStats>,
+    pub load: LoadStats,
+}
+
+/// What tells whether more tasks would help.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoadStats {
+    /// The age of the task when it was measured; 0 from an older program.
+    pub age_ms: u64,
+    /// The part of the backpressured time in which the task waited for its own operators, such as a lookup or a sink.
+    pub blocked_ms: u64,
+    /// The sink that has waited longest for its external system, and for how many milliseconds.
+    pub slowest_sink: Option<(OperatorId, u64)>,
+    pub frequent_keys: Vec<FrequentKey>,
+}
+
+/// The most frequent key in a sample of the recent records that a task sent over an edge.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FrequentKey {
+    /// Index of the edge in the graph.
+    pub edge: u32,
+    /// As JSON; a long one is abbreviated.
+    pub key: String,
+    pub percent: u8,
 }
 
 /// A task's input queue for one edge.
@@ -137,6 +160,7 @@ impl TaskStats {
             input_watermark_ms: None,
             operators: Vec::new(),
             inputs: Vec::new(),
+            load: LoadStats::default(),
         }
     }
 }

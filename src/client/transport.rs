@@ -17,7 +17,9 @@ use super::error::ClientError;
 use super::tls;
 
 /// Delay between retries while there is no leader.
-const ELECTION_PAUSE: Duration = Duration::from_millis(250);
+const ELECTION_PAUSE: Duration = Duration::from_millis(100);
+/// How long a read first waits for one of several coordinators, which may be frozen.
+const FIRST_ANSWER: Duration = Duration::from_secs(2);
 /// The media type of JSON.
 const JSON: &str = "application/json";
 /// Maximum number of redirects to other coordinators per request.
@@ -31,6 +33,8 @@ pub struct Client {
     agent: Agent,
     /// For uploads, which can take arbitrarily long: per-step timeouts, but no overall one.
     patient: Agent,
+    /// Waits for [`FIRST_ANSWER`].
+    hasty: Agent,
     /// `Bearer TOKEN`, if the cluster requires one.
     authorization: Option<String>,
     /// Default for addresses without a scheme.
@@ -104,6 +108,7 @@ impl Client {
             preferred: AtomicUsize::new(0),
             agent: agent(Some(whole)),
             patient: agent(None),
+            hasty: agent(Some(whole.min(FIRST_ANSWER))),
             authorization: (!token.is_none()).then(|| format!("Bearer {}", token.reveal())),
             scheme,
             prefix: prefix.trim_end_matches('/').to_string(),
@@ -205,7 +210,14 @@ impl Client {
     ) -> Result<String, ClientError> {
         let started = Instant::now();
         loop {
-            let result = self.call_all(agent, &method, path, body);
+            let has_choice = method == Method::GET && self.addresses.count() > 1;
+            let result = match has_choice.then(|| self.call_all(&self.hasty, &method, path, body)) {
+                // The answer may simply take long.
+                None | Some(Err(ClientError::Unreachable { .. })) => {
+                    self.call_all(agent, &method, path, body)
+                }
+                Some(result) => result,
+            };
             let elects = matches!(result, Err(ClientError::Unavailable { .. }));
             if !elects || started.elapsed() + ELECTION_PAUSE > self.leader_wait {
                 return result;

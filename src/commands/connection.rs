@@ -54,6 +54,11 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// The `-D` pairs.
+    pub fn properties(&self) -> &[String] {
+        &self.properties
+    }
+
     /// A client of the cluster.
     pub fn client(&self) -> Result<Client> {
         self.named_client()?.ok_or_else(|| {

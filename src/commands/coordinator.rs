@@ -11,7 +11,9 @@ use tokio::sync::Notify;
 
 use super::kubernetes::launcher::KubernetesLauncher;
 use super::process::Settings;
+use super::rebuild::Rebuild;
 use super::yarn::master::ApplicationMaster;
+use crate::client::Addresses;
 use crate::internal::coordinator::Ending;
 use crate::internal::coordinator::archive::{Shelf, ShelfOptions};
 use crate::internal::coordinator::process::Process;
@@ -41,6 +43,14 @@ pub struct Arguments {
     /// With an empty data directory: waits to be added to a group (flott cluster add-coordinator) instead of forming one
     #[arg(long)]
     join: bool,
+
+    /// Replaces a damaged or stale log by that of the other members, of which this is a REST address. For one start only
+    #[arg(long, value_name = "HOST:PORT,..", conflicts_with = "join", value_parser = addresses)]
+    rebuild: Option<Addresses>,
+}
+
+fn addresses(text: &str) -> std::result::Result<Addresses, String> {
+    text.parse().map_err(|error: Error| error.to_string())
 }
 
 const EXAMPLES: &str = "Examples:
@@ -112,9 +122,11 @@ impl Arguments {
         let entered = runtime.enter();
         let mut signals = flott_host::EndSignals::listen()?;
         drop(entered);
+        let rebuild =
+            self.rebuild.as_ref().map(|others| Rebuild::leave(others, configuration)).transpose()?;
         let process = match &mut master {
             Some(master) => Process::start_with(configuration, token.clone(), master.launcher())?,
-            None if self.join => Process::join(configuration, token.clone())?,
+            None if self.join || rebuild.is_some() => Process::join(configuration, token.clone())?,
             None if configuration.get(&options::COORDINATOR_LAUNCHER)? == WorkerLauncher::Kubernetes => {
                 let launcher = KubernetesLauncher::new(configuration)?;
                 Process::start_with(configuration, token.clone(), Some(Box::new(launcher)))?
@@ -128,6 +140,7 @@ impl Arguments {
         let services = process.rest_services(stop.clone());
         let server = rest::Server::start(rest, services).map_err(Error::from).and_then(|server| {
             process.set_rest_address(advertised.unwrap_or_else(|| server.address().to_string()));
+            rebuild.iter().try_for_each(Rebuild::join)?;
             self.note(scheme, server.address())?;
             if let Some(master) = &master {
                 master.begin(
@@ -156,6 +169,9 @@ impl Arguments {
                 () = cast(master.as_ref()) => Some(Ending::Coordinator),
                 () = process.ended() => None,
             };
+            if matches!(told, Some(Ending::Coordinator)) {
+                process.group().hand_over().await;
+            }
             server.stop().await;
             if process.group().is_dismissed() {
                 eprintln!("the group has removed this coordinator: shutting down, and its data directory is no longer usable");

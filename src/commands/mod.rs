@@ -22,6 +22,7 @@ mod operation;
 mod private_file;
 mod process;
 mod program;
+mod rebuild;
 mod rescale;
 mod restore_plan;
 mod run;
@@ -30,6 +31,7 @@ mod setup;
 mod stop;
 mod table;
 mod token;
+mod upgrade;
 #[cfg(target_os = "linux")]
 mod worker;
 mod yarn;
@@ -68,6 +70,7 @@ enum Command {
     Savepoint(savepoint::Arguments),
     Checkpoint(checkpoint::Arguments),
     Rescale(rescale::Arguments),
+    Upgrade(upgrade::Arguments),
     Cluster(cluster::Arguments),
     Coordinator(coordinator::Arguments),
     #[cfg(target_os = "linux")]
@@ -122,6 +125,7 @@ pub unsafe fn main(sql: clap::Command) -> ExitCode {
         Command::Savepoint(arguments) => arguments.run(),
         Command::Checkpoint(arguments) => arguments.run(),
         Command::Rescale(arguments) => arguments.run(),
+        Command::Upgrade(arguments) => arguments.run(),
     };
     result.unwrap_or_else(|error| {
         eprintln!("flott: {error}");

@@ -192,6 +192,13 @@ fn announce(job: JobId, graph: &JobGraph, what: &str) {
     eprintln!("job '{}' {job} {what}", graph.name);
 }
 
+/// Uploads another program ahead of its submission.
+#[cfg(feature = "commands")]
+pub fn upload_file(client: &Client, path: &std::path::Path) -> Result<()> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    upload(client, &program::Own { name, ..program::own(Some(path))? }).map_err(ClientError::into_error)
+}
+
 fn upload(client: &Client, own: &program::Own) -> Result<(), ClientError> {
     if client.has_program(own.digest)? {
         return Ok(());

@@ -4,6 +4,7 @@
 mod checker;
 mod kafka_checker;
 mod kafka_held;
+mod load;
 
 use std::fmt::Display;
 use std::ops::Add;
@@ -21,6 +22,9 @@ fn main() -> flott::Result<()> {
         ["checker", folder] => checker::run(folder.into()),
         ["kafka-checker", servers, from, to] => kafka_checker::run(servers, from, to),
         ["kafka-held", servers, topic, file] => kafka_held::run(servers, topic, file),
+        ["load", folder, micros, kind] => {
+            load::run(folder.into(), Duration::from_micros(micros.parse()?), kind)
+        }
         other => run(other),
     }
 }

@@ -6,6 +6,10 @@ pub const ARROWS: &[(&str, &[&str])] = &[
     ("flott-host", &[]),
     ("flott-ports", &[]),
     ("flott-testing", &[]),
+    (
+        "flott-simulation",
+        &["flott-schema", "flott-security", "flott-storage", "flott-coordinator", "flott-worker"],
+    ),
     ("flott-schema", &[]),
     ("flott-security", &["flott-host", "flott-schema"]),
     ("flott-dataflow", &["flott-host", "flott-faults", "flott-schema"]),

@@ -84,6 +84,13 @@ impl JobLedger {
         for one in checkpoints.pending() {
             ledger.follow(record, CheckpointEffect::Accepted(one.id), now, actions);
         }
+        if let Some(last) = checkpoints.retained().next_back() {
+            ledger.trigger.resume(
+                &ledger.settings,
+                now.wall_ms.saturating_sub(last.triggered_ms),
+                now.clock_ms,
+            );
+        }
         ledger
     }
 

@@ -81,6 +81,12 @@ impl Trigger {
         self.not_before_ms = now_ms.saturating_add(POSTPONED_MS);
     }
 
+    /// Continues the schedule of an earlier leader, whose last complete checkpoint began `ago_ms` before now.
+    pub(super) fn resume(&mut self, settings: &CheckpointSettings, ago_ms: u64, now_ms: u64) {
+        self.due_ms =
+            settings.interval_ms.map(|interval_ms| now_ms.saturating_add(interval_ms.saturating_sub(ago_ms)));
+    }
+
     /// Records the start of a snapshot.
     pub(super) fn began(&mut self, settings: &CheckpointSettings, now_ms: u64) {
         self.due_ms = settings.interval_ms.map(|interval_ms| now_ms.saturating_add(interval_ms));

@@ -25,6 +25,36 @@ pub const OPERATIONS_MAX: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OperationId(pub u128);
 
+impl OperationId {
+    /// The upper halves of the ids that the leader gives. Logs rely on the first.
+    const SCHEDULED: u128 = 0x5c4e_d01e_d5a7_e901;
+    const SCALING: u128 = 0x5ca1_e0d0_b71e_ade2;
+
+    /// The id of a scheduled savepoint.
+    pub fn scheduled(number: u64) -> Self {
+        OperationId(Self::SCHEDULED << 64 | u128::from(number))
+    }
+
+    /// The id of the rescale that follows a scaling decision.
+    pub fn scaling(at_ms: u64) -> Self {
+        OperationId(Self::SCALING << 64 | u128::from(at_ms))
+    }
+
+    pub(super) fn is_scheduled(self) -> bool {
+        self.0 >> 64 == Self::SCHEDULED
+    }
+}
+
+/// Scheduled savepoints remembered per job: more than may be retained.
+pub const SCHEDULED_SAVEPOINTS_MAX: usize = 1_024;
+
+/// A savepoint that the leader took, and may delete.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScheduledSavepoint {
+    pub triggered_ms: u64,
+    pub folder: String,
+}
+
 /// What follows when a snapshot is complete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {

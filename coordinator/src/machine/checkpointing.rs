@@ -11,7 +11,8 @@ use flott_schema::snapshot::{Barrier, RestoreFrom, TaskSnapshot};
 
 use super::checkpoint::{
     CHECKPOINT_ID_MAX, CheckpointEffect, CheckpointOutcome, CheckpointRecord, CheckpointRequest,
-    CheckpointStats, Closing, PENDING_CHECKPOINTS_MAX, Purpose, Restored, SAVEPOINTS_MAX,
+    CheckpointStats, Closing, OperationId, PENDING_CHECKPOINTS_MAX, Purpose, Restored, SAVEPOINTS_MAX,
+    SCHEDULED_SAVEPOINTS_MAX, ScheduledSavepoint,
 };
 use super::event::Effect;
 use super::exception::{JobException, JobFailure};
@@ -275,6 +276,11 @@ impl Step<'_> {
         done.stats = stats;
         let (operation, purpose, folder) = (done.operation, done.purpose, done.folder.clone());
         let is_savepoint = done.kind.is_savepoint();
+        if is_savepoint && operation.is_some_and(OperationId::is_scheduled) {
+            let scheduled = &mut record.scheduled_savepoints;
+            scheduled.push(ScheduledSavepoint { triggered_ms: done.triggered_ms, folder: folder.clone() });
+            scheduled.drain(..scheduled.len().saturating_sub(SCHEDULED_SAVEPOINTS_MAX));
+        }
         let retained_max = record.retained_max();
         let checkpoints = &mut record.checkpoints;
         checkpoints.failures_in_a_row = 0;
@@ -398,6 +404,7 @@ impl Step<'_> {
         let folder = folder.trim_end_matches('/');
         for job in self.state.jobs.values_mut() {
             job.checkpoints.savepoints.retain(|one| one.folder.trim_end_matches('/') != folder);
+            job.scheduled_savepoints.retain(|one| one.folder != folder);
         }
     }
 
@@ -439,8 +446,8 @@ impl Step<'_> {
     }
 
     /// A reconnected worker may have missed triggers and outcomes: aborts snapshots in progress, and notifies
-    /// its tasks about those they may have seen.
-    pub(super) fn end_missed(&mut self, worker: WorkerId, job: JobId) {
+    /// its tasks, which are `placed`, about those they may have seen.
+    pub(super) fn end_missed(&mut self, worker: WorkerId, job: JobId, placed: &[AttemptId]) {
         // This same event may have ended and evicted the job.
         let Some(record) = self.state.jobs.get(&job) else { return };
         if record.checkpoints.last_id == 0 {
@@ -457,18 +464,17 @@ impl Step<'_> {
         ended.sort_unstable_by_key(|one| one.id);
         for one in ended {
             // A snapshot begins when all tasks run: those that ran later were deployed after it and know nothing of it.
-            let saw = |task: &TaskRecord| {
+            let saw = |task: &&TaskRecord| {
                 task.is_on(worker)
+                    && task.state == TaskState::Running
                     && task.entered_ms(TaskState::Running).is_some_and(|ran_ms| ran_ms <= one.triggered_ms)
             };
-            let told = record.running_tasks(saw);
-            self.effects.extend(told.into_iter().map(|(worker, attempts)| Effect::CheckpointEnded {
-                worker,
-                job,
-                checkpoint: one.id,
-                completed: one.is_completed(),
-                attempts,
-            }));
+            let tasks = placed.iter().filter_map(|attempt| record.task(attempt.task));
+            let attempts: Vec<AttemptId> = tasks.filter(saw).map(TaskRecord::attempt).collect();
+            if !attempts.is_empty() {
+                let (checkpoint, completed) = (one.id, one.is_completed());
+                self.effects.push(Effect::CheckpointEnded { worker, job, checkpoint, completed, attempts });
+            }
         }
     }
 

@@ -213,6 +213,15 @@ impl Demand {
             let slots = match launch.worker {
                 None if launch.came || launch.id.is_some() => continue,
                 None => launch.request.size.slots,
+                // Its slots do not count any more.
+                Some(worker) if state.is_drained(worker) => {
+                    events.push(Event::WorkerReleased {
+                        name: launch.request.name.clone(),
+                        reason: None,
+                        at_ms: now_ms,
+                    });
+                    continue;
+                }
                 Some(worker) if !is_idle(&worker) || state.workers()[&worker].is_draining() => continue,
                 Some(worker) => {
                     let since_ms = *idle_since_ms.entry(worker).or_insert(now_ms);
@@ -301,7 +310,7 @@ impl Demand {
 }
 
 /// The maximum possible slot count; manually started workers stay.
-fn most_slots(state: &ClusterState, policy: &DemandPolicy) -> u32 {
+pub(crate) fn most_slots(state: &ClusterState, policy: &DemandPolicy) -> u32 {
     let launched = state.launches.open().filter_map(|launch| state.workers().get(&launch.worker?));
     let launched = launched.filter(|worker| !worker.is_draining()).map(|worker| worker.slots());
     let total = state.slots.total();

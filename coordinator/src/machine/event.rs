@@ -1,11 +1,12 @@
 //! The state machine's inputs (events) and outputs (effects).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flott_schema::control::{
     CheckpointOrder, Placement, PrepareOrder, RunningTask, TaskFailure, TaskState, WorkerHost,
 };
-use flott_schema::ids::{AttemptId, JobId, WorkerId};
+use flott_schema::ids::{AttemptId, JobId, VertexId, WorkerId};
 use flott_schema::job::{JobSpec, ProgramDigest};
 use flott_schema::snapshot::{RestoreFrom, TaskSnapshot};
 use flott_schema::stats::WorkerProfile;
@@ -13,6 +14,7 @@ use flott_schema::stats::WorkerProfile;
 use super::checkpoint::{CheckpointRequest, CheckpointStats};
 use super::job::{JobOutcome, JobState};
 use super::launch_records::{LaunchReport, WorkerRequest, WorkerSize};
+use super::scaling::{Bounds, ScalingDecision};
 
 /// A fact, with the time it was recorded (milliseconds since 1970). The machine's time is monotonic: an
 /// earlier timestamp is raised to the latest one seen.
@@ -61,6 +63,12 @@ pub enum Event {
     },
     /// A user asked to cancel the job.
     CancelRequested { job: JobId, at_ms: u64 },
+    /// An upgrade is taken back: the job is cancelled, unless it has completed a snapshot and so may have committed output.
+    RollbackRequested { job: JobId, at_ms: u64 },
+    /// The range within which the job's parallelism follows slots and load.
+    BoundsSet { job: JobId, bounds: BTreeMap<VertexId, Bounds>, at_ms: u64 },
+    /// The adaptive scheduler or the autoscaler has decided.
+    ScalingDecided { job: JobId, decision: ScalingDecision, at_ms: u64 },
     /// The job's wait for slots timed out.
     SlotWaitExpired {
         job: JobId,
@@ -165,6 +173,9 @@ impl Event {
             | Event::JobSubmitted { at_ms, .. }
             | Event::TaskStateChanged { at_ms, .. }
             | Event::CancelRequested { at_ms, .. }
+            | Event::RollbackRequested { at_ms, .. }
+            | Event::BoundsSet { at_ms, .. }
+            | Event::ScalingDecided { at_ms, .. }
             | Event::SlotWaitExpired { at_ms, .. }
             | Event::RestartDelayExpired { at_ms, .. } => *at_ms,
         }

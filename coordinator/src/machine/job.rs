@@ -9,10 +9,11 @@ use flott_schema::graph::JobGraph;
 use flott_schema::ids::{AttemptId, JobId, SlotId, TaskId, VertexId, WorkerId};
 use flott_schema::job::JobSpec;
 
-use super::checkpoint::JobCheckpoints;
+use super::checkpoint::{JobCheckpoints, ScheduledSavepoint};
 use super::exception::{ExceptionHistory, FailedTask};
 use super::region::{RegionShape, positions, regions_of};
 use super::restart::RestartMemory;
+use super::scaling::JobScaling;
 use super::task::{StateTimes, TaskCounts, TaskRecord};
 use crate::scheduler::SlotSharing;
 
@@ -194,6 +195,9 @@ pub struct JobRecord {
     pub(super) memory: RestartMemory,
     pub(super) exceptions: ExceptionHistory,
     pub(super) checkpoints: JobCheckpoints,
+    pub(super) scaling: JobScaling,
+    /// Completed and not disposed of, oldest first.
+    pub(super) scheduled_savepoints: Vec<ScheduledSavepoint>,
 }
 
 impl JobRecord {
@@ -248,6 +252,8 @@ impl JobRecord {
             restarts: 0,
             memory: RestartMemory::default(),
             exceptions: ExceptionHistory::default(),
+            scaling: JobScaling::default(),
+            scheduled_savepoints: Vec::new(),
         }
     }
 
@@ -317,6 +323,11 @@ impl JobRecord {
     /// The job's snapshots.
     pub fn checkpoints(&self) -> &JobCheckpoints {
         &self.checkpoints
+    }
+
+    /// The savepoints of its schedule that are kept, oldest first.
+    pub fn scheduled_savepoints(&self) -> &[ScheduledSavepoint] {
+        &self.scheduled_savepoints
     }
 
     /// Number of checkpoints to retain.

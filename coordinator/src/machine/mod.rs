@@ -17,7 +17,7 @@
 //! * [`region`]: the parts of a graph that are placed together
 //! * `step`: event dispatch; `placement`: placing regions in slots; `lifecycle`: how tasks and jobs end;
 //!   `failover`: which regions restart after a failure, and how; `checkpointing`: how snapshots begin and
-//!   end; `rescale`: changing parallelism
+//!   end; `rescale`: changing parallelism; `scaling`: its bounds, and the decisions behind it
 //! * [`persist`]: serialization of events and state
 //! * [`invariants`]: what holds after every event
 
@@ -40,6 +40,7 @@ pub mod region;
 mod rescale;
 mod restart;
 mod returned;
+mod scaling;
 pub mod slots;
 pub mod state;
 mod step;
@@ -47,7 +48,7 @@ pub mod task;
 
 pub use checkpoint::{
     CheckpointEffect, CheckpointOutcome, CheckpointRecord, CheckpointRequest, CheckpointStats,
-    JobCheckpoints, Operation, OperationId, Purpose, Restored,
+    JobCheckpoints, Operation, OperationId, Purpose, Restored, ScheduledSavepoint,
 };
 pub use demand::{Demand, DemandPolicy};
 pub use event::{Effect, Event};
@@ -58,6 +59,7 @@ pub use job::{JobOutcome, JobRecord, JobState, PendingRestart, SlotWait, VertexR
 pub use launch_records::{KnownWorker, Launch, LaunchReport, Launches, WorkerRequest, WorkerSize};
 pub use recovered::FoundSnapshots;
 pub use region::check_graph;
+pub use scaling::{Bounds, JobScaling, ScalingCause, ScalingDecision, VertexChange};
 pub use state::StoredProgram;
 pub use state::{ClusterState, Ignored, Limits, Timer};
 pub use step::{Transition, apply, transition};

@@ -26,7 +26,7 @@ use crate::scheduler::{SlotSharing, assign};
 
 impl JobRecord {
     /// The job's spec with a new parallelism for some vertices.
-    fn spec_with(&self, parallelism: &BTreeMap<VertexId, u32>) -> JobSpec {
+    pub(super) fn spec_with(&self, parallelism: &BTreeMap<VertexId, u32>) -> JobSpec {
         let mut spec = JobSpec::clone(&self.spec);
         spec.parallelism.extend(parallelism);
         // The submitted parallelism needs no override.

@@ -79,6 +79,18 @@ impl Step<'_> {
     fn compare(&mut self, worker: WorkerId, job: JobId, said: &Attempts) {
         let at_ms = self.state.now_ms;
         let record = self.state.jobs.get_mut(&job).expect("open jobs are known");
+        let tasks = record.vertices.iter().flat_map(|vertex| &vertex.tasks);
+        let placed: Vec<&TaskRecord> = tasks.filter(|task| task.is_on(worker)).collect();
+        let agrees = |task: &&TaskRecord| {
+            task.state == TaskState::Running && said.get(&task.attempt) == Some(&task.state)
+        };
+        let is_unchanged = placed.len() == said.len() && placed.iter().all(agrees);
+        let placed: Vec<AttemptId> = placed.into_iter().map(TaskRecord::attempt).collect();
+        // The usual case after a change of leader. What follows walks all tasks of the job several times.
+        if is_unchanged {
+            self.touch(job, false);
+            return self.end_missed(worker, job, &placed);
+        }
         let mut losses = Losses::default();
         let finished =
             |record: &JobRecord| record.vertices.iter().filter(|vertex| vertex.is_finished()).count();
@@ -123,7 +135,7 @@ impl Step<'_> {
             self.settle(job);
         }
         self.order_again(worker, job, said);
-        self.end_missed(worker, job);
+        self.end_missed(worker, job, &placed);
     }
 
     /// Resends pending deploy and cancel orders that may have been lost.

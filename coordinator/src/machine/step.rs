@@ -51,6 +51,9 @@ pub fn transition(state: &mut ClusterState, event: Event) -> Transition {
             step.report(job, attempt, state, failure);
         }
         Event::CancelRequested { job, .. } => step.cancel(job),
+        Event::RollbackRequested { job, .. } => step.roll_back(job),
+        Event::BoundsSet { job, bounds, .. } => step.set_bounds(job, bounds),
+        Event::ScalingDecided { job, decision, .. } => step.note_decision(job, decision),
         Event::SlotWaitExpired { job, wait, .. } => step.expire(job, wait),
         Event::RestartDelayExpired { job, number, .. } => step.end_delay(job, number),
         Event::ProgramStored { digest, name, size, .. } => step.store_program(digest, name, size),
@@ -207,6 +210,13 @@ impl Step<'_> {
             JobState::Cancelling | JobState::Canceled | JobState::Failed | JobState::Finished => {
                 self.state.ignored.repeated += 1;
             }
+        }
+    }
+
+    fn roll_back(&mut self, job: JobId) {
+        match self.state.jobs.get(&job).is_some_and(|record| record.checkpoints.completed() > 0) {
+            true => self.state.ignored.overtaken += 1,
+            false => self.cancel(job),
         }
     }
 

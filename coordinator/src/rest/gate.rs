@@ -143,7 +143,13 @@ async fn pass(
         match leader {
             None => answer(route, request, payload, api).await,
             Some(leader) => {
-                let answered = forward(request, payload, &leader, api).await?;
+                let mut roles = api.services.handle.watch_role();
+                roles.mark_unchanged();
+                let answered = tokio::select! {
+                    answered = forward(request, payload, &leader, api) => answered?,
+                    // A frozen leader never answers. A change is not given up, since it may have been made.
+                    Ok(()) = roles.changed(), if !is_change => return Err(ApiError::unavailable("The leader is changing")),
+                };
                 request.extensions_mut().insert(HandedOn);
                 Ok(answered)
             }
@@ -255,6 +261,7 @@ fn needed(method: &Method, route: &Route, options: &RestOptions) -> Role {
         }
         _ if !changes(method, route) => Role::See,
         Route::Submit
+        | Route::Resubmit(_)
         | Route::CancelJob(_)
         | Route::CancelJobByGet(_)
         | Route::Job(..)

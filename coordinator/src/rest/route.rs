@@ -28,6 +28,8 @@ pub(super) enum Route {
     /// `GET /jobs/trends`
     JobsTrends,
     Submit,
+    /// Flott extension: a job that has ended, once more from a snapshot.
+    Resubmit(JobId),
     Job(JobId, JobPart),
     /// Flott extension: the piece of a job's result at a token.
     ResultPiece(JobId, u64),
@@ -44,6 +46,8 @@ pub(super) enum Route {
     Workers,
     WorkersMetrics,
     Worker(String, ProcessPart),
+    /// Flott extension: moves all jobs off a worker.
+    DrainWorker(String),
     Coordinator(ProcessPart),
     Programs,
     UploadProgram,
@@ -98,6 +102,8 @@ pub(super) enum SnapshotPart {
     /// Set one parallelism for all vertices.
     Rescale,
     RescaleStatus(OperationId),
+    /// Flott extension: the decisions of the adaptive scheduler and the autoscaler.
+    Scaling,
 }
 
 /// A vertex's sub-resources.

@@ -7,7 +7,7 @@ use super::route::{JobPart, ProcessPart, Route, SnapshotPart, VertexPart};
 
 const FORMERLY: &str =
     "The termination mode \"stop\" has been removed; for a graceful end, POST to jobs/:jobid/stop instead.";
-const RESCALES: &str = "There is no history of rescaling: the checkpoints of the job and its time stamps tell when it was rescaled.";
+const RESCALES: &str = "The history of rescaling is at /jobs/:jobid/scaling.";
 const PROFILER: &str = "There is no profiler for Java here: use `perf` on the process.";
 const DATASETS: &str = "There are no cached results of jobs, so none can be deleted.";
 const LOG_URL: &str = "Log files are read through /jobmanager/logs and /taskmanagers/:taskmanagerid/logs.";
@@ -77,6 +77,12 @@ pub(super) const ENTRIES: &[Entry] = &[
         "Cancels a job through a proxy that passes GET only",
     ),
     absent("GET", "/jobs/:jobid/yarn-stop", FORMERLY),
+    post(
+        "/jobs/:jobid/resubmit",
+        |it| it.job_id().map(Route::Resubmit),
+        "Starts an ended job anew from a snapshot",
+    )
+    .takes(&["jobId", "savepointPath"]),
     get("/jobs/:jobid/status", |it| it.job(JobPart::Status), "The state of a job").kept(),
     get("/jobs/:jobid/config", |it| it.job(JobPart::Config), "What a job was started with").kept(),
     get("/jobs/:jobid/plan", |it| it.job(JobPart::Plan), "The graph of a job").kept(),
@@ -183,6 +189,12 @@ pub(super) const ENTRIES: &[Entry] = &[
         |it| it.snapshots(SnapshotPart::RescaleStatus(it.operation()?)),
         "What came of that",
     ),
+    get(
+        "/jobs/:jobid/scaling",
+        |it| it.snapshots(SnapshotPart::Scaling),
+        "Why a job was rescaled, or was not",
+    )
+    .kept(),
     absent("GET", "/jobs/:jobid/rescales", RESCALES),
     absent("GET", "/jobs/:jobid/rescales/:what", RESCALES),
     absent("GET", "/jobs/:jobid/rescales/details/:rescaleid", RESCALES),
@@ -283,6 +295,12 @@ pub(super) const ENTRIES: &[Entry] = &[
     absent("POST", "/taskmanagers/:taskmanagerid/profiler", PROFILER),
     absent("GET", "/taskmanagers/:taskmanagerid/profiler/:filename", PROFILER),
     get("/taskmanagers/:taskmanagerid", |it| it.worker(ProcessPart::Detail), "A worker"),
+    post(
+        "/taskmanagers/:taskmanagerid/drain",
+        |it| Ok(Route::DrainWorker(it.text("taskmanagerid").to_owned())),
+        "Moves all jobs off a worker",
+    )
+    .takes(&["force"]),
     get("/taskmanagers/:taskmanagerid/metrics", |it| it.worker(ProcessPart::Metrics), "Its metrics")
         .asks(&["get"]),
     get(

@@ -6,7 +6,7 @@ use capnp_rpc::new_client;
 use flott_schema::ids::WorkerId;
 use flott_schema::job::ProgramDigest;
 use flott_schema::security::CONTROL_PROTOCOL;
-use flott_schema::wire::fields::{array, list, required, text};
+use flott_schema::wire::fields::{array, list, required, text, texts};
 use flott_schema::wire::generated::control_capnp::{cluster, coordinator};
 use tokio::task::{JoinError, spawn_blocking, spawn_local};
 
@@ -82,6 +82,7 @@ impl cluster::Server for Member {
                 profile: required("profile", form.has_profile(), form.get_profile()).map_err(failed)?,
                 previous: Some(form.get_previous()).filter(|id| *id != 0).map(WorkerId),
                 tasks: list("tasks", form.get_tasks()).map_err(failed)?,
+                replaces: texts("replaces", form.get_replaces()).map_err(failed)?,
                 client: form.get_worker()?,
             }
         };

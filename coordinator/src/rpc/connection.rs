@@ -7,7 +7,7 @@ use capnp::message::ReaderOptions;
 use capnp_rpc::twoparty::VatNetwork;
 use capnp_rpc::{RpcSystem, new_client, rpc_twoparty_capnp};
 use flott_schema::wire::generated::control_capnp::coordinator;
-use flott_security::{Accepted, Stream};
+use flott_security::{Accepted, Reader, Stream, Writer};
 use tokio::io::{BufReader, BufWriter};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
@@ -27,7 +27,7 @@ const PARTING_MS: u64 = 1_000;
 /// Serves a caller until it disconnects or is rejected.
 pub(super) async fn serve(server: Rc<Server>, stream: TcpStream, caller: Rc<Caller>) {
     let reason = match open(&server, stream, &caller).await {
-        Ok(stream) => converse(&server, stream, &caller).await,
+        Ok(stream) => converse(&server, stream.split(), &caller).await,
         Err(reason) => {
             server.refuse(&caller, &reason);
             reason
@@ -49,8 +49,11 @@ async fn open(server: &Server, stream: TcpStream, caller: &Caller) -> Result<Str
     }
 }
 
-async fn converse(server: &Rc<Server>, stream: Stream, caller: &Rc<Caller>) -> String {
-    let (reader, writer) = stream.split();
+pub(super) async fn converse(
+    server: &Rc<Server>,
+    (reader, writer): (Reader, Writer),
+    caller: &Rc<Caller>,
+) -> String {
     let reader = BufReader::new(Guarded::new(reader, caller.admitted.clone()));
     let options = *ReaderOptions::new().traversal_limit_in_words(Some(MESSAGE_WORDS_MAX));
     let network = VatNetwork::new(

@@ -13,12 +13,13 @@ use flott_schema::config::options;
 use flott_schema::error::{Error, Result};
 use flott_schema::security::{check_binding, check_bound_address};
 use flott_schema::wire::generated::raft_capnp::raft_peer;
+use flott_security::{Reader, Writer};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::sleep;
 
-use super::caller::Caller;
+use super::caller::{Caller, State};
 use super::connection;
 use super::handle::{Ask, RpcHandle};
 use super::link::RpcLink;
@@ -75,20 +76,8 @@ pub fn start(options: RpcOptions, parts: Parts) -> Result<RpcHandle> {
         program_timeout_ms: options.program_timeout_ms,
     };
     let body = move || {
-        let Parts { handle, link, programs, peer } = parts;
         let serve = async move {
-            let server = Rc::new(Server {
-                options,
-                handle,
-                link,
-                programs,
-                peer: peer.map(|make| make()),
-                stats,
-                sessions: RefCell::new(BTreeMap::new()),
-                refusals: RefCell::new(Refusals::default()),
-                refused,
-                accept_failed: Cell::new(false),
-            });
+            let server = server(options, parts, stats, refused);
             match TcpListener::from_std(listener) {
                 Ok(listener) => accept(server, listener, questions, stopped).await,
                 Err(error) => tracing::error!(%error, "the control port cannot be served"),
@@ -105,6 +94,38 @@ pub fn start(options: RpcOptions, parts: Parts) -> Result<RpcHandle> {
         .map_err(|error| Error::io("the control port thread", error))?;
     tracing::info!(%address, "control port");
     Ok(handle)
+}
+
+/// Serves connections that the caller accepts, as tasks of the current [`LocalSet`]. Workers cannot be queried.
+pub async fn serve_connections(
+    options: RpcOptions,
+    parts: Parts,
+    mut accepted: mpsc::Receiver<(Reader, Writer)>,
+) {
+    let server = server(options, parts, LiveStats::new(), Arc::default());
+    while let Some(halves) = accepted.recv().await {
+        let (server, caller) = (server.clone(), Rc::new(Caller::new(([0, 0, 0, 0], 0).into())));
+        spawn_local(async move {
+            connection::converse(&server, halves, &caller).await;
+            caller.advance(State::Ended);
+        });
+    }
+}
+
+fn server(options: RpcOptions, parts: Parts, stats: LiveStats, refused: Arc<AtomicU64>) -> Rc<Server> {
+    let Parts { handle, link, programs, peer } = parts;
+    Rc::new(Server {
+        options,
+        handle,
+        link,
+        programs,
+        peer: peer.map(|make| make()),
+        stats,
+        sessions: RefCell::new(BTreeMap::new()),
+        refusals: RefCell::new(Refusals::default()),
+        refused,
+        accept_failed: Cell::new(false),
+    })
 }
 
 fn bind(options: &RpcOptions) -> Result<StdListener> {

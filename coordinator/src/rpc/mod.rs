@@ -26,7 +26,7 @@ mod stats;
 
 pub use handle::RpcHandle;
 pub use link::RpcLink;
-pub use listener::{Parts, start};
+pub use listener::{Parts, serve_connections, start};
 pub use server::{ReadProgram, RpcOptions};
 pub use stats::LiveStats;
 

@@ -22,6 +22,7 @@ use super::caller::Caller;
 use super::link::Attached;
 use super::server::{OpenSession, Server};
 use crate::journal::{LeaderAddresses, Role};
+use crate::link::WorkerLink;
 use crate::machine::ClusterState;
 use crate::service::CoordinatorError;
 
@@ -39,6 +40,8 @@ pub(super) struct Application {
     pub profile: WorkerProfile,
     pub previous: Option<WorkerId>,
     pub tasks: Vec<RunningTask>,
+    /// The names of workers that it knows to have ended.
+    pub replaces: Vec<String>,
     pub client: worker::Client,
 }
 
@@ -77,7 +80,7 @@ pub(super) async fn admit(
         Role::Leader { term } => term,
         Role::Follower { leader } => return Ok(Admission::NotLeader(control_address(leader))),
     };
-    let Application { profile, previous, tasks, client } = application;
+    let Application { profile, previous, tasks, replaces, client } = application;
     // Only the worker that held an id gets it back: a coordinator that lost its state reuses ids.
     let previous = match previous {
         Some(worker) if !had_id(&server, worker, &profile.name).await? => None,
@@ -101,6 +104,7 @@ pub(super) async fn admit(
             }
         }
     }
+    give_up_predecessors(&server, replaces, term).await?;
     let mut refusal = String::new();
     for _ in 0..REGISTRATIONS_MAX {
         let worker = match server.handle.new_worker_id().await {
@@ -126,6 +130,27 @@ pub(super) async fn admit(
         }
     }
     Ok(Admission::Refused(refusal))
+}
+
+/// A new leader need not wait for workers whose successor is here. One that is connected is alive, whatever is said of it.
+async fn give_up_predecessors(
+    server: &Server,
+    names: Vec<String>,
+    term: u64,
+) -> Result<(), CoordinatorError> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    let named = move |state: &ClusterState| -> Vec<WorkerId> {
+        let named = state.workers().iter().filter(|(_, record)| names.contains(&record.profile().name));
+        named.map(|(worker, _)| *worker).collect()
+    };
+    for worker in server.handle.read("predecessors", named).await? {
+        if !server.link.is_connected(worker) {
+            give_up(server, worker, term).await;
+        }
+    }
+    Ok(())
 }
 
 /// Whether the cluster knows a worker with this id and name.

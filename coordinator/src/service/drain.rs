@@ -1,18 +1,37 @@
 //! Moves jobs off a worker that is about to shut down.
 //!
 //! A move is a rescale to the same parallelism: the job stops at a checkpoint and continues on other slots, without a restart and without
-//! processing a record twice. Batch tasks run to their end. Each heartbeat of the worker drives one step, so a new leader simply continues.
+//! processing a record twice. Batch tasks run to their end. Each step starts from the state, so a new leader simply continues.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use flott_schema::ids::{JobId, WorkerId};
-use flott_schema::snapshot::SnapshotKind;
 
 use super::error::CoordinatorError;
 use super::handle::{Handle, SnapshotRequest};
 use crate::machine::{ClusterState, Event, OperationId, Purpose};
 
+const STEP_INTERVAL: Duration = Duration::from_secs(1);
+
 impl Handle {
+    /// Drives the drain of every draining worker. Never returns.
+    pub(crate) async fn keep_draining(&self) {
+        let unfinished = |state: &ClusterState| -> Vec<WorkerId> {
+            let draining =
+                state.workers().iter().filter(|(_, record)| record.is_draining()).map(|(worker, _)| *worker);
+            draining.filter(|worker| !state.slots().is_idle(*worker)).collect()
+        };
+        loop {
+            tokio::time::sleep(STEP_INTERVAL).await;
+            for worker in self.read("drain", unfinished).await.unwrap_or_default() {
+                if let Err(error) = self.drain_worker(worker).await {
+                    tracing::debug!(worker = worker.0, %error, "retrying a drain step");
+                }
+            }
+        }
+    }
+
     /// Runs the next step of draining a worker. Returns whether it may exit.
     pub async fn drain_worker(&self, worker: WorkerId) -> Result<bool, CoordinatorError> {
         let takes_tasks = move |state: &ClusterState| {
@@ -46,6 +65,5 @@ fn next_move(state: &ClusterState, worker: WorkerId) -> Option<(JobId, SnapshotR
         job.checkpoints().history().rfind(|one| one.purpose == Purpose::Rescale).map(|one| one.triggered_ms)
     })?;
     let operation = OperationId(u128::from(worker.0) << 64 | u128::from(job.checkpoints().last_id()));
-    let (kind, purpose) = (SnapshotKind::Checkpoint, Purpose::Rescale);
-    Some((job.id(), SnapshotRequest { kind, purpose, target: None, parallelism, operation }))
+    Some((job.id(), SnapshotRequest::rescale(parallelism, operation)))
 }

@@ -17,11 +17,11 @@ use crate::checkpoints::{Keeper, Ledger};
 use crate::journal::Role;
 use crate::launch::Ending;
 use crate::machine::{
-    ClusterState, Event, JobOutcome, JobRecord, JobState, OperationId, Purpose, check_graph,
+    ClusterState, Event, JobOutcome, JobRecord, JobState, OperationId, Purpose, ScalingDecision, check_graph,
 };
 
-/// A state query, see [`Handle::read`].
-pub(super) type Question = Box<dyn FnOnce(&ClusterState) + Send>;
+/// A query on the state and the time, see [`Handle::read_with_time`].
+pub(super) type Question = Box<dyn FnOnce(&ClusterState, u64) + Send>;
 
 /// A query on the state and the ledger, see [`Handle::read_with_ledger`].
 pub(super) type LedgerQuestion = Box<dyn FnOnce(&ClusterState, &Ledger) + Send>;
@@ -39,6 +39,19 @@ pub struct SnapshotRequest {
     pub parallelism: BTreeMap<VertexId, u32>,
     /// The request id. A request with a known id is not executed again.
     pub operation: OperationId,
+}
+
+impl SnapshotRequest {
+    /// A rescale of these vertices.
+    pub fn rescale(parallelism: BTreeMap<VertexId, u32>, operation: OperationId) -> Self {
+        SnapshotRequest {
+            kind: SnapshotKind::Checkpoint,
+            purpose: Purpose::Rescale,
+            target: None,
+            parallelism,
+            operation,
+        }
+    }
 }
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, CoordinatorError>>;
@@ -63,6 +76,11 @@ pub(super) enum Command {
     Snapshot {
         job: JobId,
         request: SnapshotRequest,
+        reply: Reply<()>,
+    },
+    Scale {
+        job: JobId,
+        decision: ScalingDecision,
         reply: Reply<()>,
     },
     NewWorker {
@@ -104,6 +122,11 @@ impl Handle {
     /// stopped. Cancelling again meanwhile is not an error.
     pub async fn cancel(&self, job: JobId) -> Result<(), CoordinatorError> {
         self.write("cancel", move |at_ms| Event::CancelRequested { job, at_ms }).await
+    }
+
+    /// Cancels a job unless it has completed a snapshot. Its record then tells which of the two it is.
+    pub async fn roll_back(&self, job: JobId) -> Result<(), CoordinatorError> {
+        self.write("roll back", move |at_ms| Event::RollbackRequested { job, at_ms }).await
     }
 
     /// Waits for a job to end, without a timeout.

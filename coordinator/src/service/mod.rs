@@ -9,7 +9,7 @@
 //! * [`CoordinatorOptions`], [`Handle`], [`CoordinatorError`]; `run`: [`Coordinator`] and its loop
 //! * `commit`: from a command to an applied event; `effects`: performing effects; `timers`: timeouts and
 //!   delays; `workers`: on-demand workers; `lead`: leadership changes; `settle`: shutdown; `stamps`:
-//!   timestamps; `view`: state queries; `snapshots`: job snapshots
+//!   timestamps; `view`: state queries; `snapshots`: job snapshots; `scaling`, `drain`: moving jobs
 //! * `writes`, `launching`: the state of `commit` and of `workers`
 
 mod commit;
@@ -21,6 +21,7 @@ mod launching;
 mod lead;
 mod options;
 mod run;
+mod scaling;
 mod settle;
 mod snapshots;
 mod stamps;

@@ -1,10 +1,12 @@
 //! Settings of a coordinator.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flott_schema::config::{Configuration, options};
 use flott_schema::error::Result;
 
+use crate::checkpoints::keeper::StorageExecutor;
 use crate::copies::Fence;
 use crate::machine::Limits;
 
@@ -35,6 +37,8 @@ pub struct CoordinatorOptions {
     pub checkpoint_directory: String,
     /// Whether this coordinator may still make decisions.
     pub fence: Fence,
+    /// Runs the work on snapshot storage, in place of threads.
+    pub storage_executor: Option<Arc<dyn StorageExecutor>>,
     /// Milliseconds since 1970, for event timestamps.
     pub now_ms: fn() -> u64,
 }
@@ -67,6 +71,7 @@ impl Default for CoordinatorOptions {
             exceptions_max: Limits::default().exceptions_max,
             checkpoint_directory: std::env::temp_dir().join("flott-checkpoints").display().to_string(),
             fence: Fence::default(),
+            storage_executor: None,
             now_ms: || {
                 SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
             },

@@ -75,7 +75,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         let (sender, commands) = mpsc::channel(options.queue_capacity.max(1));
         let (changes, _) = broadcast::channel(options.changes_kept.max(1));
         let (role, watched) = watch::channel(journal.role());
-        let (keeper, kept) = Keeper::start(options.fence.clone());
+        let (keeper, kept) = Keeper::start_on(options.fence.clone(), options.storage_executor.clone());
         let handle = Handle {
             commands: sender,
             keeper: keeper.clone(),
@@ -235,6 +235,10 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 }
             }
             Command::Snapshot { job, request, reply } => self.request_snapshot(job, request, reply),
+            Command::Scale { job, decision, reply } => match self.events_of_decision(job, decision) {
+                Ok(events) => self.write_all(events, Some(reply)),
+                Err(error) => drop(reply.send(Err(error))),
+            },
             Command::Stop(ending) => {
                 self.ending = ending;
                 return std::ops::ControlFlow::Break(());
@@ -267,9 +271,10 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             Command::Status { job, reply } => {
                 let _ = reply.send(self.state.job(job).cloned().ok_or(CoordinatorError::UnknownJob(job)));
             }
-            Command::Read(question) => question(&self.state),
+            Command::Read(question) => question(&self.state, self.now_ms()),
             Command::ReadLedger(question) => question(&self.state, &self.ledger),
             Command::Snapshot { .. }
+            | Command::Scale { .. }
             | Command::Write { .. }
             | Command::NewWorker { .. }
             | Command::FromWorker { .. }

@@ -53,6 +53,13 @@ impl Handle {
         self.keeper.dispose(folder).await.map_err(CoordinatorError::Storage)
     }
 
+    /// Deletes a scheduled savepoint, which the user may have deleted already.
+    pub(crate) async fn expire_savepoint(&self, folder: String) -> Result<(), CoordinatorError> {
+        let named = folder.clone();
+        self.write("expire", move |at_ms| Event::SavepointDisposed { folder: named, at_ms }).await?;
+        self.keeper.dispose(folder).await.map_err(CoordinatorError::Storage)
+    }
+
     /// Like [`Handle::read`], with the leader's ledger of pending snapshots. A follower's ledger is empty.
     pub async fn read_with_ledger<T: Send + 'static>(
         &self,
@@ -83,7 +90,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         }
     }
 
-    fn events_of_request(
+    pub(super) fn events_of_request(
         &mut self,
         job: JobId,
         request: SnapshotRequest,

@@ -1,6 +1,6 @@
 //! Timers for slot waits, restart delays, and workers reconnecting to a new leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flott_schema::ids::{JobId, WorkerId};
 use tokio::time::Instant;
@@ -30,15 +30,22 @@ pub(super) enum Due {
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     due: BTreeSet<(Instant, Due)>,
+    /// The deadlines of [`Due::Return`], which are looked up for every task of a job.
+    returns: BTreeMap<WorkerId, Instant>,
 }
 
 impl Timers {
     /// Sets a timer, replacing any for the same job's wait or the same worker.
     pub(super) fn set(&mut self, at: Instant, due: Due) {
+        if let Due::Return(worker) = due {
+            self.returned(worker);
+            self.returns.insert(worker, at);
+            self.due.insert((at, due));
+            return;
+        }
         self.due.retain(|(_, other)| match (due, *other) {
             (Due::SlotWait { job, .. }, Due::SlotWait { job: other, .. }) => job != other,
             (Due::RestartDelay { job, .. }, Due::RestartDelay { job: other, .. }) => job != other,
-            (Due::Return(worker), Due::Return(other)) => worker != other,
             _ => true,
         });
         self.due.insert((at, due));
@@ -52,7 +59,11 @@ impl Timers {
         if self.next_due()? > now {
             return None;
         }
-        self.due.pop_first().map(|(_, due)| due)
+        let (_, due) = self.due.pop_first()?;
+        if let Due::Return(worker) = due {
+            self.returns.remove(&worker);
+        }
+        Some(due)
     }
 
     pub(super) fn job_ended(&mut self, ended: JobId) {
@@ -64,15 +75,18 @@ impl Timers {
 
     /// Cancels the timer of a worker that returned or was lost.
     pub(super) fn returned(&mut self, returned: WorkerId) {
-        self.due.retain(|(_, due)| !matches!(due, Due::Return(worker) if *worker == returned));
+        if let Some(at) = self.returns.remove(&returned) {
+            self.due.remove(&(at, Due::Return(returned)));
+        }
     }
 
     /// Whether the worker has yet to return.
     pub(super) fn expects(&self, worker: WorkerId) -> bool {
-        self.due.iter().any(|(_, due)| *due == Due::Return(worker))
+        self.returns.contains_key(&worker)
     }
 
     pub(super) fn clear(&mut self) {
         self.due.clear();
+        self.returns.clear();
     }
 }

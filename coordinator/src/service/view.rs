@@ -13,10 +13,19 @@ impl Handle {
         call: &'static str,
         question: impl FnOnce(&ClusterState) -> T + Send + 'static,
     ) -> Result<T, CoordinatorError> {
+        self.read_with_time(call, |state, _| question(state)).await
+    }
+
+    /// Like [`Handle::read`], with the timestamp that an event would get now.
+    pub async fn read_with_time<T: Send + 'static>(
+        &self,
+        call: &'static str,
+        question: impl FnOnce(&ClusterState, u64) -> T + Send + 'static,
+    ) -> Result<T, CoordinatorError> {
         self.ask(call, |reply| {
-            Command::Read(Box::new(move |state| {
+            Command::Read(Box::new(move |state, now_ms| {
                 // If the caller is gone, the reply is dropped.
-                let _ = reply.send(Ok(question(state)));
+                let _ = reply.send(Ok(question(state, now_ms)));
             }))
         })
         .await

@@ -138,7 +138,7 @@ pub struct OperatorMetrics {
     pub pending_records: AtomicI64Min,
 }
 
-/// Counters of committables.
+/// Counters of a sink and its committables.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct CommitMetrics {
@@ -154,6 +154,8 @@ pub struct CommitMetrics {
     pub failed: AtomicU64,
     /// Currently outstanding.
     pub pending: AtomicU64,
+    /// Nanoseconds that the writer has waited for its external system.
+    pub waited_ns: AtomicU64,
 }
 
 /// An `AtomicI64` that starts at `i64::MIN`.

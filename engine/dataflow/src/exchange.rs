@@ -20,6 +20,15 @@ use crate::stage::{Flow, Stage, StageBox};
 pub trait ChannelWriter: Send {
     /// Appends an element.
     fn send(&mut self, element: Element) -> Result<()>;
+
+    /// The records at which the next batch should be sent. It is small while the receiver is slow.
+    fn batch_limit(&self) -> usize {
+        usize::MAX
+    }
+
+    /// Called on the first channel of a keyed edge for each batch, so that hot keys can be found. `key_of` gives the key of
+    /// one of the `records`, as JSON.
+    fn sample_keys(&mut self, _records: usize, _key_of: &dyn Fn(usize) -> String) {}
 }
 
 /// Partitions the records of a batch over channels.
@@ -38,6 +47,15 @@ pub struct Channels<T> {
 struct Channel<T> {
     writer: Box<dyn ChannelWriter>,
     partial: Batch<T>,
+    /// The batch size, or the writer's limit if that is lower.
+    limit: usize,
+}
+
+impl<T: Record> Channel<T> {
+    fn send(&mut self, batch: Batch<T>, batch_size: usize) -> Result<()> {
+        self.limit = batch_size.min(self.writer.batch_limit());
+        self.writer.send(Element::Batch(Box::new(batch)))
+    }
 }
 
 impl<T: Record> Channels<T> {
@@ -50,11 +68,11 @@ impl<T: Record> Channels<T> {
     /// Adds a record to the batch of a channel.
     #[inline]
     pub fn push(&mut self, channel: usize, record: T, timestamp: i64) -> Result<()> {
-        let partial = &mut self.channels[channel].partial;
+        let Channel { partial, limit, .. } = &mut self.channels[channel];
         partial.push(record, timestamp);
         if partial.len() == 1 {
             self.held += 1;
-        } else if partial.len() >= self.limit {
+        } else if partial.len() >= *limit {
             return self.send_partial(channel);
         }
         Ok(())
@@ -63,9 +81,9 @@ impl<T: Record> Channels<T> {
     /// Sends a batch as is if it is well filled and nothing is buffered ahead of it; otherwise appends its
     /// records.
     pub fn push_batch(&mut self, channel: usize, mut batch: Batch<T>) -> Result<()> {
-        let partial = &mut self.channels[channel].partial;
-        if partial.is_empty() && batch.len() * 2 > self.limit {
-            return self.channels[channel].writer.send(Element::Batch(Box::new(batch)));
+        let Channel { partial, limit, .. } = &mut self.channels[channel];
+        if partial.is_empty() && batch.len() * 2 > *limit {
+            return self.channels[channel].send(batch, self.limit);
         }
         if partial.is_empty() {
             self.held += usize::from(!batch.is_empty());
@@ -81,7 +99,7 @@ impl<T: Record> Channels<T> {
         } else {
             batch.into_iter().for_each(|(record, timestamp)| partial.push(record, timestamp));
         }
-        if partial.len() >= self.limit { self.send_partial(channel) } else { Ok(()) }
+        if partial.len() >= *limit { self.send_partial(channel) } else { Ok(()) }
     }
 
     fn send_partial(&mut self, channel: usize) -> Result<()> {
@@ -90,7 +108,7 @@ impl<T: Record> Channels<T> {
         let capacity = channel.partial.len().next_power_of_two().min(self.limit);
         let batch = channel.partial.take(capacity);
         self.held -= 1;
-        channel.writer.send(Element::Batch(Box::new(batch)))
+        channel.send(batch, self.limit)
     }
 
     fn send_partials(&mut self) -> Result<()> {
@@ -157,9 +175,13 @@ impl<T: Record, P: Partitioner<T>> EdgeOutput<T, P> {
         task: Rc<TaskContext>,
         buffer_timeout_ms: Option<i64>,
     ) -> Self {
-        let channels =
-            writers.into_iter().map(|writer| Channel { writer, partial: Batch::default() }).collect();
-        let channels = Channels { channels, limit: task.settings.batch_size, held: 0 };
+        let limit = task.settings.batch_size;
+        let channels = writers.into_iter().map(|writer| Channel {
+            limit: limit.min(writer.batch_limit()),
+            writer,
+            partial: Batch::default(),
+        });
+        let channels = Channels { channels: channels.collect(), limit, held: 0 };
         EdgeStage::over(RowBuffers { partitioner, channels }, task, buffer_timeout_ms)
     }
 }
@@ -261,6 +283,10 @@ impl<S> ByKeyGroup<S> {
 
 impl<T: Record, S: KeySelector<T>> Partitioner<T> for ByKeyGroup<S> {
     fn spread(&mut self, batch: Batch<T>, channels: &mut Channels<T>) -> Result<()> {
+        channels.channels[0].writer.sample_keys(batch.len(), &|row| {
+            serde_json::to_string::<S::Key>(self.selector.key(&batch.records[row]).borrow())
+                .unwrap_or_default()
+        });
         if channels.count() == 1 {
             return channels.push_batch(0, batch);
         }

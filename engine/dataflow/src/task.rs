@@ -38,6 +38,9 @@ pub trait Task {
     fn read(&mut self, _cx: &mut Context<'_>) -> Result<Poll<Read>> {
         Err(Error::internal("a task that is not a source was asked to read"))
     }
+    /// Limits the records of a source's further reads; the batch size still applies.
+    #[doc(hidden)]
+    fn read_at_once(&mut self, _records: usize) {}
     /// Passes an encoded split to a source, or `None` when there are no more.
     fn add_split(&mut self, _split: Option<&[u8]>) -> Result<()> {
         Err(Error::internal("a task that is not a source was given a split"))

@@ -11,6 +11,14 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::EndSignal;
 
+/// The processor time that the calling thread has used, if the system tells.
+pub fn thread_cpu_time() -> Option<std::time::Duration> {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` is valid for the write.
+    let code = unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &mut time) };
+    (code == 0).then(|| std::time::Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
+}
+
 /// Listens for requests to end the process, in place of their default action.
 pub struct EndSignals {
     interrupt: Signal,

@@ -105,3 +105,8 @@ pub fn killed_by(_status: ExitStatus) -> Option<i32> {
 
 /// There is no such signal.
 pub fn end_on_closed_pipe() {}
+
+/// Not measured: only workers need it.
+pub fn thread_cpu_time() -> Option<std::time::Duration> {
+    None
+}

@@ -22,7 +22,7 @@ mod words;
 
 pub use files::Files;
 pub use people::{People, Person, Role};
-pub use stream::{Encrypted, Reader, Stream, Writer};
+pub use stream::{Dialer, Dialing, Encrypted, Reader, Stream, Writer};
 pub use tls::{Accepted, Tls, called_name};
 pub use words::{Blame, Failure, explain};
 

@@ -16,6 +16,15 @@ pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
 /// The write half of a connection.
 pub type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 
+/// The halves of a connection that is being opened.
+pub type Dialing = Pin<Box<dyn Future<Output = io::Result<(Reader, Writer)>>>>;
+
+/// Opens connections in place of TCP, as a simulation does.
+pub trait Dialer: std::fmt::Debug + Send + Sync {
+    /// Connects to `host:port`.
+    fn dial(&self, address: &str) -> Dialing;
+}
+
 /// A connection to another process.
 pub enum Stream {
     /// Plaintext.

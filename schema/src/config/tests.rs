@@ -172,8 +172,14 @@ fn no_two_options_share_a_name_except_for_old_ones() {
 fn own_keys_name_a_role_or_the_token_and_all_others_are_flinks() {
     let flink: Vec<&str> = include_str!("flink_keys.txt").lines().collect();
     for option in options::all() {
+        // Those of Flink's Kubernetes operator, which are in no list of Flink's own.
+        if option.key().starts_with("job.autoscaler.") {
+            continue;
+        }
+        let schedule = [options::SAVEPOINT_INTERVAL.key(), options::SAVEPOINTS_RETAINED.key()];
         let own = ["coordinator.", "worker.", "security.token", "pipeline.job-id"]
             .iter()
+            .chain(&schedule)
             .any(|prefix| option.key().starts_with(prefix));
         // Also a Flink key, except that Flink users choose the reporter's name.
         let of_flink = flink.contains(&option.key()) || option.key().starts_with("metrics.reporter.prom.");

@@ -9,7 +9,8 @@ use crate::config::options::{
     CHECKPOINTING_INLINE_THRESHOLD, CHECKPOINTING_INTERVAL, CHECKPOINTING_MAX_CONCURRENT,
     CHECKPOINTING_MIN_PAUSE, CHECKPOINTING_MODE, CHECKPOINTING_NUM_RETAINED, CHECKPOINTING_RETENTION,
     CHECKPOINTING_TIMEOUT, CHECKPOINTING_TOLERABLE_FAILURES, CHECKPOINTS_AFTER_TASKS_FINISH,
-    CheckpointRetention, CheckpointingMode, SAVEPOINT_DIR, SNAPSHOT_COMPRESSION, UNALIGNED_ENABLED,
+    CheckpointRetention, CheckpointingMode, DEBLOAT_ENABLED, DEBLOAT_TARGET, SAVEPOINT_DIR,
+    SNAPSHOT_COMPRESSION, UNALIGNED_ENABLED,
 };
 use crate::error::{Error, Result};
 use crate::snapshot::{Alignment, SnapshotKind};
@@ -50,6 +51,8 @@ pub struct CheckpointSettings {
     pub inline_threshold_bytes: u64,
     /// Whether files of full snapshots are compressed.
     pub compress: bool,
+    /// The processing time that the records in flight to a task may take; 0 bounds only their size.
+    pub debloat_target_ms: u64,
 }
 
 impl Default for CheckpointSettings {
@@ -72,6 +75,7 @@ impl Default for CheckpointSettings {
             after_tasks_finish: true,
             inline_threshold_bytes: 20 << 10,
             compress: false,
+            debloat_target_ms: 500,
         }
     }
 }
@@ -97,6 +101,10 @@ impl CheckpointSettings {
             after_tasks_finish: configuration.get(&CHECKPOINTS_AFTER_TASKS_FINISH)?,
             inline_threshold_bytes: configuration.get(&CHECKPOINTING_INLINE_THRESHOLD)?.bytes(),
             compress: configuration.get(&SNAPSHOT_COMPRESSION)?,
+            debloat_target_ms: match configuration.get(&DEBLOAT_ENABLED)? {
+                true => milliseconds(configuration.get(&DEBLOAT_TARGET)?).max(10),
+                false => 0,
+            },
         };
         settings.check()?;
         Ok(settings)
@@ -175,6 +183,7 @@ mod tests {
             after_tasks_finish: false,
             inline_threshold_bytes: 1_024,
             compress: true,
+            debloat_target_ms: 500,
         };
         let settings = settings(&[
             ("execution.checkpointing.interval", "3 s"),

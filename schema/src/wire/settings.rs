@@ -61,6 +61,7 @@ impl Wire for CheckpointSettings {
         form.set_after_tasks_finish(self.after_tasks_finish);
         form.set_inline_threshold_bytes(self.inline_threshold_bytes);
         form.set_compress(self.compress);
+        form.set_debloat_target_ms(self.debloat_target_ms);
         Ok(())
     }
 
@@ -82,6 +83,7 @@ impl Wire for CheckpointSettings {
             unaligned: form.get_unaligned(),
             aligned_timeout_ms: form.get_aligned_timeout_ms(),
             after_tasks_finish: form.get_after_tasks_finish(),
+            debloat_target_ms: form.get_debloat_target_ms(),
             inline_threshold_bytes: form.get_inline_threshold_bytes(),
             compress: form.get_compress(),
         })

@@ -3,13 +3,13 @@
 use super::Wire;
 use super::fields::{list, optional, required, text, text_to_write, write_list};
 use super::generated::control_capnp::{
-    commit_stats, input_stats, log_file, operator_stats, sampled_stack, task_stats, thread_info,
-    worker_profile, worker_stats, worker_usage,
+    commit_stats, frequent_key, input_stats, load_stats, log_file, operator_stats, sampled_stack, task_stats,
+    thread_info, worker_profile, worker_stats, worker_usage,
 };
 use crate::error::Result;
 use crate::stats::{
-    CommitStats, InputStats, LogFile, OperatorStats, SampledStack, TaskStats, ThreadInfo, WorkerProfile,
-    WorkerStats, WorkerUsage,
+    CommitStats, FrequentKey, InputStats, LoadStats, LogFile, OperatorStats, SampledStack, TaskStats,
+    ThreadInfo, WorkerProfile, WorkerStats, WorkerUsage,
 };
 
 impl Wire for WorkerProfile {
@@ -121,6 +121,9 @@ impl Wire for TaskStats {
             form.set_has_input_watermark(true);
             form.set_input_watermark_ms(watermark_ms);
         }
+        if self.load != LoadStats::default() {
+            self.load.write(form.reborrow().init_load())?;
+        }
         if !self.inputs.is_empty() {
             write_list("inputs", &self.inputs, |length| form.reborrow().init_inputs(length))?;
         }
@@ -143,6 +146,50 @@ impl Wire for TaskStats {
             input_watermark_ms: form.get_has_input_watermark().then(|| form.get_input_watermark_ms()),
             operators: list("operators", form.get_operators())?,
             inputs: list("inputs", form.get_inputs())?,
+            load: optional("load", form.has_load(), form.get_load())?.unwrap_or_default(),
+        })
+    }
+}
+
+impl Wire for LoadStats {
+    type Form = load_stats::Owned;
+
+    fn write(&self, mut form: load_stats::Builder<'_>) -> Result<()> {
+        form.set_age_ms(self.age_ms);
+        form.set_blocked_ms(self.blocked_ms);
+        if let Some((sink, waited_ms)) = &self.slowest_sink {
+            sink.write(form.reborrow().init_slowest_sink())?;
+            form.set_sink_waited_ms(*waited_ms);
+        }
+        write_list("frequentKeys", &self.frequent_keys, |length| form.init_frequent_keys(length))
+    }
+
+    fn read(form: load_stats::Reader<'_>) -> Result<Self> {
+        let sink = optional("slowestSink", form.has_slowest_sink(), form.get_slowest_sink())?;
+        Ok(LoadStats {
+            age_ms: form.get_age_ms(),
+            blocked_ms: form.get_blocked_ms(),
+            slowest_sink: sink.map(|sink| (sink, form.get_sink_waited_ms())),
+            frequent_keys: list("frequentKeys", form.get_frequent_keys())?,
+        })
+    }
+}
+
+impl Wire for FrequentKey {
+    type Form = frequent_key::Owned;
+
+    fn write(&self, mut form: frequent_key::Builder<'_>) -> Result<()> {
+        form.set_edge(self.edge);
+        form.set_key(text_to_write("key", &self.key)?);
+        form.set_percent(self.percent);
+        Ok(())
+    }
+
+    fn read(form: frequent_key::Reader<'_>) -> Result<Self> {
+        Ok(FrequentKey {
+            edge: form.get_edge(),
+            key: text("key", form.get_key())?,
+            percent: form.get_percent(),
         })
     }
 }

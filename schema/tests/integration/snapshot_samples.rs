@@ -169,6 +169,7 @@ fn settled() -> JobSpec {
         after_tasks_finish: false,
         inline_threshold_bytes: 1_024,
         compress: true,
+        debloat_target_ms: 500,
     };
     let state = StateSettings {
         backend: StateBackend::HashMap,

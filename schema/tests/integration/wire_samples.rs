@@ -130,6 +130,7 @@ fn worker_stats() -> WorkerStats {
     };
     let task = TaskStats {
         inputs: Vec::new(),
+        load: Default::default(),
         job: JOB,
         attempt: attempt(SOURCE, 0),
         records_in: 11,

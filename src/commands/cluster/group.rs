@@ -3,10 +3,11 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::Result;
-use crate::client::views::{CoordinatorView, Coordinators};
+use crate::client::views::CoordinatorView;
 use crate::client::{Client, ClientError};
 use crate::commands::connection::Connection;
 use crate::commands::table::Table;
@@ -40,6 +41,21 @@ pub struct Remove {
     /// Its control address, id or id prefix, as shown by `flott cluster status`
     #[arg(value_name = "HOST:PORT|ID")]
     member: String,
+}
+
+#[derive(Deserialize)]
+struct Coordinators {
+    coordinators: Vec<Member>,
+    leader: Option<Value>,
+    change: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Member {
+    #[serde(flatten)]
+    coordinator: CoordinatorView,
+    #[serde(default)]
+    version: String,
 }
 
 impl Add {
@@ -80,7 +96,7 @@ pub fn described(client: &Client) -> Described {
         return Described { text: String::new(), without_leader: false };
     };
     let mut text = format!("\n{}", table(&group.coordinators));
-    for silent in &group.coordinators {
+    for Member { coordinator: silent, .. } in &group.coordinators {
         if let Some(failure) = &silent.failure {
             text.push_str(&format!("  {}: {failure}\n", silent.id));
         }
@@ -91,10 +107,12 @@ pub fn described(client: &Client) -> Described {
     Described { text, without_leader: group.leader.is_none() }
 }
 
-fn table(coordinators: &[CoordinatorView]) -> Table {
-    let mut table =
-        Table::new(&["coordinator", "address", "REST API", "role", "term", "log", "lag"], &[4, 5, 6]);
-    for coordinator in coordinators {
+fn table(coordinators: &[Member]) -> Table {
+    let mut table = Table::new(
+        &["coordinator", "address", "REST API", "role", "term", "log", "lag", "version"],
+        &[4, 5, 6],
+    );
+    for Member { coordinator, version } in coordinators {
         let known = |number: u64| if coordinator.failure.is_some() { "-".into() } else { number.to_string() };
         table.row([
             coordinator.id.clone(),
@@ -104,6 +122,7 @@ fn table(coordinators: &[CoordinatorView]) -> Table {
             known(coordinator.term),
             known(coordinator.entries),
             coordinator.lag.map_or("-".into(), |lag| lag.to_string()),
+            version.clone(),
         ]);
     }
     table

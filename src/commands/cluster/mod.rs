@@ -1,22 +1,24 @@
 //! `flott cluster`: cluster administration.
 
+mod drain;
 mod group;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use serde::Deserialize;
 use serde_json::json;
 
 use super::certificates;
 use super::connection::{Connection, length};
 use super::table::{Table, bytes};
 use super::token;
-use crate::client::views::{Overview, WorkerView, Workers};
+use crate::client::views::{Overview, WorkerView};
 use crate::client::{Client, ClientError};
 use crate::{Error, ErrorKind, Result};
 
-/// Shows the cluster, and changes its coordinators.
+/// Shows the cluster, changes its coordinators, and drains workers.
 #[derive(Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -30,6 +32,7 @@ enum Command {
     Token(token::Arguments),
     AddCoordinator(group::Add),
     RemoveCoordinator(group::Remove),
+    DrainWorker(drain::Drain),
 }
 
 /// Shows coordinators, workers, slots and the number of jobs.
@@ -57,6 +60,21 @@ const EXAMPLES: &str = "Examples:
   flott cluster status --wait 2 --timeout '10 s'
   flott cluster status --json | jq '.overview[\"slots-available\"]'";
 
+#[derive(Deserialize)]
+struct Workers {
+    taskmanagers: Vec<Worker>,
+}
+
+#[derive(Deserialize)]
+struct Worker {
+    #[serde(flatten)]
+    worker: WorkerView,
+    /// Older coordinators tell neither.
+    version: Option<String>,
+    #[serde(default)]
+    draining: bool,
+}
+
 /// Poll interval while waiting for workers.
 const INTERVAL: Duration = Duration::from_millis(20);
 
@@ -69,6 +87,7 @@ impl Arguments {
             Command::Token(arguments) => arguments.run(),
             Command::AddCoordinator(add) => add.run(),
             Command::RemoveCoordinator(remove) => remove.run(),
+            Command::DrainWorker(drain) => drain.run(),
         }
     }
 }
@@ -124,7 +143,7 @@ fn wait(client: &Client, workers: u32, timeout: Duration) -> Result<()> {
     }
 }
 
-fn described(client: &Client, overview: &Overview, workers: &[WorkerView]) -> String {
+fn described(client: &Client, overview: &Overview, workers: &[Worker]) -> String {
     let mut text = format!("cluster at {}", client.addresses());
     if !overview.flott_version.is_empty() {
         text.push_str(&format!(" (version {})", overview.flott_version));
@@ -145,9 +164,16 @@ fn described(client: &Client, overview: &Overview, workers: &[WorkerView]) -> St
     if workers.is_empty() {
         return text;
     }
-    let mut table =
-        Table::new(&["worker", "address", "data port", "slots free", "cores", "memory free"], &[2, 3, 4, 5]);
-    for worker in workers {
+    let mut table = Table::new(
+        &["worker", "address", "data port", "slots free", "cores", "memory free", "version", "state"],
+        &[2, 3, 4, 5],
+    );
+    for Worker { worker, version, draining } in workers {
+        let state = match draining {
+            false => "active",
+            true if worker.free_slots < worker.slots_number => "draining",
+            true => "drained",
+        };
         table.row([
             worker.id.clone(),
             worker.path.clone(),
@@ -155,6 +181,8 @@ fn described(client: &Client, overview: &Overview, workers: &[WorkerView]) -> St
             format!("{} of {}", worker.free_slots, worker.slots_number),
             worker.hardware.cpu_cores.to_string(),
             bytes(worker.hardware.free_memory),
+            version.clone().unwrap_or_else(|| "-".into()),
+            state.into(),
         ]);
     }
     format!("{text}\n{table}")

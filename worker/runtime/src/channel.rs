@@ -141,10 +141,15 @@ impl LocalWriter {
 }
 
 impl ChannelWriter for LocalWriter {
+    fn batch_limit(&self) -> usize {
+        self.credit.batch_limit()
+    }
+
     fn send(&mut self, element: Element) -> Result<()> {
         let item = match element {
             Element::Batch(batch) => {
                 self.credit.spend(1);
+                self.credit.spend_records(batch.record_count(), &self.traffic);
                 add(&self.traffic.batches_out, 1);
                 if self.encoded { Item::Frame(frame::encode(&*batch)?) } else { Item::Batch(batch) }
             }

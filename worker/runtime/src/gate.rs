@@ -4,6 +4,7 @@
 //! channel is blocked after its barrier until all have arrived), and tracks the end of inputs.
 
 mod time;
+mod window;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -117,6 +118,7 @@ pub struct InputGate {
     recording: Option<Recording>,
     /// Maximum records delivered at once; larger batches are split.
     piece: usize,
+    windows: Option<window::Windows>,
     inputs: u16,
     /// Until this input ends, items of the others are parked.
     first: Option<u16>,
@@ -146,6 +148,7 @@ impl InputGate {
             announced: None,
             recording: None,
             piece: usize::MAX,
+            windows: None,
             inputs: 0,
             first: None,
             traffic,
@@ -217,7 +220,10 @@ impl InputGate {
                 None => match self.poll_spools(cx) {
                     Poll::Ready(Ok(next)) => next,
                     Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                    Poll::Pending => return Poll::Pending,
+                    Poll::Pending => {
+                        self.end_batch();
+                        return Poll::Pending;
+                    }
                 },
             };
             match self.accept(channel, item) {
@@ -278,7 +284,8 @@ impl InputGate {
             }
             _ => {}
         }
-        if !matches!(item, Item::Signal(_) | Item::Rest(_) | Item::Failed(_)) {
+        let is_new = !matches!(item, Item::Signal(_) | Item::Rest(_) | Item::Failed(_));
+        if is_new {
             add(&self.traffic.batches_in, 1);
             self.queue.meter.taken(number, Instant::now());
         }
@@ -293,6 +300,9 @@ impl InputGate {
                 return Ok(None);
             }
         };
+        if is_new {
+            self.begin_batch(number, batch.record_count());
+        }
         if batch.record_count() > self.piece {
             let rest = batch.split_off(self.piece);
             self.ready.push_front((number, Item::Rest(rest)));

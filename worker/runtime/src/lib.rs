@@ -8,10 +8,12 @@
 pub mod channel;
 pub mod clock;
 mod credit;
+mod debloat;
 pub mod enumerator;
 pub mod exchange;
 pub mod frame;
 pub mod gate;
+mod key_sample;
 pub mod leftovers;
 mod links;
 pub mod memory;

@@ -7,12 +7,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use flott_dataflow::context::Congestion;
 use flott_dataflow::exchange::ChannelWriter;
 use flott_dataflow::program::Program;
 use flott_schema::control::{Placement, WorkerHost};
-use flott_schema::graph::{Exchange, JobGraph};
+use flott_schema::graph::{Exchange, JobGraph, Partitioning};
 use flott_schema::ids::{AttemptId, TaskId, VertexId, WorkerId};
 use flott_schema::{Error, Result};
 
@@ -23,6 +24,7 @@ use crate::exchange::inbox::RemoteInput;
 use crate::exchange::spooled::RemoteSpool;
 use crate::exchange::{self, InputPlan};
 use crate::gate::{InputGate, Origin};
+use crate::key_sample::{KeySample, SamplingWriter};
 use crate::metrics::Traffic;
 use crate::queue_meter::QueueMeter;
 use crate::spool::{Spool, SpoolReader, SpoolStore, SpoolWriter};
@@ -39,6 +41,8 @@ pub(crate) struct LinkOptions {
     pub capacity: usize,
     /// Encodes every batch of local channels.
     pub encode: bool,
+    /// The processing time that bounds the records in flight to a task.
+    pub debloat: Option<Duration>,
 }
 
 /// All channel ends of a job in this process. A channel is created when its first end is deployed.
@@ -104,6 +108,11 @@ impl Links {
         }
     }
 
+    /// See [`LinkOptions::debloat`].
+    pub fn debloat(&self) -> Option<Duration> {
+        self.options.debloat
+    }
+
     /// The exchange with other executors.
     pub fn exchange(&self) -> Option<&exchange::Handle> {
         self.exchange.as_ref()
@@ -149,9 +158,12 @@ impl Links {
     }
 
     fn credit(&mut self, epoch: u32, task: TaskId, channel: u32) -> Arc<Credit> {
-        let capacity = self.options.capacity;
+        let (capacity, has_window) = (self.options.capacity, self.debloat().is_some());
         let key = (epoch, task, channel);
-        self.credits.entry(key).or_insert_with(|| Arc::new(Credit::new(capacity))).clone()
+        self.credits
+            .entry(key)
+            .or_insert_with(|| Arc::new(Credit::new(capacity).with_window(has_window)))
+            .clone()
     }
 
     /// The sending ends of the channels of a task.
@@ -163,7 +175,8 @@ impl Links {
     ) -> Result<Outputs> {
         let graph = self.graph.clone();
         let (task, epoch) = (attempt.task, attempt.job_epoch);
-        let mut outputs = Outputs::new();
+        let (mut outputs, mut samples) = (Outputs::new(), Vec::new());
+        let has_window = self.debloat().is_some();
         for (index, edge) in graph.outputs(task.vertex) {
             let mut writers: Vec<Box<dyn ChannelWriter>> = Vec::new();
             for target in targets(&graph, edge, task.subtask) {
@@ -175,8 +188,14 @@ impl Links {
                 }
                 let receiver = TaskId { vertex: edge.target, subtask: target };
                 if let Some((worker, exchange)) = self.remote(receiver)? {
-                    let writer =
-                        exchange.writer(worker, channel, attempt, congestion.clone(), traffic.clone())?;
+                    let writer = exchange.writer(
+                        worker,
+                        channel,
+                        attempt,
+                        congestion.clone(),
+                        traffic.clone(),
+                        has_window,
+                    )?;
                     writers.push(Box::new(writer));
                     continue;
                 }
@@ -187,8 +206,15 @@ impl Links {
                 let encode = self.options.encode;
                 writers.push(Box::new(LocalWriter::new(queue, number, credit, traffic.clone(), encode)));
             }
+            // Only a cluster has an autoscaler.
+            if self.exchange.is_some() && edge.partitioning == Partitioning::KeyGroup && !writers.is_empty() {
+                let (first, sample) = (writers.remove(0), KeySample::new(index as u32));
+                writers.insert(0, Box::new(SamplingWriter::new(first, sample.clone())));
+                samples.push(sample);
+            }
             outputs.insert(index, writers);
         }
+        traffic.key_samples.get_or_init(|| samples);
         Ok(outputs)
     }
 

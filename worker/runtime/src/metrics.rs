@@ -1,14 +1,15 @@
 //! Task counters, and their summaries for display.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use flott_dataflow::context::{AtomicI64Min, CommitMetrics, OperatorMetrics};
 use flott_schema::graph::{JobGraph, OperatorSpec, Vertex};
 use flott_schema::ids::{AttemptId, JobId};
-use flott_schema::stats::{CommitStats, OperatorStats, TaskStats};
+use flott_schema::stats::{CommitStats, LoadStats, OperatorStats, TaskStats};
 
+use crate::key_sample::KeySample;
 use crate::queue_meter::QueueMeter;
 use crate::stacks::Running;
 
@@ -31,6 +32,10 @@ pub struct Traffic {
     pub batches_out: AtomicU64,
     /// The input gate's meter; a source has none.
     pub(crate) queues: OnceLock<Arc<QueueMeter>>,
+    /// One for each keyed output.
+    pub(crate) key_samples: OnceLock<Vec<Arc<KeySample>>>,
+    /// The fullest that an output's window has been since the pump last reset this.
+    pub(crate) peak_fill_percent: AtomicUsize,
 }
 
 /// What a task waits for.
@@ -40,7 +45,12 @@ pub(crate) enum Wait {
     Idle,
     /// Output capacity.
     Backpressured,
+    /// One of its own operators. This counts as backpressure too.
+    Blocked,
 }
+
+const BACKPRESSURED: u64 = 1;
+const BLOCKED: u64 = 2;
 
 /// Counters of one task.
 pub struct TaskMetrics {
@@ -60,8 +70,10 @@ pub struct TaskMetrics {
     pub idle_ns: AtomicU64,
     /// Nanoseconds spent backpressured, excluding the current wait.
     pub backpressured_ns: AtomicU64,
-    /// The start of the current wait in nanoseconds since `born`, shifted left by one, with the low bit set
-    /// for backpressure. 0 if not waiting.
+    /// Nanoseconds of those in which it was [`Wait::Blocked`].
+    blocked_ns: AtomicU64,
+    /// The start of the current wait in nanoseconds since `born`, above the bits [`BACKPRESSURED`] and [`BLOCKED`]. 0 if
+    /// not waiting.
     waiting: AtomicU64,
     born: Instant,
     pub(crate) running: Running,
@@ -84,6 +96,7 @@ impl TaskMetrics {
             busy_ns: AtomicU64::new(0),
             idle_ns: AtomicU64::new(0),
             backpressured_ns: AtomicU64::new(0),
+            blocked_ns: AtomicU64::new(0),
             waiting: AtomicU64::new(0),
             born: Instant::now(),
             running: Running::default(),
@@ -96,15 +109,19 @@ impl TaskMetrics {
 
     /// Records the start of a wait.
     pub(crate) fn wait(&self, wait: Wait, now: Instant) {
-        let since = self.age_ns(now).max(1) << 1;
-        self.waiting.store(since | u64::from(wait == Wait::Backpressured), Ordering::Relaxed);
+        let bits = match wait {
+            Wait::Idle => 0,
+            Wait::Backpressured => BACKPRESSURED,
+            Wait::Blocked => BACKPRESSURED | BLOCKED,
+        };
+        self.waiting.store(self.age_ns(now).max(1) << 2 | bits, Ordering::Relaxed);
     }
 
     /// What the task waits for now.
     #[cfg(target_os = "linux")]
     pub(crate) fn waits_for(&self) -> Option<Wait> {
         let waiting = self.waiting.load(Ordering::Relaxed);
-        (waiting != 0).then_some(if waiting & 1 == 0 { Wait::Idle } else { Wait::Backpressured })
+        (waiting != 0).then_some(if waiting & BACKPRESSURED == 0 { Wait::Idle } else { Wait::Backpressured })
     }
 
     /// Ends the current wait, if any.
@@ -113,8 +130,12 @@ impl TaskMetrics {
         if waiting != 0 {
             // Clear before adding, so that a concurrent reader counts the wait at most once.
             self.waiting.store(0, Ordering::Relaxed);
-            let counter = if waiting & 1 == 0 { &self.idle_ns } else { &self.backpressured_ns };
-            counter.fetch_add(self.age_ns(now).saturating_sub(waiting >> 1), Ordering::Release);
+            let counter = if waiting & BACKPRESSURED == 0 { &self.idle_ns } else { &self.backpressured_ns };
+            let waited_ns = self.age_ns(now).saturating_sub(waiting >> 2);
+            counter.fetch_add(waited_ns, Ordering::Release);
+            if waiting & BLOCKED != 0 {
+                self.blocked_ns.fetch_add(waited_ns, Ordering::Relaxed);
+            }
         }
     }
 
@@ -125,7 +146,7 @@ impl TaskMetrics {
             [&self.idle_ns, &self.backpressured_ns].map(|counter| counter.load(Ordering::Acquire));
         let waiting = self.waiting.load(Ordering::Relaxed);
         if waiting != 0 {
-            waits[(waiting & 1) as usize] += self.age_ns(now).saturating_sub(waiting >> 1);
+            waits[(waiting & BACKPRESSURED) as usize] += self.age_ns(now).saturating_sub(waiting >> 2);
         }
         waits
     }
@@ -170,6 +191,22 @@ impl TaskMetrics {
             input_watermark_ms: (watermark_ms > i64::MIN).then_some(watermark_ms),
             operators: operators.collect(),
             inputs: self.traffic.queues.get().map_or_else(Vec::new, |meter| meter.report(Instant::now())),
+            load: self.load(),
+        }
+    }
+
+    fn load(&self) -> LoadStats {
+        let millis = |nanoseconds: &AtomicU64| nanoseconds.load(Ordering::Relaxed) / 1_000_000;
+        let sinks =
+            self.operators.iter().map(|(spec, metrics)| (spec.id, millis(&metrics.commits.waited_ns)));
+        let samples = self.traffic.key_samples.get().into_iter().flatten();
+        LoadStats {
+            age_ms: self.born.elapsed().as_millis() as u64,
+            blocked_ms: millis(&self.blocked_ns),
+            slowest_sink: sinks
+                .filter(|(_, waited_ms)| *waited_ms > 0)
+                .max_by_key(|(_, waited_ms)| *waited_ms),
+            frequent_keys: samples.filter_map(|sample| sample.most_frequent()).collect(),
         }
     }
 }

@@ -27,6 +27,11 @@ pub struct Pace {
 }
 
 impl Pace {
+    /// Records per piece.
+    pub fn records(&self) -> usize {
+        self.records.unwrap_or(usize::MAX)
+    }
+
     /// Takes the processing time of `records` records. Returns the new piece size, if it changed.
     pub fn after(&mut self, records: usize, took: Duration) -> Option<usize> {
         if let Some((fewer, before)) = self.probed.take().filter(|(fewer, _)| records > fewer + fewer / 2) {

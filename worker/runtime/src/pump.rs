@@ -4,27 +4,30 @@
 //! empty or its outputs are congested; the event that it waits for wakes it. It flushes before waiting for
 //! input, so that an idle task buffers no output.
 
+mod input;
+
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
+use std::task::Context;
 use std::time::{Duration, Instant};
 
 use flott_dataflow::context::TaskContext;
-use flott_dataflow::element::{MAX_WATERMARK, Signal};
+use flott_dataflow::element::Signal;
 use flott_dataflow::stage::Flow;
-use flott_dataflow::task::{Read, Task};
+use flott_dataflow::task::Task;
 use flott_schema::Result;
 use flott_schema::control::{CheckpointOrder, LAST_SNAPSHOT};
 use flott_schema::snapshot::SnapshotTimes;
 use tokio::time::Sleep;
 
 use crate::clock::{self, Clock};
+use crate::debloat::Portion;
 use crate::enumerator::{LastStates, Question, Splits};
-use crate::gate::{Input, InputGate};
+use crate::gate::InputGate;
 use crate::metrics::{TaskMetrics, Wait};
 use crate::pace::Pace;
 use crate::snapshots::{Ending, TaskSnapshots};
@@ -81,6 +84,8 @@ pub struct Pump {
     /// Record count and push time of the last batch, kept until its processing time is known.
     pushed: Option<(usize, Instant)>,
     pace: Pace,
+    /// `None` if the channels have no windows.
+    portion: Option<Portion>,
 }
 
 /// The outcome of one loop step.
@@ -123,6 +128,7 @@ impl Pump {
             sleep: None,
             pushed: None,
             pace: Pace::default(),
+            portion: None,
         }
     }
 
@@ -398,11 +404,11 @@ impl Pump {
             if self.ctx.congestion.is_congested() {
                 // Downstream is slow: do not attribute the wait to these operators.
                 self.pushed = None;
-            } else {
-                // A blocked operator may wait a long time; its output so far must not wait with it.
-                self.task.flush()?;
+                return Ok(Step::Wait(Wait::Backpressured));
             }
-            return Ok(Step::Wait(Wait::Backpressured));
+            // A blocked operator may wait a long time; its output so far must not wait with it.
+            self.task.flush()?;
+            return Ok(Step::Wait(Wait::Blocked));
         }
         match &mut self.origin {
             Origin::Source(_) => self.read_source(cx),
@@ -449,89 +455,9 @@ impl Pump {
         }
         if std::mem::replace(&mut self.asked_twice, true) {
             self.task.flush()?;
-            return Ok(Step::Wait(Wait::Backpressured));
+            return Ok(Step::Wait(Wait::Blocked));
         }
         Ok(Step::Worked)
-    }
-
-    fn read_source(&mut self, cx: &mut Context<'_>) -> Result<Step> {
-        if matches!(&self.origin, Origin::Source(splits) if splits.stopped.is_some()) {
-            return self.go_idle();
-        }
-        let read = self.task.read(cx)?;
-        let Origin::Source(splits) = &mut self.origin else { return Ok(Step::Finished) };
-        match read {
-            Poll::Ready(Read::Batch) => Ok(Step::Worked),
-            Poll::Ready(Read::NeedsSplit | Read::Ended)
-                if self.ctx.snapshots.had_finished() && !splits.ended =>
-            {
-                self.end_source();
-                // Notify the enumerator that this reader is finished.
-                cx.waker().wake_by_ref();
-                Ok(Step::NeedsSplit)
-            }
-            Poll::Ready(Read::NeedsSplit) if !splits.requested => {
-                splits.requested = true;
-                self.go_idle()?;
-                // This call only sends the request; the next one sets up the wait.
-                cx.waker().wake_by_ref();
-                Ok(Step::NeedsSplit)
-            }
-            Poll::Ready(Read::Ended) if !splits.ended => {
-                self.end_source();
-                Ok(Step::Worked)
-            }
-            Poll::Ready(_) | Poll::Pending => self.go_idle(),
-        }
-    }
-
-    fn end_source(&mut self) {
-        if let Origin::Source(splits) = &mut self.origin
-            && !std::mem::replace(&mut splits.ended, true)
-        {
-            self.pending.extend([Signal::Watermark(MAX_WATERMARK), Signal::EndOfInput]);
-        }
-    }
-
-    fn read_gate(&mut self, cx: &mut Context<'_>) -> Result<Step> {
-        let Origin::Gate(gate) = &mut self.origin else { return Ok(Step::Finished) };
-        if let Some(input) = self.ctx.take_first_input() {
-            gate.read_first(input);
-        }
-        if let Some((records, since)) = self.pushed.take()
-            && let Some(records) = self.pace.after(records, since.elapsed())
-        {
-            gate.take_at_once(records);
-        }
-        match gate.poll_next(cx) {
-            Poll::Ready(input) => {
-                match input? {
-                    Input::Batch(input, batch) => {
-                        self.pushed = Some((batch.record_count(), Instant::now()));
-                        self.task.push(input, batch)?;
-                    }
-                    Input::Signal(signal) => {
-                        if let Signal::Watermark(watermark) = signal {
-                            self.metrics.input_watermark_ms.0.store(watermark, Ordering::Relaxed);
-                        }
-                        self.pending.push_back(signal);
-                    }
-                    Input::InputEnded(input) => self.task.input_ended(input)?,
-                }
-                Ok(Step::Worked)
-            }
-            Poll::Pending => self.go_idle(),
-        }
-    }
-
-    /// With no input, flushes buffered output and handles any work that becomes due.
-    fn go_idle(&mut self) -> Result<Step> {
-        self.task.flush()?;
-        Ok(if self.task.next_deadline_ms() <= self.ctx.now_ms() {
-            Step::Worked
-        } else {
-            Step::Wait(Wait::Idle)
-        })
     }
 
     /// Schedules a wake-up at the task's next deadline; returns `true` if it is already due.

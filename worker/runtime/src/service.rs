@@ -262,7 +262,12 @@ impl Worker {
         if let Some(exchange) = &exchange {
             exchange.attach(spools.clone(), alignment.clone());
         }
+        let checkpoints = &spec.settings.checkpoints;
+        let has_barriers =
+            checkpoints.are_taken() && graph.mode == flott_schema::graph::ExecutionMode::Streaming;
+        let target = std::time::Duration::from_millis(checkpoints.debloat_target_ms);
         let options = LinkOptions {
+            debloat: (has_barriers && !target.is_zero()).then_some(target),
             worker: self.options.worker,
             capacity: self.options.channel_capacity,
             encode: self.options.encode_local,
@@ -314,7 +319,7 @@ impl Worker {
         let reporter_of_snapshots = Reporter { job: id, attempt, sender: self.coordinator.clone() };
         let vertex_name = vertex.name.clone();
         let (program, metrics, alignment) = (job.program.clone(), job.metrics.clone(), job.alignment.clone());
-        let (clock, scratch) = (self.clock, self.options.scratch.clone());
+        let (clock, scratch, debloat) = (self.clock, self.options.scratch.clone(), job.links.debloat());
         let report = reporter(self.coordinator.clone(), id);
         let (name, parallelism, max) = (vertex.name.clone(), vertex.parallelism, vertex.max_parallelism);
         let build = move |state: Option<FetchedState>| {
@@ -365,7 +370,9 @@ impl Worker {
             let snapshots = opened.map(|opened| {
                 TaskSnapshots::new(opened.keeper, reporter_of_snapshots, enumerator, opened.overtaking)
             });
-            Ok(Pump::new(built.task, origin, ctx, clock, task_metrics).with_snapshots(snapshots))
+            Ok(Pump::new(built.task, origin, ctx, clock, task_metrics)
+                .with_snapshots(snapshots)
+                .with_debloating(debloat))
         };
         Ok(SubtaskPlan {
             attempt,

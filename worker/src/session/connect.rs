@@ -14,7 +14,7 @@ use flott_schema::stats::WorkerProfile;
 use flott_schema::wire::fields::{text, write_list};
 use flott_schema::wire::generated::control_capnp::{cluster, coordinator, registration, worker_session};
 use flott_schema::wire::{Wire, broken};
-use flott_security::{Blame, Stream, Tls};
+use flott_security::{Blame, Dialer, Reader, Stream, Tls, Writer};
 use tokio::io::{BufReader, BufWriter};
 use tokio::net::TcpStream;
 use tokio::task::{JoinHandle, spawn_local};
@@ -77,10 +77,20 @@ impl Drop for ConnectionTask {
     }
 }
 
-/// A worker's registration data.
-pub(super) struct Introduction<'a> {
+/// How a worker reaches coordinators.
+#[derive(Clone, Copy)]
+pub(super) struct Access<'a> {
     pub token: &'a Token,
     pub tls: Option<&'a Tls>,
+    pub dialer: Option<&'a dyn Dialer>,
+    /// For the connection and the hello.
+    pub timeout: Duration,
+}
+
+/// A worker's registration data.
+pub(super) struct Introduction<'a> {
+    pub access: Access<'a>,
+    pub replaces: &'a [String],
     pub profile: &'a WorkerProfile,
     pub previous: Option<WorkerId>,
     pub tasks: &'a [RunningTask],
@@ -94,26 +104,38 @@ pub(super) async fn register(
     deadline: Duration,
 ) -> std::result::Result<Registered, Miss> {
     let work = async {
-        let connection = open(address, &introduction).await?;
+        let connection = open(address, introduction.access).await?;
         ask(connection, introduction, answers).await
     };
     let late = |_| Err(Miss::Later(format!("no answer within {} ms", deadline.as_millis())));
     timeout(deadline, work).await.unwrap_or_else(late)
 }
 
-/// Connects and says hello.
-async fn open(address: &str, introduction: &Introduction<'_>) -> std::result::Result<Connection, Miss> {
+async fn dial(address: &str, access: Access<'_>) -> std::result::Result<(Reader, Writer), Miss> {
+    if let Some(dialer) = access.dialer {
+        return dialer.dial(address).await.map_err(|error| Miss::Later(error.to_string()));
+    }
     let stream = TcpStream::connect(address).await.map_err(|error| Miss::Later(error.to_string()))?;
     // Calls are small, and each is awaited.
     stream.set_nodelay(true).map_err(|error| Miss::Later(error.to_string()))?;
-    let stream = match introduction.tls {
+    let stream = match access.tls {
         Some(tls) => tls.connect(stream, CALLED).await.map_err(|failure| match failure.blame {
             Blame::Own => Miss::Refused(failure.text),
             Blame::Other | Blame::Unclear => Miss::Later(failure.text),
         })?,
         None => Stream::Plain(stream),
     };
-    let (reader, writer) = stream.split();
+    Ok(stream.split())
+}
+
+/// Connects and says hello.
+pub(super) async fn open(address: &str, access: Access<'_>) -> std::result::Result<Connection, Miss> {
+    let late = |_| Err(Miss::Later(format!("no answer within {} ms", access.timeout.as_millis())));
+    timeout(access.timeout, greet(address, access)).await.unwrap_or_else(late)
+}
+
+async fn greet(address: &str, access: Access<'_>) -> std::result::Result<Connection, Miss> {
+    let (reader, writer) = dial(address, access).await?;
     let options = *ReaderOptions::new().traversal_limit_in_words(Some(MESSAGE_WORDS_MAX));
     let network = VatNetwork::new(
         BufReader::new(reader).compat(),
@@ -129,7 +151,7 @@ async fn open(address: &str, introduction: &Introduction<'_>) -> std::result::Re
     let mut hello = request.get().init_hello();
     hello.set_protocol(CONTROL_PROTOCOL);
     hello.set_version(env!("CARGO_PKG_VERSION"));
-    hello.set_token(introduction.token.reveal());
+    hello.set_token(access.token.reveal());
     let response = request.send().promise.await.map_err(|error| match error.kind {
         capnp::ErrorKind::Failed => Miss::Refused(said(&error)),
         _ => Miss::Later(said(&error)),
@@ -172,6 +194,8 @@ fn fill(
     introduction.profile.write(form.reborrow().init_profile())?;
     form.set_previous(introduction.previous.map_or(0, |worker| worker.0));
     write_list("tasks", introduction.tasks, |length| form.reborrow().init_tasks(length))?;
+    let mut names = form.reborrow().init_replaces(introduction.replaces.len() as u32);
+    (0..).zip(introduction.replaces).for_each(|(index, name)| names.set(index, name));
     form.set_worker(new_client_from_rc(answers));
     Ok(())
 }

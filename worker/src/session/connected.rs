@@ -18,8 +18,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::answers::Shared;
-use super::connect::{Registered, call_failed, said};
+use super::connect::{Access, Registered, call_failed, said};
 use super::handle::{ReadProgram, SessionEnd};
+use super::successor;
 
 /// Requests from the rest of the worker.
 pub(super) struct Queues {
@@ -60,6 +61,8 @@ pub(super) enum Served {
     Over(SessionEnd),
     /// The connection is unusable.
     Broken(String),
+    /// The coordinator at this address leads now.
+    Succeeded(String),
 }
 
 /// The answer to a heartbeat.
@@ -80,15 +83,22 @@ enum CompletedCall {
 }
 
 /// Serves a connection until it breaks or the session ends.
-pub(super) async fn serve(shared: &Rc<Shared>, queues: &mut Queues, registered: Registered) -> Served {
-    let Registered { session, mut connection, heartbeat_interval, heartbeat_timeout: silence_max, .. } =
-        registered;
+pub(super) async fn serve(
+    shared: &Rc<Shared>,
+    queues: &mut Queues,
+    registered: Registered,
+    access: Access<'_>,
+) -> Served {
+    let Registered {
+        term, session, mut connection, heartbeat_interval, heartbeat_timeout: silence_max, ..
+    } = registered;
     let mut heartbeat_timeout = patience(silence_max, shared.coordinators.borrow().len());
     let mut heartbeats = interval(heartbeat_interval.min(NUMBERS_INTERVAL));
     heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut calls: FuturesUnordered<LocalBoxFuture<'static, CompletedCall>> = FuturesUnordered::new();
     let (mut heartbeat_out, mut snapshots_out) = (false, false);
     let orders = shared.orders.clone();
+    let mut successor: LocalBoxFuture<'_, String> = Box::pin(std::future::pending());
     loop {
         let group = shared.book.borrow_mut().take_up(REPORTS_MAX, REPORT_BYTES_MAX);
         if !group.is_empty() {
@@ -114,6 +124,8 @@ pub(super) async fn serve(shared: &Rc<Shared>, queues: &mut Queues, registered: 
             reason = connection.line.closed() => return Served::Broken(reason),
             _ = heartbeats.tick(), if !heartbeat_out => {
                 heartbeat_out = true;
+                let group = Some(shared.coordinators.borrow().clone()).filter(|group| group.len() > 1);
+                successor = Box::pin(successor::find(group.unwrap_or_default(), access, term));
                 let told = tell(session.clone(), shared.side.stats(), shared.side.is_leaving(), heartbeat_timeout);
                 calls.push(Box::pin(async move { CompletedCall::Heartbeat(told.await) }));
             }
@@ -121,6 +133,7 @@ pub(super) async fn serve(shared: &Rc<Shared>, queues: &mut Queues, registered: 
                 CompletedCall::Heartbeat(Ok(Heard { drained: true, .. })) => return Served::Over(SessionEnd::Stopped),
                 CompletedCall::Heartbeat(Ok(Heard { coordinators, .. })) => {
                     heartbeat_out = false;
+                    successor = Box::pin(std::future::pending());
                     if !coordinators.is_empty() {
                         heartbeat_timeout = patience(silence_max, coordinators.len());
                         shared.coordinators.replace(coordinators);
@@ -134,6 +147,7 @@ pub(super) async fn serve(shared: &Rc<Shared>, queues: &mut Queues, registered: 
                 | CompletedCall::Waiting(Err(reason)) => return Served::Broken(reason),
                 CompletedCall::Waiting(Ok(())) | CompletedCall::Read => {}
             },
+            leader = &mut successor => return Served::Succeeded(leader),
             Some(reports) = queues.reports.recv(), if room => shared.book.borrow_mut().add(reports),
             Some(read) = queues.reads.recv() => {
                 calls.push(Box::pin(answer_read(connection.cluster.clone(), read)));

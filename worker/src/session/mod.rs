@@ -6,7 +6,8 @@
 //!   [`start`] returns
 //! * [`WorkerSide`]: coordinator requests other than orders; [`Directory`]: locates coordinators that move
 //! * private: `book` (unacknowledged tasks and reports) and `search` (which address to try when) are pure;
-//!   `connect` opens a connection, `connected` serves it, `answers` is the object that coordinators call
+//!   `connect` opens a connection, `connected` serves it, `answers` is the object that coordinators call,
+//!   `successor` finds the next leader while the last is silent
 //!
 //! Called by a worker's supervisor. Must never make decisions about a task, or wait indefinitely.
 
@@ -18,10 +19,11 @@ mod handle;
 mod run;
 mod search;
 mod side;
+mod successor;
 
 pub use flott_schema::answer::{FilePart, ProgramRun};
 pub use handle::{SessionEnd, SessionHandle, SessionState};
-pub use run::{SessionOptions, start};
+pub use run::{SessionOptions, start, start_local};
 pub use side::{Directory, WorkerSide};
 
 /// The former name of [`SessionOptions`].

@@ -4,21 +4,21 @@ use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flott_schema::control::Order;
 use flott_schema::error::{Error, Result};
 use flott_schema::ids::WorkerId;
 use flott_schema::security::Token;
 use flott_schema::stats::WorkerProfile;
-use flott_security::Tls;
+use flott_security::{Dialer, Tls};
 use tokio::sync::{mpsc, watch};
 use tokio::task::LocalSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::answers::{Answers, Shared};
 use super::book::Book;
-use super::connect::{Introduction, Miss, Registered, register};
+use super::connect::{Access, Introduction, Miss, Registered, register};
 use super::connected::{Queues, Served, serve};
 use super::handle::{SessionEnd, SessionHandle, SessionState};
 use super::search::Search;
@@ -28,6 +28,9 @@ use super::side::{Directory, WorkerSide};
 const READS_CAPACITY: usize = 16;
 /// How long a directory may take to answer.
 const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a member of a group may take to answer a hello, before the next is tried.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Settings of a session.
 #[derive(Clone, Debug)]
@@ -50,6 +53,10 @@ pub struct SessionOptions {
     pub reports_capacity: usize,
     /// Locates the coordinator when none of the addresses works.
     pub directory: Option<Arc<dyn Directory>>,
+    /// The names of this worker's former processes, for which the cluster need not wait.
+    pub replaces: Vec<String>,
+    /// Opens connections in place of TCP.
+    pub dialer: Option<Arc<dyn Dialer>>,
 }
 
 impl SessionOptions {
@@ -65,7 +72,15 @@ impl SessionOptions {
             orders_capacity: 256,
             reports_capacity: 1_024,
             directory: None,
+            replaces: Vec::new(),
+            dialer: None,
         }
+    }
+
+    fn access(&self, coordinators: usize) -> Access<'_> {
+        let attempt = Duration::from_millis(self.attempt_timeout_ms);
+        let timeout = if coordinators > 1 { attempt.min(MEMBER_TIMEOUT) } else { attempt };
+        Access { token: &self.token, tls: self.tls.as_ref(), dialer: self.dialer.as_deref(), timeout }
     }
 }
 
@@ -78,6 +93,38 @@ pub fn start(
     if options.addresses.is_empty() {
         return Err(Error::configuration("a worker needs the address of a coordinator; none is given"));
     }
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| Error::io("the runtime of the worker's session", error))?;
+    let (handle, orders, session) = prepare(options, side);
+    let body = move || {
+        LocalSet::new().block_on(&runtime, session().run_to_end());
+        // A log read in progress must not delay shutdown.
+        runtime.shutdown_background();
+    };
+    std::thread::Builder::new()
+        .name("flott-session".into())
+        .spawn(body)
+        .map_err(|error| Error::io("the thread of the worker's session", error))?;
+    Ok((handle, orders))
+}
+
+/// Like [`start`], as tasks of the current [`LocalSet`].
+pub fn start_local(
+    options: SessionOptions,
+    side: Arc<dyn WorkerSide>,
+) -> (SessionHandle, mpsc::Receiver<Order>) {
+    let (handle, orders, session) = prepare(options, side);
+    tokio::task::spawn_local(session().run_to_end());
+    (handle, orders)
+}
+
+/// The session is made on the thread that runs it.
+fn prepare(
+    options: SessionOptions,
+    side: Arc<dyn WorkerSide>,
+) -> (SessionHandle, mpsc::Receiver<Order>, impl FnOnce() -> Session + Send) {
     let (order_sender, orders) = mpsc::channel(options.orders_capacity.max(1));
     let (report_sender, reports) = mpsc::channel(options.reports_capacity.max(1));
     let (read_sender, reads) = mpsc::channel(READS_CAPACITY);
@@ -90,11 +137,7 @@ pub fn start(
         stop,
         read_timeout_ms: options.attempt_timeout_ms,
     };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Error::io("the runtime of the worker's session", error))?;
-    let body = move || {
+    let session = move || {
         let search = Search::new(options.addresses.clone());
         let shared = Rc::new(Shared {
             book: RefCell::new(Book::default()),
@@ -103,19 +146,9 @@ pub fn start(
             orders: order_sender,
             side,
         });
-        let queues = Queues { reports, reads, stopped };
-        let mut session = Session { options, search, shared, queues, state, worker: None };
-        let end = LocalSet::new().block_on(&runtime, session.run());
-        tracing::info!(reason = %end, "session with the cluster ended");
-        session.state.send_replace(SessionState::Ended(end));
-        // A log read in progress must not delay shutdown.
-        runtime.shutdown_background();
+        Session { options, search, shared, queues: Queues { reports, reads, stopped }, state, worker: None }
     };
-    std::thread::Builder::new()
-        .name("flott-session".into())
-        .spawn(body)
-        .map_err(|error| Error::io("the thread of the worker's session", error))?;
-    Ok((handle, orders))
+    (handle, orders, session)
 }
 
 struct Session {
@@ -129,6 +162,12 @@ struct Session {
 }
 
 impl Session {
+    async fn run_to_end(mut self) {
+        let end = self.run().await;
+        tracing::info!(reason = %end, "session with the cluster ended");
+        self.state.send_replace(SessionState::Ended(end));
+    }
+
     async fn run(&mut self) -> SessionEnd {
         let mut searching_since = Instant::now();
         loop {
@@ -143,6 +182,12 @@ impl Session {
                     Ok((registered, gate)) => {
                         match self.serve(&address, registered, gate).await {
                             Served::Over(end) => return end,
+                            Served::Succeeded(leader) => {
+                                self.search.left(&address);
+                                self.search.follow(&leader);
+                                searching_since = Instant::now();
+                                continue;
+                            }
                             Served::Broken(reason) => {
                                 self.search.left(&address);
                                 searching_since = Instant::now();
@@ -192,9 +237,10 @@ impl Session {
         let (gate, open) = watch::channel(false);
         let answers = Rc::new(Answers::new(self.shared.clone(), open));
         let tasks = self.shared.book.borrow().running();
+        let access = self.options.access(self.shared.coordinators.borrow().len());
         let introduction = Introduction {
-            token: &self.options.token,
-            tls: self.options.tls.as_ref(),
+            access,
+            replaces: if self.worker.is_none() { &self.options.replaces } else { &[] },
             profile: &self.options.profile,
             previous: self.worker,
             tasks: &tasks,
@@ -233,7 +279,8 @@ impl Session {
         tracing::info!(worker = worker.0, term, address, "registered");
         self.state.send_replace(SessionState::Registered { worker, term, leader: address.to_string() });
         gate.send_replace(true);
-        let served = serve(&self.shared, &mut self.queues, registered).await;
+        let access = self.options.access(self.shared.coordinators.borrow().len());
+        let served = serve(&self.shared, &mut self.queues, registered, access).await;
         self.search.learn(&self.shared.coordinators.borrow());
         // Block any further orders from the old connection.
         gate.send_replace(false);

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-/// Delay before the first retry.
-const DELAY_MIN_MS: u64 = 100;
+/// Delay before the first retry. It grows by a quarter each time, so that it is still short when an election ends.
+const DELAY_MIN_MS: u64 = 40;
 
 /// Longest delay.
-const DELAY_MAX_MS: u64 = 5_000;
+const DELAY_MAX_MS: u64 = 1_000;
 
 /// The search for the leader.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl Search {
     pub(super) fn delay_ms(&mut self, chance: u64) -> u64 {
         self.hints_followed = 0;
         let full = self.delay_ms;
-        self.delay_ms = (full * 2).min(DELAY_MAX_MS);
+        self.delay_ms = (full + full / 4).min(DELAY_MAX_MS);
         // Between half and the full delay.
         full / 2 + chance % (full / 2 + 1)
     }
@@ -171,18 +171,18 @@ mod tests {
     #[test]
     fn delays_grow_to_a_bound_are_spread_and_start_small_again_once_registered() {
         let mut search = search(&["a"]);
-        for full in [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000] {
+        for full in [40, 50, 62, 77, 96, 120, 150, 187, 233, 291, 363, 453, 566, 707, 883, 1_000, 1_000] {
             let before = search.delay_ms;
             let low = search.delay_ms(0);
             search.delay_ms = before;
             let high = search.delay_ms(full / 2);
-            assert_eq!((low, high), (full / 2, full));
+            assert_eq!((low, high), (full / 2, full / 2 * 2));
         }
         for chance in 0..10_000 {
-            assert!((2_500..=5_000).contains(&search.delay_ms(chance)));
+            assert!((500..=1_000).contains(&search.delay_ms(chance)));
         }
         search.found("a");
-        assert!(search.delay_ms(u64::MAX) <= 100);
+        assert!(search.delay_ms(u64::MAX) <= 40);
     }
 
     #[test]

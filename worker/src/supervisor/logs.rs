@@ -46,6 +46,9 @@ impl LogFolder {
             // The file may have been deleted since the listing.
             let Ok(metadata) = entry.metadata() else { continue };
             let (true, Ok(name)) = (metadata.is_file(), entry.file_name().into_string()) else { continue };
+            if name.starts_with('.') {
+                continue;
+            }
             let modified = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
             let modified_ms = modified.map_or(0, |since| since.as_millis() as u64);
             files.push(LogFile { name, size: metadata.len(), modified_ms });

@@ -22,6 +22,7 @@ pub mod data_port;
 mod event;
 mod inspect;
 pub mod limits;
+mod lineage;
 pub mod links;
 pub mod logs;
 pub mod machine;

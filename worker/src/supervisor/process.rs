@@ -24,6 +24,7 @@ use crate::executor::environment::{RuntimeOptions, StorageKeys};
 use crate::rotate::Rotation;
 use crate::session::{self, SessionEnd, SessionHandle};
 use crate::supervisor::inspect;
+use crate::supervisor::lineage::Lineage;
 use crate::supervisor::logs::LogFolder;
 use crate::supervisor::machine::Deadlines;
 use crate::supervisor::metrics_port::{self, MetricsPort};
@@ -84,7 +85,7 @@ impl WorkerProcess {
             cores: std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32),
             memory_bytes: host_memory_bytes(),
             slot_memory_bytes,
-            version: env!("CARGO_PKG_VERSION").into(),
+            version: flott_schema::CLUSTER_VERSION.into(),
             ..WorkerProfile::default()
         };
         let mut session = session::SessionOptions::new(addresses, token.clone(), profile);
@@ -188,6 +189,11 @@ async fn serve(process: WorkerProcess, slot_state_bytes: Option<u64>) -> Result<
         profile.name = format!("{}-{random:06x}", profile.data_address);
     }
     tracing::info!(name = %profile.name, slots = profile.slots, data = %profile.data_address, "worker");
+    let lineage = Lineage::join(&supervisor.logs, &profile.name)
+        .inspect_err(|error| tracing::warn!(%error, "this worker's former names are unknown, so a new leader may wait for them"));
+    // A configured name stays, also where the folder does not.
+    session.replaces =
+        lineage.iter().flat_map(|lineage| &lineage.predecessors).chain([&profile.name]).cloned().collect();
 
     let statistics = Statistics::default();
     if let Some(ports) = metrics_ports

@@ -61,6 +61,12 @@ pub enum Done {
     Surveyed(JobId, Surveyed),
 }
 
+/// Runs the keeper's work at times of its own choice, as a simulation does.
+pub trait StorageExecutor: std::fmt::Debug + Send + Sync {
+    /// Runs `work` later, outside any runtime, and after the earlier work of the same `queue`.
+    fn execute(&self, queue: &'static str, work: Box<dyn FnOnce() + Send>);
+}
+
 /// The handle to the threads. They exit when all clones are dropped.
 #[derive(Clone, Debug)]
 pub struct Keeper {
@@ -78,16 +84,24 @@ impl Keeper {
     /// Returns the handle and a receiver for results. Threads start on demand; if one cannot start, its work
     /// fails. Once `fence` is passed, no snapshot completes and nothing is deleted.
     pub fn start(fence: Fence) -> (Self, mpsc::Receiver<Done>) {
+        Keeper::start_on(fence, None)
+    }
+
+    pub(crate) fn start_on(
+        fence: Fence,
+        executor: Option<Arc<dyn StorageExecutor>>,
+    ) -> (Self, mpsc::Receiver<Done>) {
         let (done, finished) = mpsc::channel(DONE_MAX);
         let storing = Arc::new(Storing::default());
         let (under_way, told, own) = (storing.clone(), done.clone(), fence.clone());
         let write = move |store| work::write(store, &under_way, &own, &told);
-        let manifests = Pool::new("manifests", MANIFESTS, write);
+        let manifests = Pool::new("manifests", MANIFESTS, write).on(executor.clone());
         let (told, own) = (done.clone(), fence.clone());
         let delete = move |deletion| work::delete_and_tell(deletion, &own, &told);
-        let deletions = Pool::new("deletions", DELETIONS, delete);
+        let deletions = Pool::new("deletions", DELETIONS, delete).on(executor.clone());
         let questions =
-            Pool::new("snapshots", QUESTIONS, move |question| work::answer(question, &fence, &done));
+            Pool::new("snapshots", QUESTIONS, move |question| work::answer(question, &fence, &done))
+                .on(executor);
         let watched = [manifests.watched(), deletions.watched(), questions.watched()];
         let (watch, ended) = sync_channel(0);
         let thread = std::thread::Builder::new().name("flott-storage".into());

@@ -45,11 +45,12 @@ pub(super) struct Bounds {
 /// The handle to the threads. When all clones are dropped, they drain the queue and exit.
 pub(super) struct Pool<W: Work> {
     open: Arc<CloseOnDrop<W>>,
+    executor: Option<Arc<dyn super::StorageExecutor>>,
 }
 
 impl<W: Work> Clone for Pool<W> {
     fn clone(&self) -> Self {
-        Pool { open: self.open.clone() }
+        Pool { open: self.open.clone(), executor: self.executor.clone() }
     }
 }
 
@@ -110,12 +111,25 @@ impl<W: Work> Pool<W> {
             is_closed: false,
         };
         let (queue, came, run) = (Mutex::new(queue), Condvar::new(), Box::new(run));
-        Pool { open: Arc::new(CloseOnDrop(Arc::new(PoolState { name, bounds, queue, came, run }))) }
+        Pool {
+            open: Arc::new(CloseOnDrop(Arc::new(PoolState { name, bounds, queue, came, run }))),
+            executor: None,
+        }
+    }
+
+    /// Leaves all work to `executor`, if there is one.
+    pub(super) fn on(self, executor: Option<Arc<dyn super::StorageExecutor>>) -> Self {
+        Pool { executor, ..self }
     }
 
     /// Queues `work`; returns it if the queue is full or no thread can run it.
     pub(super) fn push(&self, work: W) -> Result<(), W> {
         let shared = &self.open.0;
+        if let Some(executor) = &self.executor {
+            let shared = shared.clone();
+            executor.execute(shared.name, Box::new(move || (shared.run)(work)));
+            return Ok(());
+        }
         let mut queue = shared.lock();
         let (owner, size) = (work.owner(), work.size());
         let of_owner: usize = queue.waiting.iter().filter(|one| one.owner() == owner).map(W::size).sum();

@@ -149,3 +149,10 @@ pub(super) async fn dismiss(client: &form::raft_peer::Client, member: u64) -> Ou
     call.send().promise.await?;
     Ok(Ok(()))
 }
+
+pub(super) async fn campaign(client: &form::raft_peer::Client, member: u64) -> Outcome<()> {
+    let mut call = client.campaign_request();
+    call.get().set_member(member);
+    call.send().promise.await?;
+    Ok(Ok(()))
+}

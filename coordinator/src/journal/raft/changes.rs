@@ -177,6 +177,7 @@ mod tests {
             members: Default::default(),
             rest_address: String::new(),
             version: String::new(),
+            acknowledged: Default::default(),
         }
     }
 

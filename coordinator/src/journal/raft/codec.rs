@@ -197,6 +197,12 @@ pub(super) fn write_status(status: &PeerStatus, mut form: form::peer_status::Bui
     form.set_applied(status.applied);
     form.set_rest_address(&status.rest_address);
     form.set_version(&status.version);
+    let mut acknowledged = form.reborrow().init_acknowledged(status.acknowledged.len() as u32);
+    for (index, (member, entries)) in (0..).zip(&status.acknowledged) {
+        let mut form = acknowledged.reborrow().get(index);
+        form.set_member(*member);
+        form.set_entries(*entries);
+    }
     let mut members = form.init_members(status.members.len() as u32);
     for (index, (id, address)) in status.members.iter().enumerate() {
         write_member(*id, address, members.reborrow().get(index as u32));
@@ -205,7 +211,9 @@ pub(super) fn write_status(status: &PeerStatus, mut form: form::peer_status::Bui
 
 pub(super) fn read_status(form: form::peer_status::Reader<'_>) -> Result<PeerStatus> {
     let unknown = |_| Error::new(ErrorKind::Io, "it has a role that this version does not know");
+    let acknowledged = form.get_acknowledged().map_err(broken)?.iter();
     Ok(PeerStatus {
+        acknowledged: acknowledged.map(|one| (one.get_member(), one.get_entries())).collect(),
         id: form.get_id(),
         role: match form.get_role().map_err(unknown)? {
             form::PeerRole::Waiting => PeerRole::Waiting,

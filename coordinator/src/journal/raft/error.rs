@@ -4,15 +4,15 @@ use std::path::PathBuf;
 
 use flott_schema::error::{Error, ErrorKind};
 
+/// What to do about a log that has lost something.
+pub(super) const REBUILD: &str = "If other coordinators have the log, start this one once with --rebuild HOST:PORT, the REST address of \
+                                  one of them. Restore the directory from a copy only if it is the only coordinator";
+
 /// Why the log cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// A record is corrupt on disk.
-    #[error(
-        "{record} is damaged: its checksum does not match ({bytes} bytes). If other coordinators have the log, remove this one \
-         (flott cluster remove-coordinator), empty the directory, start it with --join and add it again. Restore the directory \
-         from a copy only if it is the only coordinator"
-    )]
+    #[error("{record} is damaged: its checksum does not match ({bytes} bytes). {REBUILD}")]
     Damaged {
         record: String,
         /// The record's length.
@@ -46,6 +46,18 @@ pub enum JournalError {
         /// The log directory.
         directory: PathBuf,
     },
+    /// Another process answers as this member.
+    #[error(
+        "the coordinator at {address} has the same id, {id:x}, so '{}' is a copy of its directory: a further member starts with \
+         an empty one and --join", .directory.display()
+    )]
+    Duplicate { directory: PathBuf, id: u64, address: String },
+    /// The log is shorter than this member has reported, so it may have forgotten votes too.
+    #[error(
+        "the log in '{}' is stale: it has {entries} entries, but this coordinator has acknowledged {acknowledged}. {REBUILD}",
+        .directory.display()
+    )]
+    Stale { directory: PathBuf, entries: u64, acknowledged: u64 },
     /// The group configuration is invalid.
     #[error("coordinator.members: {0}")]
     Members(String),
@@ -85,6 +97,8 @@ impl JournalError {
         let kind = match &self {
             JournalError::Members(_)
             | JournalError::Removed { .. }
+            | JournalError::Duplicate { .. }
+            | JournalError::Stale { .. }
             | JournalError::Succeeded { .. }
             | JournalError::Led { .. } => ErrorKind::Configuration,
             _ => ErrorKind::Io,

@@ -12,6 +12,7 @@ use openraft::storage::LogFlushed;
 use rocksdb::DB;
 use tokio::sync::oneshot;
 
+use super::disk::Synced;
 use super::types::Types;
 
 /// Queue capacity. openraft has at most one append and one vote in flight.
@@ -44,7 +45,7 @@ impl Done {
 /// The handle to the thread, which exits when this is dropped.
 #[derive(Debug)]
 pub(super) struct Flusher {
-    calls: Option<SyncSender<Done>>,
+    calls: Option<SyncSender<Synced>>,
     thread: Option<JoinHandle<()>>,
     syncs: Arc<AtomicU64>,
 }
@@ -61,15 +62,15 @@ impl Flusher {
     }
 
     /// Requests a sync of all writes, after which `done` is notified.
-    pub(super) fn flush(&self, done: Done) {
+    pub(super) fn flush(&self, done: Synced) {
         let gone = || io::Error::other("the log thread has ended");
         match &self.calls {
             Some(calls) => {
                 if let Err(refused) = calls.send(done) {
-                    refused.0.tell(Err(gone()));
+                    refused.0(Err(gone()));
                 }
             }
-            None => done.tell(Err(gone())),
+            None => done(Err(gone())),
         }
     }
 
@@ -88,15 +89,21 @@ impl Drop for Flusher {
     }
 }
 
-fn run(database: &DB, calls: &Receiver<Done>, syncs: &AtomicU64) {
+fn run(database: &DB, calls: &Receiver<Synced>, syncs: &AtomicU64) {
     while let Ok(first) = calls.recv() {
         let mut waiting = vec![first];
         waiting.extend(calls.try_iter());
-        let result = database.flush_wal(true);
+        let result =
+            flott_faults::write("log.sync").and_then(|()| database.flush_wal(true).map_err(io::Error::other));
         syncs.fetch_add(1, Ordering::Relaxed);
         for done in waiting {
-            let result = result.clone().map_err(|error| io::Error::other(error.to_string()));
-            done.tell(result);
+            let result = result.as_ref().copied().map_err(|error| {
+                io::Error::other(format!(
+                    "the disk does not sync the log in '{}': {error}",
+                    database.path().display()
+                ))
+            });
+            done(result);
         }
     }
 }

@@ -158,6 +158,24 @@ impl Group {
         futures_util::future::join_all(asked).await
     }
 
+    /// The address of a member that answers, and is too old to read all events of this version.
+    pub async fn outdated(&self) -> Option<String> {
+        let revision =
+            |version: &str| version.split_once("+r").and_then(|(_, number)| number.parse::<u32>().ok());
+        let is_older =
+            |status: &PeerStatus| revision(&status.version) < revision(flott_schema::CLUSTER_VERSION);
+        self.members()
+            .await
+            .into_iter()
+            .find(|member| member.status.as_ref().is_ok_and(is_older))
+            .map(|member| member.address)
+    }
+
+    /// Passes the leadership on, if this member has it. Returns once another one leads, or after a second.
+    pub async fn hand_over(&self) {
+        super::election::hand_over(&self.raft, &self.network, Duration::from_secs(1)).await;
+    }
+
     fn turn(&self, what: String) -> Outcome<Turn> {
         if self.raft.metrics().borrow().state != ServerState::Leader {
             return Err(ChangeError::NotLeader);

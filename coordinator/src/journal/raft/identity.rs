@@ -1,10 +1,10 @@
 //! A coordinator's member id, and how a new one forms or joins a group.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
 
 use flott_schema::error::Error;
-use flott_schema::stable_hash::stable_hash;
 use openraft::error::{InitializeError, RaftError};
 use openraft::{BasicNode, CommittedLeaderId};
 use tokio::sync::oneshot;
@@ -121,6 +121,38 @@ pub(super) fn recover(store: &Store, id: u64, options: &RaftOptions) -> Result<b
     Ok(true)
 }
 
+/// Rejects a directory that is a copy of a running member's, or older than what the leader knows of it. Call it before the
+/// control port opens.
+pub(super) async fn check_with_group(
+    store: &Store,
+    network: &Network,
+    id: u64,
+    options: &RaftOptions,
+) -> Result<(), JournalError> {
+    let members: BTreeMap<u64, String> = match store.membership()? {
+        Some(membership) => membership.nodes().map(|(id, node)| (*id, node.addr.clone())).collect(),
+        None => options.founders()?.into_iter().collect(),
+    };
+    if members.len() < 2 {
+        return Ok(());
+    }
+    let last = store.last()?.max(store.snapshot_meta()?.and_then(|meta| meta.last_log_id));
+    let (entries, directory) = (last.map_or(0, |last| last.index + 1), options.directory.clone());
+    let term = store.vote()?.map_or(0, |vote| vote.leader_id.term);
+    let answers = network.statuses(&members, Duration::from_millis(options.election_timeout_ms)).await;
+    if answers.iter().any(|status| status.id == id) {
+        return Err(JournalError::Duplicate { directory, id, address: members[&id].clone() });
+    }
+    // Entries that a deposed leader remembers may have been truncated since.
+    let current = answers.iter().filter(|status| status.term >= term);
+    match current.filter_map(|status| status.acknowledged.get(&id).copied()).max() {
+        Some(acknowledged) if acknowledged > entries => {
+            Err(JournalError::Stale { directory, entries, acknowledged })
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Rejects a directory whose cluster has been superseded.
 pub(super) fn check_successor(store: &Store, options: &RaftOptions) -> Result<(), JournalError> {
     let Some(copies) = &options.copies else { return Ok(()) };
@@ -154,8 +186,7 @@ pub(super) async fn wait_for_end(network: &Network, leader: (u64, String)) -> Re
 /// An id unique to this directory, so that a coordinator at a reused address cannot answer for the old
 /// member. Short, for readability.
 fn new_id(address: &str) -> u64 {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    let hash = stable_hash(&(address, since_epoch.as_nanos() as u64, std::process::id()));
+    let hash = RandomState::new().hash_one(address);
     (hash & 0xffff_ffff) | 0x1000_0000
 }
 

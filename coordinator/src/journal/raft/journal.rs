@@ -2,22 +2,25 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
+use std::hash::{BuildHasher, RandomState};
 use std::pin::Pin;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use flott_schema::control::TaskFailure;
 use flott_schema::error::{Error, Result as SchemaResult};
-use flott_schema::stable_hash::stable_hash;
 use openraft::{BasicNode, RaftMetrics, ServerState};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
+use super::disk::aside;
+use super::election::{self, Contact};
 use super::error::JournalError;
 use super::group::Group;
 use super::identity::{
-    Beginning, Found, ask, check_successor, form, found, identify, invite, recover, wait_for_end,
+    Beginning, Found, ask, check_successor, check_with_group, form, found, identify, invite, recover,
+    wait_for_end,
 };
 use super::log_store::LogStore;
 use super::network::Network;
@@ -65,6 +68,13 @@ pub struct RaftJournal {
     dismissed: watch::Receiver<bool>,
     roster: watch::Sender<BTreeMap<u64, String>>,
     group: Group,
+    elections: tokio::task::AbortHandle,
+}
+
+impl Drop for RaftJournal {
+    fn drop(&mut self) {
+        self.elections.abort();
+    }
 }
 
 /// An in-flight proposal.
@@ -88,13 +98,18 @@ impl RaftJournal {
         let opened = options.clone();
         // All records are read and checked.
         let opening = move || {
-            let (store, closed) = Store::open(&opened.directory)?;
+            let (store, closed) = match &opened.disk {
+                Some(disk) => Store::on(disk.clone(), &opened.directory)?,
+                None => Store::open(&opened.directory)?,
+            };
             let (id, beginning) = identify(&store, &opened)?;
             Ok::<_, JournalError>((store, closed, id, beginning))
         };
-        let (store, closed, id, beginning) = tokio::task::spawn_blocking(opening)
-            .await
-            .map_err(|error| JournalError::Raft(error.to_string()))??;
+        let (store, closed, id, beginning) =
+            aside(options.disk.as_ref().is_none_or(|disk| disk.blocks()), opening)
+                .await
+                .map_err(|error| JournalError::Raft(error.to_string()))??;
+        check_with_group(&store, &network, id, &options).await?;
         let beginning = Self::from_copy(&store, &network, &options, id, beginning).await?;
         let (orders, mut waiting) = mpsc::channel(ORDERS_MAX);
         let (machine, state) = StateMachine::open(store.clone(), orders)?;
@@ -104,7 +119,7 @@ impl RaftJournal {
             early.push_back(Notice::Restore(Box::new(state), oneshot::channel().0));
         }
         let (weak, sync_count) = (Arc::downgrade(&store), store.sync_count());
-        let proposer = new_proposer(id);
+        let proposer = RandomState::new().hash_one(id);
         let raft = {
             let starting = Raft::new(id, config, network.clone(), LogStore::new(store), machine);
             let mut starting = std::pin::pin!(starting);
@@ -119,7 +134,12 @@ impl RaftJournal {
         };
         let rest_addresses = RestAddresses::new();
         let group = Group::new(raft.clone(), network.clone(), (&options).into());
-        let member = Member::new(raft.clone(), group.clone(), rest_addresses.clone());
+        let contact = Contact::new();
+        let member = Member::new(raft.clone(), group.clone(), rest_addresses.clone(), contact.clone());
+        let election_timeout = Duration::from_millis(options.election_timeout_ms);
+        let elections =
+            tokio::spawn(election::watch(raft.clone(), network.clone(), contact, election_timeout))
+                .abort_handle();
         let mut journal = RaftJournal {
             id,
             proposer,
@@ -140,6 +160,7 @@ impl RaftJournal {
             dismissed: network.dismissal().watch(),
             roster: watch::Sender::default(),
             group,
+            elections,
             raft,
         };
         journal.begin(beginning, network).await?;
@@ -342,12 +363,6 @@ fn replayed(order: Order) -> Notice {
     }
 }
 
-/// A number unique to this process.
-fn new_proposer(id: u64) -> u64 {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    stable_hash(&(id, since_epoch.as_nanos() as u64, std::process::id()))
-}
-
 impl Journal for RaftJournal {
     fn role(&self) -> Role {
         self.role.clone()
@@ -367,6 +382,7 @@ impl Journal for RaftJournal {
             Event::WorkerLost { .. }
             | Event::WorkerDraining { .. }
             | Event::CancelRequested { .. }
+            | Event::RollbackRequested { .. }
             | Event::SlotWaitExpired { .. }
             | Event::RestartDelayExpired { .. }
             | Event::CheckpointCompleted { .. }
@@ -381,6 +397,8 @@ impl Journal for RaftJournal {
             | Event::LastSnapshot { .. }
             | Event::SavepointDisposed { .. }
             | Event::WorkersAsked { .. }
+            | Event::BoundsSet { .. }
+            | Event::ScalingDecided { .. }
             | Event::LaunchReported { .. }
             | Event::WorkerReleased { .. }
             | Event::ProgramStored { .. } => encode_event(event)?.len(),
@@ -451,6 +469,7 @@ impl Journal for RaftJournal {
     }
 
     async fn close(&mut self) {
+        self.elections.abort();
         // The state machine must not block on a stopped loop.
         self.orders.close();
         while self.orders.try_recv().is_ok() {}

@@ -10,12 +10,16 @@
 //!   id
 //! * [`Member`]: serves calls from peers; [`connect_peers`]: makes calls to them; [`Network`]: queues
 //!   openraft's calls
-//! * `store`, `record`, `flusher`: the database; `log_store`, `state_machine`: openraft's view of it and of the state
+//! * `election`: when to campaign, and the handover
+//! * `store`, `record`, [`disk`], `rocks`, `flusher`: the database;
+//!   `log_store`, `state_machine`: openraft's view of it and of the state
 //! * `types`, `codec`: openraft's types and their encoding
 
 mod calls;
 mod changes;
 mod codec;
+pub mod disk;
+mod election;
 mod error;
 mod flusher;
 mod group;
@@ -26,6 +30,7 @@ mod network;
 mod options;
 mod peers;
 mod record;
+mod rocks;
 mod server;
 mod state_machine;
 mod status;
@@ -38,7 +43,7 @@ pub use group::{Group, Joining};
 pub use journal::RaftJournal;
 pub use network::Network;
 pub use options::RaftOptions;
-pub use peers::{PeerOptions, connect_peers};
+pub use peers::{PeerOptions, connect_peers, dial_peers};
 pub(crate) use record::{open as open_record, seal};
 pub use server::Member;
 pub use status::{PeerRole, PeerStatus};

@@ -1,6 +1,7 @@
 //! Calls to the other members. openraft's futures run on any thread, Cap'n Proto's clients on one: calls cross in bounded
 //! queues, to the thread that [`connect_peers`](super::connect_peers) started.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -54,6 +55,8 @@ pub(super) enum Request {
     Status(Reply<PeerStatus>),
     /// The group has removed this member.
     Dismiss(u64, Reply<()>),
+    /// This member is to start an election.
+    Campaign(u64, Reply<()>),
     /// Returns whether the peer has the complete program.
     StoreProgram(ProgramPart, Reply<bool>),
     /// Returns the chunk and the program's total size.
@@ -79,7 +82,7 @@ impl Request {
             Request::StoreProgram(_, reply) => reply.is_closed(),
             Request::ReadProgram { reply, .. } => reply.is_closed(),
             Request::Status(reply) => reply.is_closed(),
-            Request::Dismiss(_, reply) => reply.is_closed(),
+            Request::Dismiss(_, reply) | Request::Campaign(_, reply) => reply.is_closed(),
         }
     }
 
@@ -91,7 +94,7 @@ impl Request {
             Request::StoreProgram(_, reply) => drop(reply.send(Err(error))),
             Request::ReadProgram { reply, .. } => drop(reply.send(Err(error))),
             Request::Status(reply) => drop(reply.send(Err(error))),
-            Request::Dismiss(_, reply) => drop(reply.send(Err(error))),
+            Request::Dismiss(_, reply) | Request::Campaign(_, reply) => drop(reply.send(Err(error))),
         }
     }
 }
@@ -175,6 +178,19 @@ impl Network {
     /// Requests the status of the coordinator at `address`.
     pub(super) async fn status(&self, address: &str) -> Result<PeerStatus, String> {
         self.call_within(STATUS_TIMEOUT_MS, address, Request::Status).await
+    }
+
+    /// The status of those of `members` that answer within `limit`.
+    pub(super) async fn statuses(&self, members: &BTreeMap<u64, String>, limit: Duration) -> Vec<PeerStatus> {
+        let limit_ms = limit.as_millis() as u64;
+        let calls = members.values().map(|address| self.call_within(limit_ms, address, Request::Status));
+        let answers = futures_util::future::join_all(calls).await.into_iter().zip(members.keys());
+        answers.filter_map(|(answer, id)| answer.ok().filter(|status| status.id == *id)).collect()
+    }
+
+    /// Asks a member to start an election.
+    pub(super) async fn campaign(&self, address: &str, member: u64) -> Result<(), String> {
+        self.call_within(STATUS_TIMEOUT_MS, address, |reply| Request::Campaign(member, reply)).await
     }
 
     /// Tells a coordinator that the group has removed a member.

@@ -9,6 +9,7 @@ use flott_schema::error::Result;
 use flott_schema::stable_hash::stable_hash;
 use openraft::{Config, SnapshotPolicy};
 
+use super::disk::Disk;
 use super::error::JournalError;
 use crate::copies::Copies;
 
@@ -26,6 +27,8 @@ const SNAPSHOT_PART_TIMEOUT_MS: u64 = 30_000;
 pub struct RaftOptions {
     /// The log directory.
     pub directory: PathBuf,
+    /// Holds the log in place of a database in that directory.
+    pub disk: Option<Arc<dyn Disk>>,
     /// The advertised `host:port`; one of `members` if there are any.
     pub address: String,
     /// The initial members; empty for this one alone. Once the group exists, its log defines the membership.
@@ -53,6 +56,7 @@ impl RaftOptions {
     pub fn new(directory: impl Into<PathBuf>, address: impl Into<String>) -> Self {
         RaftOptions {
             directory: directory.into(),
+            disk: None,
             address: address.into(),
             members: Vec::new(),
             is_joining: false,
@@ -123,7 +127,9 @@ impl RaftOptions {
             cluster_name: "flott".to_string(),
             heartbeat_interval: self.heartbeat_interval_ms,
             election_timeout_min: self.election_timeout_ms,
-            election_timeout_max: self.election_timeout_max_ms(),
+            // Only the lease of a leader, during which its followers refuse their votes; see `election`.
+            election_timeout_max: self.election_timeout_ms + 1,
+            enable_elect: false,
             install_snapshot_timeout: SNAPSHOT_PART_TIMEOUT_MS,
             max_payload_entries: ENTRIES_AT_ONCE,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_log_entries),

@@ -13,14 +13,14 @@ use capnp_rpc::{RpcSystem, twoparty};
 use flott_schema::security::{CONTROL_PROTOCOL, Token};
 use flott_schema::wire::generated::control_capnp::coordinator;
 use flott_schema::wire::generated::raft_capnp as form;
-use flott_security::{Stream, Tls};
+use flott_security::{Dialer, Reader, Stream, Tls, Writer};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
-use super::calls::{append, dismiss, install_snapshot, read_program, status, store_program, vote};
+use super::calls::{append, campaign, dismiss, install_snapshot, read_program, status, store_program, vote};
 use super::network::{Call, CallError, Network, Request};
 
 /// Limit on queued or in-flight calls per member.
@@ -56,16 +56,24 @@ pub fn connect_peers(options: PeerOptions) -> io::Result<Network> {
     let (network, calls) = Network::new(options.rest_address.clone());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     std::thread::Builder::new().name("flott-peers".into()).spawn(move || {
-        let connections = PeerConnections { calls, options: Rc::new(options) };
+        let connections = PeerConnections { calls, options: Rc::new(options), dialer: None };
         LocalSet::new().block_on(&runtime, connections.run());
     })?;
     Ok(network)
+}
+
+/// Like [`connect_peers`], over the connections of `dialer` and as tasks of the current [`LocalSet`].
+pub fn dial_peers(options: PeerOptions, dialer: Arc<dyn Dialer>) -> Network {
+    let (network, calls) = Network::new(options.rest_address.clone());
+    spawn_local(PeerConnections { calls, options: Rc::new(options), dialer: Some(dialer) }.run());
+    network
 }
 
 /// Executes the calls of a [`Network`].
 struct PeerConnections {
     calls: mpsc::Receiver<Call>,
     options: Rc<PeerOptions>,
+    dialer: Option<Arc<dyn Dialer>>,
 }
 
 impl PeerConnections {
@@ -78,6 +86,7 @@ impl PeerConnections {
                 let peer = Peer {
                     address: address.clone(),
                     options: self.options.clone(),
+                    dialer: self.dialer.clone(),
                     link: RefCell::default(),
                 };
                 spawn_local(serve(Rc::new(peer), requests));
@@ -95,6 +104,7 @@ impl PeerConnections {
 struct Peer {
     address: String,
     options: Rc<PeerOptions>,
+    dialer: Option<Arc<dyn Dialer>>,
     link: RefCell<Option<Link>>,
 }
 
@@ -163,7 +173,8 @@ async fn serve(peer: Rc<Peer>, mut requests: mpsc::Receiver<Request>) {
         if request.is_abandoned() {
             continue;
         }
-        if peer.link.borrow().is_none() {
+        // The member may have been restarted since the last call.
+        if peer.link.borrow().as_ref().is_none_or(|link| link.rpc.is_finished()) {
             connections += 1;
             let limit = Duration::from_millis(peer.options.connect_timeout_ms);
             let link = match timeout(limit, peer.connect(connections)).await {
@@ -198,14 +209,21 @@ impl Peer {
         self.options.rest_address.get().map_or("", String::as_str)
     }
 
-    async fn connect(&self, number: u64) -> Result<Link, String> {
+    async fn open(&self) -> Result<(Reader, Writer), String> {
+        if let Some(dialer) = &self.dialer {
+            return dialer.dial(&self.address).await.map_err(|error| error.to_string());
+        }
         let stream = TcpStream::connect(&self.address).await.map_err(|error| error.to_string())?;
         prepare(&stream, self.options.silence_max_ms).map_err(|error| error.to_string())?;
         let stream = match &self.options.tls {
             Some(tls) => tls.connect(stream, CALLED).await.map_err(|failure| failure.text)?,
             None => Stream::Plain(stream),
         };
-        let (reader, writer) = stream.split();
+        Ok(stream.split())
+    }
+
+    async fn connect(&self, number: u64) -> Result<Link, String> {
+        let (reader, writer) = self.open().await?;
         let network = twoparty::VatNetwork::new(
             futures_util::io::BufReader::new(reader.compat()),
             futures_util::io::BufWriter::new(writer.compat_write()),
@@ -305,6 +323,7 @@ async fn carry_out(
         }
         Request::Status(reply) => answer!(reply, status(&client)),
         Request::Dismiss(member, reply) => answer!(reply, dismiss(&client, member)),
+        Request::Campaign(member, reply) => answer!(reply, campaign(&client, member)),
     }
 }
 

@@ -11,6 +11,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, InstallSnapsho
 use tokio::sync::watch;
 
 use super::codec;
+use super::election::Contact;
 use super::group::Group;
 use super::types::{Raft, Types};
 use crate::programs::{ProgramError, Programs};
@@ -51,6 +52,7 @@ pub struct Member {
     raft: Raft,
     group: Group,
     rest_addresses: RestAddresses,
+    contact: Contact,
     programs: Option<Programs>,
 }
 
@@ -61,8 +63,8 @@ impl std::fmt::Debug for Member {
 }
 
 impl Member {
-    pub(super) fn new(raft: Raft, group: Group, rest_addresses: RestAddresses) -> Self {
-        Member { raft, group, rest_addresses, programs: None }
+    pub(super) fn new(raft: Raft, group: Group, rest_addresses: RestAddresses, contact: Contact) -> Self {
+        Member { raft, group, rest_addresses, contact, programs: None }
     }
 
     /// The group, for membership queries and changes.
@@ -139,6 +141,9 @@ impl form::raft_peer::Server for PeerServer {
             }
         };
         let answer = self.member.raft.append_entries(rpc).await;
+        if !matches!(answer, Ok(AppendEntriesResponse::HigherVote(_))) {
+            self.member.contact.note();
+        }
         let mut reply = results.get().init_reply();
         match answer {
             Ok(AppendEntriesResponse::Success) => reply.set_success(()),
@@ -179,6 +184,9 @@ impl form::raft_peer::Server for PeerServer {
             return Ok(());
         }
         let answer = self.member.raft.vote(rpc).await;
+        if answer.as_ref().is_ok_and(|answer| answer.vote_granted) {
+            self.member.contact.note();
+        }
         let mut reply = results.get().init_reply();
         match answer {
             Ok(answer) => {
@@ -214,6 +222,7 @@ impl form::raft_peer::Server for PeerServer {
             }
         };
         let answer = self.member.raft.install_snapshot(rpc).await;
+        self.member.contact.note();
         let mut reply = results.get().init_reply();
         match answer {
             Ok(answer) => codec::write_vote(&answer.vote, reply.init_vote()),
@@ -244,6 +253,15 @@ impl form::raft_peer::Server for PeerServer {
         }
         self.member.group.dismiss();
         Ok(())
+    }
+
+    async fn campaign(
+        self: Rc<Self>,
+        params: form::raft_peer::CampaignParams,
+        _: form::raft_peer::CampaignResults,
+    ) -> Result<(), capnp::Error> {
+        self.member.check(params.get()?.get_member()).map_err(refuse)?;
+        self.member.raft.trigger().elect().await.map_err(refuse)
     }
 
     async fn store_program(

@@ -8,6 +8,7 @@ use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageIOError};
 use tokio::sync::{mpsc, oneshot};
 
+use super::disk::aside;
 use super::error::JournalError;
 use super::log_store::on_disk;
 use super::store::Store;
@@ -183,7 +184,7 @@ async fn save_aside(
     data: Vec<u8>,
 ) -> Result<(oneshot::Receiver<io::Result<()>>, Vec<u8>), AnyError> {
     let (store, meta) = (store.clone(), meta.clone());
-    let saving = tokio::task::spawn_blocking(move || store.save_snapshot(&meta, &data).map(|it| (it, data)));
+    let saving = aside(store.blocks(), move || store.save_snapshot(&meta, &data).map(|it| (it, data)));
     saving.await.map_err(any)?.map_err(any)
 }
 
@@ -201,7 +202,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         let failed = |error: AnyError| StorageIOError::write_snapshot(None, error);
         let state = self.state.take().ok_or_else(|| failed(stopped()))?;
         // Encoding a large state is slow and must not stall the group.
-        let encoding = tokio::task::spawn_blocking(move || encode_state(&state));
+        let encoding = aside(self.store.blocks(), move || encode_state(&state));
         let data = encoding
             .await
             .map_err(|error| failed(any(error)))?

@@ -38,6 +38,8 @@ pub struct PeerStatus {
     pub rest_address: String,
     /// The Flott version.
     pub version: String,
+    /// Of a leader: the log length that each member has reported to be on its disk.
+    pub acknowledged: BTreeMap<u64, u64>,
 }
 
 impl PeerStatus {
@@ -51,6 +53,7 @@ impl PeerStatus {
             ServerState::Candidate => PeerRole::Candidate,
             ServerState::Leader => PeerRole::Leader,
         };
+        let progress = metrics.replication.iter().flatten();
         PeerStatus {
             id: metrics.id,
             role,
@@ -59,7 +62,8 @@ impl PeerStatus {
             applied: metrics.last_applied.map_or(0, |id| id.index + 1),
             members,
             rest_address,
-            version: env!("CARGO_PKG_VERSION").to_string(),
+            version: flott_schema::CLUSTER_VERSION.to_string(),
+            acknowledged: progress.filter_map(|(id, last)| Some((*id, last.as_ref()?.index + 1))).collect(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A coordinator's database: one RocksDB with the log, its metadata, and the latest snapshot.
+//! A coordinator's database: the log, its metadata, and the latest snapshot.
 //!
 //! Every record has a checksum ([`record`]). All are verified on open, so that corruption is found before any
 //! decision relies on it. Snapshots keep the log short.
@@ -10,16 +10,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use flott_schema::error::Result as SchemaResult;
 use flott_schema::wire::generated::raft_capnp as form;
 use openraft::EntryPayload;
-use rocksdb::{
-    BlockBasedOptions, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Direction, IteratorMode,
-    LogLevel, Options, WriteBatch,
-};
 use tokio::sync::{oneshot, watch};
 
 use super::codec;
-use super::error::JournalError;
-use super::flusher::{Done, Flusher};
+use super::disk::{Change, Disk};
+use super::error::{JournalError, REBUILD};
+use super::flusher::Done;
 use super::record;
+use super::rocks::Rocks;
 use super::types::{Entry, LogId, Membership, SnapshotMeta, Vote};
 
 const LOG: &str = "log";
@@ -39,10 +37,6 @@ const REMOVED_KEY: &[u8] = b"removed";
 const SNAPSHOT_META_KEY: &[u8] = b"meta";
 const SNAPSHOT_DATA_KEY: &[u8] = b"data";
 
-/// More than an entry, so that the next write does not wait until a large one is flushed.
-const MEMTABLE_BYTES: usize = 8 << 20;
-const WAL_BYTES_MAX: u64 = 16 << 20;
-
 type Result<T> = std::result::Result<T, JournalError>;
 
 /// Work that waits for a leader's snapshot: openraft purges the log and appends to it before that snapshot is
@@ -60,9 +54,8 @@ struct Awaited {
 /// The database. Dropping the last reference closes it.
 #[derive(Debug)]
 pub(super) struct Store {
-    /// Declared before the database, so that it is dropped first.
-    flusher: Flusher,
-    database: Arc<DB>,
+    disk: Arc<dyn Disk>,
+    syncs: Arc<AtomicU64>,
     directory: PathBuf,
     /// Bytes appended to the log since the latest snapshot.
     log_bytes: AtomicU64,
@@ -77,17 +70,32 @@ impl Store {
     /// Opens or creates the database in `directory`, and checks every record. The receiver's channel closes
     /// once the database is closed.
     pub(super) fn open(directory: &Path) -> Result<(Arc<Self>, watch::Receiver<()>)> {
-        let refused = |reason: String| JournalError::Database { directory: directory.into(), reason };
-        std::fs::create_dir_all(directory).map_err(|error| refused(error.to_string()))?;
-        let families = [LOG, META, SNAPSHOT].map(|name| ColumnFamilyDescriptor::new(name, family_options()));
-        let database = DB::open_cf_descriptors(&database_options(), directory, families)
-            .map_err(|error| refused(error.to_string()))?;
-        let database = Arc::new(database);
-        let flusher = Flusher::start(database.clone()).map_err(|error| refused(error.to_string()))?;
+        let disk = Rocks::open(directory, &[LOG, META, SNAPSHOT]).map_err(|error| {
+            let remedy = if error.kind() == std::io::ErrorKind::InvalidData {
+                format!(". {REBUILD}")
+            } else {
+                String::new()
+            };
+            JournalError::Database { directory: directory.into(), reason: format!("{error}{remedy}") }
+        })?;
+        let syncs = disk.sync_count();
+        Store::checked(Arc::new(disk), syncs, directory)
+    }
+
+    /// Like [`Store::open`], on another disk. `directory` is for messages.
+    pub(super) fn on(disk: Arc<dyn Disk>, directory: &Path) -> Result<(Arc<Self>, watch::Receiver<()>)> {
+        Store::checked(disk, Arc::default(), directory)
+    }
+
+    fn checked(
+        disk: Arc<dyn Disk>,
+        syncs: Arc<AtomicU64>,
+        directory: &Path,
+    ) -> Result<(Arc<Self>, watch::Receiver<()>)> {
         let (open, closed) = watch::channel(());
         let store = Store {
-            flusher,
-            database,
+            disk,
+            syncs,
             directory: directory.into(),
             log_bytes: AtomicU64::new(0),
             saving: Mutex::default(),
@@ -103,11 +111,7 @@ impl Store {
         let stored = self.get(META, FORMAT_KEY)?;
         let known = FORMAT.to_le_bytes();
         match stored.as_deref() {
-            None => {
-                let mut batch = WriteBatch::default();
-                batch.put_cf(self.family(META), FORMAT_KEY, record::seal(FORMAT_KEY, &known));
-                self.write(batch)
-            }
+            None => self.write(vec![sealed(META, FORMAT_KEY, &known)]),
             Some(stored) if stored == known => Ok(()),
             Some(stored) => Err(JournalError::Format {
                 directory: self.directory.clone(),
@@ -126,7 +130,7 @@ impl Store {
         let awaited = to_purge.filter(|last| Some(*last) > covered);
         let mut next = covered.map_or(0, |id| id.index + 1);
         let mut bytes = 0;
-        for record in self.database.iterator_cf(self.family(LOG), IteratorMode::Start) {
+        for record in self.disk.scan(LOG, &[]) {
             let (key, value) = record.map_err(|error| self.refused(error))?;
             let index = self.entry(&key, &value)?.log_id.index;
             if index > next {
@@ -154,21 +158,19 @@ impl Store {
         }
         self.get(SNAPSHOT, SNAPSHOT_DATA_KEY)?;
         let Some(last) = to_purge else { return Ok(()) };
-        let mut batch = WriteBatch::default();
+        let mut batch = Vec::new();
         if awaited.is_none() {
             // The snapshot reached the disk, but the process ended before the log was purged.
             self.purge_in(&mut batch, &last)?;
         }
         // Any gap found later is a real one.
-        batch.delete_cf(self.family(META), AWAITED_KEY);
+        batch.push(Change::Delete(META, AWAITED_KEY.into()));
         self.write(batch)
     }
 
     fn missing(&self, first: u64, last: u64) -> JournalError {
         self.refused(format!(
-            "entries {first} to {last} are missing, and without them jobs may be lost. If other coordinators have the log, remove this one \
-             (flott cluster remove-coordinator), empty the directory, start it with --join and add it again. Restore the directory \
-             from a copy only if it is the only coordinator"
+            "entries {first} to {last} are missing, and without them jobs may be lost. {REBUILD}"
         ))
     }
 
@@ -177,15 +179,15 @@ impl Store {
     /// Appends entries. They are readable immediately, and durable with all earlier ones when `done` is
     /// notified.
     pub(super) fn append(&self, entries: impl IntoIterator<Item = Entry>, done: Done) -> Result<()> {
-        let mut batch = WriteBatch::default();
+        let mut batch = Vec::new();
         let mut first = None;
         for entry in entries {
             first.get_or_insert(entry.log_id.index);
             let key = entry.log_id.index.to_be_bytes();
             let message = self.message::<form::entry::Owned>(|form| codec::write_entry(&entry, form))?;
-            batch.put_cf(self.family(LOG), key, record::seal(&key, &message));
+            batch.push(sealed(LOG, &key, &message));
+            self.log_bytes.fetch_add((key.len() + message.len()) as u64, Ordering::Relaxed);
         }
-        self.log_bytes.fetch_add(batch.size_in_bytes() as u64, Ordering::Relaxed);
         let mut awaited = self.awaited();
         if awaited.up_to.is_some() {
             if let Some(reason) = &awaited.failed {
@@ -199,7 +201,7 @@ impl Store {
         }
         drop(awaited);
         self.write(batch)?;
-        self.flusher.flush(done);
+        self.sync(done);
         Ok(())
     }
 
@@ -209,8 +211,7 @@ impl Store {
         let mut bytes = 0;
         // To openraft, entries awaiting a purge are already gone.
         let from = start.max(self.awaited().up_to.map_or(0, |last| last.index + 1)).to_be_bytes();
-        let mode = IteratorMode::From(&from, Direction::Forward);
-        for record in self.database.iterator_cf(self.family(LOG), mode) {
+        for record in self.disk.scan(LOG, &from) {
             let (key, value) = record.map_err(|error| self.refused(error))?;
             bytes += value.len();
             let is_full = bytes > bytes_max && !entries.is_empty();
@@ -229,27 +230,20 @@ impl Store {
 
     /// The last entry's id, if there is an entry.
     pub(super) fn last(&self) -> Result<Option<LogId>> {
-        match self.database.iterator_cf(self.family(LOG), IteratorMode::End).next() {
-            None => Ok(None),
-            Some(record) => {
-                let (key, value) = record.map_err(|error| self.refused(error))?;
-                Ok(Some(self.entry(&key, &value)?.log_id))
-            }
-        }
+        let last = self.disk.last(LOG).map_err(|error| self.refused(error))?;
+        last.map(|(key, value)| Ok(self.entry(&key, &value)?.log_id)).transpose()
     }
 
     /// Removes the entries from `index` on.
     pub(super) fn truncate(&self, index: u64) -> Result<()> {
-        let mut batch = WriteBatch::default();
-        batch.delete_range_cf(self.family(LOG), index.to_be_bytes(), u64::MAX.to_be_bytes());
-        self.write(batch)
+        self.write(vec![Change::DeleteRange(LOG, index.to_be_bytes().into(), u64::MAX.to_be_bytes().into())])
     }
 
     /// Removes the entries up to `last` (inclusive), and records that. If no stored snapshot covers them yet,
     /// the purge waits for the next one: otherwise a crash would lose both.
     pub(super) fn purge(&self, last: &LogId) -> Result<()> {
         let mut awaited = self.awaited();
-        let mut batch = WriteBatch::default();
+        let mut batch = Vec::new();
         if self.snapshot_meta()?.is_none_or(|meta| meta.last_log_id < Some(*last)) {
             awaited.up_to = Some(*last);
             self.put_log_id(&mut batch, AWAITED_KEY, last)?;
@@ -259,8 +253,12 @@ impl Store {
         self.write(batch)
     }
 
-    fn purge_in(&self, batch: &mut WriteBatch, last: &LogId) -> Result<()> {
-        batch.delete_range_cf(self.family(LOG), 0u64.to_be_bytes(), (last.index + 1).to_be_bytes());
+    fn purge_in(&self, batch: &mut Vec<Change>, last: &LogId) -> Result<()> {
+        batch.push(Change::DeleteRange(
+            LOG,
+            0u64.to_be_bytes().into(),
+            (last.index + 1).to_be_bytes().into(),
+        ));
         self.put_log_id(batch, PURGED_KEY, last)
     }
 
@@ -273,13 +271,13 @@ impl Store {
     fn end_wait(&self, covered: Option<LogId>) -> Result<()> {
         let mut awaited = self.awaited();
         let Some(up_to) = awaited.up_to.filter(|last| Some(*last) <= covered) else { return Ok(()) };
-        let mut batch = WriteBatch::default();
+        let mut batch = Vec::new();
         self.purge_in(&mut batch, &up_to)?;
-        batch.delete_cf(self.family(META), AWAITED_KEY);
+        batch.push(Change::Delete(META, AWAITED_KEY.into()));
         self.write(batch)?;
         awaited.up_to = None;
         for done in awaited.appended.drain(..) {
-            self.flusher.flush(done);
+            self.sync(done);
         }
         Ok(())
     }
@@ -306,7 +304,12 @@ impl Store {
 
     /// Counts disk syncs.
     pub(super) fn sync_count(&self) -> Arc<AtomicU64> {
-        self.flusher.sync_count()
+        self.syncs.clone()
+    }
+
+    /// See [`Disk::blocks`].
+    pub(super) fn blocks(&self) -> bool {
+        self.disk.blocks()
     }
 
     // Log metadata.
@@ -314,9 +317,7 @@ impl Store {
     /// Saves a vote; it is durable when the receiver resolves.
     pub(super) fn save_vote(&self, vote: &Vote) -> Result<oneshot::Receiver<std::io::Result<()>>> {
         let message = self.message::<form::vote::Owned>(|form| codec::write_vote(vote, form))?;
-        let mut batch = WriteBatch::default();
-        batch.put_cf(self.family(META), VOTE_KEY, record::seal(VOTE_KEY, &message));
-        self.write(batch)?;
+        self.write(vec![sealed(META, VOTE_KEY, &message)])?;
         Ok(self.synced())
     }
 
@@ -326,10 +327,10 @@ impl Store {
 
     /// Saves the commit position without a sync: it may lag after a host crash.
     pub(super) fn save_committed(&self, committed: Option<&LogId>) -> Result<()> {
-        let mut batch = WriteBatch::default();
+        let mut batch = Vec::new();
         match committed {
             Some(id) => self.put_log_id(&mut batch, COMMITTED_KEY, id)?,
-            None => batch.delete_cf(self.family(META), COMMITTED_KEY),
+            None => batch.push(Change::Delete(META, COMMITTED_KEY.into())),
         }
         self.write(batch)
     }
@@ -361,9 +362,7 @@ impl Store {
 
     fn put_member(&self, key: &[u8], id: u64, address: &str) -> Result<()> {
         let message = self.message::<form::member::Owned>(|form| codec::write_member(id, address, form))?;
-        let mut batch = WriteBatch::default();
-        batch.put_cf(self.family(META), key, record::seal(key, &message));
-        self.write(batch)
+        self.write(vec![sealed(META, key, &message)])
     }
 
     /// The last membership in log and snapshot.
@@ -393,11 +392,10 @@ impl Store {
             tracing::info!(newer = newer.snapshot_id, older = meta.snapshot_id, "keeping the newer snapshot");
             return Ok(self.synced());
         }
-        let mut batch = WriteBatch::default();
-        let family = self.family(SNAPSHOT);
-        batch.put_cf(family, SNAPSHOT_META_KEY, record::seal(SNAPSHOT_META_KEY, &message));
-        batch.put_cf(family, SNAPSHOT_DATA_KEY, record::seal(SNAPSHOT_DATA_KEY, data));
-        self.write(batch)?;
+        self.write(vec![
+            sealed(SNAPSHOT, SNAPSHOT_META_KEY, &message),
+            sealed(SNAPSHOT, SNAPSHOT_DATA_KEY, data),
+        ])?;
         self.end_wait(meta.last_log_id)?;
         self.log_bytes.store(0, Ordering::Relaxed);
         Ok(self.synced())
@@ -434,9 +432,9 @@ impl Store {
         self.read::<form::log_id::Owned, _>(META, key, |form| Ok(codec::read_log_id(form)))
     }
 
-    fn put_log_id(&self, batch: &mut WriteBatch, key: &[u8], id: &LogId) -> Result<()> {
+    fn put_log_id(&self, batch: &mut Vec<Change>, key: &[u8], id: &LogId) -> Result<()> {
         let message = self.message::<form::log_id::Owned>(|form| codec::write_log_id(id, form))?;
-        batch.put_cf(self.family(META), key, record::seal(key, &message));
+        batch.push(sealed(META, key, &message));
         Ok(())
     }
 
@@ -446,8 +444,7 @@ impl Store {
     }
 
     fn get(&self, family: &str, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        let value =
-            self.database.get_pinned_cf(self.family(family), key).map_err(|error| self.refused(error))?;
+        let value = self.disk.get(family, key).map_err(|error| self.refused(error))?;
         let Some(value) = value else { return Ok(None) };
         record::open(key, &value, || self.name(family, key)).map(|message| Some(message.to_vec()))
     }
@@ -474,17 +471,17 @@ impl Store {
         .map_err(|error| self.refused(error))
     }
 
-    fn family(&self, name: &str) -> &ColumnFamily {
-        self.database.cf_handle(name).expect("the database was opened with all its families")
+    fn sync(&self, done: Done) {
+        self.disk.sync(Box::new(|result| done.tell(result)));
     }
 
-    fn write(&self, batch: WriteBatch) -> Result<()> {
-        self.database.write(batch).map_err(|error| self.refused(error))
+    fn write(&self, batch: Vec<Change>) -> Result<()> {
+        self.disk.write(batch).map_err(|error| self.refused(error))
     }
 
     fn synced(&self) -> oneshot::Receiver<std::io::Result<()>> {
         let (done, saved) = oneshot::channel();
-        self.flusher.flush(Done::Saved(done));
+        self.sync(Done::Saved(done));
         saved
     }
 
@@ -493,29 +490,6 @@ impl Store {
     }
 }
 
-/// Small: a log that is compacted at a few megabytes needs no caches, and the coordinator's memory is better
-/// used elsewhere.
-fn database_options() -> Options {
-    let mut options = family_options();
-    options.create_if_missing(true);
-    options.create_missing_column_families(true);
-    options.set_max_open_files(32);
-    options.set_max_file_opening_threads(1);
-    options.set_max_background_jobs(2);
-    options.set_max_total_wal_size(WAL_BYTES_MAX);
-    // A crash leaves a torn tail, which was never acknowledged; earlier corruption must be detected.
-    options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-    options.set_keep_log_file_num(2);
-    options.set_log_level(LogLevel::Warn);
-    options
-}
-
-fn family_options() -> Options {
-    let mut blocks = BlockBasedOptions::default();
-    blocks.disable_cache();
-    let mut options = Options::default();
-    options.set_write_buffer_size(MEMTABLE_BYTES);
-    options.set_max_write_buffer_number(2);
-    options.set_block_based_table_factory(&blocks);
-    options
+fn sealed(family: &'static str, key: &[u8], message: &[u8]) -> Change {
+    Change::Put(family, key.into(), record::seal(key, message))
 }

@@ -10,6 +10,7 @@ use flott_schema::wire::generated::machine_capnp::{event, program};
 use flott_schema::wire::{Wire, broken, fields};
 
 use super::launches::text_if;
+use super::scaling::{read_bounds, write_bounds};
 use crate::machine::event::Event;
 
 impl Wire for Event {
@@ -47,6 +48,17 @@ impl Wire for Event {
                     .write(form.init_task_state_changed())
             }
             Event::CancelRequested { job, .. } => job.write(form.init_cancel_requested()),
+            Event::RollbackRequested { job, .. } => job.write(form.init_rollback_requested()),
+            Event::BoundsSet { job, bounds, .. } => {
+                let mut form = form.init_bounds_set();
+                job.write(form.reborrow().init_job())?;
+                write_bounds(bounds, |length| form.init_bounds(length))
+            }
+            Event::ScalingDecided { job, decision, .. } => {
+                let mut form = form.init_scaling_decided();
+                job.write(form.reborrow().init_job())?;
+                decision.write(form.init_decision())
+            }
             Event::SlotWaitExpired { job, wait, .. } => {
                 let mut form = form.init_slot_wait_expired();
                 form.set_wait(*wait);
@@ -147,6 +159,19 @@ impl Wire for Event {
             event::CancelRequested(job) => {
                 Event::CancelRequested { job: Wire::read(job.map_err(broken)?)?, at_ms }
             }
+            event::RollbackRequested(job) => {
+                Event::RollbackRequested { job: Wire::read(job.map_err(broken)?)?, at_ms }
+            }
+            event::BoundsSet(form) => Event::BoundsSet {
+                job: fields::required("job", form.has_job(), form.get_job())?,
+                bounds: read_bounds(form.get_bounds())?,
+                at_ms,
+            },
+            event::ScalingDecided(form) => Event::ScalingDecided {
+                job: fields::required("job", form.has_job(), form.get_job())?,
+                decision: fields::required("decision", form.has_decision(), form.get_decision())?,
+                at_ms,
+            },
             event::SlotWaitExpired(form) => Event::SlotWaitExpired {
                 job: fields::required("job", form.has_job(), form.get_job())?,
                 wait: form.get_wait(),

@@ -10,6 +10,7 @@ use flott_schema::wire::generated::machine_capnp;
 use flott_schema::wire::generated::machine_capnp::{job_record, restart, slot_wait};
 use flott_schema::wire::{Wire, broken, fields};
 
+use super::scaling::{read_bounds, write_bounds};
 use super::task::{read_task, stamp, stamped, write_task};
 use super::wrong;
 use crate::machine::check_graph;
@@ -160,6 +161,13 @@ impl Wire for JobRecord {
         fields::write_list("exceptions", &self.exceptions.latest, |length| {
             form.reborrow().init_exceptions(length)
         })?;
+        write_bounds(&self.scaling.bounds, |length| form.reborrow().init_bounds(length))?;
+        fields::write_list("decisions", &self.scaling.decisions, |length| {
+            form.reborrow().init_decisions(length)
+        })?;
+        fields::write_list("scheduledSavepoints", &self.scheduled_savepoints, |length| {
+            form.reborrow().init_scheduled_savepoints(length)
+        })?;
         match self.checkpoints == JobCheckpoints::default() {
             true => Ok(()),
             false => self.checkpoints.write(form.init_checkpoints()),
@@ -205,6 +213,9 @@ impl Wire for JobRecord {
         };
         record.checkpoints = fields::optional("checkpoints", form.has_checkpoints(), form.get_checkpoints())?
             .unwrap_or_default();
+        record.scaling.bounds = read_bounds(form.get_bounds())?;
+        record.scaling.decisions = fields::list("decisions", form.get_decisions())?.into();
+        record.scheduled_savepoints = fields::list("scheduledSavepoints", form.get_scheduled_savepoints())?;
         Ok(record)
     }
 }

@@ -1,7 +1,7 @@
 //! Serialization of the machine: events for the log, the whole state for a snapshot
 //! (`schema/capnp/machine.capnp`).
 //!
-//! * `event`: events; `state`: the state; `job`, `task`, `failure`, `checkpoint`, `launches`: its parts
+//! * `event`: events; `state`: the state; `job`, `task`, `failure`, `checkpoint`, `launches`, `scaling`: its parts
 //!
 //! Caller: the journal. Must never panic, whatever the input, or return a state that violates an invariant.
 
@@ -10,6 +10,7 @@ mod event;
 mod failure;
 mod job;
 mod launches;
+mod scaling;
 mod state;
 mod task;
 

@@ -16,7 +16,8 @@ use super::*;
 use crate::machine::state::Limits;
 use crate::machine::tests::graph::{batch, streaming};
 use crate::machine::{
-    CheckpointRequest, CheckpointStats, Effect, LaunchReport, OperationId, Purpose, WorkerSize, apply,
+    Bounds, CheckpointRequest, CheckpointStats, Effect, LaunchReport, OperationId, Purpose, ScalingCause,
+    ScalingDecision, VertexChange, WorkerSize, apply,
 };
 
 const JOB: JobId = JobId(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
@@ -165,6 +166,9 @@ fn events() -> Vec<(&'static str, Event)> {
     let spec = Arc::new(JobSpec { program: Some(program), settings, ..JobSpec::embedded(graph) });
     let running = RunningTask { job: JOB, attempt: attempt("count", 0), state: TaskState::Running };
     vec![
+        ("rollback", Event::RollbackRequested { job: JOB, at_ms: 1_020 }),
+        ("bounds", bounds_set()),
+        ("decision", decided()),
         (
             "program_stored",
             Event::ProgramStored { digest, name: "wordcount".to_string(), size: 4_096, at_ms: 1_000 },
@@ -288,6 +292,32 @@ fn waiting_state() -> ClusterState {
     state
 }
 
+fn bounds_set() -> Event {
+    let bounds = [(OperatorId::of_uid("map").into(), Bounds { lower: 1, upper: 7 })].into();
+    Event::BoundsSet { job: JOB, bounds, at_ms: 1_021 }
+}
+
+fn decided() -> Event {
+    let changes = vec![VertexChange { vertex: OperatorId::of_uid("map").into(), from: 1, to: 3 }];
+    let decision = ScalingDecision {
+        at_ms: 1_022,
+        cause: ScalingCause::Advice,
+        reason: "It is busy.".into(),
+        changes,
+        records_per_minute: 600,
+    };
+    Event::ScalingDecided { job: JOB, decision, at_ms: 1_022 }
+}
+
+fn scaled_state() -> ClusterState {
+    let mut state = snapshot_state();
+    apply(&mut state, bounds_set());
+    apply(&mut state, decided());
+    let scaling = state.job(JOB).unwrap().scaling();
+    assert_eq!((scaling.bounds.len(), scaling.decisions.len()), (1, 1));
+    state
+}
+
 #[test]
 fn every_kind_of_event_comes_back_as_it_was() {
     for (name, event) in events() {
@@ -338,6 +368,7 @@ fn stored_forms_are_frozen() {
         ("snapshot_checkpoints", snapshot_state()),
         ("snapshot_claim_ended", claim_ended),
         ("snapshot_launches", launched_state()),
+        ("snapshot_scaling", scaled_state()),
     ];
     for (name, state) in states {
         let stored = frozen(name, encode_state(&state).unwrap());

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
-use flott_schema::ids::{JobId, VertexId};
+use flott_schema::ids::JobId;
 use flott_schema::snapshot::{MANIFEST_FILE, SavepointFormat, SnapshotKind};
 use flott_storage::Storage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::jobs::of_job;
-use super::{Asked, accepted, body, json_body, with_status};
+use super::{Asked, body, json_body, scaling, with_status};
 use crate::checkpoints::{CheckpointDetails, Ledger};
 use crate::machine::{
     CheckpointRecord, CheckpointStats, ClusterState, JobRecord, Operation, OperationId, Purpose,
@@ -22,7 +22,6 @@ use crate::machine::{
 use crate::rest::api::Api;
 use crate::rest::body::{self as bodies, Body};
 use crate::rest::error::ApiError;
-use crate::rest::path::Parameters;
 use crate::rest::route::SnapshotPart;
 use crate::service::{CoordinatorError, SnapshotRequest};
 
@@ -43,11 +42,9 @@ pub(super) async fn snapshots(
         SnapshotPart::Stop => stop(api, job, asked).await,
         SnapshotPart::CheckpointStatus(operation) => status(api, job, operation, true).await,
         SnapshotPart::SavepointStatus(operation) => status(api, job, operation, false).await,
-        SnapshotPart::Requirements => {
-            Ok(body(of_job(api, job, |_, record| bodies::requirements(record)).await?))
-        }
-        SnapshotPart::Require => require(api, job, asked).await,
-        SnapshotPart::Rescale => rescale(api, job, &asked.parameters).await,
+        SnapshotPart::Requirements => scaling::requirements(api, job).await,
+        SnapshotPart::Require => scaling::require(api, job, asked).await,
+        SnapshotPart::Rescale => scaling::rescale(api, job, &asked.parameters).await,
         SnapshotPart::RescaleStatus(operation) => rescale_status(api, job, operation).await,
         told => self::told(api, job, told).await.map(body),
     }
@@ -66,6 +63,7 @@ pub(super) async fn told(api: &Api, job: JobId, part: SnapshotPart) -> Result<Bo
             };
             with_ledger(api, job, show).await
         }
+        SnapshotPart::Scaling => scaling::decisions(api, job).await,
         SnapshotPart::Config => {
             let config =
                 of_job(api, job, |_, record| bodies::checkpoint_config(&record.spec().settings)).await?;
@@ -135,7 +133,7 @@ fn random() -> OperationId {
     OperationId(half() << 64 | half())
 }
 
-fn operation_id(given: Option<String>) -> Result<OperationId, ApiError> {
+pub(super) fn operation_id(given: Option<String>) -> Result<OperationId, ApiError> {
     match given {
         None => Ok(random()),
         Some(text) => crate::rest::route::operation_id(&text),
@@ -160,7 +158,7 @@ async fn request(api: &Api, job: JobId, request: SnapshotRequest) -> Result<Http
 }
 
 /// A rescale waits a few seconds for workers launched for it; after that the client must retry.
-async fn begin(api: &Api, job: JobId, request: SnapshotRequest) -> Result<(), CoordinatorError> {
+pub(super) async fn begin(api: &Api, job: JobId, request: SnapshotRequest) -> Result<(), CoordinatorError> {
     const PAUSE: Duration = Duration::from_millis(100);
     const ATTEMPTS: u32 = 50;
     for _ in 1..ATTEMPTS {
@@ -173,7 +171,7 @@ async fn begin(api: &Api, job: JobId, request: SnapshotRequest) -> Result<(), Co
 }
 
 /// Responds with the id for polling the result.
-fn begun(operation: OperationId, status: StatusCode) -> HttpResponse {
+pub(super) fn begun(operation: OperationId, status: StatusCode) -> HttpResponse {
     with_status(status, Body::of(&json!({ "request-id": format!("{:032x}", operation.0) })))
 }
 
@@ -271,96 +269,6 @@ async fn find(api: &Api, job: JobId, operation: OperationId, what: &str) -> Resu
         let id = format!("{:032x}", operation.0);
         ApiError::not_found(format!("There is no {what} operation with triggerId={id} for job {job}."))
     })
-}
-
-#[derive(Debug, Deserialize)]
-struct Requirement {
-    parallelism: Bounds,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Bounds {
-    lower_bound: u32,
-    upper_bound: u32,
-}
-
-/// `triggerId` alongside the vertices.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Requirements {
-    #[serde(rename = "triggerId")]
-    trigger: Option<String>,
-    #[serde(flatten)]
-    vertices: BTreeMap<String, Requirement>,
-}
-
-/// `PUT /jobs/:jobid/resource-requirements`: rescales the job to the upper bounds.
-async fn require(api: &Api, job: JobId, mut asked: Asked<'_>) -> Result<HttpResponse, ApiError> {
-    let Requirements { trigger, vertices: given } = json_body(api, &mut asked.payload).await?;
-    let operation = operation_id(trigger)?;
-    let mut wanted: BTreeMap<VertexId, u32> = BTreeMap::new();
-    for (vertex, Requirement { parallelism }) in given {
-        let Bounds { lower_bound, upper_bound } = parallelism;
-        if lower_bound > upper_bound {
-            return Err(ApiError::bad_request(format!(
-                "The lower bound {lower_bound} of vertex {vertex} is above its upper bound {upper_bound}."
-            )));
-        }
-        wanted.insert(crate::rest::route::vertex_id(&vertex)?, upper_bound);
-    }
-    let now: BTreeMap<VertexId, u32> = of_job(api, job, |_, record| {
-        record.graph().vertices.iter().map(|vertex| (vertex.id, vertex.parallelism)).collect()
-    })
-    .await?;
-    if let Some(missing) = now.keys().find(|vertex| !wanted.contains_key(vertex)) {
-        let text = format!("The request body was incomplete: there is no requirement of vertex {missing}.");
-        return Err(ApiError::bad_request(text));
-    }
-    wanted.retain(|vertex, parallelism| now.get(vertex) != Some(parallelism));
-    if wanted.is_empty() {
-        // No operation to poll, unless this is a retry.
-        let is_known =
-            move |_: &ClusterState, record: &JobRecord| record.checkpoints().operation(operation).is_some();
-        return Ok(match of_job(api, job, is_known).await? {
-            true => begun(operation, StatusCode::OK),
-            false => accepted(StatusCode::OK),
-        });
-    }
-    begin(api, job, rescaling(wanted, operation)).await?;
-    Ok(begun(operation, StatusCode::OK))
-}
-
-fn rescaling(parallelism: BTreeMap<VertexId, u32>, operation: OperationId) -> SnapshotRequest {
-    SnapshotRequest {
-        kind: SnapshotKind::Checkpoint,
-        purpose: Purpose::Rescale,
-        target: None,
-        parallelism,
-        operation,
-    }
-}
-
-/// `PATCH /jobs/:jobid/rescaling`: sets the parallelism of every vertex that may have several tasks. Flink
-/// has this path but refuses it.
-async fn rescale(api: &Api, job: JobId, parameters: &Parameters) -> Result<HttpResponse, ApiError> {
-    let wanted: u32 = parameters
-        .number("parallelism")?
-        .filter(|parallelism| *parallelism > 0)
-        .ok_or_else(|| ApiError::parameters("Query parameter parallelism is missing: a number above 0."))?;
-    let operation = operation_id(parameters.get("triggerId").map(str::to_owned))?;
-    let several = move |_: &ClusterState, record: &JobRecord| {
-        let vertices = record.graph().vertices.iter().filter(|vertex| vertex.max_parallelism != 1);
-        let other = vertices.filter(|vertex| vertex.parallelism != wanted);
-        other.map(|vertex| (vertex.id, wanted)).collect::<BTreeMap<_, _>>()
-    };
-    let vertices = of_job(api, job, several).await?;
-    if vertices.is_empty() {
-        return Err(ApiError::bad_request(format!(
-            "Every vertex of job {job} that may have several tasks has {wanted} already."
-        )));
-    }
-    request(api, job, rescaling(vertices, operation)).await
 }
 
 /// `GET /jobs/:jobid/rescaling/:triggerid`.

@@ -130,6 +130,13 @@ pub(super) async fn terminate(
 ) -> Result<HttpResponse, ApiError> {
     match parameters.get("mode").map(str::to_ascii_lowercase).as_deref() {
         None | Some("cancel") => cancel(api, job).await,
+        // Flott's own, for `flott upgrade`.
+        Some("rollback") => {
+            of_job(api, job, |_, _| ()).await?;
+            super::scaling::check_versions(api).await?;
+            api.services.handle.roll_back(job).await?;
+            Ok(accepted(StatusCode::ACCEPTED))
+        }
         Some("stop") => Err(ApiError::new(
             StatusCode::PERMANENT_REDIRECT,
             "The termination mode \"stop\" has been removed. For an ungraceful shutdown, please use \"cancel\" instead. \

@@ -10,6 +10,7 @@ mod group;
 mod jobs;
 mod programs;
 mod result;
+mod scaling;
 mod submit;
 mod vertices;
 mod workers;
@@ -117,6 +118,8 @@ async fn now(
         Route::JobsHealth => jobs::health(api, &asked.parameters).await,
         Route::JobsMetrics => jobs::metrics_of_all(api, &asked.parameters).await,
         Route::Submit => submit::submit(api, asked).await,
+        Route::Resubmit(job) => submit::resubmit(api, *job, asked).await,
+        Route::DrainWorker(name) => workers::drain(api, name, asked).await,
         Route::Job(job, part) => jobs::job(api, *job, *part, &asked.parameters).await,
         Route::Snapshots(job, part) => checkpoints::snapshots(api, *job, *part, asked).await,
         Route::ResultPiece(job, token) => result::piece(api, *job, *token).await,

@@ -7,17 +7,21 @@ use actix_web::HttpResponse;
 use actix_web::http::{StatusCode, header};
 use flott_schema::config::options;
 use flott_schema::error::Error;
+use flott_schema::ids::JobId;
 use flott_schema::job::{JobSpec, Submission};
+use flott_schema::snapshot::RestoreFrom;
 use flott_schema::{fitting, uids, wire};
 use flott_storage::{Storage, manifest};
+use serde::Deserialize;
 use serde_json::json;
 
 use super::jobs::of_job;
-use super::{Asked, whole_body, with_status};
+use super::{Asked, json_body, whole_body, with_status};
 use crate::rest::api::Api;
 use crate::rest::audit::is_about;
 use crate::rest::body::Body;
 use crate::rest::error::ApiError;
+use crate::scaling::ScalingSettings;
 use crate::service::{CoordinatorError, EVENT_BYTES_MAX};
 
 /// The media type of a Cap'n Proto `Submission`.
@@ -97,9 +101,48 @@ pub(super) async fn submit(api: &Api, mut asked: Asked<'_>) -> Result<HttpRespon
     }
     let spec = spec.with_defaults(&api.options.configuration).and_then(|spec| {
         flott_storage::check_places(&spec)?;
+        ScalingSettings::of(&spec, &api.options.configuration)?;
         Ok(spec)
     });
     let spec = spec.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    accept(api, job, spec).await
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Resubmission {
+    /// Of the new job; the client chooses it, so that it can repeat the request.
+    job_id: String,
+    savepoint_path: String,
+}
+
+/// `POST /jobs/:jobid/resubmit`: the same program, settings, parallelism and bounds as a new job.
+pub(super) async fn resubmit(
+    api: &Api,
+    former: JobId,
+    mut asked: Asked<'_>,
+) -> Result<HttpResponse, ApiError> {
+    let Resubmission { job_id, savepoint_path } = json_body(api, &mut asked.payload).await?;
+    let job = crate::rest::route::job_id(&job_id)?;
+    let found = of_job(api, former, |_, record| {
+        (record.state(), JobSpec::clone(record.spec()), record.scaling().bounds.clone())
+    });
+    let (state, spec, bounds) = found.await?;
+    if !state.is_terminal() {
+        let message =
+            format!("Job {former} is {}, and would write its output twice; stop it first.", state.word());
+        return Err(ApiError::new(StatusCode::CONFLICT, message));
+    }
+    is_about(asked.request, format!("job {job} '{}'", spec.graph.name));
+    let restore = RestoreFrom { folder: savepoint_path, checkpoint: 0, ignore_unclaimed: false, own: false };
+    let accepted = accept(api, job, JobSpec { restore: Some(restore), ..spec }).await?;
+    if !bounds.is_empty() {
+        api.services.handle.set_bounds(job, bounds).await?;
+    }
+    Ok(accepted)
+}
+
+async fn accept(api: &Api, job: JobId, spec: JobSpec) -> Result<HttpResponse, ApiError> {
     let spec = Arc::new(restorable(spec).await?);
     let is_unshared = keeps_checkpoints_here(api, &spec);
     match api.services.handle.submit(job, spec.clone()).await {

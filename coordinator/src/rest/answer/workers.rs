@@ -1,17 +1,21 @@
 //! Workers, as Flink's task managers.
 
 use actix_web::HttpResponse;
+use actix_web::http::StatusCode;
 use flott_schema::stats::WorkerUsage;
+use serde::Deserialize;
 
-use super::body;
 use super::files::{self, Files};
+use super::{Asked, body, json, json_body};
 use crate::live::{Sample, is_stale};
+use crate::machine::ClusterState;
 use crate::rest::api::Api;
 use crate::rest::body::{self as bodies, WorkerSlots};
 use crate::rest::error::ApiError;
 use crate::rest::metrics::{self, Metrics};
 use crate::rest::path::Parameters;
 use crate::rest::route::ProcessPart;
+use crate::scaling::slots_lacking_without;
 
 /// `/taskmanagers`.
 pub(super) async fn all(api: &Api) -> Result<HttpResponse, ApiError> {
@@ -37,10 +41,7 @@ pub(super) async fn worker(
     parameters: &Parameters,
     range: Option<&str>,
 ) -> Result<HttpResponse, ApiError> {
-    let all = api.services.handle.read("worker", WorkerSlots::all).await?;
-    let Some(held) = all.into_iter().find(|held| held.name() == name) else {
-        return Err(ApiError::not_found(format!("TaskExecutor not found: {name}")));
-    };
+    let held = find(api, name).await?;
     let files = || Files::of_worker(api.services.workers.clone(), held.id);
     match part {
         ProcessPart::Detail => Ok(body(bodies::worker(&held, usage(api, &held).as_ref()))),
@@ -58,6 +59,37 @@ pub(super) async fn worker(
             Err(ApiError::not_found(format!("Not found: /taskmanagers/{name}")))
         }
     }
+}
+
+async fn find(api: &Api, name: &str) -> Result<WorkerSlots, ApiError> {
+    let all = api.services.handle.read("worker", WorkerSlots::all).await?;
+    all.into_iter()
+        .find(|held| held.name() == name)
+        .ok_or_else(|| ApiError::not_found(format!("TaskExecutor not found: {name}")))
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Drain {
+    force: bool,
+}
+
+/// `POST /taskmanagers/:taskmanagerid/drain`. It may be repeated until the worker is drained.
+pub(super) async fn drain(api: &Api, name: &str, mut asked: Asked<'_>) -> Result<HttpResponse, ApiError> {
+    let Drain { force } = json_body(api, &mut asked.payload).await?;
+    let WorkerSlots { id, record, .. } = find(api, name).await?;
+    if !force && !record.is_draining() {
+        let configuration = api.options.configuration.clone();
+        let lacking = move |state: &ClusterState| slots_lacking_without(state, id, &configuration);
+        if let lacking @ 1.. = api.services.handle.read("drain", lacking).await? {
+            let message = format!(
+                "The jobs on worker {name} cannot move; slots lacking elsewhere: {lacking}. Start another worker first, or force \
+                 the drain, which then waits for one."
+            );
+            return Err(ApiError::new(StatusCode::CONFLICT, message));
+        }
+    }
+    Ok(json(&serde_json::json!({ "drained": api.services.handle.drain_worker(id).await? })))
 }
 
 fn usage(api: &Api, held: &WorkerSlots) -> Option<Sample<WorkerUsage>> {

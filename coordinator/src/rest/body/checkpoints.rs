@@ -334,17 +334,6 @@ pub(in crate::rest) fn failure(reason: &str) -> Value {
     throwable(class, &format!("{class}: {reason}"))
 }
 
-/// `/jobs/:jobid/resource-requirements`: the parallelism that the vertices have, or are about to get.
-pub(in crate::rest) fn requirements(job: &JobRecord) -> Body {
-    let coming = job.checkpoints().closing().map(|closing| &closing.parallelism);
-    let vertices = job.graph().vertices.iter().map(|vertex| {
-        let coming = coming.and_then(|coming| coming.get(&vertex.id)).copied();
-        let tasks = coming.unwrap_or(vertex.parallelism);
-        (vertex.id.to_string(), json!({ "parallelism": { "lowerBound": tasks, "upperBound": tasks } }))
-    });
-    Body::of(&vertices.collect::<Map<String, Value>>())
-}
-
 /// Flink's checkpoint metrics for a job; -1 means no value yet.
 pub(crate) fn metrics(checkpoints: &JobCheckpoints) -> [(&'static str, i64); 13] {
     let int = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);

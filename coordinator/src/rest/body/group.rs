@@ -92,6 +92,7 @@ mod tests {
     #[test]
     fn a_voter_that_has_not_heard_of_its_promotion_is_a_follower() {
         let status = PeerStatus {
+            acknowledged: Default::default(),
             id: 3,
             role: PeerRole::Learner,
             term: 1,

@@ -12,6 +12,7 @@ mod group;
 mod io;
 mod job;
 mod jobs;
+mod scaling;
 mod subtask;
 mod threads;
 mod throwable;
@@ -23,8 +24,7 @@ mod worker;
 pub(super) use applications::{application, application_exceptions, applications};
 pub(crate) use checkpoints::metrics as checkpoint_metrics;
 pub(super) use checkpoints::{
-    checkpoint_config, checkpoints, details, failure, operation, requirements, retained, status,
-    subtask_details,
+    checkpoint_config, checkpoints, details, failure, operation, retained, status, subtask_details,
 };
 pub(super) use cluster::{config, overview};
 pub(super) use exceptions::exceptions;
@@ -33,6 +33,7 @@ pub(super) use group::Coordinators;
 pub(super) use io::Numbers;
 pub(super) use job::{accumulators, detail, job_config, plan, result};
 pub(super) use jobs::{jobs_list, jobs_overview, overview_of};
+pub(super) use scaling::{requirements, scaling};
 pub(super) use subtask::{Hosts, subtask, subtask_times};
 pub(super) use threads::threads;
 pub(super) use trends::trends;

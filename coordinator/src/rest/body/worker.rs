@@ -141,6 +141,10 @@ pub(in crate::rest) fn workers(all: &[WorkerSlots], stats: &dyn ReadStats, now_m
         worker: Worker,
         /// Flott extension: whether its heartbeats have stopped.
         silent: bool,
+        /// Flott extension: whether it takes no more tasks.
+        draining: bool,
+        /// Flott extension.
+        version: String,
         /// Flott extension; null without a recent heartbeat.
         usage: Option<Value>,
     }
@@ -156,7 +160,13 @@ pub(in crate::rest) fn workers(all: &[WorkerSlots], stats: &dyn ReadStats, now_m
                 "cpuMs": usage.cpu_ms,
             })
         });
-        Listed { worker, silent, usage }
+        Listed {
+            worker,
+            silent,
+            draining: held.record.is_draining(),
+            version: held.record.profile().version.clone(),
+            usage,
+        }
     });
     Body::of(&json!({ "taskmanagers": workers.collect::<Vec<_>>() }))
 }

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::cluster::{Answer, Cluster, graph, options, spec};
 use super::golden::check;
+use crate::machine::{ScalingCause, ScalingDecision, VertexChange};
 
 const NUMBER: u128 = 0xc;
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -216,6 +217,37 @@ async fn a_stop_ends_the_job_behind_its_savepoint() {
     );
     let late = played.call("POST", &played.path("savepoints"), json!({})).await;
     assert_eq!(late.status, 409, "{late:?}");
+
+    let again =
+        json!({ "jobId": JobId(0xd).to_string(), "savepointPath": stopped.json()["operation"]["location"] });
+    let resubmitted = played.call("POST", &played.path("resubmit"), again.clone()).await;
+    check("resubmit", &format!("POST {}", played.path("resubmit")), resubmitted.status, resubmitted.json());
+    let twice = played.call("POST", &format!("/jobs/{}/resubmit", JobId(0xd)), again).await;
+    assert!(twice.error().contains("stop it first"), "{twice:?}");
+}
+
+#[tokio::test]
+async fn decisions_are_listed_with_their_reasons() {
+    let played = Played::start().await;
+    let decision = ScalingDecision {
+        at_ms: 0,
+        cause: ScalingCause::Advice,
+        reason: "'Count' is 100% busy.".into(),
+        changes: vec![VertexChange { vertex: graph(2).vertices[1].id, from: 2, to: 4 }],
+        records_per_minute: 0,
+    };
+    played.cluster.handle.scale(JobId(NUMBER), decision).await.unwrap();
+    played.golden("scaling", &played.path("scaling")).await;
+}
+
+#[tokio::test]
+async fn a_drain_needs_other_slots_or_force() {
+    let played = Played::start().await;
+    let path = "/taskmanagers/host1:9100-abc/drain";
+    let refused = played.call("POST", path, json!({})).await;
+    assert!(refused.error().contains("slots lacking elsewhere: 2"), "{refused:?}");
+    let forced = played.call("POST", path, json!({ "force": true })).await;
+    check("drain", &format!("POST {path}"), forced.status, forced.json());
 }
 
 #[tokio::test]

@@ -66,6 +66,7 @@ impl ReadStats for Played {
         let source = graph(2).vertices[0].id;
         // After this many seconds of work.
         let sample = |task: TaskId, grown: u64| TaskStats {
+            load: Default::default(),
             inputs: vec![flott_schema::stats::InputStats { edge: 0, wait_us: 2_500, fill_percent: 50 }],
             job,
             attempt: flott_schema::ids::AttemptId { task, job_epoch: 0, attempt: 0 },

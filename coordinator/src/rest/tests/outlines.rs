@@ -55,6 +55,7 @@ async fn what_a_process_measures_has_an_outline() {
 #[test]
 fn the_group_is_told_member_by_member() {
     let status = |id, role| PeerStatus {
+        acknowledged: Default::default(),
         id,
         role,
         term: 3,

@@ -7,7 +7,7 @@ use flott_schema::graph::Partitioning;
 use flott_schema::key_group::{key_group_of, owner_of};
 
 use super::batch::{ChangeBatch, ROWS_MAX};
-use super::key::{KeyColumn, key_hashes};
+use super::key::{KeyColumn, key_hashes, key_text};
 use crate::context::TaskContext;
 use crate::element::{Element, Signal};
 use crate::exchange::{ChannelWriter, EdgeBuffers, EdgeStage, OutputFactory};
@@ -91,6 +91,7 @@ impl EdgeBuffers for ChangeBuffers {
                 self.channels[*last].push(batch)
             }
             Route::ByKey { key, owners, hashes } => {
+                self.channels[0].writer.sample_keys(batch.len(), &|row| key_text(&batch, key, row));
                 // Check the key even for one target, so that an invalid one is not first detected after a rescale.
                 if count == 1 {
                     let has_null =
@@ -143,14 +144,14 @@ impl Channel {
                 return halves.into_iter().try_for_each(|half| self.push(half));
             }
         }
-        if self.rows + rows > self.rows_max || self.bytes + bytes > BYTES_MAX {
+        let rows_max = self.rows_max.min(self.writer.batch_limit());
+        if self.rows + rows > rows_max || self.bytes + bytes > BYTES_MAX {
             self.flush()?;
         }
         self.pieces.push(piece);
         (self.rows, self.bytes) = (self.rows + rows, self.bytes + bytes);
-        let is_full = self.rows * 2 > self.rows_max
-            || self.bytes * 2 > BYTES_MAX
-            || self.pieces.len() == self.pieces_max;
+        let is_full =
+            self.rows * 2 > rows_max || self.bytes * 2 > BYTES_MAX || self.pieces.len() == self.pieces_max;
         if is_full { self.flush() } else { Ok(()) }
     }
 

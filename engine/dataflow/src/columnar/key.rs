@@ -48,6 +48,35 @@ pub fn key_hashes(batch: &ChangeBatch, key: &[KeyColumn], hashes: &mut Vec<u64>)
     Ok(())
 }
 
+/// A row's key for people, as JSON. Numbers, booleans and texts are shown; any other value is its hash.
+pub(super) fn key_text(batch: &ChangeBatch, key: &[KeyColumn], row: usize) -> String {
+    let batch = batch.slice(row, 1);
+    let value_of = |part: &KeyColumn| -> Option<serde_json::Value> {
+        let (KeyColumn::NotNull(at) | KeyColumn::Nullable(at)) = *part;
+        let column = batch.columns().get(at).filter(|column| column.is_valid(0))?;
+        let data = column.to_data();
+        Some(match column.data_type() {
+            DataType::Int8 => data.buffer::<i8>(0)[0].into(),
+            DataType::Int16 => data.buffer::<i16>(0)[0].into(),
+            DataType::Int32 => data.buffer::<i32>(0)[0].into(),
+            DataType::Int64 => data.buffer::<i64>(0)[0].into(),
+            DataType::Float64 => data.buffer::<f64>(0)[0].into(),
+            DataType::Boolean => column.as_boolean().value(0).into(),
+            DataType::Utf8View => column.as_string_view().value(0).into(),
+            DataType::Utf8 => column.as_string::<i32>().value(0).into(),
+            other => {
+                let mut hashes = Vec::new();
+                key_hashes(&batch, &[*part], &mut hashes).ok()?;
+                format!("{other} with hash {:016x}", hashes.first()?).into()
+            }
+        })
+    };
+    match key {
+        [only] => value_of(only).unwrap_or_default().to_string(),
+        parts => parts.iter().map(value_of).collect::<serde_json::Value>().to_string(),
+    }
+}
+
 struct Hasher<'a> {
     column: &'a ArrayRef,
     is_nullable: bool,

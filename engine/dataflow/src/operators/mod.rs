@@ -22,6 +22,7 @@ pub mod process;
 pub mod reduce;
 pub mod reducers;
 pub mod sink;
+mod sink_waits;
 pub mod watermarks;
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use crate::context::{OperatorContext, count};
 use crate::element::Signal;
 use crate::operators::commits::Commits;
 use crate::operators::global_commits::Prepared;
+use crate::operators::sink_waits::SinkWaits;
 use crate::sink::{Committer, SinkWriter};
 use crate::snapshot::AfterBarrier;
 use crate::stage::{Flow, Stage};
@@ -40,6 +41,7 @@ pub struct SinkStage<W, C: Committer> {
     held: Option<Backlog<W>>,
     /// Whether the writer is not ready for input, or is still waiting to be created.
     blocked: bool,
+    waits: SinkWaits,
     /// Whether the writer returned `Pending` without the task's waker.
     unpolled: bool,
     readiness: Readiness,
@@ -77,6 +79,7 @@ where
             commits,
             global: None,
             has_prepared: false,
+            waits: SinkWaits::new(ctx.metrics.clone()),
             ctx,
             held: None,
             blocked: false,
@@ -97,6 +100,7 @@ where
             _ => {}
         }
         self.blocked = blocked;
+        self.waits.set_blocked(blocked);
     }
 
     /// Creates the writer, unless restored commits must finish first; the task's input is then blocked until
@@ -209,7 +213,7 @@ where
             held.writes.push(Box::new(move |writer| writer.write(batch)));
             return Ok(());
         };
-        writer.write(batch)?;
+        self.waits.during(|| writer.write(batch))?;
         // The task's waker is not available here. If the writer is not ready, an immediate poll registers it.
         let ready = writer.poll_ready(&mut Context::from_waker(Waker::noop()))?;
         self.unpolled = ready.is_pending();
@@ -227,7 +231,7 @@ where
     }
 
     fn flush(&mut self) -> Result<()> {
-        self.writer.as_mut().map_or(Ok(()), SinkWriter::flush)?;
+        self.waits.during(|| self.writer.as_mut().map_or(Ok(()), SinkWriter::flush))?;
         self.global.as_mut().map_or(Ok(()), |global| global.flush())
     }
 

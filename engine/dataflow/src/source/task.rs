@@ -264,6 +264,10 @@ where
         })
     }
 
+    fn read_at_once(&mut self, records: usize) {
+        self.batch_size = records.min(self.ctx.task.settings.batch_size).max(1);
+    }
+
     fn question(&mut self) -> SplitQuestion {
         self.asking.as_mut().map_or_else(SplitQuestion::default, Asking::question)
     }

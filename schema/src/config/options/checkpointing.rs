@@ -97,6 +97,12 @@ options! {
     CHECKPOINTING_DIR: Option<String> = "execution.checkpointing.dir",
         deprecated(&["state.checkpoints.dir", "state.backend.fs.checkpointdir"]);
 
+    /// Whether a job with checkpoints bounds the records in flight by the time they take to process (Flink: false).
+    DEBLOAT_ENABLED: bool = "taskmanager.network.memory.buffer-debloat.enabled", default("true");
+
+    /// How long a task should need at most for the records in flight to it (Flink: 1 s). At least 10 ms are used.
+    DEBLOAT_TARGET: Duration = "taskmanager.network.memory.buffer-debloat.target", default("500 ms");
+
     /// Default directory for savepoints.
     SAVEPOINT_DIR: Option<String> = "execution.checkpointing.savepoint-dir",
         deprecated(&["state.savepoints.dir", "savepoints.state.backend.fs.dir"]);

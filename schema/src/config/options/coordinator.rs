@@ -48,8 +48,8 @@ options! {
     COORDINATOR_HEARTBEAT_INTERVAL: Duration = "coordinator.heartbeat-interval", default("150 ms"),
         check(|interval| (10..=60_000).contains(&interval.as_millis()), "a duration from 10 ms to 1 min");
 
-    /// Leader silence after which the other coordinators elect a new one: each waits between once and twice
-    /// this time. Several times the heartbeat interval.
+    /// Leader silence after which the other coordinators elect a new one; twice this if its port neither answers nor
+    /// refuses. Several times the heartbeat interval.
     COORDINATOR_ELECTION_TIMEOUT: Duration = "coordinator.election-timeout", default("600 ms"),
         check(|timeout| (50..=600_000).contains(&timeout.as_millis()), "a duration from 50 ms to 10 min");
 

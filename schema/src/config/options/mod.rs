@@ -14,6 +14,7 @@ mod log;
 mod metrics;
 mod rest;
 mod restart;
+mod scaling;
 mod security;
 mod sinks;
 mod state;
@@ -31,6 +32,7 @@ pub use log::*;
 pub use metrics::*;
 pub use rest::*;
 pub use restart::*;
+pub use scaling::*;
 pub use security::*;
 pub use sinks::*;
 pub use state::*;
@@ -40,7 +42,7 @@ pub use yarn::*;
 use super::option::{AnyOption, OptionGroup};
 
 /// The options by subject, in the order in which they are documented.
-pub(super) fn groups() -> [&'static OptionGroup; 16] {
+pub(super) fn groups() -> [&'static OptionGroup; 17] {
     [
         &coordinator::GROUP,
         &worker::GROUP,
@@ -53,6 +55,7 @@ pub(super) fn groups() -> [&'static OptionGroup; 16] {
         &sinks::GROUP,
         &state::GROUP,
         &restart::GROUP,
+        &scaling::GROUP,
         &rest::GROUP,
         &history::GROUP,
         &security::GROUP,
@@ -72,6 +75,11 @@ pub fn job_defaults() -> impl Iterator<Item = &'static dyn AnyOption> {
         .flat_map(|group| group.options.iter().copied())
         .chain([&TASK_CANCELLATION_TIMEOUT as &dyn AnyOption])
         .filter(move |option| !others.contains(&option.key()) && option.no_effect().is_none())
+}
+
+/// The options that the leader reads for each job: from the job's configuration, or else from its own.
+pub fn of_scaling() -> impl Iterator<Item = &'static dyn AnyOption> {
+    scaling::GROUP.options.iter().copied()
 }
 
 /// The options that shape a job's graph, and that only its client reads.

@@ -211,6 +211,7 @@ fn checkpoints() -> impl Strategy<Value = CheckpointSettings> {
                 interval_ms,
                 mode,
                 timeout_ms: sizes[0],
+                debloat_target_ms: sizes[1] / 2,
                 min_pause_ms: sizes[1],
                 max_concurrent: counts[0],
                 tolerable_failures: counts[1],
@@ -502,6 +503,12 @@ fn operator_stats() -> impl Strategy<Value = OperatorStats> {
 fn task_stats() -> impl Strategy<Value = TaskStats> {
     (job_id(), attempt(), any::<[u64; 9]>(), option::of(any::<i64>()), vec(operator_stats(), 0..3)).prop_map(
         |(job, attempt, counts, input_watermark_ms, operators)| TaskStats {
+            load: crate::stats::LoadStats {
+                age_ms: counts[2],
+                blocked_ms: counts[0],
+                slowest_sink: input_watermark_ms.map(|_| (crate::ids::OperatorId(job.0), counts[1])),
+                frequent_keys: vec![crate::stats::FrequentKey { edge: 3, key: job.to_string(), percent: 60 }],
+            },
             inputs: vec![crate::stats::InputStats {
                 edge: counts[0] as u32,
                 wait_us: counts[1],

@@ -38,11 +38,13 @@ pub enum Kind {
     Alignment = 7,
     /// A spooled result cannot be read.
     Failure = 8,
+    /// Records returned to a channel's window, and its new size.
+    Window = 9,
 }
 
 impl Kind {
     /// All kinds.
-    pub const ALL: [Kind; 8] = [
+    pub const ALL: [Kind; 9] = [
         Kind::Batch,
         Kind::Signal,
         Kind::Credit,
@@ -51,6 +53,7 @@ impl Kind {
         Kind::SpoolRequest,
         Kind::Alignment,
         Kind::Failure,
+        Kind::Window,
     ];
 
     fn from_number(number: u16) -> Option<Self> {

@@ -14,6 +14,7 @@ use tracing::warn;
 use super::header::{ABANDONED, ChannelId, RECEIVED};
 use super::peer::Peer;
 use crate::channel::{GateQueue, Item};
+use crate::debloat::FIRST_WINDOW;
 
 pub use super::remote_frame::RemoteFrame;
 
@@ -144,7 +145,15 @@ impl Inbox {
         }
         entry.current = Some(current);
         drop(channels);
-        RemoteInput { inbox: self.clone(), channel: plan.channel, epoch, pending_bytes: 0 }
+        RemoteInput {
+            inbox: self.clone(),
+            channel: plan.channel,
+            epoch,
+            pending_bytes: 0,
+            peer: None,
+            pending_records: 0,
+            window: FIRST_WINDOW,
+        }
     }
 
     /// Notifies the sender that the receiver is gone, unless the channel has ended. If no frame has arrived
@@ -179,16 +188,33 @@ pub struct RemoteInput {
     channel: ChannelId,
     epoch: u32,
     pending_bytes: u32,
+    /// The sender, known after the first frame.
+    peer: Option<Arc<Peer>>,
+    pending_records: usize,
+    /// The window that the sender was last told.
+    window: usize,
 }
 
 impl RemoteInput {
     /// Returns the credit of a dequeued frame, batched into quarters of the window. The sender waits for only
     /// half the window, so the batching never stalls it.
     pub(crate) fn give_back(&mut self, frame: &RemoteFrame) {
+        self.peer.get_or_insert_with(|| frame.peer.clone());
         self.pending_bytes = self.pending_bytes.saturating_add(frame.wire_bytes());
         if self.pending_bytes >= frame.peer.window_bytes / 4 {
             let bytes = std::mem::take(&mut self.pending_bytes).min(RECEIVED - 1);
             let _ = frame.peer.give_back(self.epoch, self.channel, bytes);
+        }
+    }
+
+    /// Returns records in the same way, and at once if the window has another size.
+    pub(crate) fn give_back_records(&mut self, records: usize, window: usize) {
+        // Records restored from a checkpoint come before any frame, and were not spent.
+        let Some(peer) = &self.peer else { return };
+        self.pending_records += records;
+        if std::mem::replace(&mut self.window, window) != window || self.pending_records >= window / 4 {
+            let records = std::mem::take(&mut self.pending_records) as u32;
+            let _ = peer.give_back_records(self.epoch, self.channel, records, window as u32);
         }
     }
 }

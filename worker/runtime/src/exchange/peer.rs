@@ -91,6 +91,20 @@ impl Peer {
         }
     }
 
+    /// Handles a window frame.
+    pub fn window(&self, epoch: u32, channel: ChannelId, records: u32, size: u32) {
+        if let Some(sender) = lock(&self.senders).get(&(epoch, channel)) {
+            sender.credit.give_back_records(records as usize, size as usize);
+        }
+    }
+
+    /// Returns records to the peer's window, and resizes it.
+    pub fn give_back_records(&self, epoch: u32, channel: ChannelId, records: u32, size: u32) -> Result<()> {
+        let frame = frame_of(FrameHeader::new(Kind::Window, channel, epoch, records), &size.to_le_bytes())?;
+        self.outbox.push(epoch, channel, frame);
+        Ok(())
+    }
+
     /// Returns credit to the peer.
     pub fn give_back(&self, epoch: u32, channel: ChannelId, detail: u32) -> Result<()> {
         let frame = frame_of(FrameHeader::new(Kind::Credit, channel, epoch, detail), &[])?;

@@ -50,6 +50,10 @@ impl Router {
                 }
             }
             Kind::Credit => peer.credit(epoch, channel, header.detail),
+            Kind::Window => {
+                let size = body.first_chunk().ok_or_else(|| corrupt("a window without a size"))?;
+                peer.window(epoch, channel, header.detail, u32::from_le_bytes(*size));
+            }
             Kind::SplitRequest => self.splits.request(header, &body, peer)?,
             Kind::SplitAnswer => {
                 let answer = decode_value(&body).map_err(|error| corrupt(&error.to_string()))?;

@@ -231,9 +231,10 @@ impl Handle {
         attempt: AttemptId,
         congestion: Arc<Congestion>,
         traffic: Arc<Traffic>,
+        has_window: bool,
     ) -> Result<RemoteWriter> {
         let (peer, compression) = (self.shared.peer(worker)?, self.shared.options.compression);
-        Ok(RemoteWriter::new(peer, channel, attempt, congestion, traffic, compression))
+        Ok(RemoteWriter::new(peer, channel, attempt, congestion, traffic, compression, has_window))
     }
 
     /// The receiving end of a channel from another executor.

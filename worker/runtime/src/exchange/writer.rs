@@ -35,8 +35,9 @@ impl RemoteWriter {
         congestion: Arc<Congestion>,
         traffic: Arc<Traffic>,
         compression: Compression,
+        has_window: bool,
     ) -> Self {
-        let credit = Arc::new(Credit::new(peer.window_bytes as usize));
+        let credit = Arc::new(Credit::new(peer.window_bytes as usize).with_window(has_window));
         credit.connect(congestion);
         peer.open(attempt.job_epoch, channel, credit.clone(), Some(attempt));
         RemoteWriter { peer, channel, epoch: attempt.job_epoch, credit, traffic, compression, last_bytes: 0 }
@@ -44,6 +45,10 @@ impl RemoteWriter {
 }
 
 impl ChannelWriter for RemoteWriter {
+    fn batch_limit(&self) -> usize {
+        self.credit.batch_limit()
+    }
+
     fn send(&mut self, element: Element) -> Result<()> {
         self.peer.check()?;
         if self.credit.is_abandoned() {
@@ -55,6 +60,7 @@ impl ChannelWriter for RemoteWriter {
                 let frame = batch_frame(&*batch, self.channel, self.epoch, self.compression, expected)?;
                 self.last_bytes = frame.len();
                 self.credit.spend(frame.len());
+                self.credit.spend_records(batch.record_count(), &self.traffic);
                 add(&self.traffic.batches_out, 1);
                 add(&self.traffic.bytes_out, frame.len());
                 self.peer.outbox.push(self.epoch, self.channel, frame);

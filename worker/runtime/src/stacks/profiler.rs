@@ -31,7 +31,7 @@ pub fn sample(tasks: &[Arc<TaskMetrics>]) -> Result<Vec<SampledStack>> {
             }
             let wait = match task.waits_for() {
                 Some(Wait::Idle) => "(idle)",
-                Some(Wait::Backpressured) => "(back-pressured)",
+                Some(Wait::Backpressured | Wait::Blocked) => "(back-pressured)",
                 None => "(waiting for the slot's thread)",
             };
             *counts.entry((vec![wait.into()], false)).or_default() += 1;
