@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::process::{Started, example_text, flott, run};
+use crate::process::{Started, example, example_text, run};
 use crate::servers::hadoop::{Server, restart_name_node, start};
 
 /// The maximum lifetime of a delegation token: enough to start a container on a busy machine.
@@ -49,8 +49,10 @@ impl<'a> Ann<'a> {
             "test_job" | "word_count" => example_text(word),
             word => word.into(),
         };
-        let words: Vec<String> = words.split_whitespace().map(word).collect();
-        self.own(flott(&words.iter().map(String::as_str).collect::<Vec<_>>()))
+        // The DataNode needs a processor second for 10 MB.
+        let mut command = Command::new(example("flott_without_sql"));
+        command.args(words.split_whitespace().map(word)).env_remove("FLOTT_COORDINATOR");
+        self.own(command)
     }
 
     fn kinit(&self, lifetime: &str) {

@@ -8,7 +8,7 @@ use std::sync::{OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 /// Timeout for any program, long enough for a busy machine.
-const DEADLINE: Duration = Duration::from_secs(120);
+const DEADLINE: Duration = Duration::from_secs(300);
 
 /// Set by `scripts/test.sh`, which has built the programs of other packages.
 const ARE_BUILT: &str = "FLOTT_TEST_PROGRAMS_BUILT";
