@@ -247,6 +247,7 @@ export interface Worker {
   assignedTasks: number;
   hardware: { cpuCores: number; physicalMemory: number; freeMemory: number };
   silent: boolean;
+  draining?: boolean;
   /** The CPU time is that of the worker and its live executors. */
   usage: { executors: number; executorsResidentBytes: number; residentBytes: number; cpuMs: number } | null;
 }
@@ -284,4 +285,18 @@ export interface Operation {
 export interface Cause {
   class: string;
   'stack-trace': string;
+}
+
+export interface ScalingDecision {
+  timestamp: number;
+  cause: 'SLOTS' | 'LOAD' | 'ADVICE' | 'HOT_KEY' | 'SLOW_SINK' | 'LIMIT';
+  reason: string;
+  changes: { vertex: string; name: string; from: number; to: number }[];
+}
+
+export interface Scaling {
+  scheduler: 'DEFAULT' | 'ADAPTIVE' | 'REACTIVE';
+  autoscaler: 'OFF' | 'ADVISES' | 'SCALES';
+  /** The latest first. */
+  decisions: ScalingDecision[];
 }

@@ -80,6 +80,7 @@ export function Cluster() {
               <td class={worker.silent ? 'bad' : ''}>
                 {ago(Math.min(worker.timeSinceLastHeartbeat, now), now)}
                 {worker.silent && ' (silent)'}
+                {worker.draining && ' (draining)'}
               </td>
               <td>
                 <a href={to(['logs', worker.id])}>Logs</a>

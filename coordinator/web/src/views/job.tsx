@@ -15,6 +15,7 @@ import { Exceptions } from './exceptions';
 import { Flames } from './flames';
 import { Graph } from './graph';
 import { Latency } from './latency';
+import { Scaling } from './scaling';
 import { Settings } from './settings';
 import { Sql } from './sql';
 import { Subtasks } from './subtasks';
@@ -33,6 +34,7 @@ const TABS: [string, string][] = [
   ['latency', 'Latency'],
   ['flames', 'Flame graph'],
   ['checkpoints', 'Checkpoints'],
+  ['scaling', 'Scaling'],
   ['exceptions', 'Exceptions'],
   ['settings', 'Settings'],
 ];
@@ -112,6 +114,8 @@ export function Job({ id, query, config }: Properties) {
       }
       case 'checkpoints':
         return <Checkpoints job={job} path={path} query={query} />;
+      case 'scaling':
+        return <Scaling path={path} now={job.now} />;
       case 'exceptions':
         return <Exceptions path={path} now={job.now} />;
       case 'settings':
