@@ -3,6 +3,7 @@
 #
 # usage: scripts/coordinator.sh start [INSTANCE] [-D key=value]...             in the background; waits until it answers
 #        scripts/coordinator.sh start-foreground [INSTANCE] [-D key=value]...  here, until Ctrl-C
+#        scripts/coordinator.sh restart [INSTANCE]                            with the arguments that it has
 #        scripts/coordinator.sh stop [INSTANCE]
 #        scripts/coordinator.sh stop-all
 #        scripts/coordinator.sh status [INSTANCE]
@@ -61,6 +62,16 @@ log_directory() {
   echo "$1"
 }
 
+await_address() {
+  local deadline=$((SECONDS + START_SECONDS))
+  until [ -s "$address_file" ]; do
+    check_alive coordinator "$instance"
+    [ "$SECONDS" -lt "$deadline" ] || fail "coordinator $instance does not answer after $START_SECONDS s"
+    sleep 0.01
+  done
+  say "REST API: $(url)"
+}
+
 case "$action" in
   -h | --help) usage ;;
   start)
@@ -73,13 +84,18 @@ case "$action" in
       arguments+=(-D "coordinator.data-dir=$data_dir")
     fi
     launch coordinator "$instance" --address-file "$address_file" "${arguments[@]}"
-    deadline=$((SECONDS + START_SECONDS))
-    until [ -s "$address_file" ]; do
-      check_alive coordinator "$instance"
-      [ "$SECONDS" -lt "$deadline" ] || fail "coordinator $instance does not answer after $START_SECONDS s"
-      sleep 0.01
-    done
-    say "REST API: $(url)"
+    await_address
+    ;;
+  restart)
+    find_flott
+    recall coordinator "$instance"
+    { printf '%s\n' "${recalled[@]}" "${recalled_environment[@]}"; cat "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true; } \
+      | grep -iE '^[^#]*(coordinator.data[-_]+dir|\sdata-dir:)' >/dev/null \
+      || fail "coordinator $instance has no coordinator.data-dir, so it would lose its jobs; it keeps running"
+    end coordinator "$instance"
+    rm -f "$address_file"
+    launch coordinator "$instance" "${recalled[@]}"
+    await_address
     ;;
   start-foreground)
     find_flott
@@ -98,5 +114,5 @@ case "$action" in
     pid=$(living coordinator "$instance") || { say "coordinator $instance is not running"; exit 1; }
     say "coordinator $instance is running (process $pid), REST API: $(url)"
     ;;
-  *) wrong "start, start-foreground, stop, stop-all or status is expected, not '$action'" ;;
+  *) wrong "start, start-foreground, restart, stop, stop-all or status is expected, not '$action'" ;;
 esac

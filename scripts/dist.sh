@@ -34,7 +34,7 @@ objcopy --strip-all --wildcard --keep-symbol='*flott*' "--add-gnu-debuglink=$wor
 ln -s flott "$top/bin/flott-sql"
 cp -R deploy/conf "$top/"
 cp -R deploy/{systemd,grafana} "$top/deploy/"
-cp scripts/{start-cluster,stop-cluster,coordinator,worker,yarn-session}.sh "$top/scripts/"
+cp scripts/{start-cluster,stop-cluster,rolling-upgrade,coordinator,worker,yarn-session}.sh "$top/scripts/"
 cp scripts/lib/cluster.sh "$top/scripts/lib/"
 cp -R examples/*.sql examples/data "$top/examples/"
 cp -R docs/book "$top/docs/"

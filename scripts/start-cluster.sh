@@ -47,11 +47,6 @@ else
   [ -z "$control_port" ] || group+=(-D "coordinator.port=$control_port")
 fi
 
-# run_on HOST SCRIPT ARGUMENT...
-run_on() {
-  if is_here "$1"; then "$FLOTT_ROOT/scripts/$2" "${@:3}"; else on "$@"; fi
-}
-
 # setting KEY: its value from the file or -D, if set.
 setting() {
   local value pair
@@ -166,15 +161,10 @@ done
 for index in "${!coordinators[@]}"; do
   split_line "${coordinators[$index]}"
   said=$(sed -n 's/^REST API: //p' "$outputs/$index" | tail -n 1)
-  scheme=${said%%://*} said=${said#*://}
-  is_here "$host" || said=$host:${said##*:}
-  # Certificates cover hostnames, not the wildcard address.
-  [ "$scheme" != https ] || said=https://${said/#0.0.0.0:/localhost:}
-  addresses+=${addresses:+,}$said
+  addresses+=${addresses:+,}$(rest_address "$host" "$said")
   cat "$outputs/$index"
 done
-# REST security settings, which other processes read from the file.
-FLOTT_PROPERTIES=${FLOTT_PROPERTIES-$(sed -n '/^security\./p' "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true)} \
+FLOTT_PROPERTIES=$(client_properties) \
   "$FLOTT_BIN" cluster status -m "$addresses" --wait "${#workers[@]}" --timeout "$START_SECONDS s" "${properties[@]}" \
   >/dev/null 2>"$outputs/status" &
 status_check=$!

@@ -3,6 +3,9 @@
 #
 # usage: scripts/worker.sh start [INSTANCE] [-D key=value]...             in the background
 #        scripts/worker.sh start-foreground [INSTANCE] [-D key=value]...  here, until Ctrl-C
+#        scripts/worker.sh restart [INSTANCE]   with the arguments that it has
+#        scripts/worker.sh copy INSTANCE NEW    starts worker NEW with the arguments of INSTANCE, on any data port
+#        scripts/worker.sh name [INSTANCE]      as `flott cluster drain-worker` expects it
 #        scripts/worker.sh stop [INSTANCE]
 #        scripts/worker.sh stop-all     without draining
 #        scripts/worker.sh status [INSTANCE]
@@ -30,6 +33,26 @@ case "$action" in
     [ ! -e "$FLOTT_CONFIG_DIR/flott.yaml" ] || arguments+=(--config "$FLOTT_CONFIG_DIR/flott.yaml")
     exec "$FLOTT_BIN" "${arguments[@]}" "$@"
     ;;
+  restart)
+    find_flott
+    recall worker "$instance"
+    end worker "$instance"
+    launch worker "$instance" "${recalled[@]}"
+    ;;
+  copy)
+    [[ ${1:-} =~ ^[0-9]+$ ]] || wrong "copy expects two instances"
+    find_flott
+    recall worker "$instance"
+    launch worker "$1" "${recalled[@]}" -D worker.data.port=0 -D "worker.id=$HOSTNAME-$1-$$"
+    ;;
+  name)
+    logs=$FLOTT_LOG_DIR/worker-$instance
+    # Only its log has the name of a worker of 51a92de.
+    name=$(head -n 1 "$logs/.worker-0" 2>/dev/null) \
+      || name=$(grep -hs ' worker name=' "$logs"/flott-worker.log* | sort | sed -n '$s/.* worker name=\([^ ]*\).*/\1/p') || true
+    [ -n "$name" ] || fail "$logs does not have the name of worker $instance; flott cluster status lists all names"
+    say "$name"
+    ;;
   stop) end worker "$instance" ;;
   stop-all) for instance in $(instances worker); do end worker "$instance" INT; done ;;
   status)
@@ -37,5 +60,5 @@ case "$action" in
     say "worker $instance is running (process $pid)"
     ;;
   check) check_alive worker "$instance" ;;
-  *) wrong "start, start-foreground, stop, stop-all, status or check is expected, not '$action'" ;;
+  *) wrong "start, start-foreground, restart, copy, name, stop, stop-all, status or check is expected, not '$action'" ;;
 esac

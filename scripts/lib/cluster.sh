@@ -77,6 +77,41 @@ living() {
   echo "$pid"
 }
 
+# recall ROLE INSTANCE: sets `recalled` to the arguments of a running process, without those for one start only. The next
+# `launch` gets its directory and its environment.
+recall() {
+  local pid words
+  pid=$(living "$1" "$2") || fail "$1 $2 is not running"
+  [ -r "/proc/$pid/environ" ] || fail "the arguments of $1 $2 cannot be read from /proc; stop it, and start it again"
+  "$FLOTT_BIN" "$1" --help >/dev/null || fail "$FLOTT_BIN does not run on this host; $1 $2 keeps running"
+  FLOTT_BIN=$(realpath --no-symlinks "$FLOTT_BIN")
+  mapfile -d '' -t words <"/proc/$pid/cmdline"
+  mapfile -d '' -t recalled_environment <"/proc/$pid/environ"
+  recalled_directory=$(readlink "/proc/$pid/cwd")
+  [ -d "$recalled_directory" ] || recalled_directory=$PWD
+  recalled=()
+  set -- "${words[@]:4}"
+  while [ $# -gt 0 ]; do
+    case "$1" in
+      --rebuild) shift ;;
+      --rebuild=*) ;;
+      *) recalled+=("$1") ;;
+    esac
+    shift
+  done
+}
+
+# Not with `env`, whose arguments every user could read.
+restore_context() {
+  local pair
+  [ -n "${recalled_directory:-}" ] || return 0
+  cd "$recalled_directory"
+  for pair in $(compgen -e); do export -n "${pair?}"; done
+  for pair in "${recalled_environment[@]}"; do
+    [[ $pair = FLOTT_BIN=* ]] || export "${pair?}" 2>/dev/null || true
+  done
+}
+
 # launch ROLE INSTANCE ARGUMENT...: starts `flott ROLE` in the background, unless it runs already.
 launch() {
   local role=$1 instance=$2 pid_file logs pid
@@ -89,9 +124,9 @@ launch() {
   fi
   mkdir -p "$logs" "$FLOTT_PID_DIR"
   local arguments=("$role" -D "env.log.dir=$logs")
-  [ ! -e "$FLOTT_CONFIG_DIR/flott.yaml" ] || arguments+=(--config "$FLOTT_CONFIG_DIR/flott.yaml")
+  [[ ! -e $FLOTT_CONFIG_DIR/flott.yaml || " $* " = *" --config "* ]] || arguments+=(--config "$FLOTT_CONFIG_DIR/flott.yaml")
   # New session, so it outlives the terminal and does not get its Ctrl-C.
-  setsid "$FLOTT_BIN" "${arguments[@]}" "$@" </dev/null >"$logs/flott-$role.out" 2>&1 &
+  (restore_context; exec setsid "$FLOTT_BIN" "${arguments[@]}" "$@") </dev/null >"$logs/flott-$role.out" 2>&1 &
   pid=$!
   echo "$pid" >"$pid_file"
   # It is not recognised as ours until it has exec'd flott.
@@ -152,3 +187,20 @@ on() {
   # shellcheck disable=SC2029  # quoted for the other host above
   ssh "${options[@]}" "$host" "$command" || fail "host $host: scripts/$1 failed (Flott has to be at $FLOTT_ROOT there too)"
 }
+
+# run_on HOST SCRIPT ARGUMENT...: the same, without ssh for this host.
+run_on() {
+  if is_here "$1"; then "$FLOTT_ROOT/scripts/$2" "${@:3}"; else on "$@"; fi
+}
+
+# rest_address HOST URL: how to reach the coordinator on HOST that listens on URL.
+rest_address() {
+  local address=${2#*://}
+  is_here "$1" || address=$1:${address##*:}
+  # Certificates cover hostnames, not the wildcard address.
+  [ "${2%%://*}" != https ] || address=https://${address/#0.0.0.0:/localhost:}
+  echo "$address"
+}
+
+# REST security settings, which other processes read from the file.
+client_properties() { echo "${FLOTT_PROPERTIES-$(sed -n '/^security\./p' "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true)}"; }
