@@ -35,8 +35,8 @@
 # Interval of the leader's heartbeats to the other coordinators. Expects a duration from 10 ms to 1 min.
 #coordinator.heartbeat-interval: 150 ms
 
-# Leader silence after which the other coordinators elect a new one: each waits between once and twice this
-# time. Several times the heartbeat interval. Expects a duration from 50 ms to 10 min.
+# Leader silence after which the other coordinators elect a new one; twice this if its port neither answers
+# nor refuses. Several times the heartbeat interval. Expects a duration from 50 ms to 10 min.
 #coordinator.election-timeout: 600 ms
 
 # Size at which the coordinators' log is replaced by a snapshot of the state. Expects a memory size above 0.
@@ -304,6 +304,12 @@
 # `state.checkpoints.dir`, `state.backend.fs.checkpointdir`.
 #execution.checkpointing.dir:
 
+# Whether a job with checkpoints bounds the records in flight by the time they take to process (Flink: false).
+#taskmanager.network.memory.buffer-debloat.enabled: true
+
+# How long a task should need at most for the records in flight to it (Flink: 1 s). At least 10 ms are used.
+#taskmanager.network.memory.buffer-debloat.target: 500 ms
+
 # Default directory for savepoints. Old names: `state.savepoints.dir`, `savepoints.state.backend.fs.dir`.
 #execution.checkpointing.savepoint-dir:
 
@@ -467,6 +473,87 @@
 
 # Which tasks are restarted after a failure. Expects one of `region`, `full`.
 #jobmanager.execution.failover-strategy: region
+
+# ---- Scaling and scheduled savepoints ----------------------------------------------------------------------
+
+# With `Adaptive`, a streaming job in a cluster runs on the slots that there are, up to its parallelism.
+# Expects one of `Default`, `Adaptive`, `AdaptiveBatch`.
+#jobmanager.scheduler: Default
+
+# With `REACTIVE`, the scheduler is adaptive and a job takes every free slot, up to its max parallelism.
+# Expects one of `REACTIVE`.
+#scheduler-mode:
+
+# How long an adaptive job waits for missing slots before it starts or restarts with fewer. Not set: 10 s, and
+# no time in reactive mode. Expects a duration such as `10 s`, `3 min` or `100 ms`. Also read:
+# `jobmanager.adaptive-scheduler.resource-stabilization-timeout`.
+#jobmanager.adaptive-scheduler.submission.resource-stabilization-timeout:
+
+# How long a running adaptive job waits for further slots before it grows (Flink: 1 min). Also read:
+# `jobmanager.adaptive-scheduler.scaling-interval.max`.
+#jobmanager.adaptive-scheduler.executing.resource-stabilization-timeout: 10 s
+
+# How long an adaptive job runs before it may grow (Flink: 30 s). Also read:
+# `jobmanager.adaptive-scheduler.scaling-interval.min`.
+#jobmanager.adaptive-scheduler.executing.cooldown-after-rescaling: 10 s
+
+# Whether the parallelism of a streaming job in a cluster follows its load.
+#job.autoscaler.enabled: false
+
+# With `false` the autoscaler only advises.
+#job.autoscaler.scaling.enabled: true
+
+# How long metrics are ignored after a start or rescale.
+#job.autoscaler.stabilization.interval: 5 min
+
+# The time over which metrics are averaged; at least 3 s are used.
+#job.autoscaler.metrics.window: 15 min
+
+# The share of the time that a slot should be busy. Expects a number from 0.01 to 1. Also read:
+# `job.autoscaler.target.utilization`.
+#job.autoscaler.utilization.target: 0.7
+
+# The utilization above which a job scales up. Not set: the target plus the boundary, at most 1. Expects a
+# number from 0 to 1.
+#job.autoscaler.utilization.max:
+
+# The utilization below which a job scales down. Not set: the target minus the boundary. Expects a number from
+# 0 to 1.
+#job.autoscaler.utilization.min:
+
+# How far the utilization may be from its target. Expects a number from 0 to 1.
+#job.autoscaler.target.utilization.boundary: 0.3
+
+# The time in which a source should work off its backlog; 0 ignores the backlog's size.
+#job.autoscaler.catch-up.duration: 30 min
+
+# How long the load must stay low before a job scales down. Also read: `job.autoscaler.scale-up.grace-period`.
+#job.autoscaler.scale-down.interval: 1 h
+
+# The largest share of a vertex's tasks that one decision removes. Expects a number from 0 to 1.
+#job.autoscaler.scale-down.max-factor: 0.6
+
+# The largest multiple of a vertex's tasks that one decision adds. Expects a number of at least 0.
+#job.autoscaler.scale-up.max-factor: 100000.0
+
+# The lowest parallelism that the autoscaler chooses. Expects a whole number of at least 1.
+#job.autoscaler.vertex.min-parallelism: 1
+
+# The highest parallelism that the autoscaler chooses. Expects a whole number of at least 1.
+#job.autoscaler.vertex.max-parallelism: 200
+
+# Ids of vertices that the autoscaler leaves alone. Expects a list `[A, B]` or `A;B` where each is text.
+#job.autoscaler.vertex.exclude.ids: '[]'
+
+# Whether a scale-up that gained no throughput blocks further ones for an hour (Flink: false).
+#job.autoscaler.scaling.effectiveness.detection.enabled: true
+
+# Time between the savepoints that a cluster takes of a streaming job, in
+# `execution.checkpointing.savepoint-dir`. Not set: it takes none. Expects a duration of at least 1 s.
+#execution.checkpointing.savepoint-interval:
+
+# Scheduled savepoints to keep; 0 keeps all. Expects a whole number from 0 to 1000.
+#execution.checkpointing.savepoint-num-retained: 3
 
 # ---- REST API and dashboard --------------------------------------------------------------------------------
 

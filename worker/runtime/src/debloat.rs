@@ -15,7 +15,9 @@ const SHARE: f64 = 0.25;
 /// Two epochs are compared if their batches differ by this factor.
 const DISTINCT: f64 = 1.3;
 /// The share of a batch's cost that does not depend on its size, above which batches are too small.
-const OVERHEAD_MAX: f64 = 0.3;
+const OVERHEAD_MAX: f64 = 0.2;
+/// Above this share they are far too small.
+const OVERHEAD_ALL: f64 = 0.85;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Epoch {
@@ -25,6 +27,12 @@ struct Epoch {
 }
 
 impl Epoch {
+    fn add(&mut self, records: usize, took: Duration) {
+        self.records += records as f64;
+        self.batches += 1.0;
+        self.seconds += took.as_secs_f64();
+    }
+
     fn rate(&self) -> f64 {
         self.records / self.seconds.max(1e-9)
     }
@@ -48,6 +56,9 @@ pub(crate) struct Debloater {
     /// Whether larger batches were faster at the last comparison.
     suspects_overhead: bool,
     epoch: Epoch,
+    /// The records that may have been in flight at its start, and its part after them.
+    inherited: f64,
+    own: Epoch,
     previous: Option<Epoch>,
 }
 
@@ -60,6 +71,8 @@ impl Debloater {
             probes: false,
             suspects_overhead: false,
             epoch: Epoch::default(),
+            inherited: 0.0,
+            own: Epoch::default(),
             previous: None,
         }
     }
@@ -77,24 +90,26 @@ impl Debloater {
     pub fn processed(&mut self, records: usize, took: Duration, channels: usize) {
         let granted = self.granted();
         let epoch = &mut self.epoch;
-        epoch.records += records as f64;
-        epoch.batches += 1.0;
-        epoch.seconds += took.as_secs_f64();
-        // An epoch begins with the batches of the one before it.
-        let is_through = epoch.records >= 3.0 * granted && epoch.batches >= 4.0;
+        if epoch.records >= self.inherited {
+            self.own.add(records, took);
+        }
+        epoch.add(records, took);
+        let is_through = self.own.records >= 2.0 * granted && epoch.batches >= 4.0;
         let is_stale = epoch.seconds >= 4.0 * self.target_s && epoch.batches >= 8.0 * channels as f64;
         let has_slowed =
             epoch.seconds >= 4.0 * self.target_s && 8.0 * epoch.records < granted - 2.0 * self.floor;
         if !(is_through || is_stale || has_slowed) {
             return;
         }
-        let epoch = std::mem::take(epoch);
-        if let Some(previous) = self.previous.replace(epoch) {
-            self.compare(previous, epoch, channels);
+        let (epoch, own) = (std::mem::take(epoch), std::mem::take(&mut self.own));
+        self.inherited = granted;
+        if let Some(previous) = self.previous.replace(own) {
+            self.compare(previous, own, channels);
         }
         // Growth is gradual: buffers downstream make any task look fast at first.
         let measured = (epoch.rate() * self.target_s * SHARE).min(2.0 * self.budget);
-        self.budget = measured.max(self.floor).max(BUDGET_MIN);
+        // Below the least windows a probe would change nothing.
+        self.budget = measured.max(self.floor).max(BUDGET_MIN).max((WINDOW_MIN * channels) as f64);
         self.probes = !self.probes;
     }
 
@@ -106,10 +121,12 @@ impl Debloater {
             self.floor *= 0.9;
             return;
         }
-        let has_overhead = (large.rate() / small.rate()).ln() / growth.ln() > OVERHEAD_MAX;
+        let overhead = (large.rate() / small.rate()).ln() / growth.ln();
+        let (has_overhead, batches) =
+            (overhead > OVERHEAD_MAX, if overhead > OVERHEAD_ALL { 6.0 } else { 3.0 });
         // One comparison may be noise.
         match (std::mem::replace(&mut self.suspects_overhead, has_overhead), has_overhead) {
-            (true, true) => self.floor = self.floor.max(3.0 * large.batch() * channels as f64),
+            (true, true) => self.floor = self.floor.max(batches * large.batch() * channels as f64),
             (false, true) => {}
             (_, false) => self.floor *= 0.5,
         }
