@@ -11,6 +11,7 @@ use rocksdb::{
 };
 
 use super::disk::{Change, Disk, Record, Records, Synced};
+use super::error::REBUILD;
 use super::flusher::Flusher;
 
 /// More than an entry, so that the next write does not wait until a large one is flushed.
@@ -25,8 +26,12 @@ pub(super) struct Rocks {
 }
 
 fn failed(error: rocksdb::Error) -> io::Error {
-    let is_corrupt = error.kind() == rocksdb::ErrorKind::Corruption;
-    io::Error::new(if is_corrupt { io::ErrorKind::InvalidData } else { io::ErrorKind::Other }, error)
+    match error.kind() {
+        rocksdb::ErrorKind::Corruption => {
+            io::Error::new(io::ErrorKind::InvalidData, format!("{error}. {REBUILD}"))
+        }
+        _ => io::Error::other(error),
+    }
 }
 
 impl Rocks {

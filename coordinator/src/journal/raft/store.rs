@@ -71,12 +71,7 @@ impl Store {
     /// once the database is closed.
     pub(super) fn open(directory: &Path) -> Result<(Arc<Self>, watch::Receiver<()>)> {
         let disk = Rocks::open(directory, &[LOG, META, SNAPSHOT]).map_err(|error| {
-            let remedy = if error.kind() == std::io::ErrorKind::InvalidData {
-                format!(". {REBUILD}")
-            } else {
-                String::new()
-            };
-            JournalError::Database { directory: directory.into(), reason: format!("{error}{remedy}") }
+            JournalError::Database { directory: directory.into(), reason: format!("{error}") }
         })?;
         let syncs = disk.sync_count();
         Store::checked(Arc::new(disk), syncs, directory)
