@@ -15,24 +15,36 @@
 # watched while the server is away for a minute. NAME is one of clickhouse, mongodb, redis, hbase, hive and iceberg. Each test prints:
 # kills=N rows=R missing=M extra=E different=D   or   away_seconds=S before_mib=B peak_mib=P
 #
-# usage: scripts/chaos.sh [--kafka | --postgres | --mysql | --mariadb | --stores [NAME]] [--faults N] [--seed S] [--workers W] [--rows R]
+# These have three coordinators:
+#   --group       stops and kills the leader, workers and executors, and fills the leader's disk (root)
+#   --partitions  splits the network between namespaces of its own (root, iproute2)
+#   --sql         stops and kills processes under a SQL job from Kafka to PostgreSQL
+#   --kill-leader-every SECONDSs [--minutes M]   for 5 minutes by default; adds restarts=R to the last line
+#
+# usage: scripts/chaos.sh [--kafka | --postgres | --mysql | --mariadb | --stores [NAME] | --group | --partitions | --sql]
+#                         [--faults N] [--seed S] [--workers W] [--rows R]
 #
 # default: 200 faults, with --kafka 300, with a database 100 and a million rows, with --stores 30; seed 1; 3 workers, with --stores 1
 # shellcheck source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$FLOTT_ROOT"
 
-faults='' seed=1 workers='' rows=1000000 system='' store=''
+faults='' seed=1 workers='' rows=1000000 system='' store='' period=5 minutes=5
 while [ $# -gt 0 ]; do
   case "$1" in
     -h | --help) sed -n '2,/^# shellcheck/{/^# shellcheck/d;s/^# \{0,1\}//p}' "$0"; exit 0 ;;
-    --kafka | --postgres | --mysql | --mariadb) system=${1#--}; shift ;;
+    --kafka | --postgres | --mysql | --mariadb | --group | --partitions | --sql) system=${1#--}; shift ;;
+    --kill-leader-every)
+      [[ "${2:-}" =~ ^([1-9][0-9]*)\ ?s?$ ]] || { echo "flott: $1 expects seconds, such as 5s" >&2; exit 2; }
+      system=leader period=${BASH_REMATCH[1]}
+      shift 2
+      ;;
     --stores)
       system=stores
       shift
       if [[ "${1:-}" =~ ^[a-z]+$ ]]; then store=$1; shift; fi
       ;;
-    --faults | --seed | --workers | --rows)
+    --faults | --seed | --workers | --rows | --minutes)
       [[ "${2:-}" =~ ^[0-9]+$ ]] || { echo "flott: $1 expects a number" >&2; exit 2; }
       declare "${1#--}=$2"
       shift 2
@@ -46,6 +58,10 @@ done
 case $system in
   '') test=(chaos:: --skip databases::) faults=${faults:-200} ;;
   kafka) test=(kafka::faults::) faults=${faults:-300} ;;
+  group) test=(availability::faults::stopped_) faults=${faults:-200} ;;
+  partitions) test=(availability::partitions::) faults=${faults:-200} ;;
+  sql) test=(availability::kafka_to_database::) faults=${faults:-200} ;;
+  leader) test=(availability::faults::killed_leaders_) faults=${faults:-$((60 * 10#$minutes / period))}; export FLOTT_CHAOS_PERIOD=$period ;;
   stores) faults=${faults:-30} ;;
   postgres) test=(databases::chaos::a_postgres_) faults=${faults:-100} ;;
   *) test=(databases::chaos::a_mysql_) faults=${faults:-100}; export MYSQL_SERVER=$system ;;

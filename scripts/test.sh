@@ -5,6 +5,7 @@
 #        scripts/test.sh NAME...          only the steps named: those, browser, secure, peers, kubernetes, hosts
 #
 # TESTS   runs only the Rust tests whose names contain this text, such as kafka::
+# LONG    if set, property tests and simulations of the crates run all their cases
 # CI      if set, a missing server or tool is a failure; otherwise the last lines name what was skipped
 case "${1:-}" in
   -h | --help) sed -n '2,/^case/{/^#/s/^# \{0,1\}//p}' "$0"; exit 0 ;;
@@ -86,7 +87,7 @@ has_python_checkers() {
 lint_python() {
   local checkers folder
   has_python_checkers || return 0
-  for folder in benches/databases benches/sql examples/apps/* scripts/lib/clickhouse sql/hosts/python/flott_host; do
+  for folder in benches/availability benches/databases benches/sql examples/apps/* scripts/lib/clickhouse sql/hosts/python/flott_host; do
     compgen -G "$folder/*.py" >/dev/null || continue
     "$checkers/bin/ruff" check --quiet --isolated --no-cache --line-length 140 --target-version py310 --select E,F,W,I,B,UP \
       --config "src = ['$folder']" "$folder"
@@ -100,7 +101,7 @@ install_test_tools() {
   command -v java >/dev/null || install_for_tests default-jdk-headless
   command -v mvn >/dev/null || install_for_tests maven
   command -v capnp >/dev/null || install_for_tests capnproto libcapnp-dev
-  install_for_tests curl krb5-kdc krb5-admin-server krb5-user
+  install_for_tests curl iproute2 krb5-kdc krb5-admin-server krb5-user
   PATH=$PATH:$FLOTT_CACHE/tools
   command -v promtool >/dev/null || fetch_promtool
   for tool in java mvn capnp curl kinit promtool; do
@@ -145,14 +146,15 @@ step_lint() {
 # in_background COMMAND...: a script's background jobs would ignore Ctrl-C, and so would the programs that tests interrupt.
 in_background() { (trap - INT QUIT; "$@") & }
 step_test() {
-  local status=0 cores threads
+  local status=0 cores threads short=()
   cores=$(getconf _NPROCESSORS_ONLN)
   in_background fetch_servers >/dev/null 2>&1
   cargo build "${PACKAGES[@]}" --bins "${EXAMPLES[@]}" --tests
   wait $!
   printf '   built in %s s\n' "$((SECONDS - before))" >&2
   export FLOTT_TEST_PROGRAMS_BUILT=1
-  in_background cargo test "${PACKAGES[@]}" --no-fail-fast --lib --test integration -- --test-threads "$cores" "${TESTS:-}" >"$work/crates" 2>&1
+  [ -n "${LONG:-}" ] || short=("PROPTEST_CASES=${PROPTEST_CASES:-40}" "SEEDS=${SEEDS:-40}")
+  in_background env "${short[@]}" cargo test "${PACKAGES[@]}" --no-fail-fast --lib --test integration -- --test-threads "$cores" "${TESTS:-}" >"$work/crates" 2>&1
   # System tests mostly wait for servers and timers, so they get more threads than cores. The shared servers bear 16.
   threads=$((cores < 8 ? 2 * cores : 16))
   cargo test "${PACKAGES[@]}" --test system -- --test-threads "$threads" "${TESTS:-}" 2>&1 | tee "$work/system" || status=1

@@ -2,11 +2,11 @@
 //! or continues as configured, no completed checkpoint is lost, and the cause is reported.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::chaos_support::disk::{Disk, fill};
 use crate::chaos_support::faults::Faults;
 use crate::chaos_support::{finish, get, judge, submit};
 use crate::cluster_support::{Cluster, kill};
@@ -130,41 +130,6 @@ fn uploads_that_fail_are_counted_and_tolerated_as_configured() {
         checkpoints(&cluster, &job)["latest"]["completed"]["external_path"].as_str().unwrap().to_string();
     run(&mut cluster.flott(&["savepoint", "inspect", "--verify", &kept])).succeeded();
     cluster.stop();
-}
-
-/// A small disk.
-struct Disk(PathBuf);
-
-impl Disk {
-    /// Returns `None` if this process is not allowed to mount.
-    fn mount(at: &Path, size: &str) -> Option<Self> {
-        std::fs::create_dir_all(at).unwrap();
-        let mut command = Command::new("mount");
-        command.args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"]).arg(at);
-        let mounted = command.output().is_ok_and(|output| output.status.success());
-        mounted.then(|| Disk(at.to_path_buf()))
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        let unmounted = Command::new("umount").arg("--lazy").arg(&self.0).status();
-        assert!(unmounted.is_ok_and(|status| status.success()) || std::thread::panicking());
-    }
-}
-
-/// Fills the disk and returns the filler file.
-fn fill(folder: &Path) -> PathBuf {
-    use std::io::Write;
-    let ballast = folder.join("ballast");
-    let mut file = std::fs::File::create(&ballast).unwrap();
-    let refused = loop {
-        if let Err(error) = file.write_all(&[7; 4096]) {
-            break error;
-        }
-    };
-    assert_eq!(refused.kind(), std::io::ErrorKind::StorageFull);
-    ballast
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod servers;
 mod support;
 
 mod alerts;
+mod availability;
 mod bounded_programs;
 mod chaos;
 mod checkpoint_faults;
@@ -23,6 +24,7 @@ mod databases;
 mod diagnosis;
 mod documents;
 mod draining;
+mod elastic;
 mod exactly_once_files;
 mod examples;
 mod failures;

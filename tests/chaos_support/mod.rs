@@ -1,5 +1,6 @@
 //! Starts and finishes the job of `tests/programs/checker.rs` on a cluster, and verifies its output.
 
+pub mod disk;
 pub mod faults;
 pub mod runs;
 
@@ -9,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::cluster_support::{Cluster, try_http_get};
+use crate::cluster_support::{Cluster, try_http_get_with};
 use crate::process::example_text;
 
 /// Maximum numbers per second per lane.
@@ -80,8 +81,39 @@ pub fn finish(cluster: &Cluster, job: &str, folder: &Path, started: Instant) -> 
 
 /// The coordinator's response, or `None` while no coordinator is available.
 pub fn get(cluster: &Cluster, path: &str) -> Option<Value> {
-    let answer = cluster.address.split(',').find_map(|address| try_http_get(address, path).ok())?;
+    let settings = cluster.client_settings();
+    let token = settings.iter().find_map(|pair| pair.strip_prefix("security.token="));
+    let headers = token.map_or_else(String::new, |token| format!("Authorization: Bearer {token}\r\n"));
+    let answer =
+        cluster.address.split(',').find_map(|address| try_http_get_with(address, path, &headers).ok())?;
     serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
+}
+
+/// Waits until a leader's answer at `/jobs/JOB` and `path` has what `find` looks for.
+#[track_caller]
+pub fn await_answer<T>(cluster: &Cluster, job: &str, path: &str, find: impl Fn(&Value) -> Option<T>) -> T {
+    let began = Instant::now();
+    loop {
+        let answer = get(cluster, &format!("/jobs/{job}{path}")).unwrap_or_default();
+        if let Some(found) = find(&answer) {
+            return found;
+        }
+        let failures = || get(cluster, &format!("/jobs/{job}/exceptions")).unwrap_or_default();
+        assert!(began.elapsed() < Duration::from_secs(180), "{answer}\n{}", failures());
+        std::thread::sleep(Duration::from_millis(200));
+    }
+}
+
+#[track_caller]
+pub fn await_checkpoint(cluster: &Cluster, job: &str) {
+    let completed = |answer: &Value| answer["counts"]["completed"].as_u64();
+    let before = await_answer(cluster, job, "/checkpoints", completed);
+    await_answer(cluster, job, "/checkpoints", |answer| completed(answer).filter(|now| *now > before));
+}
+
+#[track_caller]
+pub fn restarts(cluster: &Cluster, job: &str) -> u64 {
+    await_answer(cluster, job, "/figures", |figures| figures["restarts"].as_u64())
 }
 
 /// Differences between actual and expected output.
@@ -118,8 +150,14 @@ impl Verdict {
     /// Prints the summary, and fails unless each line occurs exactly once.
     #[track_caller]
     pub fn passes(&self, faults: u64) {
+        self.passes_with(faults, "");
+    }
+
+    /// Like `passes`, with more text at the end of the summary.
+    #[track_caller]
+    pub fn passes_with(&self, faults: u64, more: &str) {
         let Verdict { expected, missing, duplicate, .. } = self;
-        println!("faults={faults} expected={expected} missing={missing} duplicate={duplicate}");
+        println!("faults={faults} expected={expected} missing={missing} duplicate={duplicate}{more}");
         assert!(self.missing == 0 && self.duplicate == 0 && self.wrong == 0, "{self:?}");
     }
 }

@@ -86,16 +86,30 @@ pub fn kill_worker(cluster: &Cluster, number: u64) {
     cluster.script("worker.sh", &["start", &number]).succeeded();
 }
 
-/// Kills the leader of a group, and starts it again.
-pub fn kill_leader(cluster: &Cluster) {
+/// The instance of a group that leads, once one does.
+pub fn await_leader(cluster: &Cluster) -> usize {
     let started = Instant::now();
-    let leader = loop {
+    loop {
         match cluster.leader() {
-            Some(leader) => break leader,
+            Some(leader) => return leader,
             None => assert!(started.elapsed() < Duration::from_secs(60), "no leader is elected"),
         }
         pause(started);
-    };
+    }
+}
+
+/// Keeps a process stopped during `meanwhile`.
+pub fn freeze(process: i32, meanwhile: impl FnOnce()) {
+    // SAFETY: touches no memory. The process is one of this test's own cluster.
+    let signal = |signal| unsafe { libc::kill(process, signal) };
+    signal(libc::SIGSTOP);
+    meanwhile();
+    signal(libc::SIGCONT);
+}
+
+/// Kills the leader of a group, and starts it again.
+pub fn kill_leader(cluster: &Cluster) {
+    let leader = await_leader(cluster);
     let process = cluster.process(&format!("coordinator-{leader}"));
     kill(process);
     cluster.until("a killed leader lives", |cluster| !cluster.lives(process));

@@ -95,6 +95,11 @@ impl Cluster {
 
     /// Starts a member of a group [`with_members`](Self::with_members) again.
     pub fn restart_member(&self, instance: usize) {
+        self.start_member(instance, &[]).succeeded();
+    }
+
+    /// Tries to, with further flags.
+    pub fn start_member(&self, instance: usize, flags: &[&str]) -> Ended {
         let members = self.control_ports();
         let port = |address: &str| address.rsplit(':').next().unwrap().to_string();
         let rest = port(self.address.split(',').nth(instance - 1).unwrap());
@@ -104,7 +109,18 @@ impl Cluster {
             format!("rest.port={rest}"),
             format!("rest.bind-port={rest}"),
         ];
-        self.script_with("coordinator.sh", &["start", &instance.to_string()], &own).succeeded();
+        self.script_with("coordinator.sh", &[&["start", &instance.to_string()], flags].concat(), &own)
+    }
+
+    /// The data directory of a member of a group.
+    pub fn data(&self, instance: usize) -> PathBuf {
+        self.folder.path().join(format!("data/{instance}"))
+    }
+
+    /// Starts a cluster that is prepared.
+    pub fn started(self) -> Self {
+        self.script("start-cluster.sh", &[]).succeeded();
+        self
     }
 
     /// The instance of a prepared group that leads, unless an election is under way.
@@ -125,7 +141,7 @@ impl Cluster {
     /// addresses.
     pub fn start_coordinator(&self, instance: usize) -> (String, String) {
         let (control, rest) = (flott_ports::port(), flott_ports::port());
-        let data = self.folder.path().join(format!("data/{instance}"));
+        let data = self.data(instance);
         let own = [
             format!("coordinator.port={control}"),
             format!("rest.port={rest}"),
@@ -137,7 +153,7 @@ impl Cluster {
     }
 
     /// Runs a script with `properties` overriding the defaults.
-    fn script_with(&self, name: &str, arguments: &[&str], properties: &[String]) -> Ended {
+    pub fn script_with(&self, name: &str, arguments: &[&str], properties: &[String]) -> Ended {
         let mut command = Command::new(root().join("scripts").join(name));
         command.args(arguments);
         if !name.starts_with("stop") && arguments.first() != Some(&"stop") {
@@ -313,9 +329,14 @@ pub fn http_get(address: &str, path: &str) -> String {
 
 /// Like `http_get`, for a server that may be down.
 pub fn try_http_get(address: &str, path: &str) -> std::io::Result<String> {
+    try_http_get_with(address, path, "")
+}
+
+/// The same with header lines.
+pub fn try_http_get_with(address: &str, path: &str, headers: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(DEADLINE))?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n{headers}\r\n").as_bytes())?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
     Ok(answer)
