@@ -48,6 +48,8 @@ pub(super) struct JobLedger {
     survey_pause_ms: u64,
     /// Surveyed shared files with no known reference, which a pending snapshot may still need.
     unsettled: Vec<String>,
+    /// They may also be a successor's. The completion of a snapshot after this one shows that there was none.
+    unconfirmed_after: Option<u64>,
     pub(super) trigger: Trigger,
     ended: VecDeque<CheckpointDetails>,
     failed_deletions: Deletion,
@@ -71,6 +73,7 @@ impl JobLedger {
             survey_again_ms: None,
             survey_pause_ms: SURVEY_PAUSE_MIN_MS,
             unsettled: Vec::new(),
+            unconfirmed_after: None,
             trigger: Trigger::default(),
             ended: VecDeque::new(),
             failed_deletions: Deletion::default(),
@@ -130,6 +133,7 @@ impl JobLedger {
             }
             CheckpointEffect::Completed(id) => {
                 self.retained.extend(record.checkpoints().is_retained(id).then_some(id));
+                self.unconfirmed_after.take_if(|after| id > *after);
                 self.end(id, true, now, actions);
             }
             CheckpointEffect::Aborted(id) => self.end(id, false, now, actions),
@@ -308,13 +312,14 @@ impl JobLedger {
         if !deletion.is_empty() {
             actions.push(Action::Delete(deletion));
         }
-        self.settle(actions);
+        let proposed = self.pending.values().rfind(|one| one.stage == Stage::Ending);
+        self.unconfirmed_after = Some(proposed.map_or(0, |one| one.id));
     }
 
     /// Deletes unreferenced surveyed files once no snapshot is pending: files being written are unknown until
     /// acknowledged.
     fn settle(&mut self, actions: &mut Vec<Action>) {
-        if !self.pending.is_empty() || self.unsettled.is_empty() {
+        if !self.pending.is_empty() || self.unsettled.is_empty() || self.unconfirmed_after.is_some() {
             return;
         }
         let unneeded =

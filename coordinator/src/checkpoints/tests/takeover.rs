@@ -16,9 +16,7 @@ fn a_new_leader_gives_up_what_was_pending_and_learns_which_files_are_shared() {
     let [Action::Survey(survey), Action::Delete(pending)] = &actions[..] else { panic!("{actions:?}") };
     assert_eq!(survey.retained, [(1, format!("{FOLDER}/chk-1"))]);
     assert_eq!(pending.trees, [format!("{FOLDER}/chk-2")]);
-    assert_eq!(leader.pending(), [0; 0]);
-    // Checkpoints continue before the survey finishes.
-    leader.pass(500);
+    // The next one is overdue, and does not wait for the survey.
     assert_eq!(leader.pending(), [3]);
     let surveyed = Surveyed {
         manifests: Some(vec![(1, vec!["a".into(), "b".into()])]),
@@ -61,4 +59,22 @@ fn without_the_manifests_nothing_shared_is_deleted_and_they_are_looked_for_again
         (deleted.files, deleted.trees),
         (vec![format!("{FOLDER}/shared/a")], vec![format!("{FOLDER}/chk-2")])
     );
+}
+
+#[test]
+fn an_unknown_file_stays_until_a_completion_shows_that_there_is_no_successor() {
+    let mut leader = Leader::of(settings());
+    leader.pass(100);
+    leader.complete(1, &["a"]);
+    let now = leader.now();
+    leader.ledger.take_over(&leader.state, now);
+    leader.pass(0);
+    let surveyed = Surveyed {
+        manifests: Some(vec![(1, vec!["a".into()])]),
+        files: vec!["a".into(), "unknown".into()],
+        folders: vec![1],
+    };
+    leader.ledger.surveyed(leader.state.job(JOB).unwrap(), surveyed, now);
+    assert!(leader.pass(100).is_empty());
+    assert_eq!(deletions(leader.complete(2, &["a"])).files, [format!("{FOLDER}/shared/unknown")]);
 }

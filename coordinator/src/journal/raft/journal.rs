@@ -52,7 +52,7 @@ pub struct RaftJournal {
     /// The term whose mark was proposed.
     marked: Option<u64>,
     orders: mpsc::Receiver<Order>,
-    /// Notices from before the service loop started.
+    /// Notices that wait for the service loop.
     early: VecDeque<Notice>,
     under_way: Option<PendingProposal>,
     metrics: watch::Receiver<RaftMetrics<u64, BasicNode>>,
@@ -259,7 +259,21 @@ impl RaftJournal {
         self.sync_count.clone()
     }
 
+    /// A successor's entries can arrive before the metrics that show it. Applied by a leader, they would delete the files of
+    /// checkpoints whose parts it has never seen.
     fn take_order(&mut self, order: Order) -> Option<Notice> {
+        let is_deposed = self.role.term().is_some_and(|own| match order {
+            Order::Apply { proposer, term, .. } => proposer != self.proposer || term != own,
+            Order::Restore(..) => true,
+            Order::Capture(_) => false,
+        });
+        let deposed = if is_deposed { self.change(Role::Follower { leader: None }) } else { None };
+        let notice = self.notice_of(order);
+        self.early.extend(deposed.into_iter().chain(notice));
+        self.early.pop_front()
+    }
+
+    fn notice_of(&mut self, order: Order) -> Option<Notice> {
         match order {
             Order::Apply { proposer, number: MARK, term, .. } => {
                 let leads = proposer == self.proposer && self.marked == Some(term);
