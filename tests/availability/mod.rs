@@ -21,9 +21,10 @@ fn group(workers: u64) -> Cluster {
 
 #[test]
 fn simulated_clusters_keep_their_invariants() {
-    for first in ["0", "8", "16"] {
+    // The single ones have found bugs; see the simulation's README.
+    for (first, count) in [("0", "8"), ("8", "8"), ("16", "8"), ("58", "1"), ("91", "1")] {
         let said =
-            run(Command::new(example("simulate")).args(["--seed", first, "--seeds", "8", "--jobs", "1"]))
+            run(Command::new(example("simulate")).args(["--seed", first, "--seeds", count, "--jobs", "1"]))
                 .succeeded();
         assert!(said.ends_with("failed=0\n") && !said.contains("checkpoints=0"), "{said}");
     }

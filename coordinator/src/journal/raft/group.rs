@@ -271,6 +271,11 @@ impl Group {
         let members = self.members().await;
         let leaving = find(&members, name)?;
         removal(&members, leaving.id)?;
+        // Deposed halfway, it would have the longer log but no right to campaign, and the other one would need its vote.
+        if leaving.id == self.own().id && members.iter().filter(|member| member.is_voter).count() == 2 {
+            self.hand_over().await;
+            return Err(ChangeError::NotLeader);
+        }
         let change = match leaving.is_voter {
             true => ChangeMembers::RemoveVoters([leaving.id].into()),
             false => ChangeMembers::RemoveNodes([leaving.id].into()),
@@ -294,10 +299,16 @@ impl Group {
 
     /// Completes a change that a former leader left unfinished.
     pub(super) async fn settle(&self) {
-        let is_joint = |group: &Self| {
-            group.raft.metrics().borrow().membership_config.membership().get_joint_config().len() > 1
-        };
-        if is_joint(self) {
+        let configs = self.raft.metrics().borrow().membership_config.membership().get_joint_config().clone();
+        if let [_, coming] = &configs[..] {
+            // See `remove`.
+            while coming.len() == 1 && !coming.contains(&self.own().id) {
+                self.hand_over().await;
+                sleep(FAREWELL).await;
+                if self.raft.metrics().borrow().state != ServerState::Leader {
+                    return;
+                }
+            }
             let settled = self.commit(ChangeMembers::AddVoterIds([].into()), false).await;
             tracing::info!(?settled, "the group was being changed when its leader was lost");
         }
