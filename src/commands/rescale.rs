@@ -147,8 +147,11 @@ impl Arguments {
                 Err(error) => return Err(error.into_error()),
             };
             // The coordinator reports the target parallelism, or the current one if it aborted the rescale.
-            if client.requirements(&before.jid).is_ok_and(|now| now != *requirements) {
-                let reason = begun.map_or_else(String::new, |operation| reason_of(client, operation));
+            // An elastic job keeps its bounds either way, so there the operation tells.
+            let is_other = |now: Requirements| wanted.keys().any(|id| now.get(id) != requirements.get(id));
+            let is_abandoned = client.requirements(&before.jid).is_ok_and(is_other);
+            let reason = begun.map_or_else(String::new, |operation| reason_of(client, operation));
+            if is_abandoned || !reason.is_empty() {
                 let text = format!("{what} was abandoned, and the job continues unchanged{reason}");
                 return Err(Error::new(ErrorKind::Io, text));
             }

@@ -96,8 +96,9 @@ impl JobRecord {
     /// Whether the job waits for slots and could start with another parallelism. Records that an unaligned checkpoint has
     /// stored belong to the channels of the old one.
     pub fn can_start_rescaled(&self) -> bool {
+        let may_restore_some = self.spec.restore.is_some() && self.spec.settings.checkpoints.unaligned;
         let has_records_in_flight =
-            self.checkpoints.retained.back().is_some_and(|one| one.stats.persisted_bytes > 0);
+            self.checkpoints.retained.back().map_or(may_restore_some, |one| one.stats.persisted_bytes > 0);
         self.wait.is_some() && self.graph.mode == ExecutionMode::Streaming && !has_records_in_flight
     }
 }

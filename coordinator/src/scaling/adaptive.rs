@@ -58,7 +58,7 @@ impl Adaptive {
             at_ms: 0,
             cause: ScalingCause::Slots,
             reason: format!(
-                "Slots: it needed {needed}, can have {}, and takes {}.",
+                "Slots available to the job: {}. It goes from {needed} to {}.",
                 view.slots,
                 slots_needed(&view.graph, &wanted)
             ),

@@ -14,15 +14,37 @@ pub(crate) fn bounds_of(job: &JobRecord, settings: &ScalingSettings) -> Vec<Boun
     let (graph, scaling) = (job.graph(), job.scaling());
     let keeps_size =
         settings.adaptive.as_ref().is_some_and(|adaptive| !adaptive.is_reactive) && !settings.follows_load();
-    let mut uppers: Vec<u32> = graph
-        .vertices
-        .iter()
-        .map(|vertex| if keeps_size { vertex.parallelism } else { vertex.max_parallelism })
-        .collect();
+    let mut uppers = widest(&job.spec().graph);
+    for (upper, vertex) in uppers.iter_mut().zip(&graph.vertices) {
+        *upper = if keeps_size { vertex.parallelism } else { vertex.parallelism.max(*upper) };
+    }
     tie(graph, &mut uppers, u32::min);
     let vertices = graph.vertices.iter().zip(uppers);
     vertices
         .map(|(vertex, upper)| scaling.bounds.get(&vertex.id).copied().unwrap_or(Bounds { lower: 1, upper }))
+        .collect()
+}
+
+/// How far each vertex of a submitted graph may grow. One with a single task among wider ones may keep an order.
+pub(super) fn widest(graph: &JobGraph) -> Vec<u32> {
+    let has_wider = graph.vertices.iter().any(|vertex| vertex.parallelism > 1);
+    graph
+        .vertices
+        .iter()
+        .map(|vertex| if has_wider && vertex.parallelism == 1 { 1 } else { vertex.max_parallelism })
+        .collect()
+}
+
+/// Narrows the bounds at both ends of each forward edge to what they have in common. Those that have nothing in common stay.
+pub(crate) fn tied(graph: &JobGraph, bounds: &[Bounds]) -> Vec<Bounds> {
+    let (mut lowers, mut uppers): (Vec<_>, Vec<_>) =
+        bounds.iter().map(|bounds| (bounds.lower, bounds.upper)).unzip();
+    tie(graph, &mut lowers, u32::max);
+    tie(graph, &mut uppers, u32::min);
+    let common = lowers.into_iter().zip(uppers);
+    common
+        .zip(bounds)
+        .map(|((lower, upper), own)| if lower <= upper { Bounds { lower, upper } } else { *own })
         .collect()
 }
 

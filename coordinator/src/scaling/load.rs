@@ -7,6 +7,7 @@ use flott_schema::graph::{JobGraph, Vertex};
 use flott_schema::ids::{OperatorId, TaskId, VertexId};
 use flott_schema::stats::TaskStats;
 
+use super::fit::positions;
 use crate::live::{TaskSamples, source_records};
 
 /// Readings per window, however long it is.
@@ -148,10 +149,19 @@ fn loads(
                 sent * f64::from(frequent.percent) / 100.0;
         }
     }
-    for ((load, vertex), highest) in loads.iter_mut().zip(&graph.vertices).zip(highest_rates) {
+    let (positions, mut sent) = (positions(graph), vec![0.0; loads.len()]);
+    for edge in &graph.edges {
+        sent[positions[&edge.target]] += loads[positions[&edge.source]].rate_out / outputs[&edge.source];
+    }
+    for ((load, vertex), (highest, sent)) in
+        loads.iter_mut().zip(&graph.vertices).zip(highest_rates.into_iter().zip(sent))
+    {
         let keys = key_rates.remove(&vertex.id).unwrap_or_default().into_iter();
-        let most = keys.max_by(|one, other| one.1.total_cmp(&other.1)).filter(|_| highest > 0.0);
-        load.frequent_key = most.map(|(key, rate)| (key.to_string(), (rate / highest).min(1.0)));
+        let most =
+            keys.max_by(|one, other| one.1.total_cmp(&other.1)).filter(|_| highest > 0.0 && sent > 0.0);
+        // By shares: under backpressure, senders and receivers count different records in one window.
+        load.frequent_key =
+            most.map(|(key, rate)| (key.to_string(), (rate / sent * load.rate / highest).min(1.0)));
     }
     loads
 }

@@ -18,7 +18,7 @@ mod sizing;
 mod view;
 
 pub use driver::Driver;
-pub(crate) use fit::{bounds_of, fit, slots_lacking_without};
+pub(crate) use fit::{bounds_of, fit, slots_lacking_without, tied};
 pub use settings::ScalingSettings;
 
 #[cfg(test)]

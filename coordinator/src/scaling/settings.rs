@@ -66,7 +66,11 @@ fn among(pairs: &[(String, String)]) -> Result<Configuration> {
 impl ScalingSettings {
     /// Reads them from the job's configuration, with defaults from the `cluster`'s. A batch job has none.
     pub fn of(spec: &JobSpec, cluster: &[(String, String)]) -> Result<Self> {
-        if spec.graph.mode == ExecutionMode::Batch {
+        // The rows of a `SELECT` go to its client, which cannot follow a rescale.
+        let mut operators = spec.graph.vertices.iter().flat_map(|vertex| &vertex.operators);
+        let is_query =
+            operators.any(|operator| operator.uid == "result" && operator.name.ends_with("Result"));
+        if is_query || spec.graph.mode == ExecutionMode::Batch {
             return Ok(ScalingSettings::default());
         }
         let own = spec.program.as_ref().map_or(&[][..], |program| &program.configuration);

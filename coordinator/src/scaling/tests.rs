@@ -7,7 +7,7 @@ use flott_schema::graph::Partitioning;
 
 use super::adaptive::Adaptive;
 use super::autoscaler::Autoscaler;
-use super::fit::{fit, tie};
+use super::fit::{fit, tie, tied, widest};
 use super::load::VertexLoad;
 use super::settings::{AdaptiveSettings, AutoscalerSettings};
 use super::view::{JobView, Phase};
@@ -204,4 +204,15 @@ fn both_ends_of_a_forward_edge_keep_one_parallelism() {
     let mut values = [1, 2, 3, 4];
     tie(&graph, &mut values, u32::max);
     assert_eq!(values, [3, 3, 3, 4]);
+    let bounds = |pairs: [(u32, u32); 4]| pairs.map(|(lower, upper)| Bounds { lower, upper });
+    assert_eq!(
+        tied(&graph, &bounds([(1, 4), (2, 8), (1, 9), (1, 9)])),
+        bounds([(2, 4), (2, 4), (2, 4), (1, 9)])
+    );
+}
+
+#[test]
+fn a_single_task_among_wider_ones_stays_single() {
+    assert_eq!(widest(&view(2, 0).graph), [1, 32_768]);
+    assert_eq!(widest(&view(1, 0).graph), [32_768; 2]);
 }

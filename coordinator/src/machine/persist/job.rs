@@ -161,13 +161,19 @@ impl Wire for JobRecord {
         fields::write_list("exceptions", &self.exceptions.latest, |length| {
             form.reborrow().init_exceptions(length)
         })?;
-        write_bounds(&self.scaling.bounds, |length| form.reborrow().init_bounds(length))?;
-        fields::write_list("decisions", &self.scaling.decisions, |length| {
-            form.reborrow().init_decisions(length)
-        })?;
-        fields::write_list("scheduledSavepoints", &self.scheduled_savepoints, |length| {
-            form.reborrow().init_scheduled_savepoints(length)
-        })?;
+        // A job without these is written as earlier versions wrote it.
+        if !(self.scaling.bounds.is_empty()
+            && self.scaling.decisions.is_empty()
+            && self.scheduled_savepoints.is_empty())
+        {
+            write_bounds(&self.scaling.bounds, |length| form.reborrow().init_bounds(length))?;
+            fields::write_list("decisions", &self.scaling.decisions, |length| {
+                form.reborrow().init_decisions(length)
+            })?;
+            fields::write_list("scheduledSavepoints", &self.scheduled_savepoints, |length| {
+                form.reborrow().init_scheduled_savepoints(length)
+            })?;
+        }
         match self.checkpoints == JobCheckpoints::default() {
             true => Ok(()),
             false => self.checkpoints.write(form.init_checkpoints()),

@@ -166,9 +166,6 @@ fn events() -> Vec<(&'static str, Event)> {
     let spec = Arc::new(JobSpec { program: Some(program), settings, ..JobSpec::embedded(graph) });
     let running = RunningTask { job: JOB, attempt: attempt("count", 0), state: TaskState::Running };
     vec![
-        ("rollback", Event::RollbackRequested { job: JOB, at_ms: 1_020 }),
-        ("bounds", bounds_set()),
-        ("decision", decided()),
         (
             "program_stored",
             Event::ProgramStored { digest, name: "wordcount".to_string(), size: 4_096, at_ms: 1_000 },
@@ -247,6 +244,9 @@ fn events() -> Vec<(&'static str, Event)> {
                 at_ms: 1_022,
             },
         ),
+        ("rollback", Event::RollbackRequested { job: JOB, at_ms: 1_020 }),
+        ("bounds", bounds_set()),
+        ("decision", decided()),
     ]
 }
 

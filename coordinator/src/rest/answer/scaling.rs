@@ -18,7 +18,7 @@ use crate::rest::body::{self as bodies, Body};
 use crate::rest::error::ApiError;
 use crate::rest::path::Parameters;
 use crate::rest::route::vertex_id;
-use crate::scaling::{ScalingSettings, bounds_of, fit};
+use crate::scaling::{ScalingSettings, bounds_of, fit, tied};
 use crate::service::SnapshotRequest;
 
 #[derive(Debug, Deserialize)]
@@ -133,6 +133,7 @@ async fn change(
     bounds: Vec<Bounds>,
     operation: OperationId,
 ) -> Result<(), ApiError> {
+    let bounds = if settings.is_elastic() { tied(graph, &bounds) } else { bounds };
     let vertices = || graph.vertices.iter().zip(&bounds);
     let (slots, can_rescale) = of_job(api, job, |state, record| {
         (
@@ -186,6 +187,15 @@ pub(super) async fn rescale(
         return Err(ApiError::bad_request(format!(
             "Every vertex of job {job} that may have several tasks has {wanted} already."
         )));
+    }
+    // `change` would only keep the bounds, and leave no operation to poll.
+    if settings.is_elastic()
+        && let Some(obstacle) = of_job(api, job, |_, record| record.snapshot_obstacle()).await?
+    {
+        return Err(ApiError::new(
+            StatusCode::CONFLICT,
+            format!("Job {job} cannot be rescaled now: {obstacle}"),
+        ));
     }
     let bounds =
         graph.vertices.iter().map(tasks_of).map(|tasks| Bounds { lower: tasks, upper: tasks }).collect();

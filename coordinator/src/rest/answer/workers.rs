@@ -84,7 +84,7 @@ pub(super) async fn drain(api: &Api, name: &str, mut asked: Asked<'_>) -> Result
         if let lacking @ 1.. = api.services.handle.read("drain", lacking).await? {
             let message = format!(
                 "The jobs on worker {name} cannot move; slots lacking elsewhere: {lacking}. Start another worker first, or force \
-                 the drain, which then waits for one."
+                 the drain (--force), which then waits for one."
             );
             return Err(ApiError::new(StatusCode::CONFLICT, message));
         }
