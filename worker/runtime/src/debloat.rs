@@ -53,8 +53,8 @@ pub(crate) struct Debloater {
     budget: f64,
     floor: f64,
     probes: bool,
-    /// Whether larger batches were faster at the last comparison.
-    suspects_overhead: bool,
+    /// The comparisons in a row at which larger batches were faster.
+    streak: u32,
     epoch: Epoch,
     /// The records that may have been in flight at its start, and its part after them.
     inherited: f64,
@@ -69,7 +69,7 @@ impl Debloater {
             budget: FIRST_WINDOW as f64,
             floor: 0.0,
             probes: false,
-            suspects_overhead: false,
+            streak: 0,
             epoch: Epoch::default(),
             inherited: 0.0,
             own: Epoch::default(),
@@ -122,13 +122,13 @@ impl Debloater {
             return;
         }
         let overhead = (large.rate() / small.rate()).ln() / growth.ln();
-        let (has_overhead, batches) =
-            (overhead > OVERHEAD_MAX, if overhead > OVERHEAD_ALL { 6.0 } else { 3.0 });
-        // One comparison may be noise.
-        match (std::mem::replace(&mut self.suspects_overhead, has_overhead), has_overhead) {
-            (true, true) => self.floor = self.floor.max(batches * large.batch() * channels as f64),
-            (false, true) => {}
-            (_, false) => self.floor *= 0.5,
+        let batches = if overhead > OVERHEAD_ALL { 6.0 } else { 3.0 };
+        self.streak = if overhead > OVERHEAD_MAX { self.streak.saturating_add(1) } else { 0 };
+        match self.streak {
+            0 => self.floor *= 0.5,
+            // One odd epoch takes part in two comparisons.
+            1 | 2 => {}
+            _ => self.floor = self.floor.max(batches * large.batch() * channels as f64),
         }
     }
 }
@@ -199,6 +199,22 @@ mod tests {
             let (_, longest) =
                 run(&mut Debloater::new(TARGET), channels, 20.0, |records| 0.004 * records as f64);
             assert!(longest < 0.5, "{longest} s on {channels} channels");
+        }
+    }
+
+    #[test]
+    fn one_stall_is_not_taken_for_a_fixed_cost() {
+        for stalled in 0..100 {
+            let mut debloater = Debloater::new(TARGET);
+            for call in 0..200 {
+                let records = debloater.window(2) / 2;
+                debloater.processed(
+                    records,
+                    Duration::from_millis(4 * records as u64 + if call == stalled { 900 } else { 0 }),
+                    2,
+                );
+                assert_eq!(debloater.floor, 0.0, "after a stall of call {stalled}");
+            }
         }
     }
 
