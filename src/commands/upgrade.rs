@@ -13,7 +13,7 @@ use super::operation::{Wait, result_of, savepoint_folder, with_folder};
 use super::program::find_program;
 use super::savepoint::Format;
 use crate::client::snapshots::Operation;
-use crate::client::views::has_ended;
+use crate::client::views::{VertexDetails, has_ended};
 use crate::client::{Client, ClientError};
 use crate::embedded::new_job_id;
 use crate::schema::config::options;
@@ -23,7 +23,8 @@ use crate::{Error, Result};
 /// Replaces a running job by a new program or SQL script, through a savepoint.
 ///
 /// If the new job is refused, fails or completes no checkpoint in time, the old program goes on from that savepoint, and
-/// the command exits with 1. Either job has a new id. Give the new one its settings with -D, as for `flott run`.
+/// the command exits with 1. Either job has a new id. The new one inherits the settings of checkpoints,
+/// state, restarts and scaling; -D overrides them.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
@@ -70,8 +71,23 @@ pub struct Arguments {
 }
 
 const EXAMPLES: &str = "Examples:
-  flott upgrade 3f9a -D execution.checkpointing.interval=10s target/release/my_job --input /shared/in
+  flott upgrade 3f9a target/release/my_job --input /shared/in
   flott upgrade 3f9a --savepoint-path /shared/savepoints job.sql -- -i tables.sql";
+
+/// The keys that a new job inherits begin with one of these. Without them it might commit nothing, or never restart.
+const INHERITED: [&str; 11] = [
+    "execution.checkpointing.",
+    "coordinator.checkpointing.",
+    "state.",
+    "table.exec.state.",
+    "restart-strategy",
+    "scheduler-mode",
+    "jobmanager.scheduler",
+    "jobmanager.adaptive-scheduler.",
+    "job.autoscaler.",
+    "taskmanager.network.memory.buffer-debloat.",
+    "execution.state-recovery.from-local",
+];
 
 /// For the stop of the old job, and the cancellation of the new one. Giving up there would leave no job running.
 const PATIENCE: Duration = Duration::from_secs(24 * 3_600);
@@ -82,15 +98,14 @@ impl Arguments {
         let client = self.connection.client()?;
         let old = client.find_live_job(&self.job)?.jid;
         let vertices = client.job(&old).map_err(ClientError::into_error)?.vertices;
-        let parallelism =
-            self.parallelism.or(vertices.iter().map(|vertex| vertex.parallelism).max()).unwrap_or(1);
+        let kept = [self.size(&vertices), inherited(&client, &old)?].concat();
         let untouched = |error: Error| error.at(format!("job {old} keeps running"));
-        check_cluster(&client).and_then(|()| self.check_program(&client, parallelism)).map_err(untouched)?;
+        check_cluster(&client).and_then(|()| self.check_program(&client, &kept)).map_err(untouched)?;
         let savepoint = self.stop(&client, &old)?;
         eprintln!("job {old} has stopped with the savepoint {savepoint}");
 
         let new = new_job_id().to_string();
-        let mut submit = self.command(&client, parallelism)?;
+        let mut submit = self.command(&client, &kept)?;
         submit.args(["-d", "-s", &savepoint, "-D", &format!("{}={new}", options::PIPELINE_JOB_ID.key())]);
         submit.args(self.allow_non_restored_state.then_some("--allow-non-restored-state"));
         let stranded = |error: Error| {
@@ -121,15 +136,28 @@ impl Arguments {
         })
     }
 
+    /// The flags that give the new job the old one's parallelism and key groups.
+    fn size(&self, vertices: &[VertexDetails]) -> Vec<String> {
+        let parallelism =
+            self.parallelism.or(vertices.iter().map(|vertex| vertex.parallelism).max()).unwrap_or(1);
+        let mut flags = vec![format!("--parallelism={parallelism}")];
+        let mut key_groups =
+            vertices.iter().map(|vertex| vertex.max_parallelism).filter(|groups| *groups > 1);
+        if let Some(groups) = key_groups.next().filter(|first| key_groups.all(|other| other == *first)) {
+            flags.push(format!("-D{}={groups}", options::PIPELINE_MAX_PARALLELISM.key()));
+        }
+        flags
+    }
+
     fn is_script(&self) -> bool {
         self.program.extension().is_some_and(|end| end.eq_ignore_ascii_case("sql"))
     }
 
     /// `flott run` or `flott sql`, without the program.
-    fn command(&self, client: &Client, parallelism: u32) -> Result<Command> {
+    fn command(&self, client: &Client, kept: &[String]) -> Result<Command> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg(if self.is_script() { "sql" } else { "run" });
-        command.args(["-m", &client.addresses().to_string(), "-p", &parallelism.to_string()]);
+        command.args(["-m", &client.addresses().to_string()]).args(kept);
         command.args(self.connection.properties().iter().flat_map(|pair| ["-D", pair]));
         Ok(command)
     }
@@ -140,9 +168,9 @@ impl Arguments {
     }
 
     /// Finds what can be found while the old job runs.
-    fn check_program(&self, client: &Client, parallelism: u32) -> Result<()> {
+    fn check_program(&self, client: &Client, kept: &[String]) -> Result<()> {
         if self.is_script() {
-            let mut check = self.command(client, parallelism)?;
+            let mut check = self.command(client, kept)?;
             check.arg("--check");
             return self.launch(check);
         }
@@ -204,6 +232,20 @@ impl Arguments {
             })?;
         }
     }
+}
+
+/// The [`INHERITED`] settings of a job, as flags.
+fn inherited(client: &Client, job: &str) -> Result<Vec<String>> {
+    let config: Value = client.get(&format!("/jobs/{job}/config")).map_err(ClientError::into_error)?;
+    let pairs = config["execution-config"]["user-config"].as_object().into_iter().flatten();
+    let mut flags = Vec::new();
+    for (key, value) in pairs.filter(|(key, _)| INHERITED.iter().any(|prefix| key.starts_with(prefix))) {
+        match value.as_str().filter(|value| !value.contains("***")) {
+            Some(value) => flags.push(format!("-D{key}={value}")),
+            None => eprintln!("warning: {key} is not inherited, since it holds a secret; give it with -D"),
+        }
+    }
+    Ok(flags)
 }
 
 fn run(command: &mut Command, program: &std::path::Path) -> Result<()> {

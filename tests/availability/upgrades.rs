@@ -65,14 +65,15 @@ fn a_job_is_upgraded_or_rolled_back_and_keeps_its_last_savepoints() {
     let (job, ended) = upgrade(&job, &["--allow-non-restored-state"], &["error"]);
     assert!(ended.failed_with(1).contains("Rules"));
 
+    // The checkpoint interval is inherited.
     let settings = [
-        CHECKPOINTS[0],
         &format!("execution.checkpointing.savepoint-dir={place}/scheduled"),
         "execution.checkpointing.savepoint-interval=1 s",
         "execution.checkpointing.savepoint-num-retained=2",
     ];
     let (job, ended) = upgrade(&job, settings.map(|pair| ["-D", pair]).as_flattened(), &["checker", place]);
     ended.succeeded();
+    assert_eq!(await_answer(&cluster, &job, "/checkpoints/config", |it| it["interval"].as_u64()), 1_000);
     let last = |it: &Value| {
         Some(it["latest"]["savepoint"]["external_path"].as_str()?.rsplit('/').next()?.to_string())
     };
