@@ -7,6 +7,22 @@ pub const ARROWS: &[(&str, &[&str])] = &[
     ("flott-ports", &[]),
     ("flott-testing", &[]),
     (
+        "flott-fuzz",
+        &[
+            "flott-schema",
+            "flott-storage",
+            "flott-dataflow",
+            "flott-runtime",
+            "flott-types",
+            "flott-syntax",
+            "flott-connector-base",
+            "flott-formats",
+            "flott-avro",
+            "flott-kafka",
+            "flott-postgres",
+        ],
+    ),
+    (
         "flott-simulation",
         &["flott-schema", "flott-security", "flott-storage", "flott-coordinator", "flott-worker"],
     ),

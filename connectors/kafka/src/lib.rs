@@ -8,5 +8,9 @@ mod records;
 pub mod sink;
 pub mod source;
 
+/// For the fuzzer.
+#[doc(hidden)]
+pub use records::{Chunk, Compression, headers, outlines};
+
 #[cfg(test)]
 mod frozen_tests;

@@ -8,4 +8,7 @@ mod driver;
 pub mod values;
 
 pub use capture::cdc;
+/// For the fuzzer.
+#[doc(hidden)]
+pub use capture::pgoutput;
 pub use driver::{driver, jdbc};

@@ -117,6 +117,7 @@ impl Chunk {
 
     /// The next record, and the value to pass to [`Chunk::advance`] once it is consumed.
     #[inline]
+    #[allow(clippy::should_implement_trait, reason = "its records borrow from it")]
     pub fn next(&mut self) -> Result<Option<(Record<'_>, usize)>, Damage> {
         if self.left == 0 {
             self.next_batch()?;

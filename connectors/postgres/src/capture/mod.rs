@@ -17,7 +17,7 @@ mod key;
 mod layout;
 mod log;
 mod options;
-mod pgoutput;
+pub mod pgoutput;
 mod progress;
 mod publication;
 mod reselect;
