@@ -76,7 +76,11 @@ case "$action" in
   -h | --help) usage ;;
   start)
     find_flott
-    living coordinator "$instance" >/dev/null || rm -f "$address_file"
+    if ! living coordinator "$instance" >/dev/null; then
+      rm -f "$address_file"
+    elif [[ " $*" = *" --rebuild"* ]]; then
+      fail "coordinator $instance is running; stop it before --rebuild"
+    fi
     arguments=("$@")
     data_dir=$(argument coordinator.data-dir "$@")
     if [ -n "$data_dir" ]; then
@@ -89,8 +93,7 @@ case "$action" in
   restart)
     find_flott
     recall coordinator "$instance"
-    { printf '%s\n' "${recalled[@]}" "${recalled_environment[@]}"; cat "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true; } \
-      | grep -iE '^[^#]*(coordinator.data[-_]+dir|\sdata-dir:)' >/dev/null \
+    has_setting 'coordinator.data[-_]+dir|\sdata-dir:' \
       || fail "coordinator $instance has no coordinator.data-dir, so it would lose its jobs; it keeps running"
     end coordinator "$instance"
     rm -f "$address_file"

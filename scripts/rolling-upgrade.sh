@@ -62,10 +62,10 @@ is_registered() {
     && cluster status 2>/dev/null | awk -v name="$name" '$1 == name && $NF == "active" { found = 1 } END { exit !found }'
 }
 
-# remove_spare HOST: also one that an interrupted run has left.
+has_spare() (run_on "$1" worker.sh status $SPARE >/dev/null 2>&1)
+
 remove_spare() {
-  run_on "$1" worker.sh status $SPARE >/dev/null 2>&1 &
-  wait $! || return 0
+  has_spare "$1" || return 0
   name=$(run_on "$1" worker.sh name $SPARE)
   cluster drain-worker "$name"
   run_on "$1" worker.sh stop $SPARE
@@ -75,8 +75,11 @@ remove_spare() {
 drain() {
   local own refusal
   own=$(run_on "$1" worker.sh name "$2")
+  # An interrupted run may have left a spare that takes no more jobs.
+  if has_spare "$1" && ! is_registered "$1" $SPARE; then remove_spare "$1"; fi
   if ! refusal=$(cluster drain-worker --no-wait "$own" 2>&1); then
     [[ $refusal = *"slots lacking"* ]] || fail "$refusal"
+    say "worker $SPARE is a spare, for the jobs of worker $2 on $1"
     run_on "$1" worker.sh copy "$2" $SPARE
     await "the spare worker on $1" is_registered "$1" $SPARE
   fi

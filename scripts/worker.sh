@@ -4,7 +4,7 @@
 # usage: scripts/worker.sh start [INSTANCE] [-D key=value]...             in the background
 #        scripts/worker.sh start-foreground [INSTANCE] [-D key=value]...  here, until Ctrl-C
 #        scripts/worker.sh restart [INSTANCE]   with the arguments that it has
-#        scripts/worker.sh copy INSTANCE NEW    starts worker NEW with the arguments of INSTANCE, on any data port
+#        scripts/worker.sh copy INSTANCE NEW    starts worker NEW with the arguments of INSTANCE
 #        scripts/worker.sh name [INSTANCE]      as `flott cluster drain-worker` expects it
 #        scripts/worker.sh stop [INSTANCE]
 #        scripts/worker.sh stop-all     without draining
@@ -43,7 +43,9 @@ case "$action" in
     [[ ${1:-} =~ ^[0-9]+$ ]] || wrong "copy expects two instances"
     find_flott
     recall worker "$instance"
-    launch worker "$1" "${recalled[@]}" -D worker.data.port=0 -D "worker.id=$HOSTNAME-$1-$$"
+    # A single data port is taken; a range has others.
+    has_setting 'data.port[:=].*[0-9] *[-,] *[0-9]' || recalled+=(-D worker.data.port=0)
+    launch worker "$1" "${recalled[@]}" -D "worker.id=$HOSTNAME-worker-$1-$$"
     ;;
   name)
     logs=$FLOTT_LOG_DIR/worker-$instance

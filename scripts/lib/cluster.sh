@@ -101,6 +101,12 @@ recall() {
   done
 }
 
+# has_setting PATTERN: whether the recalled process has such an argument, variable or line of configuration.
+has_setting() {
+  { printf '%s\n' "${recalled[@]}" "${recalled_environment[@]}"; cat "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true; } \
+    | grep -iE "^[^#]*($1)" >/dev/null
+}
+
 # Not with `env`, whose arguments every user could read.
 restore_context() {
   local pair

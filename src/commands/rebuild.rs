@@ -37,6 +37,16 @@ impl Rebuild {
                 owner.trim()
             )));
         }
+        // The scripts give each member on a host a directory below the configured one.
+        let mut below = std::fs::read_dir(&data).into_iter().flatten().flatten().map(|entry| entry.path());
+        if let Some(own) = below.find(|path| {
+            std::fs::read_to_string(path.join("address")).is_ok_and(|owner| owner.trim() == address)
+        }) {
+            return Err(refused(format!(
+                "this member's log is further down: add -D coordinator.data-dir={}",
+                own.display()
+            )));
+        }
         let client = Client::new(others.clone(), configuration)?;
         // Only a leader answers this, which shows that the group does without this log.
         client

@@ -44,6 +44,7 @@ pub fn run(folder: PathBuf, cost: Duration, kind: &str) -> flott::Result<()> {
             },
         )
         .reduce(|last, next| *last = *next)
+        .uid("last")
         .map(spend(in_work))
         .name("Work")
         .sink_to(Store { times, cost: in_sink }, "Store");
