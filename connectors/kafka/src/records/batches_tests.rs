@@ -191,6 +191,14 @@ fn lz4_of_the_oldest_format_is_read_despite_its_header_checksum() {
     }
 }
 
+#[test]
+fn a_length_that_snappy_cannot_reach_is_refused_before_it_is_allocated() {
+    let error = compression::unpack(2, Bytes::from_static(b"\xff\xff\xff\xff\x02x")).unwrap_err();
+    assert!(error.to_string().contains("6 bytes cannot hold"), "{error}");
+    let densest = snap::raw::Encoder::new().compress_vec(&vec![0; 1 << 20]).unwrap();
+    assert_eq!(compression::unpack(2, densest.into()).unwrap().len(), 1 << 20);
+}
+
 proptest! {
     /// Any input is either read or rejected, without looping.
     #[test]

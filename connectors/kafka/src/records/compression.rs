@@ -141,6 +141,10 @@ fn snappy(bytes: &[u8]) -> io::Result<Vec<u8>> {
     let mut unpack = |packed: &[u8], all: &mut Vec<u8>| {
         let length = snap::raw::decompress_len(packed).map_err(|error| invalid(error.to_string()))?;
         check((all.len() + length) as u64)?;
+        // Snappy's longest copy gives 64 bytes for 3.
+        if length / 22 > packed.len() {
+            return Err(invalid(format!("{} bytes cannot hold the {length} that they claim", packed.len())));
+        }
         let begin = all.len();
         all.resize(begin + length, 0);
         let unpacked = decoder.decompress(packed, &mut all[begin..]);
