@@ -32,6 +32,8 @@ pub struct Group {
     alone: Option<Alone>,
     /// The change in progress.
     change: Arc<Mutex<Option<String>>>,
+    /// Proposals share it, and a handover excludes them: one more entry would cost the successor its election.
+    pub(super) writes: Arc<tokio::sync::RwLock<()>>,
 }
 
 impl fmt::Debug for Group {
@@ -101,7 +103,14 @@ type Outcome<T> = Result<T, ChangeError>;
 
 impl Group {
     pub(super) fn new(raft: Raft, network: Network, alone: Option<Alone>) -> Self {
-        Group { raft, network, address: Arc::default(), alone, change: Arc::default() }
+        Group {
+            raft,
+            network,
+            address: Arc::default(),
+            alone,
+            change: Arc::default(),
+            writes: Arc::default(),
+        }
     }
 
     /// Sets the advertised address of the control port, once it is open. The first call wins.
@@ -171,8 +180,9 @@ impl Group {
             .map(|member| member.address)
     }
 
-    /// Passes the leadership on, if this member has it. Returns once another one leads, or after a second.
+    /// Passes the leadership on, if this member has it. Returns once another one leads, or after 1.5 s.
     pub async fn hand_over(&self) {
+        let _paused = timeout(FAREWELL, self.writes.write()).await;
         super::election::hand_over(&self.raft, &self.network, Duration::from_secs(1)).await;
     }
 

@@ -427,8 +427,13 @@ impl Journal for RaftJournal {
         match encoded {
             Ok(events) => {
                 let entry = Proposal { proposer: self.proposer, number: proposal, events };
-                let raft = self.raft.clone();
+                let (raft, group) = (self.raft.clone(), self.group.clone());
                 tokio::spawn(async move {
+                    let _writing = group.writes.read().await;
+                    // The term may have ended meanwhile.
+                    if tell.is_closed() {
+                        return;
+                    }
                     let taken = raft.client_write(entry).await;
                     if let Err(error) = &taken {
                         tracing::debug!(%error, proposal, "proposal not accepted");
