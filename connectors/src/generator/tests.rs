@@ -64,6 +64,12 @@ fn a_reader_of_several_lanes_lets_none_wait_for_the_end_of_another() {
         numbers.extend(batch.records);
     }
     assert_eq!(numbers, [0, 3, 1, 4, 2, 5, 6, 9, 7, 10, 8, 11]);
+    // Taking turns, the first lane would get every large batch.
+    for max in [16, 1, 1].repeat(20) {
+        assert!(reader.read(max, &mut cx).unwrap().is_ready());
+    }
+    let done = Vec::from_iter(reader.snapshot().iter().map(|lane| lane.done));
+    assert!(done.iter().max().unwrap() - done.iter().min().unwrap() <= 16, "{done:?}");
 }
 
 /// Reads with all readers for `duration` of paused time. Returns the record count per step.

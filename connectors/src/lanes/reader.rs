@@ -1,4 +1,4 @@
-//! Generates records from a reader's lanes round-robin, each at its own pace.
+//! Generates records from a reader's lanes in step, each at its own pace.
 
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -47,7 +47,6 @@ pub struct LaneReader<S: LaneSource> {
     source: S,
     pace: Option<Pace>,
     lanes: Vec<OpenLane<S::Fill>>,
-    turn: usize,
 }
 
 struct OpenLane<F> {
@@ -59,31 +58,27 @@ struct OpenLane<F> {
 impl<S: LaneSource> LaneReader<S> {
     /// A reader without lanes.
     pub fn new(source: S, pace: Option<Pace>) -> Self {
-        LaneReader { source, pace, lanes: Vec::new(), turn: 0 }
+        LaneReader { source, pace, lanes: Vec::new() }
     }
 
-    /// Reads from the next lane that is due; returns false if none is.
+    /// Reads from the due lane that is furthest behind; returns false if none is due. Batches vary in size, so lanes
+    /// that took turns would drift apart, and the watermark of one would make the other's records late.
     fn take_turn(&mut self, batch: &mut Batch<S::Record>, max: usize, cx: &mut Context<'_>) -> Result<bool> {
-        for _ in 0..self.lanes.len() {
-            self.turn %= self.lanes.len();
-            let open = &mut self.lanes[self.turn];
+        self.lanes.sort_by_key(|open| (open.lane.done, open.lane.first));
+        for turn in 0..self.lanes.len() {
+            let open = &mut self.lanes[turn];
             let wanted = open.lane.remaining().min(max as u64);
             let count = match &mut open.pacer {
                 Some(pacer) if wanted > 0 => match pacer.poll(wanted, cx) {
                     Poll::Ready(count) => count,
-                    Poll::Pending => {
-                        self.turn += 1;
-                        continue;
-                    }
+                    Poll::Pending => continue,
                 },
                 _ => wanted,
             };
             let made = if count == 0 { 0 } else { open.fill.fill(&open.lane, count as usize, batch)? };
             open.lane.done += made as u64;
             if made == 0 || open.lane.remaining() == 0 {
-                self.lanes.remove(self.turn);
-            } else {
-                self.turn += 1;
+                self.lanes.remove(turn);
             }
             return Ok(true);
         }

@@ -15,8 +15,6 @@ use crate::harness::{BATCH, STREAMING, TIME_LIMIT, Way, check_all, in_each_way, 
 const ROWS: usize = 1200;
 /// Slow enough for a busy machine: the job is killed in time, and a task may lag by 1.5 s within the watermark's delay.
 const SLOW_ROWS_PER_SECOND: usize = 80;
-/// The watermark's delay covers 60 rows of a split.
-const LEAD_ROWS_MAX: usize = 30;
 const FAST_ROWS_PER_SECOND: usize = 1_000_000;
 
 const ROCKSDB: Way = Way {
@@ -133,21 +131,8 @@ impl Job {
         )
     }
 
-    /// If one split is far ahead in the checkpoint, a task that takes over both finds the rows of the other late.
-    fn killed(query: &str, way: &Way) -> Result<Job, String> {
-        for _ in 0..4 {
-            let job = Self::killed_once(query, way)?;
-            let ids = job.committed("progress");
-            let odd = ids.iter().filter(|id| id.ends_with(['1', '3', '5', '7', '9'])).count();
-            if odd.abs_diff(ids.len() - odd) <= LEAD_ROWS_MAX {
-                return Ok(job);
-            }
-        }
-        Self::killed_once(query, way)
-    }
-
     /// Runs the query with two tasks, until a fifth of the input is committed.
-    fn killed_once(query: &str, way: &Way) -> Result<Job, String> {
+    fn killed(query: &str, way: &Way) -> Result<Job, String> {
         let job = Job(tempfile::tempdir().unwrap());
         let script =
             Way { tasks: 2, ..*way }.settings() + &job.tables(SLOW_ROWS_PER_SECOND) + &inserts(query);
