@@ -81,7 +81,7 @@ fn frame(bytes: &[u8]) -> bool {
     decoder_of::<ChangeBatch>()(bytes).is_ok()
 }
 
-/// Without the columns that are written as Arrow IPC. Arrow's reader panics on a wrong offset; only the checksum guards it.
+/// Without the columns that are written as Arrow IPC. Arrow panics on a wrong offset, and libFuzzer aborts before that is caught.
 fn frame_seeds() -> Vec<Vec<u8>> {
     let batch =
         ChangeBatch::decode(&sample("engine/dataflow/samples/changes_v2.bin")).expect("the sample is frozen");

@@ -1,7 +1,7 @@
 //! An Arrow record batch, with Arrow IPC as its wire format.
 
 use arrow_array::RecordBatch;
-use arrow_ipc::reader::StreamReader;
+use arrow_ipc::reader::StreamDecoder;
 use arrow_ipc::writer::StreamWriter;
 
 use flott_schema::{Error, Result};
@@ -65,8 +65,10 @@ impl DataBatch for ColumnarBatch {
         let len = u32::from_le_bytes(len.try_into().expect("four bytes")) as usize;
         let (head, body) = rest.split_at_checked(len).ok_or_else(|| corrupt("it ends early"))?;
         let (timestamps, same): (Vec<i64>, bool) = crate::codec::decode_value(head)?;
-        let mut reader = StreamReader::try_new(body, None).map_err(arrow_error)?;
-        let columns = reader.next().ok_or_else(|| corrupt("it holds no columns"))?.map_err(arrow_error)?;
+        // Unlike Arrow's reader, its decoder trusts no length. Both panic on a wrong offset.
+        let decoded = crate::function::catch_panic(|| StreamDecoder::new().decode(&mut body.into()));
+        let decoded = decoded.map_err(|panic| corrupt(&panic))?.map_err(arrow_error)?;
+        let columns = decoded.ok_or_else(|| corrupt("it holds no columns"))?;
         let timestamps = match (same, timestamps.as_slice()) {
             (true, [timestamp]) => Timestamps::Same(*timestamp),
             (false, each) if each.len() == columns.num_rows() => Timestamps::Each(timestamps),
@@ -108,6 +110,12 @@ mod tests {
             for cut in [0, 1, 5, 9, bytes.len() / 2] {
                 assert!(ColumnarBatch::decode(&bytes[..cut]).is_err(), "cut at {cut}");
             }
+            let refused = (0..bytes.len()).filter(|at| {
+                let mut damaged = bytes.clone();
+                damaged[*at] ^= 0x7f;
+                ColumnarBatch::decode(&damaged).is_err()
+            });
+            assert!(refused.count() > 100);
         }
     }
 }
