@@ -69,8 +69,9 @@ launch_in() {
   copy_once "$SERVERS/$PRODUCT-$VERSION-empty" "$dir/data"
   [ -z "${MYSQL_TLS:-}" ] || tls=(--ssl-cert="$MYSQL_TLS/server.crt" --ssl-key="$MYSQL_TLS/server.key")
   read -ra options <<<"$OPTIONS"
-  launch "$dir" "$SERVER" --no-defaults "${AS_USER[@]}" --datadir="$dir/data" --port="$PORT" --bind-address=127.0.0.1 --socket=mysql.sock \
-    --skip-name-resolve --max-connections=300 --character-set-server=utf8mb4 --default-time-zone=+00:00 --server-id=1 --log-bin=binlog \
+  # A server that starts deletes the temporary tables in its tmpdir, so no two may share one.
+  launch "$dir" "$SERVER" --no-defaults "${AS_USER[@]}" --datadir="$dir/data" --tmpdir="$dir" --port="$PORT" --bind-address=127.0.0.1 \
+    --socket=mysql.sock --skip-name-resolve --max-connections=300 --character-set-server=utf8mb4 --default-time-zone=+00:00 --server-id=1 --log-bin=binlog \
     --binlog-format=ROW --binlog-row-image=FULL --binlog-row-metadata=FULL --sync-binlog=0 --innodb-flush-log-at-trx-commit=2 \
     --innodb-doublewrite=OFF "${OWN[@]}" "${tls[@]}" "${options[@]}"
 }

@@ -17,7 +17,7 @@ use crate::servers::certificates::Identity;
 use crate::servers::kafka::{Kafka, LOGIN_PASSWORD, PASSWORD, PLAIN, SCRAM, USER, broker};
 
 const STORE_PASSWORD: &str = "of the store";
-/// Errors must be reported within this timeout, and no test needs a longer one.
+/// Errors must be reported within this timeout.
 const CONFIGURED_MS: &str = "4000";
 /// The same limit with slack for a busy machine.
 const SOON: Duration = Duration::from_secs(30);
@@ -57,9 +57,9 @@ fn write(
     env.set_parallelism(1);
     let sink = KafkaSink::builder()
         .bootstrap_servers(address)
-        .properties(settings.to_vec())
         .property("delivery.timeout.ms", CONFIGURED_MS)
         .property("max.block.ms", CONFIGURED_MS)
+        .properties(settings.to_vec())
         .record_serializer(RecordSerializer::new(topic, JsonMessages::<u64>::new()))
         .delivery_guarantee(guarantee)
         .transactional_id_prefix(topic);
@@ -73,8 +73,8 @@ fn read(address: &str, topic: &str, settings: &[Setting]) -> flott::Result<Vec<u
     env.set_parallelism(1);
     let source = KafkaSource::builder()
         .bootstrap_servers(address)
-        .properties(settings.to_vec())
         .property("default.api.timeout.ms", CONFIGURED_MS)
+        .properties(settings.to_vec())
         .property("isolation.level", "read_committed")
         .topics([topic])
         .bounded(OffsetsInitializer::latest())
@@ -88,6 +88,10 @@ const GUARANTEES: [DeliveryGuarantee; 2] = [DeliveryGuarantee::AtLeastOnce, Deli
 #[track_caller]
 fn passes(broker: &Kafka, address: &str, topic: &str, settings: &[Setting]) {
     broker.create(topic, 1);
+    // A busy broker may take longer than a refusal does.
+    let patient = ["delivery.timeout.ms", "max.block.ms", "default.api.timeout.ms"]
+        .map(|key| (key, "60000".to_string()));
+    let settings = &[settings, &patient].concat();
     for guarantee in GUARANTEES {
         write(address, topic, settings, guarantee).unwrap_or_else(|error| panic!("{guarantee:?}: {error}"));
     }

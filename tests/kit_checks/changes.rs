@@ -103,7 +103,9 @@ fn rows_reach_their_tasks_and_are_counted_however_the_job_runs() {
 fn a_heavy_batch_crosses_an_edge_in_pieces() {
     let env = StreamEnv::new();
     let pieces = source(&env, 1, 1 << 20).rebalance().to_records(|batch| Ok(Batch::of(vec![batch.len()])));
-    assert_eq!(pieces.execute_and_collect("heavy").unwrap(), [1 << 17; 8]);
+    // On a busy machine, debloating cuts them further.
+    let pieces = pieces.execute_and_collect("heavy").unwrap();
+    assert_eq!((pieces.iter().max(), pieces.iter().sum()), (Some(&(1 << 17)), 1usize << 20));
 }
 
 #[test]

@@ -160,7 +160,7 @@ fn a_stopped_or_drained_overwrite_leaves_the_old_rows() {
         eventually(|| place.hidden(name).is_empty(), false);
         let job =
             || cluster.jobs().into_iter().find(|job| job["name"].as_str().unwrap().ends_with(name)).unwrap();
-        eventually(|| job()["state"] == "RUNNING", true);
+        eventually(|| job()["tasks"]["running"] == job()["tasks"]["total"], true);
         let ended =
             run(cluster.flott(&["stop", job()["jid"].as_str().unwrap(), "-p", &savepoints]).args(flags));
         assert_eq!(ended.code == Some(0), flags.is_empty(), "{ended:?}");
