@@ -169,3 +169,11 @@ fn an_endless_job_that_would_commit_no_file_is_warned() {
     started.signal(libc::SIGINT);
     assert!(started.wait().failed_with(1).contains("files appear only at checkpoints"));
 }
+
+#[test]
+fn a_changelog_from_a_table_without_an_order_gets_a_warning() {
+    let script = "CREATE TABLE t (op STRING, n INT) WITH ('connector' = 'datagen');
+        EXPLAIN SELECT * FROM FROM_CHANGELOG(input => TABLE t, op => DESCRIPTOR(op))";
+    let said = run(&mut sql(&["-e", script])).stderr;
+    assert!(said.contains("warning: the rows of table 't' have no order"), "{said}");
+}

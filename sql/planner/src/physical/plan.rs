@@ -189,8 +189,21 @@ impl Plan {
             ));
             grows.into_iter().chain(drifts).map(move |text| (self.place(at), text))
         };
-        let stale = self.stale_rows().into_iter().map(|text| (None, text));
+        let stale = self.stale_rows().into_iter().chain(self.unordered_journals()).map(|text| (None, text));
         self.nodes.iter().enumerate().flat_map(warnings).chain(stale).collect()
+    }
+
+    /// Tables under `FROM_CHANGELOG` that are read in no order.
+    fn unordered_journals(&self) -> Vec<String> {
+        const ORDERED: [&str; 3] = ["filesystem", "kafka", "redis"];
+        let warning = |((node, _), is_journal): (&(Node, _), bool)| {
+            let Step::Scan(source) = &node.step else { return None };
+            (is_journal && !ORDERED.contains(&source.info.options.get("connector")?.as_str())).then(|| format!(
+                "the rows of table '{}' have no order, so in FROM_CHANGELOG a retraction can overtake its row; read the changes from Kafka or from files",
+                source.info.name
+            ))
+        };
+        self.nodes.iter().zip(self.journals()).filter_map(warning).collect()
     }
 
     /// Sinks in which a failed attempt can leave a row that the replay never touches.
