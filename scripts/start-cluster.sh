@@ -8,6 +8,7 @@
 # conf/coordinators: one HOST[:REST-PORT[:CONTROL-PORT]] per line; one, three or five of them (default ports 8081 and 6123).
 # conf/workers: one HOST per line; a host listed twice gets two workers. With `-D coordinator.launcher=local` it may be missing:
 # the coordinator starts workers on its own host when jobs need them.
+# With `-D sql-gateway.endpoint.rest.address=HOST`, the SQL gateway starts there, and the dashboard has a worksheet.
 # -D settings go to every process and override conf/flott.yaml. FLOTT_CONFIG_DIR, FLOTT_LOG_DIR, FLOTT_BIN: see scripts/lib/cluster.sh.
 # shellcheck source=lib/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/cluster.sh"
@@ -178,6 +179,11 @@ if ! wait "$status_check"; then
   fail "the workers did not register; their logs are in $FLOTT_LOG_DIR"
 fi
 status_check=
+gateway=$(setting sql-gateway.endpoint.rest.address)
+if [ -n "$gateway" ]; then
+  run_on "$gateway" sql-gateway.sh start -m "$addresses" "${properties[@]}"
+  is_here "$gateway" || { mkdir -p "$FLOTT_PID_DIR"; echo "$gateway" >"$FLOTT_PID_DIR/sql-gateway.host"; }
+fi
 [ ${#workers[@]} -eq 1 ] && s= || s=s
 first=${addresses%%,*}
 case "$first" in https://*) ;; *) first=http://$first ;; esac

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Stops the cluster that scripts/start-cluster.sh has started: workers first, then coordinators. Jobs end with their workers.
+# Stops the cluster that scripts/start-cluster.sh has started: the SQL gateway, workers, then coordinators. Jobs end with their workers.
 #
 # usage: scripts/stop-cluster.sh
 # shellcheck source=lib/cluster.sh
@@ -11,6 +11,11 @@ case "${1:-}" in
   *) wrong "unknown argument '$1'" ;;
 esac
 
+if [ -f "$FLOTT_PID_DIR/sql-gateway.host" ]; then
+  on "$(<"$FLOTT_PID_DIR/sql-gateway.host")" sql-gateway.sh stop
+  rm "$FLOTT_PID_DIR/sql-gateway.host"
+fi
+! living sql-gateway 1 >/dev/null || "$FLOTT_ROOT/scripts/sql-gateway.sh" stop
 ending=()
 for host in $(host_lines "$FLOTT_CONFIG_DIR/workers" | sort -u); do
   is_here "$host" || on "$host" worker.sh stop-all

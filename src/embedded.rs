@@ -21,6 +21,7 @@ use flott_schema::{Error, ErrorKind, Result};
 use flott_storage::Storage;
 use tokio::sync::mpsc;
 
+use crate::control::JobControl;
 use crate::interrupt::Interrupts;
 use crate::progress::{self, Progress};
 use crate::restarts::{self, Failure, Restarts, Restored};
@@ -99,17 +100,24 @@ pub struct EmbeddedCluster {
     options: EmbeddedOptions,
     /// Per-vertex overrides of the program's parallelism.
     parallelism: BTreeMap<VertexId, u32>,
+    /// The wrapper keeps this type unwind safe.
+    control: std::panic::AssertUnwindSafe<JobControl>,
 }
 
 impl EmbeddedCluster {
     /// A cluster with these options.
     pub fn new(options: EmbeddedOptions) -> Self {
-        EmbeddedCluster { options, parallelism: BTreeMap::new() }
+        EmbeddedCluster { options, parallelism: BTreeMap::new(), control: Default::default() }
     }
 
     /// Overrides the program's parallelism for these vertices.
     pub(crate) fn with_parallelism(self, parallelism: BTreeMap<VertexId, u32>) -> Self {
         EmbeddedCluster { parallelism, ..self }
+    }
+
+    pub(crate) fn controlled_by(mut self, control: JobControl) -> Self {
+        self.control.0 = control;
+        self
     }
 
     /// Runs a program to completion. The cluster and its threads last only for this call.
@@ -136,10 +144,11 @@ impl EmbeddedCluster {
         crate::allocator::fit(&spec.settings, &program);
         // If the limit is too low for a job, its failure will say so.
         let _ = flott_runtime::open_files::raise_limit();
+        let control = self.control.clone();
         // Use a separate thread: the caller may be inside another runtime.
         let thread = std::thread::Builder::new().name("flott-cluster".into()).spawn(move || {
             let system = actix::System::new();
-            system.block_on(run_job(program, spec, options))
+            system.block_on(run_job(program, spec, options, control))
         });
         let thread = thread.map_err(|error| Error::io("cluster thread", error))?;
         thread.join().unwrap_or_else(|_| Err(Error::internal("the cluster thread panicked")))
@@ -174,7 +183,12 @@ pub(crate) fn new_job_id() -> JobId {
     JobId(half() << 64 | half())
 }
 
-async fn run_job(program: Arc<Program>, spec: JobSpec, options: EmbeddedOptions) -> Result<JobResult> {
+async fn run_job(
+    program: Arc<Program>,
+    spec: JobSpec,
+    options: EmbeddedOptions,
+    control: JobControl,
+) -> Result<JobResult> {
     let started = Instant::now();
     let job = new_job_id();
     let worker_id = WorkerId(1);
@@ -209,7 +223,7 @@ async fn run_job(program: Arc<Program>, spec: JobSpec, options: EmbeddedOptions)
     }
     let forward = actix::spawn(forward(inbox, handle.clone()));
 
-    let result = drive(&handle, &worker_handle, job, &program, spec, &options, started).await;
+    let result = drive(&handle, &worker_handle, job, &program, spec, &options, &control, started).await;
     let is_kept = keeps_checkpoints(&handle, job).await;
     let _ = handle.stop().await;
     let _ = service.await;
@@ -255,6 +269,7 @@ async fn drive(
     program: &Arc<Program>,
     spec: JobSpec,
     options: &EmbeddedOptions,
+    control: &JobControl,
     started: Instant,
 ) -> Result<JobResult> {
     let metrics = worker.add_program(job, program.clone());
@@ -262,7 +277,9 @@ async fn drive(
     // Install handlers before the first task runs: the job's output may prompt a Ctrl-C.
     let interrupts = options.cancel_on_ctrl_c.then(Interrupts::listen).transpose()?;
     handle.submit(job, spec).await.map_err(|error| error.into_error())?;
-    let outcome = wait(handle, job, program, &metrics, options, interrupts).await?;
+    control.note(job);
+    let outcome =
+        wait(handle, job, program, &metrics, options, control.or_interrupted(interrupts.as_ref())).await?;
     match outcome {
         JobOutcome::Finished => {
             let result = JobResult {
@@ -305,14 +322,8 @@ async fn wait(
     program: &Arc<Program>,
     metrics: &JobMetrics,
     options: &EmbeddedOptions,
-    interrupts: Option<Interrupts>,
+    interrupted: impl Future<Output = bool>,
 ) -> Result<JobOutcome> {
-    let interrupted = async {
-        match &interrupts {
-            Some(interrupts) => interrupts.requested().await,
-            None => std::future::pending().await,
-        }
-    };
     let name = &program.graph.name;
     let mut progress = Progress::start_beside(&program.graph, options.show_progress);
     let mut tick = tokio::time::interval(progress::INTERVAL);
@@ -330,9 +341,9 @@ async fn wait(
                 say_notices(&progress);
                 say_what_went_wrong(handle, job, &mut restarts, &progress).await;
             }
-            () = &mut interrupted, if !cancelled => {
+            is_ctrl_c = &mut interrupted, if !cancelled => {
                 cancelled = true;
-                progress.say(&format!("cancelling job '{name}'; a second Ctrl-C ends the program at once"));
+                if is_ctrl_c { progress.say(&format!("cancelling job '{name}'; a second Ctrl-C ends the program at once")); }
                 match handle.cancel(job).await {
                     // The outcome is on its way.
                     Ok(()) | Err(CoordinatorError::JobEnded { .. }) => {}

@@ -13,6 +13,7 @@ use flott_schema::config::{Configuration, options};
 use flott_schema::job::JobSettings;
 use flott_schema::{Error, Result};
 
+use crate::control::JobControl;
 use crate::embedded::{EmbeddedCluster, EmbeddedOptions, new_job_id};
 use crate::environment::{process_configuration, wants_json_summary};
 use crate::restore::{note_plan, restore_from};
@@ -55,6 +56,7 @@ pub struct PreparedJob {
     program: Program,
     configuration: Configuration,
     upload: Option<std::path::PathBuf>,
+    control: JobControl,
 }
 
 impl PreparedJob {
@@ -63,13 +65,24 @@ impl PreparedJob {
         let configuration = process_configuration()?.overlaid_with(env.options().configuration);
         flott_storage::configure(&flott_storage::keys_of(&configuration))?;
         let name = configuration.get(&options::PIPELINE_NAME)?.unwrap_or_else(|| name.to_string());
-        Ok(PreparedJob { program: compile(env, &name, &configuration)?, configuration, upload: None })
+        Ok(PreparedJob {
+            program: compile(env, &name, &configuration)?,
+            configuration,
+            upload: None,
+            control: JobControl::default(),
+        })
     }
 
     /// A client uploads this file: a copy of its executable, followed by files that the job needs.
     #[must_use]
     pub fn uploading(self, copy: Option<std::path::PathBuf>) -> Self {
         PreparedJob { upload: copy, ..self }
+    }
+
+    /// Lets `control` follow and cancel the job.
+    #[must_use]
+    pub fn controlled_by(self, control: JobControl) -> Self {
+        PreparedJob { control, ..self }
     }
 
     /// Keeps state to its budget even without periodic checkpoints.
@@ -86,7 +99,7 @@ impl PreparedJob {
 
     /// Like [`Self::run`]. In a client, `reader` gets what the job's last vertex writes to its `ResultBuffer`.
     pub fn run_reading(self, launch: Launch, reader: Option<ResultReader<'_>>) -> Result<JobResult> {
-        let PreparedJob { mut program, configuration, upload } = self;
+        let PreparedJob { mut program, configuration, upload, control } = self;
         let is_budget_set = configuration.is_set(&options::ROCKSDB_MEMORY_PER_SLOT);
         // The user of SQL cannot give uids, and its planner gives one to each operator with state.
         let warn = |program: &Program| match launch.is_self_contained {
@@ -109,7 +122,10 @@ impl PreparedJob {
                     ..EmbeddedOptions::from_configuration(&configuration)?
                 };
                 let parallelism = parallelism_of(&program.graph, &configuration)?;
-                let result = EmbeddedCluster::new(options).with_parallelism(parallelism).run(program)?;
+                let result = EmbeddedCluster::new(options)
+                    .with_parallelism(parallelism)
+                    .controlled_by(control)
+                    .run(program)?;
                 note_run(result.job);
                 result
             }
@@ -124,6 +140,7 @@ impl PreparedJob {
                     !launch.is_self_contained,
                     reader,
                     upload.as_deref(),
+                    &control,
                 )?
             }
             ProcessRole::Planner { notes, .. } => {

@@ -29,6 +29,7 @@ pub mod client;
 #[cfg(feature = "commands")]
 #[doc(hidden)]
 pub mod commands;
+mod control;
 mod embedded;
 mod environment;
 mod execute;
@@ -140,6 +141,7 @@ pub mod internal {
     pub use flott_worker as worker;
 
     pub use crate::allocator::start_small;
+    pub use crate::control::JobControl;
     pub use crate::execute::{Launch, PreparedJob};
     pub use crate::restarts::advise_flag_only;
     pub use crate::role::ProcessRole;

@@ -1,4 +1,4 @@
-//! Flink SQL on Flott: sessions and the `flott sql` shell.
+//! Flink SQL on Flott: sessions, the `flott sql` shell and the gateway.
 //!
 //! ```no_run
 //! let outcomes = flott_sql::Session::new().execute("SELECT 1 + 1")?;
@@ -11,7 +11,10 @@ mod check;
 mod ddl;
 mod describe;
 pub mod functions;
+#[doc(hidden)]
+pub mod gateway;
 mod jars;
+mod live;
 mod output;
 mod printer;
 mod prompt;

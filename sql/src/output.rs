@@ -30,6 +30,8 @@ pub struct Heading {
     pub is_stream: bool,
     /// Rows may be retracted.
     pub is_updating: bool,
+    /// The user asked to see each change.
+    pub shows_changes: bool,
     /// One value of many lines, such as a plan.
     pub is_document: bool,
 }

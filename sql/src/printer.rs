@@ -14,6 +14,7 @@ use flott_types::text::write_value;
 use flott_types::{Type, ZoneId};
 use rustyline::GraphemeClusterMode;
 
+use crate::live::LiveTable;
 use crate::output::{Heading, Output, is_null};
 
 /// By row kind.
@@ -37,6 +38,9 @@ pub enum Format {
 pub struct Printer {
     format: Format,
     is_terminal: bool,
+    escapes_formulas: bool,
+    /// Set while a terminal shows an updating result in place.
+    live: Option<LiveTable>,
     /// The reader has left, as `head` does.
     pub is_closed: bool,
     heading: Option<Heading>,
@@ -53,7 +57,7 @@ fn is_control(c: char) -> bool {
 }
 
 /// Replaces `text` with a value. Bytes are written in hex, since a cast to a string may lose some.
-fn spell(values: &dyn Array, ty: &Type, row: usize, zone: ZoneId, text: &mut String) {
+pub fn spell(values: &dyn Array, ty: &Type, row: usize, zone: ZoneId, text: &mut String) {
     text.clear();
     let Some(bytes) = values.as_binary_view_opt() else { return write_value(values, ty, row, zone, text) };
     text.push_str("x'");
@@ -66,6 +70,27 @@ fn width(text: &str) -> usize {
         true => text.len(),
         false => GraphemeClusterMode::Unicode.width(text).into(),
     }
+}
+
+pub fn border(widths: &[usize]) -> String {
+    widths.iter().map(|width| "+".to_string() + &"-".repeat(width + 2)).collect::<String>() + "+\n"
+}
+
+/// Makes room for a line whose cells are separated by tabs.
+pub fn widen(widths: &mut [usize], line: &str) {
+    for (cell, widest) in line.split('\t').zip(widths) {
+        *widest = width(cell).min(MAX_WIDTH).max(*widest);
+    }
+}
+
+/// Appends such a line as a row of a table.
+pub fn pad(line: &str, widths: &[usize], out: &mut String) {
+    for (cell, wanted) in line.split('\t').zip(widths) {
+        out.push('|');
+        out.extend(repeat_n(' ', 1 + wanted.saturating_sub(width(cell))));
+        out.extend([cell, " "]);
+    }
+    out.push_str("|\n");
 }
 
 fn usual_width(ty: &Type) -> usize {
@@ -89,8 +114,21 @@ impl Printer {
         Printer { format, is_terminal, ..Printer::default() }
     }
 
+    pub fn escaping_formulas(self, is_wanted: bool) -> Self {
+        Printer { escapes_formulas: is_wanted && self.format != Format::Table, ..self }
+    }
+
     fn has_op(&self, heading: &Heading) -> bool {
-        heading.is_updating || heading.is_stream && self.format == Format::Table
+        self.live.is_none() && (heading.is_updating || heading.is_stream && self.format == Format::Table)
+    }
+
+    fn text_cell(&mut self, text: &str) {
+        // A spreadsheet removes the quotes around a field, and tsv does not escape them.
+        let read = if self.format == Format::Tsv { text.trim_start_matches('"') } else { text };
+        match self.escapes_formulas && flott_formats::is_formula(read) {
+            true => self.cell(Some(&format!("'{text}"))),
+            false => self.cell(Some(text)),
+        }
     }
 
     fn is_plain(&self, heading: &Heading) -> bool {
@@ -141,13 +179,15 @@ impl Printer {
             );
             return self.lines.push_str(if op.is_some() { "}\n" } else { "\n" });
         }
-        if op.is_some() {
-            self.cell(op);
+        if let Some(op) = op {
+            self.text_cell(op);
         }
         for (values, column) in batch.columns().iter().zip(&heading.columns) {
             spell(values, &column.ty, row, heading.zone, text);
             if self.is_plain(heading) {
                 self.lines.extend([&printable(&text.trim_end().replace('\t', "    ")), "\n"]);
+            } else if !column.ty.is_numeric() && !is_null(values, row) {
+                self.text_cell(text);
             } else {
                 self.cell((!is_null(values, row)).then_some(text));
             }
@@ -155,19 +195,11 @@ impl Printer {
         self.end_line();
     }
 
-    fn border(&self) -> String {
-        self.widths.iter().map(|width| "+".to_string() + &"-".repeat(width + 2)).collect::<String>() + "+\n"
-    }
-
     fn fit(&mut self, heading: &Heading) {
         let least =
             heading.columns.iter().map(|one| if heading.is_stream { usual_width(&one.ty) } else { 0 });
         self.widths = self.has_op(heading).then_some(2).into_iter().chain(least).collect();
-        for line in self.lines.lines() {
-            for (cell, widest) in line.split('\t').zip(&mut self.widths) {
-                *widest = width(cell).min(MAX_WIDTH).max(*widest);
-            }
-        }
+        self.lines.lines().for_each(|line| widen(&mut self.widths, line));
     }
 
     fn flush(&mut self, heading: &Heading) -> Result<()> {
@@ -177,16 +209,11 @@ impl Printer {
         }
         let mut border = self.widths.is_empty().then(|| {
             self.fit(heading);
-            self.border()
+            border(&self.widths)
         });
         let mut padded = border.clone().unwrap_or_default();
         for line in self.lines.lines() {
-            for (cell, wanted) in line.split('\t').zip(&self.widths) {
-                padded.push('|');
-                padded.extend(repeat_n(' ', 1 + wanted.saturating_sub(width(cell))));
-                padded.extend([cell, " "]);
-            }
-            padded.push_str("|\n");
+            pad(line, &self.widths, &mut padded);
             padded.extend(border.take());
         }
         self.lines.clear();
@@ -204,14 +231,22 @@ impl Printer {
 
 impl Output for Printer {
     fn begin(&mut self, heading: Heading) -> Result<()> {
-        *self = Printer::new(Some(self.format));
+        *self = Printer::new(Some(self.format)).escaping_formulas(self.escapes_formulas);
+        let is_live = self.format == Format::Table && heading.is_updating && !heading.shows_changes;
+        if is_live && flott_host::terminal_rows().is_some() {
+            heading.columns.iter().for_each(|column| self.cell(Some(&column.name)));
+            self.lines.pop();
+            (self.live, self.heading) =
+                (Some(LiveTable::show(std::mem::take(&mut self.lines))?), Some(heading));
+            return Ok(());
+        }
         if self.format != Format::Json && !self.is_plain(&heading) {
             let names = heading.columns.iter().map(|column| column.name.as_str());
             self.has_op(&heading)
                 .then_some("op")
                 .into_iter()
                 .chain(names)
-                .for_each(|name| self.cell(Some(name)));
+                .for_each(|name| self.text_cell(name));
             self.end_line();
         }
         if heading.is_stream {
@@ -226,9 +261,14 @@ impl Output for Printer {
         let mut text = String::new();
         for row in 0..batch.len() {
             self.row(&heading, batch, row, &mut text);
-            if self.lines.len() >= BUFFER_BYTES || heading.is_stream && row + 1 == batch.len() {
+            if self.live.is_none()
+                && (self.lines.len() >= BUFFER_BYTES || heading.is_stream && row + 1 == batch.len())
+            {
                 self.flush(&heading)?;
             }
+        }
+        if let Some(live) = &self.live {
+            live.apply(batch.kinds(), &std::mem::take(&mut self.lines))?;
         }
         self.rows += batch.len() as u64;
         self.heading = Some(heading);
@@ -236,13 +276,17 @@ impl Output for Printer {
     }
 
     fn end(&mut self, is_complete: bool) -> Result<()> {
+        if let Some(live) = self.live.take() {
+            self.heading = None;
+            return self.write(&live.end(is_complete));
+        }
         let Some(heading) = self.heading.take() else { return Ok(()) };
         self.flush(&heading)?;
         if self.format != Format::Table || heading.is_document {
             return Ok(());
         }
         let rows = format!("{} row{}", self.rows, if self.rows == 1 { "" } else { "s" });
-        let border = if self.rows == 0 { String::new() } else { self.border() };
+        let border = if self.rows == 0 { String::new() } else { border(&self.widths) };
         self.write(&match (is_complete, heading.is_stream) {
             (false, _) => format!("{border}Query terminated, received a total of {rows}\n"),
             (true, true) => format!("{border}Received a total of {rows}\n"),

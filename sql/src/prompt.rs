@@ -78,6 +78,11 @@ fn history_file() -> Option<PathBuf> {
     Some(folder.join("sql-history"))
 }
 
+/// The words that can end `text`.
+pub fn completions(session: &Session, text: &str) -> Result<Vec<String>> {
+    Ok(Words::of(session)?.complete(text, text.len(), &Context::new(&FileHistory::new()))?.1)
+}
+
 /// What Tab offers.
 struct Words {
     /// Catalogs, and the current database's tables, views, columns and functions.

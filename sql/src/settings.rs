@@ -12,7 +12,8 @@ const BATCH_SIZE: &str = "table.exec.batch-size";
 const DEFAULT_BATCH_SIZE: usize = 4096;
 /// The session reads these keys itself.
 const CATALOG_STORE: &str = "table.catalog-store.";
-const DML_SYNC: &str = "table.dml-sync";
+pub const DML_SYNC: &str = "table.dml-sync";
+pub const RESULT_MODE: &str = "sql-client.execution.result-mode";
 const DIALECT: &str = "table.sql-dialect";
 
 /// Keys that only SQL scripts have, most from the client of Flink 1.13, and the keys that they stand for.
@@ -50,6 +51,8 @@ pub struct Resolved {
     /// What executors need besides `engine`.
     pub for_planning: Pairs,
     pub functions: flott_hosts::Settings,
+    /// Whether the runtime mode is set.
+    pub has_mode: bool,
     batch_size: usize,
 }
 
@@ -82,7 +85,7 @@ pub fn warning(key: &str, value: &str) -> Option<String> {
     let reason = match key {
         DML_SYNC => "the shell waits for each INSERT unless it was started with -d",
         _ if storage::is_key(key) => return None,
-        "sql-client.execution.result-mode" if value.eq_ignore_ascii_case("tableau") => return None,
+        RESULT_MODE => return None,
         _ if alone.ineffective_keys().next().is_some() => "Flott ignores this key of Flink",
         _ => alone.keys_without_effect().next()?.1,
     };
@@ -157,7 +160,7 @@ impl Settings {
             for_planning.push((key, value));
         }
         planner.without_chaining = !engine.get(&options::OPERATOR_CHAINING_ENABLED)?;
-        let key = options::RUNTIME_MODE.key();
+        let (key, has_mode) = (options::RUNTIME_MODE.key(), engine.is_set(&options::RUNTIME_MODE));
         planner.is_batch = match engine.get(&options::RUNTIME_MODE)? {
             RuntimeMode::Streaming => false,
             RuntimeMode::Batch => true,
@@ -173,7 +176,7 @@ impl Settings {
         engine.set_option(&options::RUNTIME_MODE, RuntimeMode::Streaming)?;
         functions.zone = planner.zone.to_string();
         functions.parameters = engine.get(&options::PIPELINE_GLOBAL_JOB_PARAMETERS)?;
-        Ok(Resolved { planner, engine, for_planning, functions, batch_size })
+        Ok(Resolved { planner, engine, for_planning, functions, has_mode, batch_size })
     }
 }
 

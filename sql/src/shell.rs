@@ -73,6 +73,10 @@ struct Arguments {
     #[arg(short, long, value_name = "FORMAT", ignore_case = true)]
     output: Option<Format>,
 
+    /// In csv and tsv, puts ' before text that a spreadsheet would take for a formula
+    #[arg(long)]
+    escape_formulas: bool,
+
     /// Adds a jar with Java functions; may be given several times
     #[arg(short, long, value_name = "FILE")]
     jar: Vec<String>,
@@ -137,6 +141,7 @@ fn parse(arguments: &[OsString]) -> (Arguments, ArgMatches) {
 }
 
 const EXAMPLES: &str = "Examples:
+  flott sql -e \"SELECT * FROM 'orders.csv'\"
   flott sql -i tables.sql
   flott sql --check tables.sql job.sql
   flott sql -f tables.sql -e 'SELECT * FROM orders' --output json
@@ -174,7 +179,8 @@ pub unsafe fn main_with(arguments: &[OsString]) -> ExitCode {
             Err(error) => failure(&error, true),
         };
     }
-    let printer = Arc::new(Mutex::new(Printer::new(arguments.output)));
+    let printer =
+        Arc::new(Mutex::new(Printer::new(arguments.output).escaping_formulas(arguments.escape_formulas)));
     let run = || {
         if let ProcessRole::Executor(_) = ProcessRole::of_this_process()? {
             // The large stack counts against the executor's memory limit, so it ends before tasks start.
@@ -202,7 +208,7 @@ pub unsafe fn main_with(arguments: &[OsString]) -> ExitCode {
     failure(&error, !lock(&printer).is_closed)
 }
 
-fn failure(error: &Error, is_reported: bool) -> ExitCode {
+pub(crate) fn failure(error: &Error, is_reported: bool) -> ExitCode {
     if is_reported {
         report(error);
     }
@@ -213,7 +219,7 @@ fn is_submitting() -> bool {
     std::env::var_os(variables::SUBMIT).is_some_and(|addresses| !addresses.is_empty())
 }
 
-fn read(path: &Path) -> Script {
+pub(crate) fn read(path: &Path) -> Script {
     let (name, input): (String, std::io::Result<Box<dyn Read>>) = match path == Path::new("-") {
         true => ("<stdin>".into(), Ok(Box::new(std::io::stdin()))),
         false => (path.display().to_string(), std::fs::File::open(path).map(|file| Box::new(file) as _)),

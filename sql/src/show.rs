@@ -25,6 +25,7 @@ ALTER TABLE t SET ('key' = 'value');                         also ADD, MODIFY, D
 CREATE CATALOG c WITH ('type' = 'filesystem', 'path' = 'c'); keeps tables for later shells
 USE CATALOG c;                                               also CREATE DATABASE d; USE d
 SELECT ...;                                                  shows rows; Ctrl-C cancels
+SELECT * FROM 'orders.csv';                                  needs no table; DESCRIBE 'orders.csv' prints one
 INSERT INTO t SELECT ...;                                    runs a job; also INSERT OVERWRITE
 EXECUTE STATEMENT SET BEGIN INSERT ...; INSERT ...; END;     several inserts as one job
 EXPLAIN SELECT ...;                                          the plan and its state
@@ -36,7 +37,7 @@ QUIT;                                                        or Ctrl-D";
 
 type Row = Vec<Option<String>>;
 
-fn send(names: &[&str], rows: &[Row], is_document: bool, output: &SharedOutput) -> Result<()> {
+pub fn send(names: &[&str], rows: &[Row], is_document: bool, output: &SharedOutput) -> Result<()> {
     let columns = names.iter().map(|name| Column::new(*name, Type::String)).collect();
     let array = |at: usize| {
         Arc::new(StringViewArray::from_iter(rows.iter().map(|row| row[at].as_deref()))) as ArrayRef

@@ -249,7 +249,7 @@ async fn cast(master: Option<&ApplicationMaster>) {
 }
 
 /// Writes the file atomically.
-pub(super) fn write_at_once(file: &Path, address: impl std::fmt::Display) -> Result<()> {
+pub fn write_at_once(file: &Path, address: impl std::fmt::Display) -> Result<()> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let write = || {
         // Readable by others, subject to the umask.

@@ -40,6 +40,9 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+pub use self::coordinator::write_at_once;
+pub use self::operation::result_of;
+pub use self::process::Settings;
 use crate::internal::{hide_secrets, known};
 use crate::{Error, ErrorKind};
 
@@ -88,8 +91,18 @@ enum Command {
 /// # Safety
 /// No other thread may be running: this changes the arguments of the process.
 pub unsafe fn main(sql: clap::Command) -> ExitCode {
-    // Among equals the help sorts by name, so it follows `run`.
-    let all = || CommandLine::command().subcommand(sql.clone().display_order(0));
+    // SAFETY: the caller upholds the contract.
+    unsafe { main_with(&[sql]) }
+}
+
+/// [`main`] for a caller that runs several commands itself.
+///
+/// # Safety
+/// As for [`main`].
+pub unsafe fn main_with(others: &[clap::Command]) -> ExitCode {
+    // Among equals the help sorts by name, so they follow `run`.
+    let all =
+        || CommandLine::command().subcommands(others.iter().map(|other| other.clone().display_order(0)));
     // Clap prints usage errors itself, suggests the closest command, and exits with code 2.
     let matches = all().get_matches_from(yarn::flags::written_out(std::env::args_os()));
     let command = CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).command;

@@ -10,10 +10,11 @@ use flott_schema::{Error, ErrorKind, Result};
 
 use super::watch::{self, SILENCE_MAX};
 use crate::client::{Client, ClientError};
+use crate::control::JobControl;
 use crate::result::JobResult;
 
 /// The pause after a fetch that brought nothing.
-const PAUSE: Duration = Duration::from_millis(50);
+const PAUSE: Duration = Duration::from_millis(20);
 const INCOMPLETE: &str = "the result is incomplete";
 
 /// Gets each byte of a result once, in order. It may block; an error cancels the job.
@@ -25,13 +26,14 @@ pub fn to_the_end(
     job: JobId,
     graph: &JobGraph,
     reader: ResultReader<'_>,
+    control: &JobControl,
 ) -> Result<JobResult> {
     let has_ended = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("flott-result".into());
         let reading = thread.spawn_scoped(scope, || read(client, &job.to_string(), reader, &has_ended));
         let reading = reading.map_err(|error| Error::io("the reader of the result", error))?;
-        let watched = watch::to_the_end(client, job, graph, Some(&|| reading.is_finished()));
+        let watched = watch::to_the_end(client, job, graph, Some(&|| reading.is_finished()), control);
         has_ended.store(true, Ordering::Relaxed);
         let is_complete =
             reading.join().map_err(|_| Error::internal("the reader of the result panicked"))??;

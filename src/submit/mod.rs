@@ -29,6 +29,7 @@ use flott_schema::{Error, Result, variables, wire};
 use serde::Deserialize;
 
 use crate::client::{Addresses, Client, ClientError};
+use crate::control::JobControl;
 use crate::embedded::new_job_id;
 use crate::restore::restore_from;
 use crate::result::JobResult;
@@ -126,6 +127,7 @@ pub fn submit(
     sends_arguments: bool,
     reader: Option<ResultReader<'_>>,
     copy: Option<&std::path::Path>,
+    control: &JobControl,
 ) -> Result<JobResult> {
     let graph = program.graph.clone();
     refuse_collecting(program)?;
@@ -160,19 +162,19 @@ pub fn submit(
     let Accepted { warnings } =
         client.post("/jobs", CONTENT_TYPE, &body).map_err(|error| error.into_error().at(place()))?;
     target.note(&job.to_string())?;
+    control.note(job);
     warnings.iter().for_each(|warning| eprintln!("warning: {}", printable(warning)));
     if let Some(reader) = reader {
-        return fetch::to_the_end(&client, job, &graph, reader);
+        return fetch::to_the_end(&client, job, &graph, reader, control);
     }
-    match target.detached {
-        true => {
-            announce(job, &graph, "submitted");
-            Ok(JobResult::without_numbers(job, &graph))
-        }
-        false => {
-            announce(job, &graph, "submitted; Ctrl-C cancels it");
-            watch::to_the_end(&client, job, &graph, None)
-        }
+    // A job that was cancelled meanwhile is watched, which ends it.
+    let is_detached = (target.detached || control.is_detached) && !control.is_cancelled();
+    if !control.is_served {
+        announce(job, &graph, if is_detached { "submitted" } else { "submitted; Ctrl-C cancels it" });
+    }
+    match is_detached {
+        true => Ok(JobResult::without_numbers(job, &graph)),
+        false => watch::to_the_end(&client, job, &graph, None, control),
     }
 }
 

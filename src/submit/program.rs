@@ -20,6 +20,7 @@ const DELETED: &str = " (deleted)";
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// This program.
+#[derive(Clone)]
 pub struct Own {
     /// A readable path to the executable.
     pub path: PathBuf,
@@ -37,8 +38,17 @@ pub fn own(copy: Option<&Path>) -> Result<Own> {
             "workers run Linux programs only; build the job for Linux, and submit it from there or through the REST API (POST /jars/upload)",
         ));
     }
+    // A running executable does not change, and a session submits many jobs.
+    static HASHED: std::sync::OnceLock<Own> = std::sync::OnceLock::new();
+    match (copy, HASHED.get()) {
+        (Some(copy), _) => hashed(copy),
+        (None, Some(own)) => Ok(own.clone()),
+        (None, None) => hashed(Path::new(OWN)).inspect(|own| drop(HASHED.set(own.clone()))),
+    }
+}
+
+fn hashed(source: &Path) -> Result<Own> {
     let unreadable = |error| Error::io("the program's own file", error);
-    let source = copy.unwrap_or(Path::new(OWN));
     let mut file = File::open(source).map_err(unreadable)?;
     let (mut hash, mut size_bytes) = (Sha256::new(), 0);
     let mut chunk = vec![0; CHUNK_BYTES];

@@ -12,6 +12,7 @@ use crate::client::views::{
     ExceptionEntry, JobDetails, Overview, SlotWaitDetails, Workers, WorkersOnDemand, has_ended,
 };
 use crate::client::{Addresses, COORDINATOR_VARIABLE, Client, ClientError};
+use crate::control::JobControl;
 use crate::interrupt::Interrupts;
 use crate::progress::Progress;
 use crate::restarts::{self, Failure, Restarts, Restored};
@@ -32,29 +33,42 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 type GaveUp<'a> = Option<&'a (dyn Fn() -> bool + Sync)>;
 
 /// Waits for the job to end, shows progress, and cancels it on Ctrl-C. Fails unless the job finished.
-pub fn to_the_end(client: &Client, job: JobId, graph: &JobGraph, gave_up: GaveUp<'_>) -> Result<JobResult> {
+pub fn to_the_end(
+    client: &Client,
+    job: JobId,
+    graph: &JobGraph,
+    gave_up: GaveUp<'_>,
+    control: &JobControl,
+) -> Result<JobResult> {
     // Use a separate thread: the caller may be inside a runtime.
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("flott-watch".into());
         let watched = thread.spawn_scoped(scope, || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
             let runtime = runtime.map_err(|error| Error::io("the wait for the job", error))?;
-            runtime.block_on(watch(client, job, graph, gave_up))
+            runtime.block_on(watch(client, job, graph, gave_up, control))
         });
         let watched = watched.map_err(|error| Error::io("the wait for the job", error))?;
         watched.join().unwrap_or_else(|_| Err(Error::internal("the wait for the job panicked")))
     })
 }
 
-async fn watch(client: &Client, job: JobId, graph: &JobGraph, gave_up: GaveUp<'_>) -> Result<JobResult> {
-    let interrupts = Interrupts::listen()?;
+async fn watch(
+    client: &Client,
+    job: JobId,
+    graph: &JobGraph,
+    gave_up: GaveUp<'_>,
+    control: &JobControl,
+) -> Result<JobResult> {
+    let interrupts = (!control.is_served).then(Interrupts::listen).transpose()?;
     let started = Instant::now();
     let has_result = gave_up.is_some();
+    let is_quiet = has_result || control.is_served;
     let mut watch = Watch {
         client,
         job: job.to_string(),
         graph,
-        progress: if has_result { Progress::without_line() } else { Progress::start(&graph.name, true) },
+        progress: if is_quiet { Progress::without_line() } else { Progress::start(&graph.name, true) },
         silent: None,
         waits: false,
         wanted: None,
@@ -77,14 +91,14 @@ async fn watch(client: &Client, job: JobId, graph: &JobGraph, gave_up: GaveUp<'_
         let interrupted = async {
             match cancelled {
                 true => std::future::pending().await,
-                false => interrupts.requested().await,
+                false => control.or_interrupted(interrupts.as_ref()).await,
             }
         };
-        let is_interrupted = tokio::time::timeout(interval, interrupted).await.is_ok();
-        if is_interrupted {
+        let is_ctrl_c = tokio::time::timeout(interval, interrupted).await.ok();
+        if is_ctrl_c == Some(true) {
             watch.progress.say(&format!("cancelling job '{}'; a second Ctrl-C stops waiting", graph.name));
         }
-        if is_interrupted || !cancelled && gave_up.is_some_and(|gave_up| gave_up()) {
+        if is_ctrl_c.is_some() || !cancelled && gave_up.is_some_and(|gave_up| gave_up()) {
             cancelled = true;
             if let Err(error) = watch.cancel() {
                 break Err(error);
@@ -92,7 +106,7 @@ async fn watch(client: &Client, job: JobId, graph: &JobGraph, gave_up: GaveUp<'_
         }
     };
     watch.progress.finish();
-    outcome.and_then(|details| ended(client, job, graph, &details, has_result))
+    outcome.and_then(|details| ended(client, job, graph, &details, is_quiet))
 }
 
 /// A job being watched.
@@ -228,10 +242,10 @@ fn ended(
     job: JobId,
     graph: &JobGraph,
     details: &JobDetails,
-    has_result: bool,
+    is_quiet: bool,
 ) -> Result<JobResult> {
     match details.state.as_str() {
-        "FINISHED" if has_result => Ok(summary::summarised(client, job, graph, details)),
+        "FINISHED" if is_quiet => Ok(summary::summarised(client, job, graph, details)),
         "FINISHED" => {
             let result = summary::summarised(client, job, graph, details);
             eprintln!("{result}");
@@ -248,7 +262,7 @@ fn ended(
             let retained = client.retained(&job.to_string()).unwrap_or_default();
             // If the snapshot itself caused the failure, the error already suggests another.
             if failure.kind() != ErrorKind::Snapshot
-                && !has_result
+                && !is_quiet
                 && let Some(newest) = retained.iter().find(|one| one.exists != Some(false))
             {
                 eprintln!("{}", restarts::advice(&newest.external_path));

@@ -23,9 +23,10 @@ pub struct Terminal {
 impl Terminal {
     pub fn open(arguments: &[&str], state: &Path) -> Self {
         let (mut ours, mut theirs) = (0, 0);
+        let mut size = libc::winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
         // SAFETY: openpty returns two new descriptors, which the files then own.
         let (screen, line) = unsafe {
-            assert_eq!(libc::openpty(&mut ours, &mut theirs, null_mut(), null_mut(), null_mut()), 0);
+            assert_eq!(libc::openpty(&mut ours, &mut theirs, null_mut(), null_mut(), &raw mut size), 0);
             (File::from_raw_fd(ours), File::from_raw_fd(theirs))
         };
         let mut command = sql(arguments);
@@ -93,4 +94,17 @@ fn the_prompt_outlives_errors_and_cancelled_queries() {
 
     // The last entry of the history is the one before the secret.
     Terminal::open(&["-o", "csv"], state.path()).enter("\x1b[A\r", "s\r\n\\u{1b}[2J\r\n");
+}
+
+#[test]
+fn an_updating_result_is_redrawn_in_place_and_a_limit_ends_a_query() {
+    let state = tempfile::tempdir().unwrap();
+    let mut terminal = Terminal::open(&[], state.path());
+    terminal.enter("CREATE TABLE t (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '20');\r", "");
+    let query = "SELECT LEAST(COUNT(*), 9) AS n FROM t;\r";
+    terminal.press(query, "+---+\r\n| 9 |\r\n+---+\r\n1 row; Ctrl-C ends the query\x1b[?7h\x1b[6F");
+    terminal.enter("\x03", "1 row when the query was terminated");
+    terminal.enter("SELECT * FROM t LIMIT 2;\r", "Received a total of 2 rows");
+    terminal.enter("SET 'sql-client.execution.result-mode' = 'changelog';\r", "");
+    terminal.press("SELECT COUNT(*) FROM t;\r", "| -U |");
 }

@@ -37,4 +37,6 @@ pub use flott_registry::value::{Decimal, Projection, Uuid, Value};
 pub use flott_registry::{Registry, Subject};
 pub use format::{AvroDecoder, AvroMessages};
 pub use schema::Schema;
+#[doc(hidden)]
+pub use schema::graph;
 pub use serde_bytes as bytes;

@@ -13,6 +13,7 @@ use flott_types::connector::{Changelog, Lookup, Scan, TableConnector, TableInfo,
 use crate::decode::{Decoding, Kind};
 use crate::encode::Encoding;
 use crate::partitions::Partitions;
+use crate::pattern::{self, Glob};
 use crate::sink::{Layout, Writing};
 use crate::source;
 use crate::target::Target;
@@ -48,6 +49,7 @@ pub struct Reading {
     pub path: PathBuf,
     pub partitions: Partitions,
     pub folders: FolderFilter,
+    pub glob: Option<Glob>,
     pub decoding: Decoding,
     pub interval: Option<Duration>,
     pub reports_statistics: bool,
@@ -79,6 +81,12 @@ impl TableConnector for Filesystem {
     fn write(&self, table: &TableInfo) -> Result<Box<dyn Write>> {
         check_metadata(table, &[])?;
         let (reading, writing) = parse(table)?;
+        if reading.glob.is_some() {
+            return Err(Error::configuration(format!(
+                "a table with '{}' cannot be written; remove the option",
+                pattern::OPTION
+            )));
+        }
         if reading.decoding.encoding.is_some_and(|name| !name.eq_ignore_ascii_case("utf-8")) {
             return Err(Error::configuration("files are written in UTF-8; remove the option 'encoding'"));
         }
@@ -147,6 +155,7 @@ fn parse(table: &TableInfo) -> Result<(Reading, Option<Writing>)> {
         },
         interval: options.duration("source.monitor-interval")?,
         folders: FolderFilter::default(),
+        glob: options.parsed(pattern::OPTION, pattern::WANTED, Glob::parse)?,
         reports_statistics: options
             .choice("source.report-statistics", &[("ALL", true), ("NONE", false)])?
             .unwrap_or(true),

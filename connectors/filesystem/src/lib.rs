@@ -9,9 +9,11 @@ mod connector;
 mod cut;
 mod decode;
 mod encode;
+mod infer;
 mod lines;
 mod listed;
 mod partitions;
+mod pattern;
 mod policy;
 mod sink;
 mod source;
@@ -24,3 +26,4 @@ mod whole;
 mod writer;
 
 pub use connector::{Filesystem, filesystem};
+pub use infer::infer;

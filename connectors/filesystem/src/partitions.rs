@@ -16,6 +16,8 @@ use flott_formats::columns::{Builder, Cells, picked};
 
 use crate::warehouse::HIVE_NULL;
 
+pub const DEFAULT_NAME: &str = "__DEFAULT_PARTITION__";
+
 #[derive(Clone)]
 pub struct Partitions {
     pub columns: Vec<Column>,
@@ -28,7 +30,7 @@ pub struct Partitions {
 
 impl Partitions {
     pub fn new(table: &TableInfo, options: &Options<'_>) -> Result<Self> {
-        Self::with_default(table, options.text("partition.default-name").unwrap_or("__DEFAULT_PARTITION__"))
+        Self::with_default(table, options.text("partition.default-name").unwrap_or(DEFAULT_NAME))
     }
 
     pub fn with_default(table: &TableInfo, default_name: &str) -> Result<Self> {
@@ -147,6 +149,6 @@ fn escape(text: &str, out: &mut String) {
     }
 }
 
-fn unescape(text: &str) -> String {
+pub fn unescape(text: &str) -> String {
     percent_encoding::percent_decode_str(text).decode_utf8().map_or_else(|_| text.into(), String::from)
 }

@@ -24,6 +24,7 @@ use crate::connector::Reading;
 use crate::cut::{SHARED_SPLIT_BYTES, cut};
 use crate::decode::{AnyFiles, ByKind, Decoding, Kind, SplitReader, any_kind, conditions_on, for_sql, load};
 use crate::partitions::constant;
+use crate::pattern::Glob;
 use crate::statistics::{TIME_MAX, estimate, list, of_partitions, placed};
 use crate::target::Target;
 use crate::whole::finish_commits;
@@ -44,7 +45,8 @@ impl FileSource {
     fn new(reading: &Reading, columns: &[Column]) -> Self {
         let stored = picked(columns, &reading.partitions.stored);
         let mut files = reading.decoding.files(&reading.path, &stored);
-        any_kind!(&mut files, files => *files = files.clone().folders(reading.folders.clone()));
+        let folders = reading.glob.iter().cloned().fold(reading.folders.clone(), Glob::narrow);
+        any_kind!(&mut files, files => *files = files.clone().folders(folders));
         if let Some(interval) = reading.interval {
             any_kind!(&mut files, files => *files = files.clone().monitor_continuously(interval));
         }
@@ -216,7 +218,7 @@ impl Scan for Reading {
 
     fn statistics(&self) -> Option<Statistics> {
         let Reading { table, partitions, decoding, .. } = self;
-        (self.reports_statistics && self.is_bounded()).then_some(())?;
+        (self.reports_statistics && self.is_bounded() && self.glob.is_none()).then_some(())?;
         let (files, share) = list(decoding, &self.path, Instant::now() + TIME_MAX)?;
         let stored = estimate(decoding, &picked(&table.columns, &partitions.stored), &files, share)?;
         let mut statistics = placed(stored, &partitions.stored, table.columns.len());

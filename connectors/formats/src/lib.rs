@@ -5,6 +5,7 @@ mod changes;
 pub mod columnar;
 pub mod columns;
 mod csv;
+pub mod infer;
 mod json;
 #[cfg(test)]
 mod kit;
@@ -25,6 +26,7 @@ use flott_types::connector::{Changelog, TableInfo};
 use flott_types::{Column, Type, ZoneId};
 
 use self::changes::{Changes, Tool};
+pub use self::csv::is_formula;
 use crate::columns::{Cells, Rows, picked, values};
 use flott_connector_base::options::Options;
 

@@ -27,16 +27,39 @@ type Predicate = dyn Fn(&Path) -> bool + Send + Sync;
 
 /// Decides which folders below a path are opened. By default, all are.
 #[derive(Clone, Default)]
-pub struct FolderFilter(Option<Arc<Predicate>>);
+pub struct FolderFilter {
+    folders: Option<Arc<Predicate>>,
+    files: Option<Arc<Predicate>>,
+}
 
 impl FolderFilter {
     /// `is_wanted` gets the path of a folder, relative to the source's. If it refuses one, nothing below is listed.
     pub fn new(is_wanted: impl Fn(&Path) -> bool + Send + Sync + 'static) -> Self {
-        FolderFilter(Some(Arc::new(is_wanted)))
+        FolderFilter { folders: Some(Arc::new(is_wanted)), files: None }
+    }
+
+    /// Also asks `is_wanted` about each folder and file. It gets the relative path, and whether that is a file.
+    #[must_use]
+    pub fn and(self, is_wanted: impl Fn(&Path, bool) -> bool + Clone + Send + Sync + 'static) -> Self {
+        let both = |first: Option<Arc<Predicate>>, is_file| {
+            let is_wanted = is_wanted.clone();
+            let both =
+                move |path: &Path| first.as_ref().is_none_or(|first| first(path)) && is_wanted(path, is_file);
+            Some(Arc::new(both) as Arc<Predicate>)
+        };
+        FolderFilter { folders: both(self.folders, false), files: both(self.files, true) }
+    }
+
+    /// Like [`list_files`], with this filter.
+    pub fn list(&self, root: &Path) -> Result<Vec<FileEntry>> {
+        list(root, self).map(|listing| listing.files)
     }
 
     fn takes(&self, root: &Path, folder: &Path) -> bool {
-        self.0.as_ref().zip(folder.strip_prefix(root).ok()).is_none_or(|(is_wanted, below)| is_wanted(below))
+        self.folders
+            .as_ref()
+            .zip(folder.strip_prefix(root).ok())
+            .is_none_or(|(is_wanted, below)| is_wanted(below))
     }
 
     /// Whether a listing of `root` gets to this folder.
@@ -47,7 +70,7 @@ impl FolderFilter {
 
 impl fmt::Debug for FolderFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "some folders" } else { "all folders" })
+        f.write_str(if self.folders.is_some() { "some folders" } else { "all folders" })
     }
 }
 
@@ -124,6 +147,9 @@ pub fn list(root: &Path, folders: &FolderFilter) -> Result<Listing> {
         return Err(Error::configuration(format!("'{}' is neither a file nor a folder", root.display())));
     }
     list_folder(root, 0, &|folder| folders.takes(root, folder), &mut listing)?;
+    if let Some(is_wanted) = &folders.files {
+        listing.files.retain(|file| file.path.strip_prefix(root).is_ok_and(|below| is_wanted(below)));
+    }
     sort(&mut listing.files);
     Ok(listing)
 }

@@ -20,6 +20,7 @@ mod line_reader;
 mod listing;
 mod open_split;
 mod reader;
+mod sample;
 mod source;
 mod split;
 #[cfg(test)]
@@ -41,6 +42,8 @@ pub use line_buffer::{Line, LineBuffer, LineSpan, LineTooLong, Units};
 pub use listing::is_data;
 pub use listing::{FileEntry, FolderFilter, check_readable, list_files};
 pub use reader::FileReader;
+#[doc(hidden)]
+pub use sample::{TextSample, first_bytes};
 pub use source::Files;
 #[doc(hidden)]
 pub use split::SplitCutter;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::TcpListener;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix_http::error::DispatchError;
@@ -10,14 +11,11 @@ use actix_server::ServerBuilder;
 use actix_service::{ServiceFactoryExt, fn_service, map_config};
 use actix_web::App;
 use actix_web::dev::AppConfig;
-use actix_web::web::{Data, PayloadConfig, to};
+use actix_web::web::{PayloadConfig, ServiceConfig};
 use flott_security::{Accepted, Stream, Tls};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-use super::api::Api;
-use super::gate::serve;
 
 /// Maximum request head read before refusing a plaintext request.
 const HEAD_BYTES_MAX: u64 = 64 << 10;
@@ -25,10 +23,13 @@ const HEAD_BYTES_MAX: u64 = 64 << 10;
 /// Timeout for that read, and for the client to read the response.
 const PARTING: Duration = Duration::from_secs(1);
 
+/// Adds the handlers of an API.
+pub(super) type Handlers = Arc<dyn Fn(&mut ServiceConfig) + Send + Sync>;
+
 /// What a server needs besides the port.
 #[derive(Clone)]
 pub(super) struct Behind {
-    pub api: Data<Api>,
+    pub handlers: Handlers,
     pub tls: Tls,
     pub body_bytes_max: usize,
     pub head_deadline: Duration,
@@ -42,9 +43,8 @@ pub(super) fn listen(
     behind: Behind,
 ) -> io::Result<ServerBuilder> {
     server.listen("flott-rest", listener, move || {
-        let Behind { api, tls, body_bytes_max, head_deadline, idleness } = behind.clone();
-        let app =
-            App::new().app_data(api).app_data(PayloadConfig::new(body_bytes_max)).default_service(to(serve));
+        let Behind { handlers, tls, body_bytes_max, head_deadline, idleness } = behind.clone();
+        let app = App::new().app_data(PayloadConfig::new(body_bytes_max)).configure(&*handlers);
         let http = HttpService::build()
             .keep_alive(idleness)
             .client_request_timeout(head_deadline)

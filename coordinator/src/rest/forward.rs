@@ -47,9 +47,20 @@ pub(super) async fn forward(
     address: &str,
     api: &Api,
 ) -> Result<HttpResponse, ApiError> {
+    let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
+    proxy(request, payload, ("leader", address), path, api).await
+}
+
+/// The same for any server of the cluster, and another path.
+pub(super) async fn proxy(
+    request: &HttpRequest,
+    payload: Payload,
+    (server, address): (&str, &str),
+    path: &str,
+    api: &Api,
+) -> Result<HttpResponse, ApiError> {
     let silence = Duration::from_millis(api.options.idleness_timeout_ms);
     let client = request.peer_addr().map_or_else(|| "1".to_string(), |client| client.to_string());
-    let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
     let mut head = head(request.method(), path, address, &client);
     for name in HANDED_ON {
         if let Some(value) = request.headers().get(&name) {
@@ -65,7 +76,7 @@ pub(super) async fn forward(
     let answer = send(head, body, address, api).await.map_err(|error| {
         match error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_user) {
             true => ApiError::bad_request(format!("The body was interrupted: {error}")),
-            false => ApiError::unavailable(format!("The leader at {address} cannot be reached: {error}")),
+            false => ApiError::unavailable(format!("The {server} at {address} cannot be reached: {error}")),
         }
     })?;
 

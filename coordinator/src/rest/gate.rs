@@ -23,6 +23,7 @@ use super::path::segments;
 use super::probe::probe;
 use super::route::{ProcessPart, Route, SnapshotPart};
 use super::router::route;
+use super::worksheet;
 use crate::journal;
 
 /// Sent with `/config`, so that the dashboard offers only what the caller may do.
@@ -75,6 +76,9 @@ async fn respond(request: &HttpRequest, payload: Payload, api: &Api) -> Result<H
         return answered;
     }
     let person = recognise(request, &api.options)?;
+    if let Some(path) = worksheet::path(request, api) {
+        return worksheet::pass(request, payload, path, &person, api).await;
+    }
     let Some(parts) = parts? else {
         return Err(ApiError::not_found(format!("Not found: {}", request.path())));
     };
@@ -84,8 +88,7 @@ async fn respond(request: &HttpRequest, payload: Payload, api: &Api) -> Result<H
     let mut answered = match answered {
         Ok(()) => pass(request, payload, api, &route, is_change).await,
         Err(error) => {
-            // A client that is still sending would see a broken connection instead of the refusal.
-            let _ = timeout(DISCARD_MAX, payload.all(|chunk| std::future::ready(chunk.is_ok()))).await;
+            discard(payload).await;
             Err(error)
         }
     };
@@ -109,6 +112,11 @@ async fn respond(request: &HttpRequest, payload: Payload, api: &Api) -> Result<H
         api.options.audit.note(request, &person, (api.options.now_ms)(), status, reason);
     }
     answered
+}
+
+/// A client that is still sending would see a broken connection instead of a refusal.
+pub(super) async fn discard(payload: Payload) {
+    let _ = timeout(DISCARD_MAX, payload.all(|chunk| std::future::ready(chunk.is_ok()))).await;
 }
 
 /// Marks a response from the leader, which writes the audit line itself.
@@ -213,7 +221,7 @@ fn preflight(request: &HttpRequest, api: &Api) -> Result<HttpResponse, ApiError>
 }
 
 /// Authenticates the caller. If tokens are configured, refuses a caller without one.
-fn recognise(request: &HttpRequest, options: &RestOptions) -> Result<Person, ApiError> {
+pub(super) fn recognise(request: &HttpRequest, options: &RestOptions) -> Result<Person, ApiError> {
     if options.token.is_none() && options.people.is_none() {
         return Ok(nobody_special("anyone"));
     }
@@ -239,7 +247,10 @@ fn check_role(
     person: &Person,
     options: &RestOptions,
 ) -> Result<(), ApiError> {
-    let needed = needed(method, route, options);
+    require_role(person, needed(method, route, options))
+}
+
+pub(super) fn require_role(person: &Person, needed: Role) -> Result<(), ApiError> {
     if person.role >= needed {
         return Ok(());
     }

@@ -20,6 +20,7 @@
 //! * `page`: the dashboard's files
 //! * `probe`: liveness and readiness probes
 //! * `forward`: a follower proxies requests to the leader; `headers`: how it marks them
+//! * `endpoint`: the server of the SQL gateway; `worksheet`: proxies the dashboard's requests to it
 
 mod answer;
 mod api;
@@ -28,6 +29,8 @@ mod audit;
 mod body;
 mod disposals;
 mod door;
+#[doc(hidden)]
+pub mod endpoint;
 mod entry;
 mod error;
 mod flame_cache;
@@ -49,6 +52,7 @@ mod sampler;
 mod server;
 mod services;
 mod table;
+mod worksheet;
 
 pub use audit::Audit;
 pub(crate) use body::checkpoint_metrics;

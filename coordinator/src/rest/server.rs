@@ -1,6 +1,7 @@
 //! The server's threads, port and shutdown.
 
 use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use tokio::sync::oneshot;
 
 use super::api::Api;
 use super::disposals::Disposals;
-use super::door::{self, Behind};
+use super::door::{self, Behind, Handlers};
+use super::endpoint::{self, Endpoint, Hosted};
 use super::gate::serve;
 use super::keep;
 use super::options::{RestOptions, StartError};
@@ -47,10 +49,6 @@ impl Server {
         let address = listener.local_addr().map_err(StartError::Thread)?;
         check_bound_address(REST_BIND_ADDRESS.key(), address, &options.token).map_err(StartError::Open)?;
         let own = options.advertised_address.clone().filter(|_| options.bind_ports != [0]);
-        let threads = options.threads.max(1);
-        let idleness = Duration::from_millis(options.idleness_timeout_ms);
-        let body_max = usize::try_from(options.content_length_max_bytes).unwrap_or(usize::MAX);
-        let (tls, scheme) = (options.tls.clone(), if options.tls.is_some() { "https" } else { "http" });
         let api = Data::new(Api {
             options,
             services,
@@ -59,20 +57,51 @@ impl Server {
             trends: Trends::default(),
             flames: Default::default(),
         });
+        let (shared, own) = (api.clone(), api.clone());
+        let handlers: Handlers =
+            Arc::new(move |app| _ = app.app_data(shared.clone()).default_service(to(serve)));
+        Self::run(listener, &api.options, handlers, move || {
+            actix_rt::spawn(sampler::run(own.clone()));
+            if let Some(shelf) = own.options.shelf.clone() {
+                actix_rt::spawn(keep::run(own.clone(), shelf));
+            }
+            async move { keep::finish(&own).await }
+        })
+    }
 
+    /// Serves another API with the same TLS, tokens and checks of origin.
+    pub fn start_endpoint(
+        listener: TcpListener,
+        options: RestOptions,
+        endpoint: Arc<dyn Endpoint>,
+    ) -> Result<ServerHandle, StartError> {
+        let hosted = Data::new(Hosted { options: options.clone(), endpoint });
+        let handlers: Handlers =
+            Arc::new(move |app| _ = app.app_data(hosted.clone()).default_service(to(endpoint::serve)));
+        Self::run(listener, &options, handlers, || async {})
+    }
+
+    /// `begin` runs on the server's thread, and returns what is to be done at the end.
+    fn run<End: Future<Output = ()>>(
+        listener: TcpListener,
+        options: &RestOptions,
+        handlers: Handlers,
+        begin: impl FnOnce() -> End + Send + 'static,
+    ) -> Result<ServerHandle, StartError> {
+        let address = listener.local_addr().map_err(StartError::Thread)?;
+        let threads = options.threads.max(1);
+        let idleness = Duration::from_millis(options.idleness_timeout_ms);
+        let body_max = usize::try_from(options.content_length_max_bytes).unwrap_or(usize::MAX);
+        let (tls, scheme) = (options.tls.clone(), if options.tls.is_some() { "https" } else { "http" });
         let (started, start) = std::sync::mpsc::sync_channel(1);
         let thread = thread::Builder::new().name("flott-rest".into()).spawn(move || {
             let system = actix_rt::System::new();
             system.block_on(async move {
-                actix_rt::spawn(sampler::run(api.clone()));
-                if let Some(shelf) = api.options.shelf.clone() {
-                    actix_rt::spawn(keep::run(api.clone(), shelf));
-                }
-                let last = api.clone();
+                let end = begin();
                 let server = match tls {
                     Some(tls) => {
                         let behind = Behind {
-                            api,
+                            handlers,
                             tls,
                             body_bytes_max: body_max,
                             head_deadline: HEAD_DEADLINE,
@@ -89,9 +118,8 @@ impl Server {
                     }
                     None => HttpServer::new(move || {
                         App::new()
-                            .app_data(api.clone())
                             .app_data(actix_web::web::PayloadConfig::new(body_max))
-                            .default_service(to(serve))
+                            .configure(&*handlers)
                     })
                     .workers(threads)
                     .worker_max_blocking_threads(BLOCKING_THREADS_MAX)
@@ -99,6 +127,7 @@ impl Server {
                     .max_connections(CONNECTIONS_MAX)
                     .client_request_timeout(HEAD_DEADLINE)
                     .keep_alive(idleness)
+                    .tcp_nodelay(true)
                     .shutdown_timeout(SHUTDOWN_SECS)
                     .disable_signals()
                     .listen(listener)
@@ -110,7 +139,7 @@ impl Server {
                         if let Err(error) = server.await {
                             tracing::error!(%error, "the REST API has ended");
                         }
-                        keep::finish(&last).await;
+                        end.await;
                     }
                     Err(error) => {
                         let _ = started.send(Err(error));

@@ -149,3 +149,12 @@ pub fn end_on_closed_pipe() {
 fn checked(result: libc::c_int) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
+
+/// The height of the terminal on standard output, if it takes ANSI escapes.
+pub fn terminal_rows() -> Option<usize> {
+    let mut size = libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
+    // SAFETY: the request fills in a `winsize`.
+    let is_terminal = unsafe { libc::ioctl(libc::STDOUT_FILENO, libc::TIOCGWINSZ, &raw mut size) } == 0;
+    let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
+    (is_terminal && !is_dumb && size.ws_row > 0).then_some(size.ws_row.into())
+}

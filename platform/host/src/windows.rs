@@ -110,3 +110,8 @@ pub fn end_on_closed_pipe() {}
 pub fn thread_cpu_time() -> Option<std::time::Duration> {
     None
 }
+
+/// A console need not take ANSI escapes.
+pub fn terminal_rows() -> Option<usize> {
+    None
+}

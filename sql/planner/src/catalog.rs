@@ -27,6 +27,16 @@ pub trait Catalog {
         self.find(name)
     }
 
+    /// As [`find_in`](Self::find_in), for a name that is read with the `options` of a hint.
+    fn find_to_read(
+        &self,
+        name: &ast::ObjectName,
+        view: Option<&ast::ObjectName>,
+        _options: &std::collections::BTreeMap<String, String>,
+    ) -> Result<Object<'_>> {
+        self.find_in(name, view)
+    }
+
     /// As [`function`](Self::function), for a name in the query of `view`.
     fn function_in(&self, name: &str, _view: Option<&ast::ObjectName>) -> Option<&'static str> {
         self.function(name)

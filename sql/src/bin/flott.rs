@@ -17,7 +17,10 @@ fn main() -> ExitCode {
     unsafe {
         match sql_arguments(&words) {
             Some(arguments) => flott_sql::shell::main_with(arguments),
-            None => flott::commands::main(flott_sql::shell::command()),
+            None if words.get(1).is_some_and(|word| word == "sql-gateway") => {
+                flott_sql::gateway::main(&words[1..])
+            }
+            None => flott::commands::main_with(&[flott_sql::shell::command(), flott_sql::gateway::command()]),
         }
     }
 }

@@ -5,6 +5,7 @@ mod entry;
 mod external;
 mod files;
 mod folder;
+pub mod inferred;
 mod memory;
 mod names;
 mod native;

@@ -1,19 +1,23 @@
 //! Finds the objects of one statement for the planner. Each is read once, so the plan and the shipment agree even if
 //! another shell or the server changes it meanwhile.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use flott_dataflow::key::stable_hash;
 use flott_planner::{Catalog, Object, Planner};
 use flott_schema::{Context, Error, Result};
 use flott_syntax::ast::{ObjectName, Spanned};
-use flott_syntax::located;
+use flott_syntax::{ObjectKind, located};
 use flott_types::connector::TableConnector;
 use flott_udf::Declared;
 
 use super::catalogs::Catalogs;
 use super::entry::Entry;
+use super::inferred;
 use super::names::{Database, Path, Space};
+use crate::output::lock;
 use crate::secrets;
 use crate::settings::Resolved;
 
@@ -31,11 +35,13 @@ pub struct Resolver<'a> {
     catalogs: &'a Catalogs,
     found: List,
     asks_servers: bool,
+    /// How many of the found tables are named by a path.
+    inferred: Cell<usize>,
 }
 
 impl<'a> Resolver<'a> {
     pub fn new(catalogs: &'a Catalogs) -> Self {
-        Resolver { catalogs, found: List::default(), asks_servers: true }
+        Resolver { catalogs, found: List::default(), asks_servers: true, inferred: Cell::new(0) }
     }
 
     /// For work that must not wait.
@@ -104,6 +110,34 @@ impl<'a> Resolver<'a> {
         self.assume(entry)
     }
 
+    /// Whether the statement has tables, and names each by the path of its files.
+    pub fn has_only_paths(&self) -> bool {
+        let tables = self.found().filter(|found| found.written.kind() == ObjectKind::Table).count();
+        tables > 0 && tables == self.inferred.get()
+    }
+
+    fn files(&self, files: &str, options: &BTreeMap<String, String>) -> Result<&Entry> {
+        // With other options, the same files may have other columns.
+        let name = if options.is_empty() {
+            files.into()
+        } else {
+            format!("{files}#{:08x}", stable_hash(&format!("{options:?}")) as u32)
+        };
+        let path = Database::initial().path(Space::Relations, &name);
+        if self.known(Space::Relations, &path).is_some() || !self.asks_servers {
+            return self.relation(&path);
+        }
+        if self.catalogs.rehearsal.is_some() && files.trim_start_matches("file://").contains("://") {
+            return Err(Error::user(
+                "--check asks no server for the columns of files; declare the table, as DESCRIBE 'PATH' prints it",
+            ));
+        }
+        let text = inferred::definition(files, options)?;
+        let commands = lock(&self.catalogs.sources).commands("<inferred table>", &text)?;
+        self.inferred.set(self.inferred.get() + 1);
+        self.assume(Entry::parsed(path, &commands, None)?)
+    }
+
     /// System functions come first.
     fn function_entry(&self, name: &str, view: Option<&ObjectName>) -> Option<&Entry> {
         let home = self.home(view);
@@ -125,6 +159,22 @@ impl Catalog for Resolver<'_> {
     fn find_in(&self, name: &ObjectName, view: Option<&ObjectName>) -> Result<Object<'_>> {
         let path = self.home(view).object(Space::Relations, name)?;
         self.relation(&path).map_err(|error| located(name.span(), error))?.object()
+    }
+
+    fn find_to_read(
+        &self,
+        name: &ObjectName,
+        view: Option<&ObjectName>,
+        options: &BTreeMap<String, String>,
+    ) -> Result<Object<'_>> {
+        let path = self.home(view).object(Space::Relations, name)?;
+        // A string could always name a declared table.
+        match inferred::path_in(name)
+            .filter(|_| !matches!(self.catalogs.get(Space::Relations, &path), Ok(Some(_))))
+        {
+            Some(files) => self.files(files, options)?.object(),
+            None => self.find_in(name, view),
+        }
     }
 
     fn function(&self, name: &str) -> Option<&'static str> {

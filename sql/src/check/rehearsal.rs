@@ -183,7 +183,7 @@ impl Rehearsal {
     /// Lets the session do what changes only its memory.
     pub(super) fn dispatch(&mut self, command: &Command) -> Result<()> {
         let output: SharedOutput = Arc::new(Mutex::new(Collector::default()));
-        self.session.dispatch(command, &output, false)
+        self.session.dispatch(command, &output, false).map(drop)
     }
 
     pub(super) fn statement(&mut self, mut command: Command, has_next: bool) {

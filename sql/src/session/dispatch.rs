@@ -4,7 +4,8 @@ use flott_schema::{Error, Result};
 use flott_syntax::ast::Spanned;
 use flott_syntax::{Action, Command, ObjectKind, StatementKind, TableChange, located};
 
-use super::Session;
+use super::{ReadyJob, Session, cluster};
+use crate::catalog::inferred;
 use crate::output::SharedOutput;
 use crate::settings::{self, Resolved};
 use crate::show;
@@ -17,12 +18,13 @@ pub(crate) fn unsupported() -> Error {
 }
 
 impl Session {
+    /// Runs a statement, or returns its job.
     pub(crate) fn dispatch(
         &mut self,
         command: &Command,
         output: &SharedOutput,
         has_next: bool,
-    ) -> Result<()> {
+    ) -> Result<Option<ReadyJob>> {
         let settings = self.settings.resolve()?;
         self.catalogs.configure(self.settings.pairs()?);
         // Catalogs need these too. Between two SETs they may be incomplete.
@@ -33,9 +35,34 @@ impl Session {
             settings.configure_storage()?;
         }
         match &command.action {
-            Action::Plain(StatementKind::Query(_)) => self.select(command, settings, output, has_next),
+            Action::Plain(StatementKind::Query(query)) => {
+                self.select(query, command, settings, output, has_next).map(Some)
+            }
+            Action::Writes(writes) => self.write(writes, command, settings, has_next).map(Some),
+            _ => self.dispatch_without_job(command, settings, output).map(|()| None),
+        }
+    }
+
+    fn dispatch_without_job(
+        &mut self,
+        command: &Command,
+        settings: Resolved,
+        output: &SharedOutput,
+    ) -> Result<()> {
+        match &command.action {
             Action::Plain(statement) => self.dispatch_plain(statement, &settings, output),
-            Action::Writes(writes) => self.write(writes, command, settings, has_next),
+            Action::DescribeFiles(..) | Action::ShowJobs | Action::StopJob { .. }
+                if self.catalogs.rehearsal.is_some() =>
+            {
+                Ok(())
+            }
+            Action::DescribeFiles(path, options) => {
+                show::document(&inferred::definition(path, options)?, output)
+            }
+            Action::ShowJobs => cluster::show_jobs(&settings, output),
+            Action::StopJob { id, with_savepoint, with_drain } => {
+                cluster::stop_job(id, *with_savepoint, *with_drain, &settings, output)
+            }
             Action::Explain(inner) => self.explain(inner, &settings, output),
             Action::ExplainRestore(path, inner) => {
                 self.explain_restore(path, (inner, &command.text), settings, output)

@@ -1,26 +1,30 @@
-//! Plans and launches the jobs of statements.
+//! Plans the jobs of statements.
 
-use flott::internal::{Launch, PreparedJob, ProcessRole, ResultReader};
+use std::sync::{Arc, Mutex};
+
+use flott::internal::{JobControl, Launch, PreparedJob, ProcessRole};
 use flott_planner::Plan;
 use flott_schema::Result;
 use flott_schema::config::options;
+use flott_syntax::ast::Query;
 use flott_syntax::{Action, Command, Write};
 use flott_types::connector::Changelog;
 
-use super::Session;
+use super::limit::{self, Limited};
+use super::{ReadyJob, Session};
 use crate::catalog::Resolver;
 use crate::ddl::NewTables;
-use crate::output::{Heading, ResultSink, SharedOutput, lock};
-use crate::remote::{self, RemoteSink};
+use crate::output::{Heading, ResultSink, SharedOutput};
+use crate::remote::RemoteSink;
 use crate::restore::{self, Restore};
-use crate::settings::Resolved;
+use crate::settings::{RESULT_MODE, Resolved};
 use crate::statement::{Statement, job};
 use crate::{shipment, show};
 
 /// Hive's sink gives this warning itself.
 const FILE_CONNECTORS: [&str; 2] = ["filesystem", "iceberg"];
 
-fn is_client() -> Result<bool> {
+pub fn is_client() -> Result<bool> {
     Ok(matches!(ProcessRole::of_this_process()?, ProcessRole::Client(_)))
 }
 
@@ -45,7 +49,9 @@ impl Session {
     pub(super) fn explain(&self, action: &Action, settings: &Resolved, output: &SharedOutput) -> Result<()> {
         let resolver = &Resolver::new(&self.catalogs);
         self.assume_tables(action, resolver, settings)?;
-        let plan = Statement { action, text: "", resolver }.bind(&settings.planner)?.plan()?;
+        let statement = Statement { action, text: "", resolver };
+        let batch = if let Action::Writes(_) = action { None } else { self.for_files(&statement, settings)? };
+        let plan = statement.bind(&batch.as_ref().unwrap_or(settings).planner)?.plan()?;
         self.warn_about(&plan, false);
         show::document(&plan.explain(), output)
     }
@@ -101,7 +107,7 @@ impl Session {
         command: &Command,
         mut settings: Resolved,
         has_next: bool,
-    ) -> Result<()> {
+    ) -> Result<ReadyJob> {
         let resolver = &Resolver::new(&self.catalogs);
         let new_tables = NewTables::prepare(writes, &self.catalogs, resolver, &settings, true)?;
         if let Some(path) = &self.settings.savepoint {
@@ -116,18 +122,34 @@ impl Session {
         }
         let job = job(&plan, &statement.name(&self.catalogs.current), &settings, RemoteSink)?;
         new_tables.keep()?;
-        self.launch(job, false, None)
+        Ok(self.ready(job, &plan, resolver))
+    }
+
+    /// A first look at files wants the final rows, so such a query is a batch job unless a mode is set.
+    fn for_files(&self, statement: &Statement<'_>, settings: &Resolved) -> Result<Option<Resolved>> {
+        let is_for_files = |settings: &Resolved| {
+            let is_bound = statement.bind(&settings.planner).is_ok();
+            statement.resolver.has_only_paths().then_some(is_bound)
+        };
+        if settings.has_mode || is_for_files(settings).is_none() {
+            return Ok(None);
+        }
+        let mut batch = self.settings.clone();
+        batch.set(options::RUNTIME_MODE.key(), "batch")?;
+        Ok(Some(batch.resolve()?).filter(|batch| is_for_files(batch) == Some(true)))
     }
 
     pub(super) fn select(
         &self,
+        query: &Query,
         command: &Command,
-        mut settings: Resolved,
+        settings: Resolved,
         output: &SharedOutput,
         has_next: bool,
-    ) -> Result<()> {
+    ) -> Result<ReadyJob> {
         let resolver = &Resolver::new(&self.catalogs);
         let statement = Statement { action: &command.action, text: &command.text, resolver };
+        let mut settings = self.for_files(&statement, &settings)?.unwrap_or(settings);
         // Rows that were shown cannot be taken back, and a restart would repeat them.
         settings.engine.set(options::RESTART_STRATEGY.key(), "none")?;
         if is_client()? {
@@ -135,45 +157,49 @@ impl Session {
             settings.engine.set_option(&options::CHECKPOINTING_TOLERABLE_FAILURES, i32::MAX as u32)?;
         }
         let (plan, name) = (self.plan(&statement, &mut settings)?, statement.name(&self.catalogs.current));
-        self.warn_about(&plan, has_next);
         let heading = Heading {
             columns: plan.columns().to_vec(),
             zone: settings.planner.zone,
             is_stream: !settings.planner.is_batch,
             is_updating: plan.changelog() != Changelog::Append,
+            shows_changes: settings
+                .engine
+                .text(RESULT_MODE)
+                .is_some_and(|mode| !mode.eq_ignore_ascii_case("table")),
             is_document: false,
         };
-        let ran = if is_client()? {
-            let job = job(&plan, &name, &settings, RemoteSink)?;
-            self.launch(job, true, Some(&mut remote::decoder(heading, output)))
-        } else {
-            self.launch(job(&plan, &name, &settings, ResultSink::new(heading, output.clone()))?, true, None)
+        let (control, rows_left) =
+            (JobControl::default(), limit::of(query).filter(|_| !plan.is_bounded() && !heading.is_updating));
+        self.warn_about(&plan, has_next && rows_left.is_none());
+        let output =
+            Arc::new(Mutex::new(Limited { output: output.clone(), rows_left, control: control.clone() }));
+        let job = match is_client()? {
+            true => job(&plan, &name, &settings, RemoteSink)?,
+            false => job(&plan, &name, &settings, ResultSink::new(heading.clone(), output.clone()))?,
         };
-        let ended = lock(output).end(ran.is_ok());
-        ran.and(ended)
+        let ready = self.ready(job, &plan, resolver);
+        Ok(ReadyJob {
+            result: Some((heading, output)),
+            control,
+            launch: Launch { is_quiet: true, ..ready.launch },
+            is_bounded: ready.is_bounded || rows_left.is_some(),
+            ..ready
+        })
     }
 
-    fn launch(&self, job: PreparedJob, shows_rows: bool, reader: Option<ResultReader<'_>>) -> Result<()> {
-        let is_quiet = shows_rows || !self.is_shell;
-        let launch = Launch { is_self_contained: true, is_quiet, leaves_signals: !self.is_shell };
-        let hosts = self.catalogs.functions.used_hosts();
-        let program = match hosts.as_ref().inspect(|hosts| hosts.end_planning()) {
-            Some(hosts) if is_client()? => hosts.program_with_files()?,
-            _ => None,
-        };
-        let result = job.uploading(program.as_deref().map(Into::into)).run_reading(launch, reader);
-        hosts.inspect(|hosts| hosts.stop());
-        let result = result?;
-        // Without the summary, nothing else would say that rows are missing.
-        for vertex in result.vertices.iter().filter(|_| is_quiet) {
-            let dropped = [(vertex.late_records_dropped, "late"), (vertex.undecodable_records, "unreadable")];
-            self.warn(
-                dropped
-                    .iter()
-                    .filter(|(rows, _)| *rows > 0)
-                    .map(|(rows, why)| format!("{why} rows dropped: {rows}")),
-            );
+    fn ready(&self, job: PreparedJob, plan: &Plan, resolver: &Resolver) -> ReadyJob {
+        ReadyJob {
+            job,
+            launch: Launch {
+                is_self_contained: true,
+                is_quiet: !self.is_shell,
+                leaves_signals: !self.is_shell,
+            },
+            hosts: self.catalogs.functions.used_hosts(),
+            result: None,
+            has_only_paths: resolver.has_only_paths(),
+            control: JobControl::default(),
+            is_bounded: plan.is_bounded(),
         }
-        Ok(())
     }
 }

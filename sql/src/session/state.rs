@@ -8,6 +8,7 @@ use flott_schema::{Error, ErrorKind, Result};
 use flott_syntax::{Action, Command, StatementKind, located};
 use flott_types::connector::TableConnector;
 
+use super::ReadyJob;
 use crate::catalog::Catalogs;
 use crate::jars::Jars;
 use crate::output::{Collector, Outcome, SharedOutput, lock};
@@ -22,7 +23,7 @@ pub struct Session {
     /// The shell shows warnings and progress, and cancels jobs on Ctrl-C.
     pub(crate) is_shell: bool,
     pub(crate) is_detached: bool,
-    /// Set for `--check`, which collects warnings.
+    /// Set for `--check` and the gateway, which collect warnings.
     pub(crate) heard: Option<Mutex<Vec<String>>>,
 }
 
@@ -106,16 +107,27 @@ impl Session {
     }
 
     fn run(&mut self, command: &Command, output: &SharedOutput, has_next: bool) -> Result<()> {
-        let ran = flott_udf::with_linker(self.catalogs.functions.linker(), || {
+        let Some(job) = self.prepare(command, output, has_next)? else { return Ok(()) };
+        job.run().map(|warnings| self.warn(warnings)).map_err(|error| match error.kind() {
+            ErrorKind::Cancelled => error,
+            _ => located(command.span, error),
+        })
+    }
+
+    /// Runs a statement, or returns its job.
+    pub(crate) fn prepare(
+        &mut self,
+        command: &Command,
+        output: &SharedOutput,
+        has_next: bool,
+    ) -> Result<Option<ReadyJob>> {
+        let job = flott_udf::with_linker(self.catalogs.functions.linker(), || {
             self.dispatch(command, output, has_next)
         });
         if let Some(hosts) = self.catalogs.functions.used_hosts() {
             hosts.end_planning();
         }
-        ran.map_err(|error| match error.kind() {
-            ErrorKind::Cancelled => error,
-            _ => located(command.span, error),
-        })
+        job.map_err(|error| located(command.span, error))
     }
 
     /// Parses a script, which errors call `name`.

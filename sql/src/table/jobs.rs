@@ -261,6 +261,7 @@ impl TableResult {
                 zone: settings.planner.zone,
                 is_stream: !settings.planner.is_batch,
                 is_updating: plan.changelog() != Changelog::Append,
+                shows_changes: true,
                 is_document: false,
             };
             let (job, rows) = table.tables.job(session, &settings, plan, "result")?;

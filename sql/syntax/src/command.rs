@@ -61,6 +61,14 @@ pub enum Action {
     /// `ANALYZE TABLE`
     Analyze(ObjectName),
     DescribeFunction(ObjectName),
+    /// `DESCRIBE 'path'`, with the options of its hint.
+    DescribeFiles(String, BTreeMap<String, String>),
+    ShowJobs,
+    StopJob {
+        id: String,
+        with_savepoint: bool,
+        with_drain: bool,
+    },
     AddJar(String),
     RemoveJar(String),
     ShowJars,

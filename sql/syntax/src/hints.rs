@@ -68,7 +68,7 @@ pub(crate) fn rewrite(tokens: &[TokenWithSpan]) -> Parsed<Vec<TokenWithSpan>> {
         let word = match before_name(&rewritten) {
             Some(before) if is_word(before, &["INTO", "OVERWRITE"]) => SINK_OPTIONS,
             Some(before)
-                if is_word(before, &["FROM", "JOIN"])
+                if is_word(before, &["FROM", "JOIN", "DESCRIBE", "DESC"])
                     || matches!(before.token, Token::Comma | Token::LParen) =>
             {
                 // The library expects table hints after the alias.
@@ -93,7 +93,9 @@ pub(crate) fn rewrite(tokens: &[TokenWithSpan]) -> Parsed<Vec<TokenWithSpan>> {
 /// The token before the qualified name that ends `tokens`.
 fn before_name(tokens: &[TokenWithSpan]) -> Option<&TokenWithSpan> {
     let pair = tokens.rchunks_exact(2).find(|pair| pair[0] != Token::Period)?;
-    (matches!(pair[1].token, Token::Word(_)) && !is_word(&pair[1], &["SELECT"])).then_some(&pair[0])
+    (matches!(pair[1].token, Token::Word(_) | Token::SingleQuotedString(_))
+        && !is_word(&pair[1], &["SELECT"]))
+    .then_some(&pair[0])
 }
 
 /// The number of tokens in a leading `[FOR SYSTEM_TIME AS OF time] [[AS] alias [(columns)]]`.

@@ -11,7 +11,7 @@ const AS_FUNCTION: &str = "call the model from a Python or Java function";
 const RUN_IT: &str = "run the INSERT itself; its snapshots hold its plan";
 
 /// By their first words.
-const STATEMENTS: [(&str, &str); 17] = [
+const STATEMENTS: [(&str, &str); 15] = [
     ("TABLE", "write SELECT * FROM the table"),
     ("CLEAR", "press Ctrl-L"),
     ("CREATE OR ALTER VIEW", "write CREATE OR REPLACE VIEW"),
@@ -20,13 +20,11 @@ const STATEMENTS: [(&str, &str); 17] = [
     ("TRUNCATE", REWRITE),
     ("MERGE", "INSERT INTO a table with a PRIMARY KEY"),
     ("UPSERT", "INSERT INTO a table with a PRIMARY KEY"),
-    ("STOP", "use the command `flott stop`"),
     ("SOURCE", "name the file with -f or -i"),
     ("COMPILE AND EXECUTE PLAN", RUN_IT),
     ("COMPILE PLAN", RUN_IT),
     ("EXECUTE PLAN", RUN_IT),
     ("SHOW PROCEDURES", "docs/book/iceberg.md lists those that CALL can run"),
-    ("SHOW JOBS", "use the command `flott list`"),
     ("GRANT", "Flink has no privileges either"),
     ("CREATE INDEX", "Flink has no indexes either; create it in the database"),
 ];

@@ -227,6 +227,11 @@ fn statement(p: &mut Parser) -> Parsed<Action> {
         "REPLACE" => create::replace(p)?,
         "DROP" => create::drop_object(p)?,
         "ALTER" => alter::alter(p)?,
+        "SHOW" if p.eat("JOBS") => Action::ShowJobs,
+        "STOP" => {
+            let (id, with_savepoint) = (p.need("JOB").and_then(|()| p.string())?, p.eat("WITH SAVEPOINT"));
+            Action::StopJob { id, with_savepoint, with_drain: with_savepoint && p.eat("WITH DRAIN") }
+        }
         "SHOW" => show::show(p)?,
         "DESCRIBE" | "DESC" => show::describe(p)?,
         "EXPLAIN" if p.eat("RESTORE") => {

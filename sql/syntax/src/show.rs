@@ -9,6 +9,13 @@ use crate::cursor::{Cursor, Parsed, fail};
 use crate::{Action, Listing, Management, NameFilter, ObjectKind, StatementKind, partitions};
 
 pub(crate) fn describe(p: &mut Parser) -> Parsed<Action> {
+    if matches!(p.peek_token_ref().token, Token::SingleQuotedString(_)) {
+        let path = p.string()?;
+        return Ok(Action::DescribeFiles(
+            path,
+            if p.eat("WITH") { p.options()? } else { Default::default() },
+        ));
+    }
     if let Some(action) = managed(p, "EXTENDED", |_, is_extended| Ok(Management::Describe { is_extended }))? {
         return Ok(action);
     }

@@ -100,6 +100,11 @@ impl Sources {
         self.0.get(number).map(|(name, text)| (&**name, &**text))
     }
 
+    /// Frees a text that no definition refers to.
+    pub fn forget(&mut self, number: usize) {
+        self.0.get_mut(number).map(std::mem::take);
+    }
+
     /// The number that the next text will have.
     pub fn next_number(&self) -> usize {
         self.0.len()

@@ -219,7 +219,7 @@ fn what_flink_has_is_no_typo() {
         "UPDATE sink SET n = 1",
         "DELETE FROM sink",
         "TRUNCATE TABLE sink",
-        "STOP JOB 'a' WITH SAVEPOINT",
+        "DESCRIBE JOB 'a'",
         "SHOW PROCEDURES",
         "SET 'table.exec.emit.early-fire.enabled' = 'true'",
         "SELECT * FROM orders /*+ OPTIONS('scan.auto-commit' = 'true') */",

@@ -80,3 +80,10 @@ impl<T: Record> BlockFormat for AvroContainer<T> {
         Ok(ContainerDecoder::new(self.reader.clone()))
     }
 }
+
+impl Schema {
+    /// The schema in the header of an Avro file.
+    pub fn of_container(file: impl std::io::Read) -> Result<Schema> {
+        Ok(header::Header::read(file).map_err(flott_schema::Error::bad_input)?.schema)
+    }
+}

@@ -4,7 +4,7 @@
 //! `canonical`: the fingerprint. `normal`: the text that Java writes.
 
 mod canonical;
-pub(crate) mod graph;
+pub mod graph;
 mod inline;
 mod normal;
 mod parse;
@@ -99,7 +99,8 @@ impl Schema {
         self.0.fingerprint
     }
 
-    pub(crate) fn graph(&self) -> &Graph {
+    #[doc(hidden)]
+    pub fn graph(&self) -> &Graph {
         &self.0.graph
     }
 }

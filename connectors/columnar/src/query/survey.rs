@@ -26,6 +26,12 @@ pub struct ColumnSurvey {
 }
 
 impl Survey {
+    /// The columns of a file.
+    pub fn schema(kind: impl Kind, path: &Path, length: u64) -> Result<arrow_schema::SchemaRef> {
+        let file = InputFile::open(path).map_err(|error| Error::io("cannot open the file", error))?;
+        without_panic(|| Ok(kind.open(file, length)?.schema().clone()))
+    }
+
     /// `counts_distinct` may cost a small read for each column.
     pub fn of(
         kind: impl Kind,

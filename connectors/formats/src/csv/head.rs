@@ -1,5 +1,7 @@
 //! What precedes the records of a file: Excel's `sep=` line, titles and a header.
 
+use std::collections::HashSet;
+
 use flott_connectors::bad_record::{Undecodable, excerpt};
 use flott_connectors::csv::Fields;
 use flott_connectors::files::{Head, Misfit};
@@ -8,7 +10,7 @@ use super::{Csv, CsvDecoder};
 use crate::columns::Rows;
 
 /// Lines searched for a header.
-const HEAD_LINES: usize = 20;
+pub const HEAD_LINES: usize = 20;
 /// Lines after it that must be records.
 const CHECKED_LINES: usize = 3;
 
@@ -59,6 +61,9 @@ impl CsvDecoder {
         if csv.has_header == Some(false) {
             return Ok(begin);
         }
+        if csv.is_strict && csv.has_header == Some(true) {
+            return self.require_header(names, head, begin);
+        }
         let mut fields = Fields::default();
         let mut first = None;
         for (at, line) in head.lines.iter().enumerate().skip(begin) {
@@ -101,6 +106,50 @@ impl CsvDecoder {
             None => Ok(begin),
         }
     }
+
+    /// Finds the first record that has all names.
+    fn require_header(&mut self, names: &[String], head: Head<'_>, begin: usize) -> Result<usize, String> {
+        let (mut fields, mut fewest) = (Fields::default(), None::<Vec<&String>>);
+        for (at, line) in head.lines.iter().enumerate().skip(begin) {
+            if fields.add(&self.csv.dialect, &String::from_utf8_lossy(line.bytes), b"\n").is_err() {
+                fields.reset();
+                continue;
+            }
+            let filled = fields.iter().enumerate().filter(|(_, field)| !field.trim().is_empty());
+            let Some((last, _)) = filled.last().filter(|_| !fields.is_open()) else { continue };
+            let own = column_names(fields.iter());
+            let place = |name: &String| {
+                own.iter()
+                    .position(|one| one == name)
+                    .or_else(|| own.iter().position(|one| one.eq_ignore_ascii_case(name)))
+            };
+            if let Some(positions) = names.iter().map(place).collect::<Option<Vec<_>>>() {
+                self.width = positions.iter().copied().fold(last, usize::max) + 1;
+                (self.positions, self.has_detected_header) = (positions, true);
+                return Ok(at + 1);
+            }
+            let missing = names.iter().filter(|name| place(name).is_none()).collect();
+            fewest = fewest.into_iter().chain([missing]).min_by_key(Vec::len);
+        }
+        match fewest.iter().flatten().next() {
+            Some(name) => {
+                Err(format!("the header has no column `{name}`; all files of a table need its columns"))
+            }
+            None => Ok(head.lines.len()),
+        }
+    }
+}
+
+/// The columns of a header. An empty name becomes `column3`, and a repeated one `name_2`.
+pub fn column_names<'a>(header: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut taken = HashSet::new();
+    let name = |(at, field): (usize, &str)| {
+        let words = Vec::from_iter(field.split_whitespace()).join(" ");
+        let stem = if words.is_empty() { format!("column{}", at + 1) } else { words };
+        let mut names = std::iter::once(stem.clone()).chain((2..).map(|number| format!("{stem}_{number}")));
+        names.find(|name| taken.insert(name.clone())).unwrap_or_default()
+    };
+    header.enumerate().map(name).collect()
 }
 
 /// The field with this name; without an exact match, the only one that differs in case, spaces and punctuation.

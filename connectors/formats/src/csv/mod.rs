@@ -10,7 +10,9 @@ use flott_connectors::csv::{Dialect, Marks};
 use flott_connectors::dates::DateOrder;
 use flott_schema::Result;
 use flott_types::{Column, Type};
+pub(crate) use head::{HEAD_LINES, column_names};
 pub use read::CsvDecoder;
+pub use write::is_formula;
 
 use super::Declared;
 use super::json::Numbers;
@@ -37,6 +39,11 @@ pub struct Csv {
     trims: bool,
     empty_is_null: bool,
     ignores_extra_fields: bool,
+    /// Whether a header must name all columns, and a value may lose no digit.
+    is_strict: bool,
+    escapes_formulas: bool,
+    /// Whether a row of totals is skipped or read. If neither is chosen, it is an error.
+    skips_totals: Option<bool>,
     /// Whether to write what earlier releases wrote, rather than Flink's bytes.
     is_legacy: bool,
     numbers: Numbers,
@@ -91,6 +98,11 @@ impl Csv {
             trims,
             empty_is_null: format.flag("empty-string-as-null")?,
             ignores_extra_fields: format.flag("ignore-trailing-unmappable")?,
+            is_strict: format.flag("strict")?,
+            skips_totals: options
+                .boolean(&key("skip-totals"))?
+                .or((!format.flag("strict")?).then_some(false)),
+            escapes_formulas: format.flag("escape-formulas")?,
             is_legacy,
             numbers: Numbers { has_plain_decimals: is_legacy || !is_scientific, is_legacy },
             marks: options
@@ -106,8 +118,16 @@ impl Csv {
     }
 }
 
+/// Whether a first field marks a row of totals, which a sum would count again.
+pub(crate) fn is_total(field: &str) -> bool {
+    const LABELS: [&str; 9] =
+        ["total", "totals", "subtotal", "grand total", "sum", "summe", "gesamt", "totale", "totaal"];
+    let word = field.trim_matches(['"', ' ', ':']);
+    LABELS.iter().any(|label| label.eq_ignore_ascii_case(word))
+}
+
 /// A character, or its escape sequence in Java.
-fn character(text: &str) -> Option<char> {
+pub(crate) fn character(text: &str) -> Option<char> {
     let code = |digits: &str, radix| char::from_u32(u32::from_str_radix(digits, radix).ok()?);
     let character = match text.strip_prefix('\\') {
         None | Some("") => text.parse().ok()?,

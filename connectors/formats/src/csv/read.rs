@@ -5,8 +5,9 @@ use flott_connectors::dates::{NO_CENTURY, doubt, iso_date, lacks_century};
 use flott_dataflow::columnar::RowKind;
 use flott_types::Type;
 
-use super::Csv;
+use super::{Csv, is_total};
 use crate::columns::{Builder, Rows};
+use crate::infer::loses_digits;
 use crate::quick::{Scalars, find};
 
 pub struct CsvDecoder {
@@ -75,6 +76,7 @@ impl CsvDecoder {
         if self.fields.is_open()
             || csv.dialect.escape.is_some()
             || csv.trims
+            || csv.skips_totals != Some(false) && is_total(&text[..find(bytes, 0, delimiter, delimiter)])
             || is_blank()
             || csv.has_comments && bytes[0] == b'#'
         {
@@ -100,7 +102,8 @@ impl CsvDecoder {
             column.pad(row);
             let is_plain = end > start
                 && null.is_none_or(|null| null.as_bytes() != &bytes[start..end])
-                && (has_points || !column.ty.is_numeric());
+                && (has_points || !column.ty.is_numeric())
+                && !(csv.is_strict && loses_digits(&text[start..end], &column.ty));
             if !is_plain || self.scalars.push(text, start, end, column).is_none() {
                 column.align();
                 csv.value(&text[start..end], is_quoted, column).ok()?;
@@ -129,6 +132,9 @@ impl CsvDecoder {
         self.fields.add(&csv.dialect, text, terminator).map_err(|stray| self.after_quote(stray))?;
         if self.fields.is_open() {
             return if csv.is_multiline { Ok(false) } else { Err(self.unfinished()) };
+        }
+        if csv.skips_totals != Some(false) && self.fields.iter().next().is_some_and(is_total) {
+            return csv.skips_totals.ok_or_else(|| format!("this looks like a row of totals; set '{}skip-totals' = 'true' to drop such rows, or 'false' to read them", csv.prefix));
         }
         self.record(rows).map(|()| true)
     }
@@ -190,6 +196,9 @@ impl Csv {
             column.null();
             return Ok(());
         }
+        if self.is_strict && loses_digits(text.trim_ascii(), &column.ty) {
+            return Err(column.misfit(text) + ", since digits would be lost");
+        }
         let is_respelled = self.marks == Marks::Comma && column.ty.is_numeric();
         if !is_respelled && column.parse(text).is_some() { Ok(()) } else { self.unusual_value(text, column) }
     }
@@ -242,6 +251,8 @@ impl Csv {
             format!("; {NO_CENTURY}")
         } else if doubt(text).is_some() {
             format!("; set '{prefix}day-first' = 'true' if the day comes before the month, or else 'false'")
+        } else if self.is_strict {
+            "; declare the table with another type (DESCRIBE 'PATH' prints its CREATE TABLE)".into()
         } else {
             String::new()
         }

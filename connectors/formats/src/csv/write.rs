@@ -10,11 +10,17 @@ use crate::columns::Cells;
 /// Longer text is always quoted. Java counts UTF-16 units.
 const UNQUOTED_MAX: usize = 24;
 
+/// Whether a spreadsheet may evaluate this text. A `'` before it prevents that.
+pub fn is_formula(text: &str) -> bool {
+    text.starts_with(['\t', '\r', '\n'])
+        || text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠'])
+}
+
 impl Csv {
     /// Appends the first line of a file, if there is to be a header.
     pub fn header(&self, cells: &Cells, out: &mut String) -> Result<()> {
         for (at, name) in cells.names.iter().enumerate().filter(|_| self.has_header == Some(true)) {
-            self.field(name, out)?;
+            self.text(name, out)?;
             out.push(if at + 1 < cells.names.len() { self.dialect.delimiter } else { '\n' });
         }
         Ok(())
@@ -42,7 +48,7 @@ impl Csv {
             }
             match column.ty {
                 _ if column.is_null(row) => out.push_str(self.null.as_deref().unwrap_or("")),
-                Type::String => self.field(column.text(row), out).at(place)?,
+                Type::String => self.text(column.text(row), out).at(place)?,
                 Type::Timestamp(_) | Type::TimestampLtz(_) if is_usual => quoted_time(column, row, out),
                 Type::Date | Type::Time(_) if quotes_dates => quoted_time(column, row, out),
                 _ if is_usual
@@ -56,6 +62,8 @@ impl Csv {
                     self.spell(column, row, scratch).at(place)?;
                     if self.is_bare(&column.ty, scratch) {
                         out.push_str(scratch);
+                    } else if !column.ty.is_numeric() {
+                        self.text(scratch, out).at(place)?;
                     } else {
                         self.field(scratch, out).at(place)?;
                     }
@@ -114,6 +122,14 @@ impl Csv {
             }
         }
         Ok(())
+    }
+
+    #[inline]
+    fn text(&self, text: &str, out: &mut String) -> Result<()> {
+        match self.escapes_formulas && is_formula(text) {
+            true => self.field(&format!("'{text}"), out),
+            false => self.field(text, out),
+        }
     }
 
     #[inline]

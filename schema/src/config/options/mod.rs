@@ -7,6 +7,7 @@ mod checkpointing;
 mod cluster;
 mod coordinator;
 mod demand;
+mod gateway;
 mod history;
 mod job;
 mod kubernetes;
@@ -25,6 +26,7 @@ pub use checkpointing::*;
 pub use cluster::*;
 pub use coordinator::*;
 pub use demand::*;
+pub use gateway::*;
 pub use history::*;
 pub use job::*;
 pub use kubernetes::*;
@@ -42,7 +44,7 @@ pub use yarn::*;
 use super::option::{AnyOption, OptionGroup};
 
 /// The options by subject, in the order in which they are documented.
-pub(super) fn groups() -> [&'static OptionGroup; 17] {
+pub(super) fn groups() -> [&'static OptionGroup; 18] {
     [
         &coordinator::GROUP,
         &worker::GROUP,
@@ -57,6 +59,7 @@ pub(super) fn groups() -> [&'static OptionGroup; 17] {
         &restart::GROUP,
         &scaling::GROUP,
         &rest::GROUP,
+        &gateway::GROUP,
         &history::GROUP,
         &security::GROUP,
         &yarn::GROUP,

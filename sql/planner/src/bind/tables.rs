@@ -65,7 +65,7 @@ impl Binder<'_> {
             Some(rel) => (rel, Vec::new()),
             None => match planner
                 .catalog
-                .find_in(name, self.views.last())
+                .find_to_read(name, self.views.last(), &options)
                 .map_err(|error| located(span, error))?
             {
                 Object::Table(table) => {

@@ -265,7 +265,8 @@ impl Binder<'_> {
             // As a scan it might fail for other reasons than as a lookup.
             TableFactor::Table { name, version: Some(_), .. } => {
                 if self.named.iter().all(|(other, _)| other != last_name(name))
-                    && let Err(error) = self.planner.catalog.find_in(name, self.views.last())
+                    && let Err(error) =
+                        self.planner.catalog.find_to_read(name, self.views.last(), &Default::default())
                 {
                     self.record(located(name.span(), error));
                 }
@@ -299,7 +300,8 @@ impl Binder<'_> {
         if let TableFactor::Table { name, args: None, .. } = factor {
             (table, path) = (last_name(name), qualifiers(name));
             if self.named.iter().all(|(other, _)| other != table)
-                && let Ok(Object::Table(found)) = self.planner.catalog.find_in(name, self.views.last())
+                && let Ok(Object::Table(found)) =
+                    self.planner.catalog.find_to_read(name, self.views.last(), &Default::default())
             {
                 path = qualifiers(&found.name);
                 fields.extend(found.columns.iter().map(|column| match &column.kind {

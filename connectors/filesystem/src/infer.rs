@@ -1,0 +1,163 @@
+//! The table for a file, a folder or a pattern that nobody has declared.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use flott_avro::Schema;
+use flott_columnar::{Orc, Parquet, Survey};
+use flott_connectors::files::{Compression, FileEntry, FolderFilter, InputFile, TextSample, first_bytes};
+use flott_formats::infer;
+use flott_schema::{Context, Error, Result};
+use flott_types::connector::TableInfo;
+use flott_types::{Column, Type};
+
+use crate::partitions::{DEFAULT_NAME, unescape};
+use crate::pattern::{self, Glob};
+use crate::warehouse::HIVE_NULL;
+
+const SAMPLE_FILES: usize = 8;
+/// Of all files together.
+const SAMPLE_BYTES: usize = 1 << 20;
+
+type Options = BTreeMap<String, String>;
+
+/// Reads a sample. The given `options` stand, and settle what is ambiguous.
+pub fn infer(path: &str, mut options: Options) -> Result<TableInfo> {
+    let (root, mut filter) =
+        (Glob::split(path).filter(|_| !Path::new(path).exists()), FolderFilter::default());
+    options.extend(root.map(|(_, glob)| (pattern::OPTION.into(), glob.into())));
+    if let Some(text) = options.get(pattern::OPTION) {
+        filter = Glob::narrow(
+            filter,
+            Glob::parse(text).ok_or_else(|| Error::user(format!("'{text}' is not {}", pattern::WANTED)))?,
+        );
+    }
+    let root = root.map_or(path, |(root, _)| root);
+    let files = Vec::from_iter(filter.list(Path::new(root))?.into_iter().filter(|file| file.length > 0));
+    // With the first and the last file, between which a schema has had the most time to change.
+    let count = files.len().min(SAMPLE_FILES);
+    let sampled = Vec::from_iter((0..count).map(|at| &files[at * (files.len() - 1) / (count - 1).max(1)]));
+    let first = *sampled
+        .first()
+        .ok_or_else(|| Error::bad_input(format!("'{path}' is empty, or no file matches it")))?;
+    let format = match options.get("format") {
+        Some(format) => format.to_lowercase(),
+        None => common_format(first, &sampled)?.into(),
+    };
+    let texts = |options: &Options| -> Result<Vec<TextSample>> {
+        let read = |file: &&FileEntry| {
+            TextSample::read(&file.path, SAMPLE_BYTES / count, options.get("encoding").map(String::as_str))
+        };
+        sampled
+            .iter()
+            .map(|file| {
+                read(file).map(|one| TextSample { is_all: one.is_all && count == files.len(), ..one })
+            })
+            .collect()
+    };
+    let mut columns = match &*format {
+        "csv" => infer::csv(&texts(&options)?, &mut options)?,
+        "json" => infer::json(
+            &texts(&options)?,
+            options.get("json.ignore-parse-errors").is_some_and(|flag| flag == "true"),
+        )?,
+        _ => common_schema(&format, first, &sampled)?,
+    };
+    let stored = columns.len();
+    columns.extend(partitions(Path::new(root), &files, &columns));
+    if format == "avro" {
+        options.entry("avro.timestamp_mapping.legacy".into()).or_insert("false".into());
+    }
+    options.extend(
+        [("connector", "filesystem"), ("path", root), ("format", &format)]
+            .map(|(key, value)| (key.into(), value.into())),
+    );
+    Ok(TableInfo {
+        name: path.into(),
+        partitioned_by: (stored..columns.len()).collect(),
+        columns,
+        options,
+        ..TableInfo::default()
+    })
+}
+
+/// By its extension, or else by its first bytes.
+fn format_of(file: &FileEntry) -> Result<&'static str> {
+    let is_compressed = Compression::of_path(&file.path) != Compression::None;
+    let name = file.path.to_string_lossy().to_lowercase();
+    Ok(match name.rsplit('.').nth(is_compressed.into()) {
+        Some("csv" | "tsv") => "csv",
+        Some("json" | "jsonl" | "ndjson") => "json",
+        Some("parquet") => "parquet",
+        Some("avro") => "avro",
+        Some("orc") => "orc",
+        _ => match first_bytes(&file.path, 64)?.trim_ascii_start() {
+            [b'P', b'A', b'R', b'1', ..] => "parquet",
+            [b'O', b'b', b'j', 1, ..] => "avro",
+            [b'O', b'R', b'C', rest @ ..] if rest.contains(&0) => "orc",
+            [b'{', ..] | [b'[', b'{', ..] | [0xef, 0xbb, 0xbf, b'{', ..] => "json",
+            _ => "csv",
+        },
+    })
+}
+
+fn differs(one: &FileEntry, other: &FileEntry, what: &str) -> Error {
+    let (one, other) = (one.path.display(), other.path.display());
+    Error::bad_input(format!(
+        "'{one}' and '{other}' have different {what}; choose files of one kind with a pattern, or use CREATE TABLE"
+    ))
+}
+
+fn common_format(first: &FileEntry, files: &[&FileEntry]) -> Result<&'static str> {
+    let format = format_of(first)?;
+    for file in files {
+        if format_of(file)? != format {
+            return Err(differs(first, file, "formats"));
+        }
+    }
+    Ok(format)
+}
+
+fn common_schema(format: &str, first: &FileEntry, files: &[&FileEntry]) -> Result<Vec<Column>> {
+    let schema = |FileEntry { path, length, .. }: &FileEntry| match format {
+        "parquet" => infer::arrow(Survey::schema(Parquet::default(), path, *length)?.fields()),
+        "orc" => infer::arrow(Survey::schema(Orc, path, *length)?.fields()),
+        "avro" => infer::avro(&Schema::of_container(std::io::BufReader::new(InputFile::open(path)?))?),
+        _ => Err(Error::user(format!(
+            "the columns of the format '{format}' cannot be inferred; use CREATE TABLE"
+        ))),
+    };
+    let of = |file: &FileEntry| schema(file).at(|| format!("'{}'", file.path.display()));
+    let columns = of(first)?;
+    for file in &files[1..] {
+        let own = of(file)?;
+        if own.len() != columns.len() || !own.iter().all(|column| columns.contains(column)) {
+            return Err(differs(first, file, "columns"));
+        }
+    }
+    Ok(columns)
+}
+
+/// The columns that all files have in folders named `KEY=VALUE`.
+fn partitions(root: &Path, files: &[FileEntry], stored: &[Column]) -> Vec<Column> {
+    let mut folders =
+        Vec::from_iter(files.iter().filter_map(|file| file.path.strip_prefix(root).ok()?.parent()));
+    folders.dedup();
+    let pairs = |folder: &Path| {
+        let pairs = folder.iter().filter_map(|name| name.to_str()?.split_once('='));
+        Vec::from_iter(pairs.map(|(key, value)| (unescape(key), unescape(value))))
+    };
+    let all = Vec::from_iter(folders.into_iter().map(pairs));
+    let column = |(key, _): &(String, String)| {
+        let values = all.iter().map(|pairs| Some(&*pairs.iter().find(|(own, _)| own == key)?.1));
+        let mut values = values.collect::<Option<Vec<_>>>()?;
+        values.retain(|value| ![DEFAULT_NAME, HIVE_NULL].contains(value));
+        Some(Column::new(key, infer::plain_type(&values).unwrap_or(Type::String)))
+    };
+    all.first()
+        .into_iter()
+        .flatten()
+        .filter(|(key, _)| stored.iter().all(|column| column.name != *key))
+        .filter_map(column)
+        .collect()
+}

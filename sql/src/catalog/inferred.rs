@@ -1,0 +1,48 @@
+//! Tables that are named by the path of their files, as in `FROM 'orders.csv'`.
+
+use std::collections::BTreeMap;
+
+use flott_schema::{Error, Result};
+use flott_syntax::ast::ObjectName;
+use flott_types::Column;
+
+use super::text::{quoted, with_clauses};
+use crate::secrets;
+
+/// The path, if the name is written as a string.
+pub fn path_in(name: &ObjectName) -> Option<&str> {
+    let [only] = &name.0[..] else { return None };
+    only.as_ident().filter(|ident| ident.quote_style == Some('\'')).map(|ident| &*ident.value)
+}
+
+/// The `CREATE TABLE` for the files.
+pub fn definition(path: &str, options: &BTreeMap<String, String>) -> Result<String> {
+    let in_home = path
+        .strip_prefix("~/")
+        .zip(std::env::home_dir())
+        .map(|(rest, home)| home.join(rest).display().to_string());
+    let mut table =
+        flott_filesystem::infer(in_home.as_deref().unwrap_or(path), options.clone()).map_err(with_advice)?;
+    table.options.values_mut().for_each(|value| *value = secrets::escape(value));
+    let mut stems = path.rsplit('/').filter_map(|part| part.split(['.', '*', '?', '[']).next());
+    let name = stems.find(|stem| !stem.is_empty()).unwrap_or("files");
+    let columns =
+        Vec::from_iter(table.columns.iter().map(|Column { name, ty }| format!("{} {ty}", quoted(name))));
+    let mut head = format!("CREATE TABLE {} (\n  {}\n)", quoted(name), columns.join(",\n  "));
+    if !table.partitioned_by.is_empty() {
+        let keys = Vec::from_iter(table.partitioned_by.iter().map(|at| quoted(&table.columns[*at].name)));
+        head += &format!("\nPARTITIONED BY ({})", keys.join(", "));
+    }
+    Ok(with_clauses(&head, None, &table.options) + ";")
+}
+
+/// Says where an option goes, if the error suggests one.
+pub fn with_advice(error: Error) -> Error {
+    match error.to_string() {
+        text if ["'csv.", "'encoding'"].iter().any(|option| text.contains(option)) => Error::new(
+            error.kind(),
+            format!("{text}\noptions follow the path: 'PATH' /*+ OPTIONS('key' = 'value') */"),
+        ),
+        _ => error,
+    }
+}

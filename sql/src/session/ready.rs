@@ -1,0 +1,61 @@
+//! The job of a planned statement. It needs no session, so several can run beside one.
+
+use std::sync::{Arc, Mutex};
+
+use flott::internal::{JobControl, Launch, PreparedJob};
+use flott_hosts::Hosts;
+use flott_schema::{ErrorKind, Result};
+
+use super::is_client;
+use super::limit::Limited;
+use crate::catalog::inferred;
+use crate::output::{Heading, Output, SharedOutput, lock};
+use crate::remote;
+
+pub struct ReadyJob {
+    pub(super) job: PreparedJob,
+    pub(super) launch: Launch,
+    pub(super) hosts: Option<Arc<Hosts>>,
+    /// Of a query.
+    pub(super) result: Option<(Heading, Arc<Mutex<Limited>>)>,
+    pub(super) has_only_paths: bool,
+    pub control: JobControl,
+    pub is_bounded: bool,
+}
+
+impl ReadyJob {
+    pub fn heading(&self) -> Option<&Heading> {
+        self.result.as_ref().map(|(heading, _)| heading)
+    }
+
+    /// Runs it to its end, and returns warnings.
+    pub fn run(self) -> Result<Vec<String>> {
+        let ReadyJob { job, launch, hosts, result, has_only_paths, control, .. } = self;
+        let program = match &hosts {
+            Some(hosts) if is_client()? => hosts.program_with_files()?,
+            _ => None,
+        };
+        let job = job.uploading(program.as_deref().map(Into::into)).controlled_by(control);
+        let ran = match &result {
+            Some((heading, output)) if is_client()? => job.run_reading(
+                launch,
+                Some(&mut remote::decoder(heading.clone(), &(output.clone() as SharedOutput))),
+            ),
+            _ => job.run(launch),
+        };
+        hosts.inspect(|hosts| hosts.stop());
+        let is_at_limit = result.as_ref().is_some_and(|(_, output)| lock(output).is_full());
+        let vertices = match ran {
+            Err(error) if is_at_limit && error.kind() == ErrorKind::Cancelled => Ok(Vec::new()),
+            Err(error) if has_only_paths => Err(inferred::with_advice(error)),
+            ran => ran.map(|ran| ran.vertices),
+        };
+        let ended = result.map_or(Ok(()), |(_, output)| lock(&output).end(vertices.is_ok()));
+        // Without the summary, nothing else would say that rows are missing.
+        let dropped = vertices?
+            .into_iter()
+            .flat_map(|one| [(one.late_records_dropped, "late"), (one.undecodable_records, "unreadable")]);
+        let dropped = dropped.filter(|(rows, _)| launch.is_quiet && *rows > 0);
+        ended.map(|()| dropped.map(|(rows, why)| format!("{why} rows dropped: {rows}")).collect())
+    }
+}

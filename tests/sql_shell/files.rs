@@ -1,0 +1,152 @@
+//! Files without a `CREATE TABLE`.
+
+use tempfile::TempDir;
+
+use super::sql;
+use crate::process::{Ended, root, run};
+
+struct Folder(TempDir);
+
+impl Folder {
+    fn with(files: &[(&str, &[u8])]) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, content) in files {
+            std::fs::create_dir_all(folder.path().join(name).parent().unwrap()).unwrap();
+            std::fs::write(folder.path().join(name), content).unwrap();
+        }
+        Folder(folder)
+    }
+
+    fn run(&self, script: &str) -> Ended {
+        run(sql(&["-p", "1", "-o", "csv", "-e", script]).current_dir(self.0.path()))
+    }
+
+    #[track_caller]
+    fn refuses(&self, script: &str, parts: &[&str]) {
+        let error = self.run(script).failed_with(1);
+        assert!(parts.iter().all(|part| error.contains(part)), "{error}");
+    }
+}
+
+#[test]
+fn a_file_as_a_spreadsheet_saves_it_is_the_same_table() {
+    let clean = "zip,city,price,day\n01067,Köln,1234.5,2026-01-13\n20095,,2.0,2026-02-01\n";
+    let wide = Vec::from_iter(
+        format!("\u{feff}{}", clean.replace(',', "\t")).encode_utf16().flat_map(u16::to_le_bytes),
+    );
+    for saved in [
+        clean.as_bytes(),
+        &wide,
+        "\u{feff}Orders;;;\r\n;;;\r\nzip;city;price;day\r\n01067;Köln;1.234,50;13.01.2026\r\n;;;\r\n20095;;2;01.02.2026\r\n".as_bytes(),
+        "sep=|\rzip|city|price|day|\r01067|Köln|1,234.50|1/13/2026|\r20095||2.00|2/1/2026|".as_bytes(),
+    ] {
+        let folder = Folder::with(&[("orders.csv", saved)]);
+        let definition = folder.run("DESCRIBE 'orders.csv'").succeeded().replace("result\n", "").replace('"', "");
+        assert_eq!(folder.run(&format!("{definition} SELECT * FROM orders; SELECT * FROM 'orders.csv'")).succeeded(), clean.repeat(2));
+    }
+}
+
+#[test]
+fn an_option_settles_what_is_ambiguous() {
+    let folder = Folder::with(&[("a.csv", b"city,day\nK\xf6ln,01/02/2026\n")]);
+    folder
+        .refuses("SELECT * FROM 'a.csv'", &["not valid UTF-8", "'encoding' = 'windows-1252'", "/*+ OPTIONS"]);
+    let query = "SELECT a.*, b.`day` AS settled FROM 'a.csv' /*+ OPTIONS('encoding' = 'latin1') */ a,
+        'a.csv' /*+ OPTIONS('encoding' = 'latin1', 'csv.day-first' = 'true') */ b";
+    assert_eq!(folder.run(query).succeeded(), "city,day,settled\nKöln,01/02/2026,2026-02-01\n");
+    assert!(
+        folder
+            .run("DESCRIBE 'a.csv' /*+ OPTIONS('encoding' = 'latin1') */")
+            .succeeded()
+            .contains("`day` STRING")
+    );
+}
+
+#[test]
+fn a_row_after_the_sample_that_does_not_fit_is_an_error() {
+    let rows = format!("1,2026-01-01 10:00:00,{}\n", "x".repeat(1000)).repeat(1100);
+    for (last, named) in [
+        ("2.5,,", "2.5"),
+        ("007,,", "007"),
+        ("n/a,,", "n/a"),
+        ("1,2026-01-01 10:00:00.5,", "00.5"),
+        ("1", "found 1"),
+    ] {
+        let folder = Folder::with(&[("a.csv", format!("n,t,s\n{rows}{last}\n").as_bytes())]);
+        folder.refuses("SELECT SUM(n), MAX(t) FROM 'a.csv'", &["a.csv", "1102", named]);
+    }
+}
+
+#[test]
+fn folders_and_patterns_have_partitions_and_refuse_files_of_another_kind() {
+    let folder = Folder::with(&[
+        ("d/day=2026-01-01/a.csv", b"n,s\n1,a\n"),
+        ("d/day=2026-01-02/b.csv", b"s,n\nb,2\n"),
+        (
+            "d/more.json",
+            b"{\"u\":{\"tags\":[1,2.5]},\"any\":1}\n{\"any\":[true],\"at\":\"2026-01-01T10:00:00\"}",
+        ),
+    ]);
+    assert_eq!(
+        folder.run("SELECT * FROM 'd/**/*.csv' WHERE `day` > DATE '2026-01-01'").succeeded(),
+        "n,s,day\n2,b,2026-01-02\n"
+    );
+    assert_eq!(folder.run("SELECT SUM(n) AS n FROM 'd/*/*'").succeeded(), "n\n3\n");
+    assert_eq!(
+        folder.run("SELECT u.tags[2] AS t, `any`, `at` FROM 'd/*'").succeeded(),
+        "t,any,at\n2.5,1,\n,[true],2026-01-01 10:00:00\n"
+    );
+    folder.refuses("SELECT * FROM 'd'", &["different formats", "pattern"]);
+    folder.refuses("SELECT * FROM 'd/*.csv'", &["no file matches"]);
+    folder.refuses("INSERT INTO 'd/day=2026-01-01' VALUES (1, 'a')", &[]);
+}
+
+#[test]
+fn files_of_other_programs_bring_their_schemas() {
+    for file in ["columnar/testdata/duckdb.parquet", "columnar/testdata/zlib.orc"] {
+        let rows = run(sql(&["-o", "json", "-e", &format!("SELECT * FROM 'connectors/{file}' LIMIT 2")])
+            .current_dir(root()))
+        .succeeded();
+        assert_eq!(rows.lines().filter(|line| line.contains("\"id\":")).count(), 2, "{rows}");
+    }
+}
+
+#[test]
+fn formulas_are_escaped_on_request() {
+    let query = "SELECT '=1+1' AS `@a`, -5 AS n, 'a-b' AS s";
+    assert_eq!(
+        run(&mut sql(&["-o", "csv", "--escape-formulas", "-e", query])).succeeded(),
+        "'@a,n,s\n'=1+1,-5,a-b\n"
+    );
+    let options = "'connector' = 'filesystem', 'path' = 'out', 'format' = 'csv', 'csv.header' = 'true', 'csv.escape-formulas' = 'true'";
+    let script = format!("CREATE TABLE t WITH ({options}) AS {query}; SELECT * FROM 'out'");
+    assert_eq!(Folder::with(&[]).run(&script).succeeded(), "'@a,n,s\n'=1+1,-5,a-b\n");
+}
+
+#[test]
+fn avro_has_its_logical_types_and_a_recursive_column_is_named() {
+    let (folder, row) =
+        (Folder::with(&[]), "SELECT 1.50 AS d, DATE '2026-01-02' AS t, ARRAY[MAP['k', 1]] AS a");
+    folder
+        .run(&format!(
+            "CREATE TABLE t WITH ('connector' = 'filesystem', 'path' = 'out', 'format' = 'avro') AS {row}"
+        ))
+        .succeeded();
+    assert_eq!(folder.run("SELECT * FROM 'out'").succeeded(), "d,t,a\n1.50,2026-01-02,[{k=1}]\n");
+    folder.refuses(
+        &format!("DESCRIBE '{}/connectors/avro/testdata/orders.null.avro'", root().display()),
+        &["`lines`", "CREATE TABLE"],
+    );
+}
+
+#[test]
+fn a_row_of_totals_is_not_counted_unasked() {
+    let folder = Folder::with(&[("a.csv", b"id,n\n1,2\n2,3\nTotal,5\n")]);
+    folder.refuses("SELECT SUM(n) FROM 'a.csv'", &["'csv.skip-totals'"]);
+    for (skips, wanted) in [(true, "n,id\n5,2\n"), (false, "n,id\n10,Total\n")] {
+        let query = format!(
+            "SELECT SUM(n) AS n, MAX(id) AS id FROM 'a.csv' /*+ OPTIONS('csv.skip-totals' = '{skips}') */"
+        );
+        assert_eq!(folder.run(&query).succeeded(), wanted);
+    }
+}
