@@ -19,7 +19,7 @@ export default defineConfig({
   },
   server: {
     proxy: {
-      '^/(config|overview|jobs|taskmanagers|jobmanager|coordinators)(/|\\?|$)': {
+      '^/(config|overview|jobs|taskmanagers|jobmanager|coordinators|sql-gateway)(/|\\?|$)': {
         target: coordinator,
         changeOrigin: true,
         // A coordinator lets pages of its own origin change something, and this one stands in for it.

@@ -40,11 +40,12 @@ export class Cluster {
     };
   }
 
-  /** One coordinator, and two workers with four slots each. */
+  /** One coordinator, the SQL gateway, and two workers with four slots each. */
   static async start(): Promise<Cluster> {
     const folder = await mkdtemp(join(tmpdir(), 'flott-page-'));
-    const [rest, control] = [await freePort(), await freePort()];
+    const [rest, control, gateway] = [await freePort(), await freePort(), await freePort()];
     const flags = [`rest.port=${rest}`, `coordinator.port=${control}`, `coordinator.data-dir=${folder}/data`];
+    flags.push('sql-gateway.endpoint.rest.address=localhost', `sql-gateway.endpoint.rest.port=${gateway}`);
     const cluster = new Cluster(folder, `127.0.0.1:${rest}`, flags.flatMap(pair => ['-D', pair]));
     await run('mkdir', [join(folder, 'conf')]);
     await writeFile(join(folder, 'conf/workers'), 'localhost\nlocalhost\n');

@@ -9,6 +9,7 @@ import { Cluster } from './views/cluster';
 import { Job } from './views/job';
 import { Jobs } from './views/jobs';
 import { Logs } from './views/logs';
+import { Worksheet } from './worksheet/view';
 import { duration } from './words';
 import './page.css';
 
@@ -41,6 +42,7 @@ function Page() {
           <span class="quiet">history server</span>
         ) : (
           <>
+            {tab('sql', 'Worksheet')}
             {tab('cluster', 'Cluster')}
             {tab('logs', 'Logs')}
           </>
@@ -56,6 +58,8 @@ function Page() {
           <Job key={name} id={name} query={query} config={config} />
         ) : view === 'jobs' ? (
           <Jobs />
+        ) : view === 'sql' ? (
+          <Worksheet />
         ) : view === 'cluster' ? (
           <Cluster />
         ) : view === 'logs' ? (
