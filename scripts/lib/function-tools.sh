@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # What the tests of users' functions need. Each command makes it once, in the cache.
 #
-#   scripts/lib/function-tools.sh python     prints a folder with pyarrow and pandas for python3
+#   scripts/lib/function-tools.sh python     prints a folder with pyarrow and pandas for python3, or with the packages named after it
 #   scripts/lib/function-tools.sh jar        prints a jar of the tests' functions, compiled against Apache Flink's jars
 #   scripts/lib/function-tools.sh answers    writes Flink's answers to the tests' java.sql into java.jsonl
 #
@@ -43,6 +43,7 @@ build_jar() {
 
 case ${1:-} in
   python)
+    [ $# = 1 ] || PACKAGES=("${@:2}")
     version=$(python3 --version 2>&1) || left_out "there is no python3"
     make_once install_packages <<<"$version ${PACKAGES[*]}"
     echo "$made" ;;

@@ -1,35 +1,14 @@
 //! `examples/apps/search`, started as a user does, but with the shared search server.
 
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::process::Command;
 
 use serde_json::{Value, json};
 
+use super::{Running, get};
 use crate::process::{Started, flott_path, root, run};
 use crate::servers::sql::eventually;
 use crate::servers::{fetch, script, search};
-
-/// Stops the application also if the test fails, since its database is in another process group.
-struct Running(Option<Started>);
-
-impl Running {
-    fn interrupt(&mut self) -> Option<crate::process::Ended> {
-        self.0.take().inspect(|started| started.signal_group(libc::SIGINT)).map(Started::wait)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        if let Some(ended) = self.interrupt() {
-            eprintln!("{ended:?}");
-        }
-    }
-}
-
-fn get(page: SocketAddr, path: &str) -> String {
-    let agent = ureq::Agent::config_builder().proxy(None).build().new_agent();
-    agent.get(format!("http://{page}{path}")).call().unwrap().body_mut().read_to_string().unwrap()
-}
 
 #[test]
 fn the_page_follows_the_database_until_ctrl_c_stops_all() {
@@ -40,12 +19,8 @@ fn the_page_follows_the_database_until_ctrl_c_stops_all() {
     command.env("FLOTT_BIN", flott_path()).env("SEARCH_URL", index.url()).env("SEARCH_INDEX", &index.name);
     command.env("POSTGRES_PORT", database.port().to_string()).env("PAGE_PORT", page.port().to_string());
     let mut running = Running(Some(Started::new(&mut command)));
-    let line_with = |text: &str| {
-        let started = running.0.as_ref().unwrap();
-        std::iter::repeat_with(|| started.next_line()).find(|line| line.contains(text)).unwrap()
-    };
-    line_with(&format!("http://{page}"));
-    let example = line_with("UPDATE");
+    running.line_with(&format!("http://{page}"));
+    let example = running.line_with("UPDATE");
     let shell = |line: &str| run(Command::new("sh").args(["-c", line])).succeeded();
     let change = |sql: &str| shell(&format!("{} -c \"{sql}\"", example.split_once(" -c ").unwrap().0));
     let found = |words: &str, field: &str| {
