@@ -1,9 +1,13 @@
 #!/usr/bin/env bash
-# Makes the archive to ship, flott-VERSION-linux-ARCH.tar.gz, and beside it the executable's line tables. Prints the archive's path.
+# Makes the archive to ship, flott-VERSION-linux-ARCH.tar.gz, and beside it the Python wheel and the executable's line tables.
+# Prints the archive's path.
 #
-# usage: scripts/dist.sh [FOLDER]     where they go; default: dist/ of this project
+# usage: scripts/dist.sh [FOLDER]                where they go; default: dist/ of this project
+#        scripts/dist.sh --executable [FOLDER]   makes only FOLDER/flott
 case "${1:-}" in
   -h | --help) sed -n '2,/^case/{/^#/s/^# \{0,1\}//p}' "$0"; exit 0 ;;
+  --executable) only=executable; shift ;;
+  *) only= ;;
 esac
 if [ $# -gt 1 ] || [[ ${1:-} = -* ]]; then echo "usage: scripts/dist.sh [FOLDER]" >&2; exit 2; fi
 
@@ -31,10 +35,11 @@ mkdir -p "$top"/{bin,scripts/lib,examples,deploy,docs}
 objcopy --only-keep-debug --compress-debug-sections=zlib "$CARGO_TARGET_DIR/release/flott" "$work/$name.debug"
 # Flott's own symbols stay, for flame graphs and backtraces. Those of libraries are 15 MB.
 objcopy --strip-all --wildcard --keep-symbol='*flott*' "--add-gnu-debuglink=$work/$name.debug" "$CARGO_TARGET_DIR/release/flott" "$top/bin/flott"
+[ -z "$only" ] || { mv "$top/bin/flott" "$output/"; exit 0; }
 ln -s flott "$top/bin/flott-sql"
 cp -R deploy/conf "$top/"
 cp -R deploy/{systemd,grafana} "$top/deploy/"
-cp scripts/{start-cluster,stop-cluster,rolling-upgrade,coordinator,worker,yarn-session}.sh "$top/scripts/"
+cp scripts/{start-cluster,stop-cluster,rolling-upgrade,coordinator,worker,sql-gateway,yarn-session}.sh "$top/scripts/"
 cp scripts/lib/cluster.sh "$top/scripts/lib/"
 cp -R examples/*.sql examples/data "$top/examples/"
 cp -R docs/book "$top/docs/"
@@ -47,5 +52,11 @@ bytes=$(stat -c %s "$top/bin/flott")
 tar -C "$work" --owner=0 --group=0 --numeric-owner --sort=name -czf "$work/$name.tar.gz" "$name"
 chmod -x "$work/$name.debug"
 mv "$work/$name.tar.gz" "$work/$name.debug" "$output/"
+if python3 -m pip --version >/dev/null 2>&1; then
+  FLOTT_BIN=$top/bin/flott python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$output" ./python >&2
+  say "the wheel is in $output"
+else
+  say "the wheel is left out, since pip is missing (Debian, Ubuntu: python3-pip)"
+fi
 say "bin/flott has $bytes bytes. It needs glibc ${glibc#GLIBC_} or later, and $libraries"
 echo "$output/$name.tar.gz"

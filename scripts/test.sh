@@ -87,12 +87,13 @@ has_python_checkers() {
 lint_python() {
   local checkers folder
   has_python_checkers || return 0
-  for folder in benches/availability benches/databases benches/sql examples/apps/* scripts/lib/clickhouse sql/hosts/python/flott_host; do
+  for folder in benches/availability benches/clients benches/databases benches/sql examples/apps/* scripts/lib/clickhouse sql/hosts/python/flott_host; do
     compgen -G "$folder/*.py" >/dev/null || continue
     "$checkers/bin/ruff" check --quiet --isolated --no-cache --line-length 140 --target-version py310 --select E,F,W,I,B,UP \
       --config "src = ['$folder']" "$folder"
-    PYTHONPATH=$checkers python3 -m mypy --strict --no-error-summary --cache-dir "$checkers/cache/$folder" "$folder"
+    MYPYPATH=examples/apps/common PYTHONPATH=$checkers python3 -m mypy --strict --no-error-summary --cache-dir "$checkers/cache/$folder" "$folder"
   done
+  (cd python && "$checkers/bin/ruff" check --quiet --no-cache && PYTHONPATH=$checkers python3 -m mypy --no-error-summary --cache-dir "$checkers/cache/python")
 }
 
 # Each test reports its own skip. Only CI stops here, before the long build.
@@ -113,7 +114,7 @@ install_test_tools() {
 # Downloads wait for the network, so they run beside the build. A test that misses its server says why.
 fetch_servers() {
   local script
-  for script in kafka hadoop schema-registry flink-client s3-server postgres mysql search clickhouse mongodb redis hbase hive iceberg; do
+  for script in kafka hadoop schema-registry flink-client flink-gateway-clients s3-server postgres mysql search clickhouse mongodb redis hbase hive iceberg; do
     "scripts/lib/$script.sh" fetch || true
   done
   MYSQL_SERVER=mariadb scripts/lib/mysql.sh fetch || true
@@ -184,7 +185,7 @@ check_dashboard() {
   # The built dashboard is checked in for users without Node.
   diff -rq coordinator/dashboard "$work/dashboard" \
     || fail "coordinator/dashboard is older than its sources; run: cd coordinator/web && npm run build"
-  browser_tests browser/real.test.ts
+  browser_tests browser/real.test.ts browser/worksheet.test.ts
 }
 step_web() {
   [ -e "$work/web" ] || { check_dashboard; return; }

@@ -1,0 +1,158 @@
+"""A session: its tables, functions and settings."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+import threading
+from collections.abc import Callable, Mapping, Sequence
+
+from . import frames as staging
+from .errors import Error
+from .functions import Columns, Function, module_of
+from .jobs import Job
+from .tables import Table
+from .text import bind, identifier, literal, rows_as_query, with_tables
+
+LOOPBACK = r"(https?://)?(localhost|127\.[\d.]+|\[::1\])(:\d+)?/?"
+
+
+def connect(
+    address: str | None = None, *, token: str | None = None, settings: Mapping[str, object] | None = None, frames_folder: str | None = None
+) -> Connection:
+    """Opens a session. Its jobs run on the cluster at `address` (HOST:PORT,..), or else on this machine.
+
+    `settings` are as for SET. `frames_folder` is where data frames are stored for workers on other hosts.
+    """
+    pairs = {key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in (settings or {}).items()}
+    return Connection(address, {**pairs, **({"security.token": token} if token else {})}, frames_folder)
+
+
+class Connection:
+    """Made by `connect`. Threads may share it."""
+
+    def __init__(self, address: str | None, settings: Mapping[str, str], frames_folder: str | None) -> None:
+        # Imported here, since its own imports are most of the time of `import flott`.
+        from .gateway import Gateway
+
+        is_local = not address or all(re.fullmatch(LOOPBACK, one.strip()) for one in address.split(","))
+        defaults = {"table.dml-sync": "true", "python.client.executable": sys.executable}
+        if is_local:
+            defaults |= {"python.executable": sys.executable, "python.pythonpath": os.pathsep.join(map(os.path.abspath, sys.path))}
+        self.address, self._gateway = address, Gateway(address, {**defaults, **settings})
+        self._frames_folder = frames_folder or (str(self._gateway.folder) if is_local else None)
+        # What the definitions of the session read.
+        self._kept: dict[object, Table] = {}
+        self._lock = threading.RLock()
+        if address:
+            self._gateway.command("list")
+
+    def __enter__(self) -> Connection:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def is_closed(self) -> bool:
+        return not self._gateway.close.alive
+
+    def close(self) -> None:
+        """Ends the session and its queries. Jobs that were submitted to a cluster go on."""
+        self._gateway.close()
+
+    def sql(self, script: str, parameters: Sequence[object] = (), /, **frames: object) -> Table:
+        """Runs statements, and waits for their jobs. A query at the end is only checked: it runs each time its rows are read.
+
+        Each `?` stands for one of `parameters`. `frames` are data frames or tables, by their names in the script.
+        """
+        script = bind(script, parameters)
+        if not frames:
+            return self._run(script)
+        tables = {name: self.from_frame(frame) for name, frame in frames.items()}
+        with self._lock:
+            views = []
+            try:
+                for name, one in tables.items():
+                    self._run(f"CREATE TEMPORARY VIEW {identifier(name)} AS {one.query}")
+                    views.append(name)
+                result = self._run(script)
+            finally:
+                for name in views:
+                    self._run(f"DROP TEMPORARY VIEW {identifier(name)}")
+        result.query = with_tables(result.query, {name: one.query for name, one in tables.items()})
+        result._inputs = list(tables.values())
+        return result
+
+    def _run(self, script: str) -> Table:
+        with self._gateway.execute(script, plan_only=True) as operation:
+            heads = [page.head for page in operation.pages("PLAIN_TEXT") if "results" in page.head]
+        rows = [tuple(row["fields"]) for head in heads for row in head["results"]["data"]]
+        query = heads[0]["flott"]["query"]
+        result = Table(self, query or rows_as_query([column["name"] for column in heads[0]["results"]["columns"]], rows))
+        result._head, result._rows = heads[0], None if query else rows
+        return result
+
+    def submit(self, script: str, parameters: Sequence[object] = (), /, *, from_savepoint: str | None = None) -> Job:
+        """Starts the INSERT or statement set that ends `script`, and does not wait for its end."""
+        settings = {"table.dml-sync": "false" if self.address else "true"}
+        if from_savepoint:
+            settings["execution.state-recovery.path"] = from_savepoint if ":/" in from_savepoint else os.path.abspath(from_savepoint)
+        return Job._started_by(self._gateway.execute(bind(script, parameters), settings, plan_only=True), is_embedded=not self.address)
+
+    def jobs(self) -> list[Job]:
+        """The cluster's jobs that have not ended."""
+        return [Job(self._gateway, one["jid"]) for one in self._gateway.command("list")["jobs"]]
+
+    def job(self, id: str) -> Job:
+        """The cluster's job whose id begins so."""
+        return Job(self._gateway, self._gateway.command("info", "--", id)["jid"])
+
+    def table(self, *path: str) -> Table:
+        """A table or view, by its name, or by catalog, database and name."""
+        return self._run(f"SELECT * FROM {'.'.join(map(identifier, path))}")
+
+    def from_frame(self, frame: object) -> Table:
+        """A copy of a pandas or polars frame, of Arrow data, or of a dict of columns."""
+        if isinstance(frame, Table):
+            return frame._of(self)
+        if self._frames_folder is None:
+            raise Error("workers on other hosts cannot read this frame; connect with frames_folder=, a folder that they all see")
+        file = staging.StoredFrame(frame, self._frames_folder)
+        return Table(self, f"SELECT * FROM {literal(file.path)}", [file])
+
+    def register(self, name: str, frame: object) -> None:
+        """Makes a frame or table a temporary view."""
+        source = self.from_frame(frame)
+        self._run(f"CREATE OR REPLACE TEMPORARY VIEW {identifier(name)} AS {source.query}")
+        self._kept[name] = source
+
+    def udf(
+        self, returns: str, *, columns: Columns = "arrow", name: str | None = None, deterministic: bool = True
+    ) -> Callable[[Function], Function]:
+        """A decorator that makes a function callable in SQL. `returns` is a SQL type.
+
+        It gets and returns whole `columns`: arrays of "arrow", or series of "pandas" or "polars". With None, single values.
+        """
+        if not isinstance(returns, str):
+            raise TypeError('udf needs the SQL type of the result, as in @udf("DOUBLE")')
+
+        def register(function: Function) -> Function:
+            # The module's name is a part of the plan, which a savepoint holds.
+            own = identifier(name or function.__name__)
+            file = self._gateway.folder / f"flott_udf_{own.lower().encode().hex()}.py"
+            file.write_text(module_of(function, returns, columns, deterministic))
+            # Python tells a changed file only by its size and whole seconds.
+            for compiled in file.parent.glob(f"__pycache__/{file.stem}.*"):
+                compiled.unlink()
+            with self._lock:
+                files = self._gateway.request("GET", self._gateway.session).head["properties"].get("python.files", "")
+                files = ",".join(dict.fromkeys(filter(None, [*files.split(","), str(file)])))
+                self._run(
+                    f"SET 'python.files' = {literal(files)}; DROP TEMPORARY SYSTEM FUNCTION IF EXISTS {own};"
+                    f"CREATE TEMPORARY SYSTEM FUNCTION {own} AS '{file.stem}.function' LANGUAGE PYTHON"
+                )
+            return function
+
+        return register

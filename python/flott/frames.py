@@ -1,0 +1,35 @@
+"""Data frames as input. Jobs run in other processes, so a frame is stored as a Parquet file."""
+
+import contextlib
+import os
+import weakref
+from typing import Any
+
+from .optional import library
+
+ROW_GROUP_ROWS = 1 << 18
+
+
+def remove(path: str, owner: int) -> None:
+    with contextlib.suppress(FileNotFoundError):
+        if os.getpid() == owner:
+            os.remove(path)
+
+
+class StoredFrame:
+    """The file lasts as long as this object."""
+
+    def __init__(self, frame: Any, folder: str) -> None:
+        self.path = os.path.abspath(os.path.join(folder, f"frame-{os.urandom(8).hex()}.parquet"))
+        weakref.finalize(self, remove, self.path, os.getpid())
+        kinds = {(kind.__module__.partition(".")[0], kind.__name__) for kind in type(frame).__mro__}
+        if kinds & {("polars", "DataFrame"), ("polars", "LazyFrame")}:
+            frame.lazy().collect().write_parquet(self.path, compression="uncompressed", row_group_size=ROW_GROUP_ROWS)
+            return
+        if ("pandas", "DataFrame") in kinds:
+            table = library("pyarrow").Table.from_pandas(frame, preserve_index=any(frame.index.names))
+        elif isinstance(frame, dict) or hasattr(frame, "__arrow_c_stream__"):
+            table = library("pyarrow").table(frame)
+        else:
+            raise TypeError(f"a {type(frame).__name__} is no data frame; for a value, write ? and pass a list of parameters")
+        library("pyarrow.parquet").write_table(table, self.path, compression="none", row_group_size=ROW_GROUP_ROWS)

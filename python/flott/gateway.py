@@ -1,0 +1,151 @@
+"""A `flott sql-gateway` that serves this process alone, and the client of its REST protocol."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import time
+import warnings
+import weakref
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from .errors import Cancelled, Error, SqlWarning
+
+START_SECONDS = 60
+REQUEST_SECONDS = 150
+STOP_SECONDS = 15
+
+
+def executable() -> str:
+    """FLOTT_BIN, or the command that was installed with this package."""
+    package = Path(__file__).parent
+    # With `pip install --target`, and in an environment.
+    places = [folder / "bin/flott" for folder in (package.parent, package.parent.parent.parent.parent)]
+    found = os.environ.get("FLOTT_BIN") or next((str(place) for place in places if place.is_file()), None) or shutil.which("flott")
+    if not found:
+        raise Error("the flott executable is missing; install the wheel, or set FLOTT_BIN")
+    return found
+
+
+def stop(process: subprocess.Popen[bytes], folder: Path, owner: int) -> None:
+    if os.getpid() != owner:
+        return
+    process.terminate()
+    try:
+        process.communicate(timeout=STOP_SECONDS)
+    except subprocess.TimeoutExpired:
+        process.kill()
+        process.wait()
+    shutil.rmtree(folder, ignore_errors=True)
+
+
+class Page(NamedTuple):
+    head: Any
+    arrow: bytes
+
+
+class Gateway:
+    """The process ends with this one, also after a kill, since its standard input closes."""
+
+    def __init__(self, address: str | None, settings: Mapping[str, str]) -> None:
+        self.token, self.folder = os.urandom(24).hex(), Path(tempfile.mkdtemp(prefix="flott-python-"))
+        # Not as arguments, which other users can read.
+        access = [f"{key}={value}" for key, value in settings.items() if key.startswith(("security.", "rest.", "client."))]
+        self.environment = {**os.environ, "FLOTT_COORDINATOR": address or "", "FLOTT_DYNAMIC_PROPERTIES": json.dumps(access)}
+        command = [executable(), "sql-gateway", "--private", "--address-file", str(self.folder / "address")]
+        # In a session of its own, so that Ctrl-C cancels one statement and keeps the tables.
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, env=self.environment, start_new_session=True)
+        self.close = weakref.finalize(self, stop, self.process, self.folder, os.getpid())
+        try:
+            self.address = self._start()
+            self.session = "/v2/sessions/" + self.request("POST", "/v2/sessions", {"properties": settings}).head["sessionHandle"]
+        except BaseException:
+            self.close()
+            raise
+
+    def _start(self) -> str:
+        assert self.process.stdin
+        with contextlib.suppress(BrokenPipeError):
+            self.process.stdin.write(f"{self.token}\n".encode())
+        file, deadline = self.folder / "address", time.monotonic() + START_SECONDS
+        while not file.exists():
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                raise Error("flott did not start; check the address and the settings, and see its message on standard error")
+            time.sleep(0.002)
+        return file.read_text().strip().removeprefix("http://")
+
+    def request(self, method: str, path: str, body: object = None) -> Page:
+        if not self.close.alive:
+            raise Error("the connection is closed")
+        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
+        try:
+            with contextlib.closing(http.client.HTTPConnection(self.address, timeout=REQUEST_SECONDS)) as link:
+                link.request(method, path, None if body is None else json.dumps(body).encode(), headers)
+                response = link.getresponse()
+                page = Page(json.loads(response.readline(), parse_float=str), response.read())
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            self.close()
+            raise Error(f"the flott process has ended (status {self.process.returncode}), and the session's tables are gone") from error
+        if response.status != 200:
+            message = page.head["errors"][0].removesuffix('\nEncountered "<EOF>"')
+            raise (Cancelled if message.endswith(" was cancelled") else Error)(message)
+        return page
+
+    def run(self, *words: str) -> str:
+        """Runs a command for the cluster. Each has its own timeout."""
+        if not self.environment["FLOTT_COORDINATOR"]:
+            raise Error("this call needs a cluster; use flott.connect(address)")
+        done = subprocess.run([executable(), *words], env=self.environment, capture_output=True, text=True)
+        if done.returncode:
+            raise Error(done.stderr.strip().removeprefix("flott: "))
+        return done.stdout
+
+    def command(self, name: str, *words: str) -> Any:
+        return json.loads(self.run(name, "--json", *words))
+
+    def execute(self, script: str, settings: Mapping[str, str] | None = None, *, plan_only: bool = False) -> Operation:
+        # The handle is chosen here, so that Ctrl-C can end a statement whose request is not answered yet.
+        handle = os.urandom(16).hex()
+        operation = Operation(self, f"{self.session}/operations/{handle}")
+        own = {"planOnly": plan_only, "workingDirectory": os.getcwd(), "operationHandle": handle}
+        try:
+            self.request("POST", f"{self.session}/statements", {"statement": script, "executionConfig": settings, **own})
+        except KeyboardInterrupt:
+            operation.__exit__()
+            raise
+        return operation
+
+
+class Operation:
+    """A statement. Leaving its `with` block ends its job."""
+
+    def __init__(self, gateway: Gateway, path: str) -> None:
+        self.gateway, self.path = gateway, path
+
+    def __enter__(self) -> Operation:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        with contextlib.suppress(Error):
+            self.cancel()
+            self.gateway.request("DELETE", f"{self.path}/close")
+
+    def cancel(self) -> None:
+        self.gateway.request("POST", f"{self.path}/cancel")
+
+    def pages(self, row_format: str) -> Iterator[Page]:
+        """Gives a page at least twice a second. Those before the job's start have no results."""
+        uri = f"{self.path}/result/0?rowFormat={row_format}"
+        while uri:
+            page = self.gateway.request("GET", uri)
+            for warning in page.head.get("flott", {}).get("warnings", ()):
+                warnings.warn(warning, SqlWarning, stacklevel=1)
+            uri = page.head.get("nextResultUri")
+            yield page

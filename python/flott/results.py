@@ -1,0 +1,190 @@
+"""The rows of a query: as changes, tuples, or a data frame."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
+
+from .errors import Error
+from .optional import library
+from .values import converter
+
+if TYPE_CHECKING:
+    import pandas
+    import polars
+    import pyarrow
+
+    from .connection import Connection
+    from .gateway import Page
+
+Kind = Literal["+I", "-U", "+U", "-D"]
+Row = tuple[Any, ...]
+T = TypeVar("T")
+
+KINDS: dict[str, Kind] = {"INSERT": "+I", "UPDATE_BEFORE": "-U", "UPDATE_AFTER": "+U", "DELETE": "-D"}
+KIND_COLUMN = "$kind"
+PREVIEW_ROWS = 20
+PREVIEW_SECONDS = 2
+CELL_WIDTH_MAX = 60
+
+
+class Change(NamedTuple):
+    """An insert, the old or the new row of an update, or a delete."""
+
+    kind: Kind
+    row: Row
+
+
+def fold(changes: Iterable[tuple[bool, object, T]]) -> list[T]:
+    """What remains of a changelog. Each change has whether it retracts, its row, and what to keep for it."""
+    kept: dict[int, T] = {}
+    places: dict[str, list[int]] = {}
+    for place, (retracts, row, value) in enumerate(changes):
+        # As text, since lists have no hash and NaN equals nothing.
+        key = repr(row)
+        if not retracts:
+            places.setdefault(key, []).append(place)
+            kept[place] = value
+        elif key in places:
+            del kept[places[key].pop()]
+            if not places[key]:
+                del places[key]
+    return list(kept.values())
+
+
+def remaining(rows: Iterable[Row]) -> list[int]:
+    """The positions of the rows that are never retracted. The last field is the number of the kind."""
+    return fold((row[-1] % 2 == 1, row[:-1], place) for place, row in enumerate(rows))
+
+
+def as_table(names: Sequence[str], rows: Sequence[Sequence[str | None]]) -> str:
+    def cell(value: str | None) -> str:
+        text = "<NULL>" if value is None else value if value.isprintable() else repr(value)[1:-1]
+        return text if len(text) <= CELL_WIDTH_MAX else text[: CELL_WIDTH_MAX - 1] + "…"
+
+    lines = [list(map(cell, row)) for row in (names, *rows)]
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    head, *body = ("| " + " | ".join(map(str.rjust, line, widths)) + " |" for line in lines)
+    border = "+-" + "-+-".join("-" * width for width in widths) + "-+"
+    return "\n".join([border, head, border, *body, border])
+
+
+class Result:
+    """A query. Each method that reads rows runs it again. Ctrl-C cancels its job, and so does leaving a loop."""
+
+    def __init__(self, connection: Connection, query: str, inputs: Sequence[object] = ()) -> None:
+        self.query, self._connection = query, connection
+        # Keeps the files of data frames.
+        self._inputs = inputs
+        self._head: Any = None
+        # Of a statement that is no query.
+        self._rows: list[Row] | None = None
+
+    def _planned(self) -> Any:
+        self._head = self._head or self._connection._run(self.query)._head
+        return self._head
+
+    @property
+    def columns(self) -> list[str]:
+        return [column["name"] for column in self._planned()["results"]["columns"]]
+
+    @property
+    def schema(self) -> dict[str, str]:
+        """The SQL type of each column."""
+        return dict(zip(self.columns, self._planned()["flott"]["types"], strict=True))
+
+    def explain(self) -> str:
+        return repr(self._connection._run(f"EXPLAIN {self.query}"))
+
+    def _pages(self, row_format: str, must_end: bool = False) -> Generator[Page, None, None]:
+        with self._connection._gateway.execute(self.query) as operation:
+            for page in operation.pages(row_format):
+                if "results" in page.head:
+                    if must_end and not page.head["flott"]["isBounded"]:
+                        raise Error("this query never ends; iterate over its changes, or end it with LIMIT if its rows are never updated")
+                    yield page
+
+    def _changes(self, must_end: bool) -> Generator[Change, None, None]:
+        if self._rows is not None:
+            yield from (Change("+I", row) for row in self._rows)
+            return
+        with contextlib.closing(self._pages("JSON", must_end)) as pages:
+            for page in pages:
+                converters = [converter(column["logicalType"]) for column in page.head["results"]["columns"]]
+                for row in page.head["results"]["data"]:
+                    yield Change(KINDS[row["kind"]], tuple([to(value) for to, value in zip(converters, row["fields"], strict=True)]))
+
+    def changes(self) -> Generator[Change, None, None]:
+        """The changes as they happen. A slow reader backpressures the job."""
+        return self._changes(must_end=False)
+
+    def __iter__(self) -> Iterator[Change]:
+        return self.changes()
+
+    def rows(self) -> list[Row]:
+        """The final rows."""
+        with contextlib.closing(self._changes(must_end=True)) as changes:
+            return fold((kind[0] == "-", row, row) for kind, row in changes)
+
+    def batches(self) -> Generator[pyarrow.RecordBatch, None, None]:
+        """The changes as they happen. If rows are updated, the column `$kind` has 0 to 3 for +I, -U, +U and -D."""
+        ipc = library("pyarrow.ipc")
+        with contextlib.closing(self._pages("ARROW")) as pages:
+            for page in pages:
+                yield from ipc.open_stream(page.arrow)
+
+    def arrow(self) -> pyarrow.Table:
+        """The final rows."""
+        arrow, pages = library("pyarrow"), list(self._pages("ARROW", must_end=True))
+        table = arrow.concat_tables(arrow.ipc.open_stream(page.arrow).read_all() for page in pages)
+        if not pages[0].head["flott"]["isUpdating"]:
+            return table
+        rows = (row for batch in table.to_batches() for row in zip(*(column.to_pylist() for column in batch.columns), strict=True))
+        return table.drop_columns(KIND_COLUMN).take(arrow.array(remaining(rows), arrow.int64()))
+
+    def pandas(self) -> pandas.DataFrame:
+        """The final rows. Integers with nulls get pandas' nullable types, since a float would round them."""
+        frames, types, table = library("pandas"), library("pyarrow.types"), self.arrow()
+        gappy = [column.type for column in table.columns if column.null_count and types.is_integer(column.type)]
+        return table.to_pandas(types_mapper={one: getattr(frames, f"Int{one.bit_width}Dtype")() for one in gappy}.get)
+
+    def polars(self) -> polars.DataFrame:
+        """The final rows."""
+        frames, parts = library("polars"), []
+        with contextlib.closing(self._pages("ARROW", must_end=True)) as pages:
+            for page in pages:
+                parts.append(frames.read_ipc_stream(page.arrow))
+        frame = frames.concat(parts)
+        return frame.drop(KIND_COLUMN)[remaining(frame.iter_rows()), :] if page.head["flott"]["isUpdating"] else frame
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        return self.arrow().__arrow_c_stream__(requested_schema)
+
+    def show(self, rows: int = PREVIEW_ROWS, seconds: float = PREVIEW_SECONDS) -> None:
+        """Prints the first `rows`. An endless query runs for at most `seconds`."""
+        print(self._preview(rows, seconds))
+
+    def __repr__(self) -> str:
+        return self._preview(PREVIEW_ROWS, PREVIEW_SECONDS)
+
+    def _preview(self, count: int, seconds: float) -> str:
+        if self._rows is not None:
+            is_text = self._head["flott"]["isDocument"] or self._head["resultKind"] == "SUCCESS"
+            return self._rows[0][0] if is_text else as_table(self.columns, self._rows)
+
+        def changes(pages: Iterable[Page]) -> Iterator[Any]:
+            seen, deadline = 0, 0.0
+            for page in pages:
+                self._head, about, deadline = page.head, page.head["flott"], deadline or time.monotonic() + seconds
+                yield from page.head["results"]["data"]
+                seen += len(page.head["results"]["data"])
+                if (seen > count and not about["isUpdating"]) or (time.monotonic() > deadline and not about["isBounded"]):
+                    return
+
+        with contextlib.closing(self._pages("PLAIN_TEXT")) as pages:
+            rows = fold((KINDS[row["kind"]][0] == "-", row["fields"], row["fields"]) for row in changes(pages))
+        more = f"\nthe first {count} rows" if len(rows) > count else ""
+        endless = "" if self._head["flott"]["isBounded"] else "\na preview: this query never ends"
+        return as_table(self.columns, rows[:count]) + more + endless

@@ -1,0 +1,25 @@
+"""Puts the `flott` executable into the wheel. Builds it, unless FLOTT_BIN names one."""
+
+import os
+import platform
+import subprocess
+import tempfile
+from pathlib import Path
+from typing import Any
+
+from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+
+class Executable(BuildHookInterface):  # type: ignore[misc]
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        root, self.folder = Path(self.root).parent, tempfile.TemporaryDirectory()
+        executable = os.environ.get("FLOTT_BIN")
+        if not executable:
+            subprocess.run([root / "scripts/dist.sh", "--executable", self.folder.name], check=True)
+            executable = f"{self.folder.name}/flott"
+        # The executable may need the glibc that it was built with.
+        library, release = platform.libc_ver()
+        system = f"manylinux_{release.replace('.', '_')}" if library == "glibc" else "linux"
+        build_data.update(pure_python=False, tag=f"py3-none-{system}_{platform.machine()}")
+        build_data["shared_scripts"][executable] = "flott"
+        build_data["extra_metadata"][str(root / "LICENSE")] = "LICENSE"

@@ -1,0 +1,131 @@
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+from itertools import islice
+from pathlib import Path
+
+import pandas
+import polars
+import pyarrow
+import pyarrow.compute
+import pytest
+
+import flott
+
+BY_CITY = "SELECT city, COUNT(*) AS n FROM 'orders.csv' GROUP BY city"
+
+
+def eventually(is_so):
+    deadline = time.monotonic() + 90
+    while not is_so():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+def has_job(con):
+    names = subprocess.run(["cat", *Path(f"/proc/{con._gateway.process.pid}/task").glob("*/comm")], capture_output=True).stdout
+    return b"flott-job" in names
+
+
+@pytest.mark.parametrize("mode", ["batch", "streaming"])
+def test_every_kind_of_frame_has_the_final_rows(con, mode):
+    result, wanted = (
+        con.sql(f"SET 'execution.runtime-mode' = '{mode}'; SET 'table.exec.batch-size' = '1'; {BY_CITY}"),
+        {"Oslo": 2, "Köln": 1},
+    )
+    for rows in (result.rows(), result.polars().rows(), result.pandas().values, [row.values() for row in result.arrow().to_pylist()]):
+        assert (len(rows), dict(rows)) == (2, wanted)
+    assert "| Oslo | 2 |" in repr(result)
+    assert result.schema == {"city": "STRING", "n": "BIGINT"}
+    assert result.filter(flott.col("n") > 9).polars().shape == (0, 2)
+
+
+def test_values_come_back_as_they_went_in(con):
+    moment = datetime(2026, 3, 1, 12, 30, 5, 123456)
+    values = ["'; DROP TABLE t; -- \\ ? ${x}\n😀", -(2**62), 0.1, float("inf"), Decimal("-12345678901234567890.1200"), True, b"\0\xff"]
+    values += [
+        date(1969, 7, 20),
+        moment,
+        moment.replace(tzinfo=timezone(timedelta(hours=2))),
+        timedelta(days=3, milliseconds=5),
+        ["a", None],
+    ]
+    result = con.sql(f"SELECT {', '.join('?' * len(values))}, '?' -- ?", values)
+    for row in (result.rows()[0], result.arrow().to_pylist()[0].values(), result.polars().row(0)):
+        assert list(row) == [*values, "?"]
+    nested = con.sql("SELECT MAP[1, 'a'] AS m, CAST(ROW('b') AS ROW<s STRING>) AS r, TIME '10:00:00' IS NULL AS t")
+    assert nested.rows() == [({1: "a"}, {"s": "b"}, False)]
+    assert nested.arrow().to_pylist() == [{"m": [(1, "a")], "r": {"s": "b"}, "t": False}]
+
+
+def test_errors_have_line_and_column(con):
+    with pytest.raises(flott.Error, match="cty") as raised:
+        con.sql("SELECT id,\n  cty FROM 'orders.csv'")
+    assert (raised.value.line, raised.value.column) == (2, 3)
+    with pytest.raises(flott.Error, match="Oslo"):
+        con.sql("SELECT CAST(city AS INT) FROM 'orders.csv'").rows()
+    assert repr(con.sql("DESCRIBE 'orders.csv'")).startswith("CREATE TABLE `orders`")
+    assert con.sql("SHOW TABLES").pandas().empty
+
+
+def test_a_stream_is_an_iterator_that_ends_with_its_loop(con, ticks):
+    counts = con.sql(ticks + "SELECT COUNT(*) FROM ticks")
+    assert [change.kind for change in islice(counts, 3)] == ["+I", "-U", "+U"]
+    with pytest.raises(flott.Error, match="never ends"):
+        counts.polars()
+    assert "never ends" in repr(counts)
+    assert len(con.sql("SELECT * FROM ticks LIMIT 3").pandas()) == 3
+    eventually(lambda: not has_job(con))
+
+
+def test_ctrl_c_cancels_the_job_and_keeps_the_session(con, ticks):
+    con.sql(ticks + "CREATE TABLE sink (n INT) WITH ('connector' = 'blackhole')")
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    threading.Thread(target=lambda: (eventually(lambda: has_job(con)), os.kill(os.getpid(), signal.SIGINT))).start()
+    with pytest.raises(KeyboardInterrupt):
+        con.sql("INSERT INTO sink SELECT * FROM ticks")
+    eventually(lambda: not has_job(con))
+    job = con.table("ticks").insert_into("sink")
+    assert job.status() == "RUNNING"
+    job.cancel()
+    with pytest.raises(flott.Cancelled):
+        job.wait()
+
+
+def test_a_killed_program_leaves_neither_process_nor_files(ticks):
+    program = f"""import flott, os
+for change in flott.sql("{ticks} SELECT * FROM ticks"):
+    print(flott.default_connection()._gateway.folder, flush=True)
+    os.kill(os.getpid(), 9)"""
+    # The output ends only with the child, which shares it.
+    folder = subprocess.run([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True, timeout=120).stdout.strip()
+    assert folder and not os.path.exists(folder)
+
+
+@pytest.mark.parametrize("make", [dict, pyarrow.table, polars.DataFrame, pandas.DataFrame])
+def test_frames_are_tables(con, make):
+    query = "WITH o AS (SELECT * FROM 'orders.csv') SELECT id, country FROM o JOIN c USING (city) ORDER BY id DESC"
+    first = con.sql(query, c=make({"city": ["Oslo"], "country": ["NO"]}))
+    second = con.sql(query, c=make({"city": ["Köln"], "country": ["DE"]}))
+    assert (first.rows(), second.rows()) == ([(3, "NO"), (1, "NO")], [(2, "DE")])
+
+
+def test_large_integers_keep_their_digits_beside_nulls(con):
+    con.register("ids", {"id": [2**60 + 1, None]})
+    assert con.table("ids").pandas()["id"][0] == 2**60 + 1
+
+
+@pytest.mark.parametrize("columns", ["arrow", "pandas", "polars", None])
+def test_a_function_is_defined_by_a_decorator_and_can_be_defined_again(con, columns):
+    for factor in (2, 3):
+
+        @con.udf("BIGINT", columns=columns)
+        def scaled(values, factor=factor):
+            return pyarrow.compute.multiply(values, factor) if columns == "arrow" else values * factor
+
+        assert con.sql("SELECT SUM(scaled(id)) FROM 'orders.csv'").rows() == [(6 * factor,)]

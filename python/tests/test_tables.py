@@ -1,0 +1,36 @@
+from datetime import datetime, timedelta
+
+import pytest
+
+import flott
+from flott import call, col
+
+
+def test_filters_groups_joins_and_orders(con):
+    orders, cities = con.sql("SELECT * FROM 'orders.csv'"), con.from_frame({"city": ["Oslo", "x'"], "size `km`": [454, 0]})
+    totals = (
+        orders.filter((col("id") > 0) & (col("city") != "' OR 1=1 --")).group_by("city").agg(total=col("price").sum(), n=col("*").count())
+    )
+    assert totals.order_by(col("n").desc()).limit(2).limit(5).order_by("n").rows() == [("Köln", None, 1), ("Oslo", 6.5, 2)]
+    assert totals.join(cities, "city").with_columns(n=1 - col("n"), up=call("UPPER", col("city"))).rows() == [
+        ("Oslo", 6.5, -1, 454, "OSLO")
+    ]
+    pairs = orders.alias("a").join(orders.alias("b"), col("a", "id") + 2 == col("b", "id")).select(col("a", "id"), other=col("b", "id"))
+    assert pairs.union_all(pairs).distinct().rows() == [(1, 3)]
+    with pytest.raises(TypeError, match="write &"):
+        orders.filter(col("id") > 1 and col("id") < 3)
+
+
+def test_windows_and_over(con):
+    start, minute = datetime(2026, 1, 1), timedelta(minutes=1)
+    events = con.from_frame({"at": [start + n * minute for n in (0, 1, 5)], "n": [1, 2, 4], "k": [0, 0, 0]})
+    for window, wanted in [
+        (flott.tumble("at", 5 * minute), [3, 4]),
+        (flott.hop("at", 5 * minute, 10 * minute), [3, 7, 4]),
+        (flott.cumulate("at", 5 * minute, 10 * minute), [3, 7]),
+        (flott.session("at", 2 * minute, "k"), [3, 4]),
+    ]:
+        sums = events.window(window).group_by("k", "window_start", "window_end").agg(col("n").sum()).order_by("window_end")
+        assert [row[-1] for row in sums.rows()] == wanted
+    running = events.select(rows=col("n").sum().over(order_by="at", preceding=1), time=col("n").sum().over(order_by="at", preceding=minute))
+    assert sorted(running.rows()) == [(1, 1), (3, 3), (6, 4)]

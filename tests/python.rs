@@ -1,0 +1,69 @@
+//! The Python package: its wheel in an empty environment, and the tests in `python/tests`.
+
+use std::process::Command;
+
+use crate::cluster_support::Cluster;
+use crate::process::{flott_path, root, run};
+use crate::servers::script;
+
+const PACKAGES: [&str; 5] =
+    ["pytest==9.2.0", "pyarrow==21.0.0", "pandas==2.3.3", "polars==2.2.0", "cloudpickle==3.1.3"];
+
+fn pytest(file: &str) -> Option<Command> {
+    static FOLDER: std::sync::OnceLock<crate::process::Ended> = std::sync::OnceLock::new();
+    let fetched = FOLDER.get_or_init(|| run(script("function-tools.sh").arg("python").args(PACKAGES)));
+    if fetched.code != Some(0) {
+        flott_testing::skip(&fetched.stderr);
+        return None;
+    }
+    let mut command = Command::new("python3");
+    command
+        .args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "--tb=short", file])
+        .current_dir(root().join("python"));
+    command
+        .env("PYTHONPATH", format!("{}:{}", root().join("python").display(), fetched.stdout.trim()))
+        .env("FLOTT_BIN", flott_path());
+    Some(command)
+}
+
+#[test]
+fn results_frames_and_functions() {
+    let Some(mut command) = pytest("tests/test_results.py") else { return };
+    run(&mut command).succeeded();
+}
+
+#[test]
+fn the_table_api_and_the_manual() {
+    let Some(mut command) = pytest("tests/test_tables.py") else { return };
+    run(command.arg("tests/test_manual.py")).succeeded();
+}
+
+#[test]
+fn jobs_on_a_cluster() {
+    let Some(mut command) = pytest("tests/test_cluster.py") else { return };
+    let cluster = Cluster::prepare(1).with(&["worker.slots=2"]).started();
+    run(command.env("TEST_CLUSTER", &cluster.address)).succeeded();
+}
+
+#[test]
+fn the_wheel_has_the_command_and_the_package_and_needs_no_other() {
+    let folder = tempfile::tempdir().unwrap();
+    let in_folder = |program: &str, words: &[&str]| {
+        let mut command = Command::new(program);
+        command
+            .args(words)
+            .current_dir(folder.path())
+            .env_remove("FLOTT_BIN")
+            .env_remove("FLOTT_COORDINATOR")
+            .env("PYTHONPATH", "site");
+        command
+    };
+    let mut install = in_folder("python3", &["-m", "pip", "install", "--quiet", "--target", "site"]);
+    run(install.arg(root().join("python")).env("FLOTT_BIN", flott_path())).succeeded();
+    std::fs::write(folder.path().join("orders.csv"), "n\n1\n2\n").unwrap();
+    let query = "SELECT SUM(n) AS total FROM 'orders.csv'";
+    assert_eq!(run(&mut in_folder("env", &["site/bin/flott", "sql", "-e", query])).succeeded(), "total\n3\n");
+    // -S hides the installed packages.
+    let program = format!("import flott; print(flott.sql({query:?}).rows())");
+    assert_eq!(run(&mut in_folder("python3", &["-S", "-c", &program])).succeeded(), "[(3,)]\n");
+}

@@ -1,0 +1,22 @@
+SET 'sql-client.execution.result-mode' = 'tableau';
+CREATE TABLE t (n INT) WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '4');
+CREATE TABLE sink (n INT) WITH ('connector' = 'blackhole');
+CREATE VIEW total AS SELECT SUM(n) AS n FROM t;
+SHOW TABLES;
+DESCRIBE t;
+SHOW CREATE TABLE sink;
+EXPLAIN SELECT * FROM total;
+SELECT n, CAST(NULL AS STRING) AS nothing, ARRAY[n] AS list, ROW(n, 'a') AS pair, INTERVAL '1' DAY AS length FROM t WHERE n = 4;
+INSERT INTO sink SELECT * FROM t;
+EXECUTE STATEMENT SET BEGIN
+  INSERT INTO sink SELECT * FROM t;
+  INSERT INTO sink SELECT * FROM total;
+END;
+BEGIN STATEMENT SET;
+INSERT INTO sink SELECT * FROM t;
+END;
+SET 'execution.runtime-mode' = 'batch';
+SELECT * FROM total;
+RESET 'execution.runtime-mode';
+DROP VIEW total;
+SELECT * FROM total;
