@@ -11,6 +11,7 @@ pub struct JobControl {
     /// A job for a cluster is only submitted.
     pub is_detached: bool,
     is_cancelled: Sender<bool>,
+    is_satisfied: Sender<bool>,
     job: Sender<Option<JobId>>,
 }
 
@@ -20,7 +21,17 @@ impl JobControl {
         self.is_cancelled.send_replace(true);
     }
 
-    pub fn is_cancelled(&self) -> bool {
+    /// Cancels a job that has done all that is wanted of it. Its caller gets a result, not an error.
+    pub fn finish(&self) {
+        self.is_satisfied.send_replace(true);
+        self.cancel();
+    }
+
+    pub(crate) fn is_satisfied(&self) -> bool {
+        *self.is_satisfied.borrow()
+    }
+
+    pub(crate) fn is_cancelled(&self) -> bool {
         *self.is_cancelled.borrow()
     }
 

@@ -280,7 +280,7 @@ async fn drive(
     control.note(job);
     let outcome =
         wait(handle, job, program, &metrics, options, control.or_interrupted(interrupts.as_ref())).await?;
-    match outcome {
+    match if control.is_satisfied() { JobOutcome::Finished } else { outcome } {
         JobOutcome::Finished => {
             let result = JobResult {
                 job,

@@ -656,6 +656,31 @@
 # `jobmanager.web.access-control-allow-origin`.
 #web.access-control-allow-origin: ''
 
+# ---- The SQL gateway ---------------------------------------------------------------------------------------
+
+# Host of the SQL gateway. If it is set, `scripts/start-cluster.sh` starts the gateway there, and the
+# dashboard's worksheet uses it.
+#sql-gateway.endpoint.rest.address:
+
+# Address on which the gateway listens. Not set: its host, or else 127.0.0.1. Beyond the loopback it needs a
+# token.
+#sql-gateway.endpoint.rest.bind-address:
+
+# Port of the gateway; 0 for any.
+#sql-gateway.endpoint.rest.port: 8083
+
+# Number of open sessions (Flink: 1000000).
+#sql-gateway.session.max-num: 200
+
+# How long a session lasts without a request, and an ended statement without a fetch; 0 for ever.
+#sql-gateway.session.idle-timeout: 10 min
+
+# How long a query runs while its session gets no request; 0 for ever. Flink's clients send one each minute.
+#sql-gateway.query.idle-timeout: 90 s
+
+# Number of statements of all sessions that run or have unread rows (Flink: 500).
+#sql-gateway.worker.threads.max: 200
+
 # ---- Jobs that have ended ----------------------------------------------------------------------------------
 
 # Directory, as path or URI, in which the coordinator archives ended jobs. It lists them from there once they

@@ -10,10 +10,10 @@ from collections.abc import Callable, Mapping, Sequence
 
 from . import frames as staging
 from .errors import Error
-from .functions import Columns, Function, module_of
+from .functions import Columns, Function, Registered, module_of
 from .jobs import Job
 from .tables import Table
-from .text import bind, identifier, literal, rows_as_query, with_tables
+from .text import TOKENS, bind, identifier, literal, rows_as_query, with_tables
 
 LOOPBACK = r"(https?://)?(localhost|127\.[\d.]+|\[::1\])(:\d+)?/?"
 
@@ -46,7 +46,11 @@ class Connection:
         self._kept: dict[object, Table] = {}
         self._lock = threading.RLock()
         if address:
-            self._gateway.command("list")
+            try:
+                self._gateway.command("list")
+            except Error as error:
+                self.close()
+                raise Error(f"{error}\nconnect takes the REST address of a coordinator, and token= if the cluster has tokens") from None
 
     def __enter__(self) -> Connection:
         return self
@@ -70,17 +74,21 @@ class Connection:
         script = bind(script, parameters)
         if not frames:
             return self._run(script)
+        if re.search(r"(?i)\bcreate\s+(\w+\s+){0,3}view\b", re.sub(TOKENS, " ", script)):
+            raise Error("these frames last for one call, and a view for longer; name them with register()")
         tables = {name: self.from_frame(frame) for name, frame in frames.items()}
         with self._lock:
             views = []
             try:
                 for name, one in tables.items():
-                    self._run(f"CREATE TEMPORARY VIEW {identifier(name)} AS {one.query}")
+                    self._run(f"CREATE {'OR REPLACE ' * (name in self._kept)}TEMPORARY VIEW {identifier(name)} AS {one.query}")
                     views.append(name)
                 result = self._run(script)
             finally:
                 for name in views:
                     self._run(f"DROP TEMPORARY VIEW {identifier(name)}")
+                    if name in self._kept:
+                        self.register(name, self._kept.pop(name))
         result.query = with_tables(result.query, {name: one.query for name, one in tables.items()})
         result._inputs = list(tables.values())
         return result
@@ -96,6 +104,8 @@ class Connection:
 
     def submit(self, script: str, parameters: Sequence[object] = (), /, *, from_savepoint: str | None = None) -> Job:
         """Starts the INSERT or statement set that ends `script`, and does not wait for its end."""
+        # The job may read the frames of any view, also after that is replaced.
+        self._kept.update({id(one): one for one in list(self._kept.values())})
         settings = {"table.dml-sync": "false" if self.address else "true"}
         if from_savepoint:
             settings["execution.state-recovery.path"] = from_savepoint if ":/" in from_savepoint else os.path.abspath(from_savepoint)
@@ -124,7 +134,10 @@ class Connection:
 
     def register(self, name: str, frame: object) -> None:
         """Makes a frame or table a temporary view."""
-        source = self.from_frame(frame)
+        source, old = self.from_frame(frame), self._kept.get(name)
+        if old and isinstance(frame, Table) and re.search(rf"\b{re.escape(name)}\b", source.query):
+            # It may read what had this name so far.
+            source = Table(self, with_tables(f"SELECT * FROM ({source.query})", {name: old.query}), [source, old])
         self._run(f"CREATE OR REPLACE TEMPORARY VIEW {identifier(name)} AS {source.query}")
         self._kept[name] = source
 
@@ -153,6 +166,6 @@ class Connection:
                     f"SET 'python.files' = {literal(files)}; DROP TEMPORARY SYSTEM FUNCTION IF EXISTS {own};"
                     f"CREATE TEMPORARY SYSTEM FUNCTION {own} AS '{file.stem}.function' LANGUAGE PYTHON"
                 )
-            return function
+            return Registered(name or function.__name__, function)
 
         return register

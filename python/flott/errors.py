@@ -1,6 +1,8 @@
 """Exceptions and warnings."""
 
 import re
+import sys
+import warnings
 
 
 class Error(Exception):
@@ -19,3 +21,11 @@ class Cancelled(Error):
 
 class SqlWarning(UserWarning):
     """A statement runs, but perhaps not as meant: rows were dropped, state grows without bound, or a setting is ignored."""
+
+
+def warn(message: str) -> None:
+    """At the user's line."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, SqlWarning, stacklevel=level)

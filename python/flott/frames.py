@@ -2,7 +2,9 @@
 
 import contextlib
 import os
+import re
 import weakref
+from collections.abc import Iterable
 from typing import Any
 
 from .optional import library
@@ -16,6 +18,13 @@ def remove(path: str, owner: int) -> None:
             os.remove(path)
 
 
+def check_types(columns: Iterable[tuple[str, object]]) -> None:
+    """Parquet would keep these without their meaning."""
+    for name, kind in columns:
+        if re.search(r"duration\[|Duration\(|pandas\.period|Int128", str(kind)):
+            raise TypeError(f"a table cannot hold the column {name!r} ({kind}); convert durations, periods and Int128 to another type")
+
+
 class StoredFrame:
     """The file lasts as long as this object."""
 
@@ -24,7 +33,9 @@ class StoredFrame:
         weakref.finalize(self, remove, self.path, os.getpid())
         kinds = {(kind.__module__.partition(".")[0], kind.__name__) for kind in type(frame).__mro__}
         if kinds & {("polars", "DataFrame"), ("polars", "LazyFrame")}:
-            frame.lazy().collect().write_parquet(self.path, compression="uncompressed", row_group_size=ROW_GROUP_ROWS)
+            frame = frame.lazy().collect()
+            check_types(frame.schema.items())
+            frame.write_parquet(self.path, compression="uncompressed", row_group_size=ROW_GROUP_ROWS)
             return
         if ("pandas", "DataFrame") in kinds:
             table = library("pyarrow").Table.from_pandas(frame, preserve_index=any(frame.index.names))
@@ -32,4 +43,5 @@ class StoredFrame:
             table = library("pyarrow").table(frame)
         else:
             raise TypeError(f"a {type(frame).__name__} is no data frame; for a value, write ? and pass a list of parameters")
+        check_types((field.name, field.type) for field in table.schema)
         library("pyarrow.parquet").write_table(table, self.path, compression="none", row_group_size=ROW_GROUP_ROWS)

@@ -1,30 +1,55 @@
 """Turns a function into a module, which the processes of a job import."""
 
+import functools
 from collections.abc import Callable
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
+from .expressions import Expr, call
 from .optional import library
 
-Function = TypeVar("Function", bound=Callable[..., Any])
+Function = Callable[..., Any]
 Columns = Literal["arrow", "pandas", "polars"] | None
 
-STYLES: dict[Columns, str] = {"arrow": "arrow", "pandas": "pandas", "polars": "arrow", None: "general"}
 OVER_POLARS = """
 import polars
 def call(*columns, inner=call):
     return polars.Series(inner(*map(polars.Series, columns))).to_arrow()
 """
+# PyFlink's series have floats for integers with nulls, which rounds large ones.
+OVER_PANDAS = """
+import pandas, pyarrow
+nullable = {pyarrow.type_for_alias(f"int{bits}"): pandas.api.types.pandas_dtype(f"Int{bits}") for bits in (8, 16, 32, 64)}
+def call(*columns, inner=call):
+    return pyarrow.array(inner(*(column.to_pandas(types_mapper=nullable.get) for column in columns)), from_pandas=True)
+"""
+ADAPTERS: dict[Columns, str] = {"arrow": "", "pandas": OVER_PANDAS, "polars": OVER_POLARS, None: ""}
+
+
+class Registered:
+    """With an expression among its arguments, it is a call in the Table API. Otherwise it is the function itself."""
+
+    def __init__(self, name: str, function: Function) -> None:
+        functools.update_wrapper(self, function)
+        self.name, self.function = name, function
+
+    def __call__(self, *arguments: Any, **named: Any) -> Any:
+        is_call = any(isinstance(one, Expr) for one in arguments)
+        return call(self.name, *arguments, **named) if is_call else self.function(*arguments, **named)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # Another function may call it on a worker, which need not have this package.
+        return functools.partial, (self.function,)
 
 
 def module_of(function: Callable[..., Any], returns: str, columns: Columns, deterministic: bool) -> str:
-    if columns not in STYLES:
-        raise ValueError(f"columns must be one of {list(STYLES)}, not {columns!r}")
+    if columns not in ADAPTERS:
+        raise ValueError(f"columns must be one of {list(ADAPTERS)}, not {columns!r}")
     # By value, since a function of a notebook has no file.
     pickled = library("cloudpickle").dumps(function)
     return f"""
 import pickle
 from pyflink.table.udf import udf
 call = pickle.loads({pickled!r})
-{OVER_POLARS if columns == "polars" else ""}
-function = udf(call, result_type={returns!r}, func_type={STYLES[columns]!r}, deterministic={bool(deterministic)})
+{ADAPTERS[columns]}
+function = udf(call, result_type={returns!r}, func_type="{"arrow" if columns else "general"}", deterministic={bool(deterministic)})
 """

@@ -10,13 +10,12 @@ import shutil
 import subprocess
 import tempfile
 import time
-import warnings
 import weakref
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from .errors import Cancelled, Error, SqlWarning
+from .errors import Cancelled, Error, warn
 
 START_SECONDS = 60
 REQUEST_SECONDS = 150
@@ -82,17 +81,31 @@ class Gateway:
         return file.read_text().strip().removeprefix("http://")
 
     def request(self, method: str, path: str, body: object = None) -> Page:
+        return self.receive(self.send(method, path, body))
+
+    @contextlib.contextmanager
+    def _talking(self) -> Iterator[None]:
         if not self.close.alive:
             raise Error("the connection is closed")
-        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         try:
-            with contextlib.closing(http.client.HTTPConnection(self.address, timeout=REQUEST_SECONDS)) as link:
-                link.request(method, path, None if body is None else json.dumps(body).encode(), headers)
-                response = link.getresponse()
-                page = Page(json.loads(response.readline(), parse_float=str), response.read())
+            yield
         except (OSError, ValueError, http.client.HTTPException) as error:
             self.close()
             raise Error(f"the flott process has ended (status {self.process.returncode}), and the session's tables are gone") from error
+
+    def send(self, method: str, path: str, body: object = None) -> http.client.HTTPConnection:
+        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
+        link = http.client.HTTPConnection(self.address, timeout=REQUEST_SECONDS)
+        with self._talking():
+            link.request(method, path, None if body is None else json.dumps(body).encode(), headers)
+        return link
+
+    def receive(self, link: http.client.HTTPConnection, on_head: Callable[[Any], None] = lambda _: None) -> Page:
+        with contextlib.closing(link), self._talking():
+            response = link.getresponse()
+            head = json.loads(response.readline(), parse_float=str)
+            on_head(head)
+            page = Page(head, response.read())
         if response.status != 200:
             message = page.head["errors"][0].removesuffix('\nEncountered "<EOF>"')
             raise (Cancelled if message.endswith(" was cancelled") else Error)(message)
@@ -142,10 +155,22 @@ class Operation:
 
     def pages(self, row_format: str) -> Iterator[Page]:
         """Gives a page at least twice a second. Those before the job's start have no results."""
-        uri = f"{self.path}/result/0?rowFormat={row_format}"
-        while uri:
-            page = self.gateway.request("GET", uri)
-            for warning in page.head.get("flott", {}).get("warnings", ()):
-                warnings.warn(warning, SqlWarning, stacklevel=1)
-            uri = page.head.get("nextResultUri")
-            yield page
+        asked = [self.gateway.send("GET", f"{self.path}/result/0?rowFormat={row_format}")]
+
+        def ask_ahead(head: Any) -> None:
+            """The gateway then writes the next page while this one is read."""
+            if "nextResultUri" in head:
+                asked.append(self.gateway.send("GET", head["nextResultUri"]))
+
+        is_bulk = row_format == "ARROW"
+        try:
+            while asked:
+                page = self.gateway.receive(asked.pop(), ask_ahead) if is_bulk else self.gateway.receive(asked.pop())
+                for warning in page.head.get("flott", {}).get("warnings", ()):
+                    warn(warning)
+                yield page
+                if not is_bulk:
+                    ask_ahead(page.head)
+        finally:
+            for link in asked:
+                link.close()

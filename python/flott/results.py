@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Generator, Iterable, Iterator, Sequence
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
 
 from .errors import Error
@@ -153,11 +154,16 @@ class Result:
     def polars(self) -> polars.DataFrame:
         """The final rows."""
         frames, parts = library("polars"), []
+        # The reader of polars copies each buffer.
+        ipc = find_spec("pyarrow") and library("pyarrow.ipc")
         with contextlib.closing(self._pages("ARROW", must_end=True)) as pages:
             for page in pages:
-                parts.append(frames.read_ipc_stream(page.arrow))
+                parts.append(frames.DataFrame(ipc.open_stream(page.arrow)) if ipc else frames.read_ipc_stream(page.arrow))
         frame = frames.concat(parts)
-        return frame.drop(KIND_COLUMN)[remaining(frame.iter_rows()), :] if page.head["flott"]["isUpdating"] else frame
+        if not page.head["flott"]["isUpdating"]:
+            return frame
+        # As numbers, since a datetime has no nanoseconds.
+        return frame.drop(KIND_COLUMN)[remaining(frame.select(frames.all().to_physical()).iter_rows()), :]
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         return self.arrow().__arrow_c_stream__(requested_schema)

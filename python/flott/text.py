@@ -41,6 +41,8 @@ def literal(value: object) -> str:
             return literal(os.fsdecode(value))
         case bytes():
             return f"X'{value.hex()}'"
+        case numbers.Integral() if type(value).__name__ == "timedelta64":
+            pass
         case numbers.Integral():
             return number(str(int(value)))
         case Decimal() if value.is_finite():
@@ -72,7 +74,26 @@ def bind(script: str, parameters: Sequence[object]) -> str:
     marks, values = re.findall(TOKENS, script).count("?"), iter(parameters)
     if marks != len(parameters):
         raise ValueError(f"the script has {marks} ?, but there are {len(parameters)} parameters")
-    return re.sub(TOKENS, lambda token: f" {literal(next(values))} " if token[0] == "?" else token[0], script)
+
+    def replace(token: re.Match[str]) -> str:
+        if token[0] != "?":
+            return token[0]
+        value, before = next(values), script[max(0, token.start() - 100) : token.start()]
+        if isinstance(value, list | tuple) and re.search(r"(?i)\bin\s*$", before):
+            return f"({', '.join(map(literal, value))})"
+        return f" {literal(value)} "
+
+    return re.sub(TOKENS, replace, script)
+
+
+def is_ordered(query: str) -> bool:
+    """Whether it has an ORDER BY outside all parentheses."""
+    depth = 0
+    for token in re.findall(r"(?i)[()]|\border\s+by\b", re.sub(TOKENS, " ", query)):
+        if depth == 0 and len(token) > 1:
+            return True
+        depth += (token == "(") - (token == ")")
+    return False
 
 
 def with_tables(query: str, tables: Mapping[str, str]) -> str:

@@ -129,3 +129,23 @@ def test_a_function_is_defined_by_a_decorator_and_can_be_defined_again(con, colu
             return pyarrow.compute.multiply(values, factor) if columns == "arrow" else values * factor
 
         assert con.sql("SELECT SUM(scaled(id)) FROM 'orders.csv'").rows() == [(6 * factor,)]
+
+
+def test_a_registered_frame_can_be_hidden_and_built_on(con):
+    con.register("r", {"n": [1]})
+    assert con.sql("SELECT * FROM r", r={"n": [7]}).rows() == [(7,)]
+    con.register("r", con.sql("SELECT n + 1 AS n FROM r"))
+    assert con.table("r").rows() == [(2,)]
+    with pytest.raises(flott.Error, match="register"):
+        con.sql("CREATE VIEW v AS SELECT * FROM t", t={"n": [1]})
+
+
+def test_a_retraction_finds_its_row_to_the_nanosecond(con):
+    con.sql("SET 'execution.runtime-mode' = 'streaming'; SET 'table.exec.batch-size' = '1'")
+    times = {"k": [1, 2, 1], "t": pyarrow.array([1, 2, 5000], pyarrow.timestamp("ns"))}
+    assert con.sql("SELECT MAX(t) AS t FROM x GROUP BY k", x=times).polars()["t"].cast(int).sort().to_list() == [2, 5000]
+
+
+def test_polars_needs_no_pyarrow(con, monkeypatch):
+    monkeypatch.setitem(sys.modules, "pyarrow", None)
+    assert con.sql("SELECT n + 1 FROM x", x=polars.DataFrame({"n": [1]})).polars().rows() == [(2,)]

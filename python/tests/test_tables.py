@@ -34,3 +34,21 @@ def test_windows_and_over(con):
         assert [row[-1] for row in sums.rows()] == wanted
     running = events.select(rows=col("n").sum().over(order_by="at", preceding=1), time=col("n").sum().over(order_by="at", preceding=minute))
     assert sorted(running.rows()) == [(1, 1), (3, 3), (6, 4)]
+
+
+def test_an_order_lasts_or_its_limit_is_refused(con):
+    newest = con.sql("SELECT * FROM 'orders.csv' WHERE id IN ?", [[1, 2, 3]]).order_by(col("id").desc())
+    assert newest.with_columns(id=-col("id")).select("id").filter(col("id") < -1).limit(1).rows() == [(-3,)]
+    assert newest.limit(2).select("*").select("city").rows() == [("Oslo",), ("Köln",)]
+    assert newest.limit(2).select(col("id").sum()).rows() == [(5,)]
+    with pytest.raises(flott.Error, match="order_by"):
+        con.sql("SELECT * FROM 'orders.csv' ORDER BY id DESC").select("id").limit(1)
+
+
+def test_a_function_takes_expressions_and_keeps_large_integers(con):
+    half = con.udf("DOUBLE", columns="pandas", name="half")(lambda n: n / 2)
+    odd = con.udf("BIGINT", columns="pandas", name="odd")(lambda n: n % 2 + int(half(0)))
+    numbers = con.from_frame({"n": [3, 2**60 + 1, None]})
+    assert numbers.select(half(col("n")), odd(col("n"))).rows() == [(1.5, 1), (2.0**59, 1), (None, None)]
+    with pytest.raises(TypeError, match="durations"):
+        con.from_frame({"length": [timedelta(seconds=1)]})

@@ -106,7 +106,10 @@ async fn watch(
         }
     };
     watch.progress.finish();
-    outcome.and_then(|details| ended(client, job, graph, &details, is_quiet))
+    outcome.and_then(|details| match control.is_satisfied() {
+        true => Ok(summary::summarised(client, job, graph, &details)),
+        false => ended(client, job, graph, &details, is_quiet),
+    })
 }
 
 /// A job being watched.

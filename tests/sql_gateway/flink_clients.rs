@@ -24,7 +24,7 @@ fn the_sql_client_runs_a_script() {
     let mut rest = &*shown;
     let results = [
         "total |",
-        "| INT |",
+        " INT |",
         "CREATE TABLE `",
         "Aggregate",
         "| +I |",

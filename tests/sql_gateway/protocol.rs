@@ -69,6 +69,7 @@ fn a_query_ends_without_its_client_or_its_gateway_and_an_insert_goes_on() {
         "{TICKS} CREATE TABLE sink (n INT) WITH ('connector' = 'blackhole'); INSERT INTO sink SELECT * FROM ticks"
     );
     let job = gateway.rows(&session, &insert).unwrap()[0][0].as_str().unwrap().to_string();
+    eventually(|| cluster.jobs()[0]["tasks"]["running"].clone(), json!(1));
     let start_query = || {
         gateway.pages(&gateway.execute(&session, "SELECT * FROM ticks")).next().unwrap()["jobID"]
             .as_str()
@@ -90,6 +91,9 @@ fn a_query_ends_without_its_client_or_its_gateway_and_an_insert_goes_on() {
         savepoints.path().display()
     );
     assert!(gateway.rows(&session, &stop).unwrap().to_string().contains("/savepoint-"));
+    let failure =
+        gateway.rows(&session, "INSERT INTO sink SELECT * FROM ticks; DROP TABLE missing").unwrap_err();
+    assert!(failure.contains("was submitted before, and goes on"), "{failure}");
     let query = start_query();
     gateway.process.into_inner().inspect(|process| process.signal(libc::SIGTERM)).unwrap().wait().succeeded();
     cluster.wait_for(&query, "CANCELED");
@@ -104,7 +108,19 @@ fn sessions_and_statements_expire() {
     let answer = gateway.call("POST", &format!("{session}/statements"), request).1;
     let status = format!("{session}/operations/{}/status", answer["operationHandle"].as_str().unwrap());
     eventually(|| gateway.get(&status), json!({"status": "TIMEOUT"}));
+    // This write takes longer than the session may be idle.
+    let folder = tempfile::tempdir().unwrap();
+    let sink =
+        format!("'connector' = 'filesystem', 'format' = 'csv', 'path' = '{}'", folder.path().display());
+    gateway.execute(
+        &session,
+        &format!(
+            "CREATE TABLE t WITH ({sink}) AS SELECT * FROM ticks /*+ OPTIONS('number-of-rows' = '120') */"
+        ),
+    );
     eventually(|| gateway.call("POST", "/v2/sessions", json!({})).0, 200);
+    let count = format!("SELECT COUNT(*) AS n FROM '{}'", folder.path().display());
+    assert_eq!(run(&mut flott(&["sql", "-e", &count])).succeeded(), "n\n120\n");
     assert_eq!(gateway.call("GET", &session, Value::Null).0, 404);
 }
 

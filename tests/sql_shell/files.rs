@@ -150,3 +150,17 @@ fn a_row_of_totals_is_not_counted_unasked() {
         assert_eq!(folder.run(&query).succeeded(), wanted);
     }
 }
+
+#[test]
+fn one_file_of_many_with_other_types_is_refused() {
+    let folder = Folder::with(&[]);
+    for number in 0..20 {
+        let from = root().join("connectors/columnar/testdata").join(if number == 9 {
+            "spark.parquet"
+        } else {
+            "duckdb.parquet"
+        });
+        std::fs::copy(from, folder.0.path().join(format!("{number}.parquet"))).unwrap();
+    }
+    folder.refuses("SELECT * FROM '.'", &["/9.parquet", "different columns"]);
+}

@@ -177,3 +177,14 @@ fn a_changelog_from_a_table_without_an_order_gets_a_warning() {
     let said = run(&mut sql(&["-e", script])).stderr;
     assert!(said.contains("warning: the rows of table 't' have no order"), "{said}");
 }
+
+#[test]
+fn a_query_that_ends_at_its_limit_reports_dropped_rows() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("a.json"), "broken\n{\"n\": 1}\n").unwrap();
+    let script = "CREATE TABLE t (n INT) WITH ('connector' = 'filesystem', 'path' = '.', 'format' = 'json',
+        'json.ignore-parse-errors' = 'true', 'source.monitor-interval' = '100 ms'); SELECT * FROM t LIMIT 1";
+    let ended = run(sql(&["-e", script]).current_dir(&folder));
+    assert!(ended.stderr.contains("unreadable rows dropped: 1"), "{ended:?}");
+    assert_eq!(ended.succeeded(), "n\n1\n");
+}

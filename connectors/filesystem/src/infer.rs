@@ -18,6 +18,8 @@ use crate::warehouse::HIVE_NULL;
 const SAMPLE_FILES: usize = 8;
 /// Of all files together.
 const SAMPLE_BYTES: usize = 1 << 20;
+/// A reader converts the types of a file, which may round, so far more schemas are compared.
+const SCHEMAS_MAX: usize = 1000;
 
 type Options = BTreeMap<String, String>;
 
@@ -34,9 +36,7 @@ pub fn infer(path: &str, mut options: Options) -> Result<TableInfo> {
     }
     let root = root.map_or(path, |(root, _)| root);
     let files = Vec::from_iter(filter.list(Path::new(root))?.into_iter().filter(|file| file.length > 0));
-    // With the first and the last file, between which a schema has had the most time to change.
-    let count = files.len().min(SAMPLE_FILES);
-    let sampled = Vec::from_iter((0..count).map(|at| &files[at * (files.len() - 1) / (count - 1).max(1)]));
+    let (sampled, count) = (spread(&files, SAMPLE_FILES), files.len().min(SAMPLE_FILES));
     let first = *sampled
         .first()
         .ok_or_else(|| Error::bad_input(format!("'{path}' is empty, or no file matches it")))?;
@@ -61,7 +61,7 @@ pub fn infer(path: &str, mut options: Options) -> Result<TableInfo> {
             &texts(&options)?,
             options.get("json.ignore-parse-errors").is_some_and(|flag| flag == "true"),
         )?,
-        _ => common_schema(&format, first, &sampled)?,
+        _ => common_schema(&format, first, &spread(&files, SCHEMAS_MAX))?,
     };
     let stored = columns.len();
     columns.extend(partitions(Path::new(root), &files, &columns));
@@ -79,6 +79,12 @@ pub fn infer(path: &str, mut options: Options) -> Result<TableInfo> {
         options,
         ..TableInfo::default()
     })
+}
+
+/// With the first and the last file, between which a schema has had the most time to change.
+fn spread(files: &[FileEntry], most: usize) -> Vec<&FileEntry> {
+    let count = files.len().min(most);
+    (0..count).map(|at| &files[at * (files.len() - 1) / (count - 1).max(1)]).collect()
 }
 
 /// By its extension, or else by its first bytes.

@@ -17,7 +17,8 @@ WITH ('connector' = 'redis', 'url' = '${REDIS_URL}', 'command' = 'hgetall', 'key
 CREATE TABLE alerts (
   rule STRING, payment STRING, account BIGINT, name STRING, amount DECIMAL(38, 2), detail STRING, paid_ms BIGINT,
   PRIMARY KEY (rule, payment) NOT ENFORCED
-) WITH ('connector' = 'mongodb', 'uri' = '${MONGODB_URI}', 'database' = 'alerts', 'collection' = 'alerts');
+) WITH ('connector' = 'mongodb', 'uri' = '${MONGODB_URI}', 'database' = 'alerts', 'collection' = 'alerts',
+  'sink.buffer-flush.interval' = '1 ms');
 
 CREATE VIEW events AS
 SELECT e.*, a.name, a.home,

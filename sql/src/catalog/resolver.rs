@@ -133,7 +133,11 @@ impl<'a> Resolver<'a> {
             ));
         }
         let text = inferred::definition(files, options)?;
-        let commands = lock(&self.catalogs.sources).commands("<inferred table>", &text)?;
+        let mut sources = lock(&self.catalogs.sources);
+        let (number, commands) = (sources.next_number(), sources.commands("<inferred table>", &text));
+        // The user never saw it, and a session may infer many.
+        sources.forget(number);
+        let commands = commands?;
         self.inferred.set(self.inferred.get() + 1);
         self.assume(Entry::parsed(path, &commands, None)?)
     }

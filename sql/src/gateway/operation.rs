@@ -16,6 +16,8 @@ use crate::output::{Heading, Output, lock};
 
 /// Beyond this, the job gets backpressure.
 const BUFFER_BYTES: usize = 4 << 20;
+/// A query that keeps a larger page for a second fetch still counts against the limits.
+const SMALL_PAGE_BYTES: usize = 64 << 10;
 /// How long a fetch waits for rows.
 const FETCH_WAIT: Duration = Duration::from_millis(500);
 
@@ -67,7 +69,12 @@ impl State {
             return Ok(page.clone());
         }
         if let Some(failure) = self.failure.as_ref().filter(|_| self.rows.is_empty()) {
-            return Err(failure.clone());
+            let jobs = self
+                .about
+                .detached
+                .iter()
+                .map(|job| format!("\njob {job} was submitted before, and goes on"));
+            return Err(Refusal(failure.0, failure.1.clone() + &String::from_iter(jobs)));
         }
         if token != self.next_token {
             return Err(Refusal(400, format!("the next token is {}, not {token}", self.next_token)));
@@ -108,7 +115,9 @@ impl Operation {
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = lock(&self.state);
         let result = change(&mut state);
-        if state.idle_since.is_some() && (state.rows.is_empty() || !state.about.is_query) {
+        let holds_rows = !state.rows.is_empty()
+            || state.last_page.as_ref().is_some_and(|page| page.body.len() > SMALL_PAGE_BYTES);
+        if state.idle_since.is_some() && !(holds_rows && state.about.is_query) {
             state.place = None;
         }
         self.room.notify_all();
@@ -138,6 +147,12 @@ impl Operation {
     pub fn is_in_background(&self) -> bool {
         let state = lock(&self.state);
         state.status == Status::Finished && state.idle_since.is_none()
+    }
+
+    /// Such a job ends by itself, so it needs no client.
+    pub fn is_bounded_write(&self) -> bool {
+        let state = lock(&self.state);
+        state.status == Status::Running && state.about.is_bounded && !state.about.is_query
     }
 
     pub fn describe(&self, change: impl FnOnce(&mut About)) {

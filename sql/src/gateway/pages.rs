@@ -54,6 +54,8 @@ pub struct About {
     pub job: Option<JobId>,
     /// The jobs before the last statement of a script are not named.
     pub is_last_job: bool,
+    /// Jobs that go on in the cluster, also if the script then fails.
+    pub detached: Vec<String>,
     pub is_query: bool,
     pub is_bounded: bool,
     /// Its only row is `OK`.
@@ -170,6 +172,15 @@ fn arrow(head: String, heading: &Heading, rows: &mut VecDeque<ChangeBatch>) -> R
     let mut body = head.into_bytes();
     body.resize((body.len() + 1).next_multiple_of(ARROW_ALIGNMENT) - 1, b' ');
     body.push(b'\n');
+    // Growing would copy it several times.
+    body.reserve(
+        2 * rows
+            .iter()
+            .flat_map(ChangeBatch::columns)
+            .map(|column| column.get_array_memory_size())
+            .sum::<usize>()
+            .min(ROW_BYTES_MAX),
+    );
     let fields = heading.columns.iter().map(|column| Field::new(&column.name, exported(&column.ty), true));
     let kinds = heading.is_updating.then(|| Field::new("$kind", DataType::Int8, false));
     let schema = Arc::new(Schema::new(Vec::from_iter(fields.chain(kinds))));

@@ -9,7 +9,7 @@ use std::time::Duration;
 use flott::internal::storage;
 use flott_dataflow::function::catch_panic;
 use flott_schema::{Error, Result};
-use flott_syntax::{Action, Command, StatementKind, is_complete, located};
+use flott_syntax::{Action, Command, StatementKind, Write, is_complete, located};
 use serde::Deserialize;
 use tokio::sync::oneshot;
 
@@ -117,6 +117,14 @@ fn is_query(command: &Command) -> bool {
     matches!(command.action, Action::Plain(StatementKind::Query(_)))
 }
 
+/// Whether later errors may point into its text.
+fn is_definition(command: &Command) -> bool {
+    match &command.action {
+        Action::Writes(writes) => writes.iter().any(|write| matches!(write, Write::Create(_))),
+        action => !matches!(action, Action::Plain(_) | Action::Explain(_)),
+    }
+}
+
 fn refuse_jobs(commands: &[Command]) -> Result<()> {
     match commands.iter().find(|command| is_query(command) || matches!(command.action, Action::Writes(_))) {
         Some(job) => Err(located(
@@ -167,9 +175,7 @@ impl Runner {
         let (text, mut defines) = (lock(&self.session.catalogs.sources).next_number(), false);
         let last = guarded(|| {
             let commands = self.parse(request)?;
-            defines = commands
-                .iter()
-                .any(|command| !matches!(command.action, Action::Plain(_) | Action::Explain(_)));
+            defines = commands.iter().any(is_definition);
             self.run_script(&commands, request, &operation)
         });
         let last = last.map_err(|error| self.session.annotate(error));
@@ -236,8 +242,7 @@ impl Runner {
                 operation.describe(|about| about.is_last_job = true);
                 return Ok(Some(job));
             } else if job.is_bounded || job.control.is_detached && is_client()? {
-                let warnings = job.run().map_err(|error| located(command.span, error))?;
-                operation.describe(|about| about.warnings.extend(warnings));
+                run(job, operation).map_err(|error| located(command.span, error))?;
             } else {
                 let message = "this job is endless, so later statements would never run; run it by itself, or use a statement set";
                 return Err(located(command.span, Error::user(message)));
@@ -289,6 +294,18 @@ fn answer_with_job(control: &flott::internal::JobControl, operation: &Arc<Operat
     show::names("job id", control.job().map(|job| job.to_string()), &output_of(operation))
 }
 
+fn run(job: ReadyJob, operation: &Operation) -> Result<()> {
+    let (control, ran) = (job.control.clone(), job.run());
+    let Some(id) = control.job() else { return ran.map(drop) };
+    tracing::info!(operation = operation.handle, job = %id, "job");
+    let (warnings, goes_on) = (ran?, control.is_detached && is_client()?);
+    operation.describe(|about| {
+        about.warnings.extend(warnings);
+        about.detached.extend(goes_on.then(|| id.to_string()));
+    });
+    Ok(())
+}
+
 fn start(job: ReadyJob, operation: Arc<Operation>) -> Result<()> {
     let (control, own) = (job.control.clone(), operation.clone());
     let is_in_background = control.is_detached && !is_client()?;
@@ -296,8 +313,7 @@ fn start(job: ReadyJob, operation: Arc<Operation>) -> Result<()> {
     let thread = thread.spawn(move || {
         let control = job.control.clone();
         own.ended(guarded(|| {
-            let warnings = job.run()?;
-            own.describe(|about| about.warnings.extend(warnings));
+            run(job, &own)?;
             if own.has_result() { Ok(()) } else { answer_with_job(&control, &own) }
         }));
     })?;
@@ -308,6 +324,9 @@ fn start(job: ReadyJob, operation: Arc<Operation>) -> Result<()> {
             && began.elapsed() < if control.job().is_some() { Duration::from_secs(1) } else { WAIT_MAX }
         {
             std::thread::sleep(Duration::from_millis(10));
+        }
+        if control.job().is_none() && !thread.is_finished() {
+            operation.abort(Status::Timeout, "the job did not start in time");
         }
         answer_with_job(&control, &operation)?;
         operation.answered();

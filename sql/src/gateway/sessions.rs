@@ -167,7 +167,12 @@ impl Sessions {
             let is_abandoned = idle > self.limits.query_idle;
             lock(&session.operations)
                 .retain(|operation| !operation.expire(now, is_abandoned, self.limits.session_idle));
-            idle <= self.limits.session_idle
+            let lasts = idle <= self.limits.session_idle
+                || lock(&session.operations).iter().any(|one| one.is_bounded_write());
+            if !lasts {
+                tracing::info!(who = session.owner, "a session has expired");
+            }
+            lasts
         });
     }
 

@@ -25,14 +25,10 @@ pub struct Limited {
 }
 
 impl Limited {
-    pub fn is_full(&self) -> bool {
-        self.rows_left == Some(0)
-    }
-
     fn count(&mut self, rows: usize) {
         self.rows_left = self.rows_left.map(|left| left.saturating_sub(rows));
-        if self.is_full() {
-            self.control.cancel();
+        if self.rows_left == Some(0) {
+            self.control.finish();
         }
     }
 }

@@ -1,15 +1,14 @@
 //! The job of a planned statement. It needs no session, so several can run beside one.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use flott::internal::{JobControl, Launch, PreparedJob};
 use flott_hosts::Hosts;
-use flott_schema::{ErrorKind, Result};
+use flott_schema::Result;
 
 use super::is_client;
-use super::limit::Limited;
 use crate::catalog::inferred;
-use crate::output::{Heading, Output, SharedOutput, lock};
+use crate::output::{Heading, SharedOutput, lock};
 use crate::remote;
 
 pub struct ReadyJob {
@@ -17,7 +16,7 @@ pub struct ReadyJob {
     pub(super) launch: Launch,
     pub(super) hosts: Option<Arc<Hosts>>,
     /// Of a query.
-    pub(super) result: Option<(Heading, Arc<Mutex<Limited>>)>,
+    pub(super) result: Option<(Heading, SharedOutput)>,
     pub(super) has_only_paths: bool,
     pub control: JobControl,
     pub is_bounded: bool,
@@ -37,16 +36,13 @@ impl ReadyJob {
         };
         let job = job.uploading(program.as_deref().map(Into::into)).controlled_by(control);
         let ran = match &result {
-            Some((heading, output)) if is_client()? => job.run_reading(
-                launch,
-                Some(&mut remote::decoder(heading.clone(), &(output.clone() as SharedOutput))),
-            ),
+            Some((heading, output)) if is_client()? => {
+                job.run_reading(launch, Some(&mut remote::decoder(heading.clone(), output)))
+            }
             _ => job.run(launch),
         };
         hosts.inspect(|hosts| hosts.stop());
-        let is_at_limit = result.as_ref().is_some_and(|(_, output)| lock(output).is_full());
         let vertices = match ran {
-            Err(error) if is_at_limit && error.kind() == ErrorKind::Cancelled => Ok(Vec::new()),
             Err(error) if has_only_paths => Err(inferred::with_advice(error)),
             ran => ran.map(|ran| ran.vertices),
         };

@@ -122,7 +122,7 @@ impl Sources {
 
     fn describe(&self, error: &Error, is_secret: fn(&str, &str) -> bool) -> Option<String> {
         let at @ Position { text, line, column } = Position::of(error)?;
-        let (name, text) = self.text(text)?;
+        let (name, text) = self.text(text).filter(|(name, text)| !name.is_empty() || !text.is_empty())?;
         let excerpt = at.excerpt(mask_options(text, is_secret).split('\n').nth(line.checked_sub(1)?)?);
         Some(format!("{name}:{line}:{column}: {error}\n{excerpt}"))
     }

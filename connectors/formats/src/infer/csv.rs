@@ -98,23 +98,44 @@ fn is_word(text: &str) -> bool {
         || text.contains(char::is_alphabetic) && plain_type(&[text]).is_none() && !is_date()
 }
 
-/// The position of the header. Titles above it are narrower than the table.
-fn header(records: &[Record], is_promised: bool) -> Option<usize> {
+/// The position of the header. Titles above it are narrower than the table. What may as well be a row is never skipped.
+fn header(records: &[Record], is_promised: bool, may_have_titles: bool) -> Result<Option<usize>> {
     let (width, _) = commonest(records.iter().map(used_width));
     let is_full = |record: &Record| used_width(record) >= width;
     let has_words = |record: &Record| record.iter().all(|field| is_word(field.trim()));
-    let full = records.iter().take(HEAD_LINES).position(is_full).unwrap_or(0);
+    let full = records.iter().take(HEAD_LINES).position(is_full).filter(|_| may_have_titles).unwrap_or(0);
     // A header may lack its last name. But then no other line of names follows it.
     let is_nearly_full = |record: &Record| used_width(record) >= width.max(3) - 1 && has_words(record);
-    let (candidate, below) = records[full..].split_first()?;
+    let Some((candidate, below)) = records[full..].split_first() else { return Ok(None) };
     let stands_out = candidate.iter().enumerate().any(|(at, name)| {
-        !name.trim().is_empty()
+        !["", "na", "n/a", "#n/a", "null", "none", "\\n", "-", "?"].contains(&&*name.trim().to_lowercase())
             && is_word(name.trim())
             && column(below, at).next().is_some()
             && !column(below, at).any(is_word)
     });
     let earlier = records[..full].iter().position(is_nearly_full).filter(|_| !stands_out);
-    earlier.or((is_promised || stands_out || has_words(candidate)).then_some(full))
+    let found = earlier.or((is_promised || stands_out || has_words(candidate)).then_some(full));
+    let may_be_row = |record: &Record| match used_width(record) {
+        1 => !is_word(record[0].trim()) && record.len() > 1,
+        used => 2 * used > width,
+    };
+    // A row has numbers or dates where the rows below have them. A title has none, or has them in other places.
+    let is_like_rows = |record: &Record| {
+        let fits = |(at, field): (usize, &String)| {
+            field.trim().is_empty() || is_word(field.trim()) == column(below, at).any(is_word)
+        };
+        record.iter().enumerate().all(fits)
+    };
+    match records[..found.unwrap_or(0)]
+        .iter()
+        .find(|record| may_be_row(record) && (!stands_out || is_like_rows(record)))
+    {
+        Some(record) => Err(Error::bad_input(format!(
+            "the line that begins with '{:.40}' may be a title, the header or a row; set 'csv.skip-lines' to the number of lines above the header, or 'csv.header' = 'false'",
+            record[0]
+        ))),
+        None => Ok(found),
+    }
 }
 
 /// `Some(true)` if some columns can only be read the first way, and none only the second way; and the reverse.
@@ -169,8 +190,11 @@ pub fn csv(samples: &[TextSample], options: &mut BTreeMap<String, String>) -> Re
     let first = samples.iter().find(|sample| !sample.text.trim().is_empty()).unwrap_or(&none);
     let delimiter = options.delimiter(first);
     let head = Vec::from_iter(options.records(first, delimiter).take(LAYOUT_RECORDS));
-    let found =
-        header(&head, options.flag("header") == Some(true)).filter(|_| options.flag("header") != Some(false));
+    let may_have_titles = options.text("skip-lines").is_none();
+    let found = match options.flag("header") {
+        Some(false) => None,
+        promised => header(&head, promised.is_some(), may_have_titles)?,
+    };
     let is_spaced = |record: &Record| {
         record.len() > 1 && record[1..].iter().all(|field| field.starts_with(' ') || field.ends_with(' '))
     };
@@ -190,7 +214,9 @@ pub fn csv(samples: &[TextSample], options: &mut BTreeMap<String, String>) -> Re
     let (mut names, mut columns) = (Vec::new(), Vec::new());
     let null = options.text("null-literal").map(String::from);
     for (sample, records) in files.iter().filter(|(_, records)| !records.is_empty()) {
-        let at = found.and_then(|_| header(&records[..records.len().min(LAYOUT_RECORDS)], true));
+        let at = found.map_or(Ok(None), |_| {
+            header(&records[..records.len().min(LAYOUT_RECORDS)], true, may_have_titles)
+        })?;
         let (table, body) = (&records[at.unwrap_or(0)..], &records[at.map_or(0, |at| at + 1)..]);
         let fields = at.map_or_else(|| commonest(table.iter().map(Vec::len)).0, |_| table[0].len());
         let width = table.iter().map(used_width).max().unwrap_or(0).min(fields);
@@ -242,6 +268,7 @@ mod tests {
             ("a;b\n1.250;2.5", "a DOUBLE, b DOUBLE"),
             ("a,b\n\"1,250\",+4930123", "a STRING, b STRING"),
             ("a,b\n12345678901234567890,NA", "a STRING, b STRING"),
+            ("1,NA\n2,7", "column1 BIGINT, column2 STRING"),
             ("1,x\n2,y", "column1 BIGINT, column2 STRING"),
             (",a,a,\n0,true,2026-01-01T10:00:00.5Z,", "column1 BIGINT, a BOOLEAN, a_2 TIMESTAMP_LTZ(3)"),
             (
@@ -253,11 +280,26 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_short_row_is_not_taken_for_a_title() {
+        for text in ["ann,rome,1,\nbob,oslo,few,left\ncid,rome,3,x\ndan,oslo,4,y", "1,\nfew,left\n3,x\n4,y"] {
+            assert!(inferred(text).unwrap_err().to_string().contains("'csv.skip-lines'"), "{text}");
+        }
+        let sample = [TextSample {
+            text: "name,2024,\nann,1,\nbob,2,left\ncid,3,x\ndan,4,y".into(),
+            ..TextSample::default()
+        }];
+        let mut options = BTreeMap::from([("csv.header".into(), "true".into())]);
+        assert!(csv(&sample, &mut options).is_err());
+        options.insert("csv.skip-lines".into(), "0".into());
+        assert_eq!(csv(&sample, &mut options).unwrap()[1], Column::new("2024", Type::BigInt));
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), cases: 500, ..ProptestConfig::default() })]
         #[test]
         fn any_text_has_columns_or_is_refused(text in "[0-2aé,;\"\n ./:-]{0,60}") {
-            prop_assert!(inferred(&text).map_or_else(|error| error.to_string().contains("no record"), |columns| !columns.is_empty()));
+            prop_assert!(inferred(&text).map_or_else(|error| ["no record", "skip-lines"].iter().any(|why| error.to_string().contains(why)), |columns| !columns.is_empty()));
         }
     }
 }
