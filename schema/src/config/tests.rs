@@ -177,12 +177,15 @@ fn own_keys_name_a_role_or_the_token_and_all_others_are_flinks() {
             continue;
         }
         let schedule = [options::SAVEPOINT_INTERVAL.key(), options::SAVEPOINTS_RETAINED.key()];
-        let own = ["coordinator.", "worker.", "security.token", "pipeline.job-id"]
+        let own = ["coordinator.", "worker.", "security.token", "pipeline.job-id", "sql-gateway.query."]
             .iter()
             .chain(&schedule)
             .any(|prefix| option.key().starts_with(prefix));
-        // Also a Flink key, except that Flink users choose the reporter's name.
-        let of_flink = flink.contains(&option.key()) || option.key().starts_with("metrics.reporter.prom.");
+        // Also a Flink key, except that Flink users choose the name of a reporter or endpoint.
+        let of_flink = flink.contains(&option.key())
+            || ["metrics.reporter.prom.", "sql-gateway.endpoint.rest."]
+                .iter()
+                .any(|prefix| option.key().starts_with(prefix));
         assert!(own != of_flink, "{}", option.key());
         for key in option.also() {
             assert!(flink.contains(key), "{key}, another name of {}, is none of Flink's", option.key());
