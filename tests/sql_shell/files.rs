@@ -164,3 +164,21 @@ fn one_file_of_many_with_other_types_is_refused() {
     }
     folder.refuses("SELECT * FROM '.'", &["/9.parquet", "different columns"]);
 }
+
+#[test]
+fn no_row_is_lost_in_the_search_for_a_header() {
+    let folder = Folder::with(&[
+        ("sparse.csv", b"name,city,,,\nann,rome,,,\nbob,oslo,z,u,v\ncid,y,z,u,v\ndan,y,z,u,v\n"),
+        ("late.csv", (",\n".repeat(25) + "a,b\nx,y\n").as_bytes()),
+        ("open.csv", b"\"a,b\nx,y\np,q\n"),
+    ]);
+    folder.refuses("SELECT * FROM 'sparse.csv'", &["'csv.skip-lines'"]);
+    folder.refuses("SELECT * FROM 'late.csv'", &["no header", "'csv.skip-lines'"]);
+    let skipping = "SELECT * FROM 'late.csv' /*+ OPTIONS('csv.skip-lines' = '25') */";
+    assert_eq!(folder.run(skipping).succeeded(), "a,b\nx,y\n");
+    let options = "'connector' = 'filesystem', 'path' = 'open.csv', 'format' = 'csv', 'csv.header' = 'true', 'csv.strict' = 'true'";
+    folder.refuses(
+        &format!("CREATE TABLE t (a STRING, b STRING) WITH ({options}); SELECT * FROM t"),
+        &["no header", "quotes"],
+    );
+}

@@ -110,9 +110,11 @@ impl CsvDecoder {
     /// Finds the first record that has all names.
     fn require_header(&mut self, names: &[String], head: Head<'_>, begin: usize) -> Result<usize, String> {
         let (mut fields, mut fewest) = (Fields::default(), None::<Vec<&String>>);
+        let mut is_malformed = false;
         for (at, line) in head.lines.iter().enumerate().skip(begin) {
             if fields.add(&self.csv.dialect, &String::from_utf8_lossy(line.bytes), b"\n").is_err() {
                 fields.reset();
+                is_malformed = true;
                 continue;
             }
             let filled = fields.iter().enumerate().filter(|(_, field)| !field.trim().is_empty());
@@ -135,7 +137,11 @@ impl CsvDecoder {
             Some(name) => {
                 Err(format!("the header has no column `{name}`; all files of a table need its columns"))
             }
-            None => Ok(head.lines.len()),
+            None if head.is_all && !is_malformed && !fields.is_open() => Ok(head.lines.len()),
+            None => Err(format!(
+                "no header in the first {HEAD_LINES} lines; check its quotes, or set '{}skip-lines'",
+                self.csv.prefix
+            )),
         }
     }
 }

@@ -115,10 +115,8 @@ fn header(records: &[Record], is_promised: bool, may_have_titles: bool) -> Resul
     });
     let earlier = records[..full].iter().position(is_nearly_full).filter(|_| !stands_out);
     let found = earlier.or((is_promised || stands_out || has_words(candidate)).then_some(full));
-    let may_be_row = |record: &Record| match used_width(record) {
-        1 => !is_word(record[0].trim()) && record.len() > 1,
-        used => 2 * used > width,
-    };
+    let may_be_row =
+        |record: &Record| used_width(record) > 1 || !is_word(record[0].trim()) && record.len() > 1;
     // A row has numbers or dates where the rows below have them. A title has none, or has them in other places.
     let is_like_rows = |record: &Record| {
         let fits = |(at, field): (usize, &String)| {
