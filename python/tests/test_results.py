@@ -149,3 +149,13 @@ def test_a_retraction_finds_its_row_to_the_nanosecond(con):
 def test_polars_needs_no_pyarrow(con, monkeypatch):
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     assert con.sql("SELECT n + 1 FROM x", x=polars.DataFrame({"n": [1]})).polars().rows() == [(2,)]
+
+
+def test_a_running_job_keeps_its_working_directory(con, ticks, tmp_path, monkeypatch):
+    changes = con.sql(f"{ticks} SELECT * FROM ticks").changes()
+    next(changes)
+    monkeypatch.chdir(tmp_path.parent)
+    with pytest.raises(flott.Error, match="working directory"):
+        con.sql("SHOW TABLES")
+    changes.close()
+    assert len(con.sql(f"SELECT * FROM '{tmp_path.name}/orders.csv'").rows()) == 3

@@ -1,9 +1,9 @@
 //! The thread of a session. It runs statements in order, and gives the last job of each request a thread of its own.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use flott::internal::storage;
@@ -35,7 +35,7 @@ pub struct Template {
     pub is_private: bool,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Request {
     pub statement: String,
@@ -111,6 +111,8 @@ impl Mailbox {
 pub struct Runner {
     session: Session,
     is_private: bool,
+    /// The operations whose jobs were running when the last request began, or have started since.
+    jobs: Vec<Weak<Operation>>,
 }
 
 fn is_query(command: &Command) -> bool {
@@ -141,7 +143,8 @@ fn discarded() -> SharedOutput {
 
 impl Runner {
     pub fn new(template: &Template, mut properties: Pairs) -> Result<Self> {
-        let mut runner = Runner { session: Session::new(), is_private: template.is_private };
+        let mut runner =
+            Runner { session: Session::new(), is_private: template.is_private, jobs: Vec::new() };
         // Flink's clients send their whole configuration, and JDBC tools a login.
         properties
             .retain(|(key, _)| runner.check_key(key).is_ok() && !["user", "password"].contains(&&**key));
@@ -171,7 +174,20 @@ impl Runner {
         }
     }
 
+    /// The jobs in this process open relative paths for as long as they run.
+    fn change_directory(&self, folder: &Path) -> Result<()> {
+        if !self.jobs.is_empty() && !is_client()? && std::env::current_dir()? != folder {
+            return Err(Error::user(
+                "a running job needs the former working directory; change back, cancel the job, or open another connection",
+            ));
+        }
+        std::env::set_current_dir(folder).map_err(|error| Error::io(folder.display(), error))
+    }
+
     fn execute(&mut self, request: &Request, operation: Arc<Operation>) {
+        self.jobs.retain(|job| {
+            job.upgrade().is_some_and(|job| job.status() == Status::Running || job.is_in_background())
+        });
         let (text, mut defines) = (lock(&self.session.catalogs.sources).next_number(), false);
         let last = guarded(|| {
             let commands = self.parse(request)?;
@@ -183,7 +199,10 @@ impl Runner {
             lock(&self.session.catalogs.sources).forget(text);
         }
         let started = match last {
-            Ok(Some(job)) => start(job, operation.clone()),
+            Ok(Some(job)) => {
+                self.jobs.push(Arc::downgrade(&operation));
+                start(job, operation.clone())
+            }
             Ok(None) if !operation.has_result() => {
                 operation.describe(|about| about.is_plain_success = true);
                 return operation.ended(show::answer(Vec::new(), &output_of(&operation)));
@@ -220,7 +239,7 @@ impl Runner {
         operation: &Arc<Operation>,
     ) -> Result<Option<ReadyJob>> {
         if let Some(folder) = request.working_directory.as_ref().filter(|_| self.is_private) {
-            std::env::set_current_dir(folder).map_err(|error| Error::io(folder.display(), error))?;
+            self.change_directory(folder)?;
         }
         for (at, command) in commands.iter().enumerate().take_while(|_| operation.status() == Status::Running)
         {
