@@ -6,6 +6,7 @@ import contextlib
 import time
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from importlib.util import find_spec
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
 
 from .errors import Error
@@ -36,6 +37,13 @@ class Change(NamedTuple):
 
     kind: Kind
     row: Row
+
+
+def changes_in(pages: Iterable[Page]) -> Iterator[Change]:
+    for page in pages:
+        converters = [converter(column["logicalType"]) for column in page.head["results"]["columns"]]
+        for row in page.head["results"]["data"]:
+            yield Change(KINDS[row["kind"]], tuple([to(value) for to, value in zip(converters, row["fields"], strict=True)]))
 
 
 def fold(changes: Iterable[tuple[bool, object, T]]) -> list[T]:
@@ -107,26 +115,26 @@ class Result:
                         raise Error("this query never ends; iterate over its changes, or end it with LIMIT if its rows are never updated")
                     yield page
 
-    def _changes(self, must_end: bool) -> Generator[Change, None, None]:
+    def changes(self) -> Generator[Change, None, None]:
+        """The changes as they happen. A slow reader backpressures the job."""
         if self._rows is not None:
             yield from (Change("+I", row) for row in self._rows)
             return
-        with contextlib.closing(self._pages("JSON", must_end)) as pages:
-            for page in pages:
-                converters = [converter(column["logicalType"]) for column in page.head["results"]["columns"]]
-                for row in page.head["results"]["data"]:
-                    yield Change(KINDS[row["kind"]], tuple([to(value) for to, value in zip(converters, row["fields"], strict=True)]))
-
-    def changes(self) -> Generator[Change, None, None]:
-        """The changes as they happen. A slow reader backpressures the job."""
-        return self._changes(must_end=False)
+        with contextlib.closing(self._pages("JSON")) as pages:
+            yield from changes_in(pages)
 
     def __iter__(self) -> Iterator[Change]:
         return self.changes()
 
     def rows(self) -> list[Row]:
         """The final rows."""
-        with contextlib.closing(self._changes(must_end=True)) as changes:
+        if self._rows is not None:
+            return list(self._rows)
+        with contextlib.closing(self._pages("JSON", must_end=True)) as pages:
+            first = next(pages)
+            changes = changes_in(chain([first], pages))
+            if not first.head["flott"]["isUpdating"]:
+                return [row for _, row in changes]
             return fold((kind[0] == "-", row, row) for kind, row in changes)
 
     def batches(self) -> Generator[pyarrow.RecordBatch, None, None]:
