@@ -21,9 +21,9 @@ export interface Mistake {
 
 /** Reads the place from an error about `sent`, which begins at `start` of the editor's text. */
 export function locate(error: string, sent: string, start: number): Mistake {
-  const [, line, column, message] = /^<sql>:(\d+):(\d+): (.*?)\n {4}[^\n]*\n +\^/s.exec(error) ?? [];
+  const [, line, column, message, rest = ''] = /^<sql>:(\d+):(\d+): (.*?)\n {4}[^\n]*\n +\^+(.*)/s.exec(error) ?? [];
   if (message === undefined) return { message: error };
   const lines = sent.split('\n').slice(0, Number(line));
   const before = [...(lines.pop() ?? '')].slice(0, Number(column) - 1).join('');
-  return { message, offset: Math.max(0, start + [...lines, before].join('\n').length) };
+  return { message: message + rest, offset: Math.max(0, start + [...lines, before].join('\n').length) };
 }
