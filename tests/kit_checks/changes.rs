@@ -102,10 +102,10 @@ fn rows_reach_their_tasks_and_are_counted_however_the_job_runs() {
 #[test]
 fn a_heavy_batch_crosses_an_edge_in_pieces() {
     let env = StreamEnv::new();
+    // On a busy machine, debloating would cut them further.
+    env.set("taskmanager.network.memory.buffer-debloat.enabled", "false");
     let pieces = source(&env, 1, 1 << 20).rebalance().to_records(|batch| Ok(Batch::of(vec![batch.len()])));
-    // On a busy machine, debloating cuts them further.
-    let pieces = pieces.execute_and_collect("heavy").unwrap();
-    assert_eq!((pieces.iter().max(), pieces.iter().sum()), (Some(&(1 << 17)), 1usize << 20));
+    assert_eq!(pieces.execute_and_collect("heavy").unwrap(), [1 << 17; 8]);
 }
 
 #[test]
