@@ -302,7 +302,7 @@ struct Json<'a> {
     zone: ZoneId,
 }
 
-fn quote(text: &str, out: &mut String) {
+pub(crate) fn quote(text: &str, out: &mut String) {
     out.push('"');
     for c in text.chars() {
         match c {

@@ -82,7 +82,7 @@ pub fn infer(path: &str, mut options: Options) -> Result<TableInfo> {
 }
 
 /// With the first and the last file, between which a schema has had the most time to change.
-fn spread(files: &[FileEntry], most: usize) -> Vec<&FileEntry> {
+pub(crate) fn spread<T>(files: &[T], most: usize) -> Vec<&T> {
     let count = files.len().min(most);
     (0..count).map(|at| &files[at * (files.len() - 1) / (count - 1).max(1)]).collect()
 }

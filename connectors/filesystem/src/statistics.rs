@@ -118,10 +118,10 @@ fn population(seen: f64, draws: f64) -> f64 {
 }
 
 fn of_footers(decoding: &Decoding, stored: &[Column], files: &[FileSplit], bytes: f64) -> Option<Statistics> {
-    let (table, start, count) = (decoding.table(stored), Instant::now(), files.len().min(FOOTERS_MAX));
+    let (table, start) = (decoding.table(stored), Instant::now());
     let (mut surveys, mut surveyed_bytes) = (Vec::new(), 0.0);
     // With the first and the last file, which have the ends of a sorted column.
-    for file in (0..count).map(|at| &files[at * (files.len() - 1) / (count - 1).max(1)]) {
+    for file in crate::infer::spread(files, FOOTERS_MAX) {
         let is_first = surveys.is_empty();
         if !is_first && start.elapsed() > TIME_MAX {
             break;

@@ -10,7 +10,7 @@ use flott_schema::Result;
 use serde::Serialize;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
-use super::pages::{self, About, RowFormat};
+use super::pages::{self, About, RowFormat, size_of_batch};
 use super::{Answer, Refusal, Reply, refusal};
 use crate::output::{Heading, Output, lock};
 
@@ -50,10 +50,6 @@ struct State {
     idle_since: Option<Instant>,
     /// Held while it has a thread or the rows of a query.
     place: Option<OwnedSemaphorePermit>,
-}
-
-fn size_of_batch(batch: &ChangeBatch) -> usize {
-    batch.columns().iter().map(|column| column.get_array_memory_size()).sum()
 }
 
 impl State {

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::types::{exported, logical_type};
 use super::{Answer, Refusal, Reply, json_reply};
 use crate::output::{Heading, is_null};
-use crate::printer::spell;
+use crate::printer::{quote, spell};
 
 /// A page of JSON ends with the row that takes it past this size.
 const PAGE_BYTES: usize = 1 << 20;
@@ -64,6 +64,10 @@ pub struct About {
     pub query: Option<String>,
     /// Those that no page has had.
     pub warnings: Vec<String>,
+}
+
+pub fn size_of_batch(batch: &ChangeBatch) -> usize {
+    batch.columns().iter().map(|column| column.get_array_memory_size()).sum()
 }
 
 fn head(result_type: &str, about: &About, next: Option<&str>) -> Value {
@@ -151,7 +155,7 @@ fn write_rows(
                 json.encode(cells, row, out);
             } else {
                 spell(values, &column.ty, row, heading.zone, &mut text);
-                out.push_str(&serde_json::to_string(&text)?);
+                quote(&text, out);
             }
             out.push(',');
         }
@@ -173,14 +177,7 @@ fn arrow(head: String, heading: &Heading, rows: &mut VecDeque<ChangeBatch>) -> R
     body.resize((body.len() + 1).next_multiple_of(ARROW_ALIGNMENT) - 1, b' ');
     body.push(b'\n');
     // Growing would copy it several times.
-    body.reserve(
-        2 * rows
-            .iter()
-            .flat_map(ChangeBatch::columns)
-            .map(|column| column.get_array_memory_size())
-            .sum::<usize>()
-            .min(ROW_BYTES_MAX),
-    );
+    body.reserve(2 * rows.iter().map(size_of_batch).sum::<usize>().min(ROW_BYTES_MAX));
     let fields = heading.columns.iter().map(|column| Field::new(&column.name, exported(&column.ty), true));
     let kinds = heading.is_updating.then(|| Field::new("$kind", DataType::Int8, false));
     let schema = Arc::new(Schema::new(Vec::from_iter(fields.chain(kinds))));
