@@ -42,10 +42,9 @@ impl Book {
                     self.tasks.insert((*job, placement.attempt), TaskState::Deploying);
                 }
             }
-            ToWorker::Prepare(_)
-            | ToWorker::Cancel { .. }
-            | ToWorker::Checkpoint(_)
-            | ToWorker::CheckpointEnded { .. } => {}
+            // It starts an executor, which only a release ends.
+            ToWorker::Prepare(order) => drop(self.jobs.insert(order.job)),
+            ToWorker::Cancel { .. } | ToWorker::Checkpoint(_) | ToWorker::CheckpointEnded { .. } => {}
             ToWorker::Release { job } => {
                 self.jobs.remove(job);
                 self.tasks.retain(|(of, _), _| of != job);
@@ -187,7 +186,7 @@ fn snapshot_bytes(report: &SnapshotReport) -> usize {
 mod tests {
     use std::sync::Arc;
 
-    use flott_schema::control::{LAST_SNAPSHOT, Placement, TaskFailure};
+    use flott_schema::control::{LAST_SNAPSHOT, Placement, PrepareOrder, TaskFailure};
     use flott_schema::error::ErrorKind;
     use flott_schema::graph::{ExecutionMode, JobGraph};
     use flott_schema::ids::{SlotId, TaskId, VertexId, WorkerId};
@@ -332,6 +331,17 @@ mod tests {
         assert_eq!(book.held(), 0);
         assert_eq!(book.take_up(10, 1 << 20), []);
         assert_eq!(running(&book), []);
+    }
+
+    #[test]
+    fn a_worker_that_was_given_up_releases_a_job_that_it_only_prepared() {
+        let ToWorker::Deploy { job, spec, tasks, hosts, restore, .. } = deploy(0..1).message else {
+            panic!()
+        };
+        let message = ToWorker::Prepare(PrepareOrder { job, spec, tasks, hosts, restore });
+        let mut book = Book::default();
+        book.note_order(&Order { term: 1, message });
+        assert_eq!(book.start_anew(2), [Order { term: 2, message: ToWorker::Release { job } }]);
     }
 
     #[test]
