@@ -6,7 +6,7 @@
 #        scripts/simulate.sh --seed S                            that seed, with its trace; RUST_LOG=flott=info adds logs
 #        scripts/simulate.sh --takeover                          times a new leader of 1,000 workers and 100,000 subtasks
 #
-# SIMULATE_PROFILE   dev builds sooner and runs slower; default: release
+# SIMULATE_PROFILE   dev builds sooner and runs slower; default: simulation
 case "${1:-}" in
   -h | --help) sed -n '2,/^case/{/^#/s/^# \{0,1\}//p}' "$0"; exit 0 ;;
 esac
@@ -14,4 +14,4 @@ esac
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$FLOTT_ROOT"
 say "building"
-exec cargo run --locked --quiet --profile "${SIMULATE_PROFILE:-release}" -p flott-simulation -- "$@"
+exec cargo run --locked --quiet --profile "${SIMULATE_PROFILE:-simulation}" -p flott-simulation -- "$@"

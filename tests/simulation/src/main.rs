@@ -26,6 +26,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::Parser;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// One seed in so many runs twice, and must give the same trace.
 const REPLAYED: u64 = 16;
 
