@@ -148,6 +148,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 }
             }
             Event::WorkerReturned { worker, .. } => {
+                self.inherited = None;
                 if !leads || self.link.returned(worker) {
                     self.timers.returned(worker);
                 } else {
@@ -168,6 +169,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         for effect in transition.effects {
             self.perform(effect, leads);
         }
+        self.finish_cold_start();
         self.ledger.follow(&self.state, &transition.checkpoints, self.now());
         self.changed.extend(transition.jobs);
         if self.state.ignored() != ignored {

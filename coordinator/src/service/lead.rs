@@ -5,6 +5,7 @@ use std::time::Duration;
 use flott_schema::ids::WorkerId;
 use tokio::time::Instant;
 
+use super::cold_start::InheritedWorkers;
 use super::error::CoordinatorError;
 use super::run::Coordinator;
 use super::timers::Due;
@@ -34,6 +35,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         };
         self.timers.clear();
         self.losing.clear();
+        self.inherited = now.and_then(|_| InheritedWorkers::of(&self.state));
         self.ledger.clear();
         self.changed.clear();
         // Also between two of its own terms: the journal dropped whatever was in flight.
@@ -73,6 +75,18 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         self.last_worker = self.last_worker.max(self.state.next_worker_id().0 - 1);
         let now = self.now();
         self.ledger.take_over(&self.state, now);
+    }
+
+    /// Ends all restart delays once a restarted cluster has its workers again.
+    pub(super) fn finish_cold_start(&mut self) {
+        if self.inherited.take_if(|workers| workers.are_replaced(&self.state)).is_none() {
+            return;
+        }
+        for timer in self.state.timers() {
+            if let Timer::RestartDelay { job, number, .. } = timer {
+                self.start_restart_delay(job, number, 0);
+            }
+        }
     }
 
     /// A disconnected worker must return in time or is declared lost.

@@ -10,8 +10,9 @@
 //! * `commit`: from a command to an applied event; `effects`: performing effects; `timers`: timeouts and
 //!   delays; `workers`: on-demand workers; `lead`: leadership changes; `settle`: shutdown; `stamps`:
 //!   timestamps; `view`: state queries; `snapshots`: job snapshots; `scaling`, `drain`: moving jobs
-//! * `writes`, `launching`: the state of `commit` and of `workers`
+//! * `writes`, `launching`: the state of `commit` and of `workers`; `cold_start`: a restart of all processes
 
+mod cold_start;
 mod commit;
 mod drain;
 mod effects;

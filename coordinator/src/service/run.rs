@@ -8,6 +8,7 @@ use flott_schema::ids::{JobId, WorkerId};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
+use super::cold_start::InheritedWorkers;
 use super::error::CoordinatorError;
 use super::handle::{Command, Handle, JobStateChange};
 use super::launching::Workers;
@@ -42,6 +43,8 @@ pub struct Coordinator<L, J = MemoryJournal> {
     pub(super) timers: Timers,
     /// Workers whose loss is not yet committed.
     pub(super) losing: BTreeSet<WorkerId>,
+    /// The workers at this leader's takeover, until one of them returns or all are replaced.
+    pub(super) inherited: Option<InheritedWorkers>,
     /// The highest worker id assigned by this process.
     pub(super) last_worker: u64,
     pub(super) options: CoordinatorOptions,
@@ -97,6 +100,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             writes: Writes::default(),
             timers: Timers::default(),
             losing: BTreeSet::new(),
+            inherited: None,
             last_worker: 0,
             ledger: Ledger::new(Places { checkpoints: options.checkpoint_directory.clone() }),
             keeper,

@@ -247,6 +247,35 @@ async fn a_leader_whose_clock_was_ahead_does_not_delay_restarts() {
 }
 
 #[tokio::test]
+async fn a_restart_of_the_whole_cluster_skips_the_restart_delay_once() {
+    let restart = RestartStrategy::FixedDelay { attempts: 9, delay_ms: 3_600_000 };
+    let settings = JobSettings { restart, ..JobSettings::default() };
+    let spec = Arc::new(JobSpec { settings, ..JobSpec::embedded(endless(1)) });
+    let mut state = ClusterState::new(Limits::default());
+    for event in [
+        Event::WorkerRegistered { worker: WorkerId(1), profile: offering(1), at_ms: 1 },
+        Event::JobSubmitted { job: JOB, spec, at_ms: 1 },
+        Event::WorkerRegistered { worker: WorkerId(2), profile: offering(1), at_ms: 1 },
+    ] {
+        apply(&mut state, event);
+    }
+    let (restored, _done) = oneshot::channel();
+    let notices = vec![Notice::Role(Role::Leader { term: 2 }), Notice::Restore(Box::new(state), restored)];
+    let link = InMemoryLink::new();
+    let (coordinator, handle) =
+        Coordinator::with_journal(CoordinatorOptions::default(), link.clone(), Elected(notices));
+    tokio::spawn(coordinator.run());
+    use JobState::{Restarting, Running};
+    for (lost, expected) in [(1, Restarting), (2, Running), (3, Restarting), (4, Restarting)] {
+        handle.worker_lost(WorkerId(lost)).await.unwrap();
+        worker(&handle, &link, lost + 2, 1).await;
+        // Timers fire between two rounds of commands.
+        handle.status(JOB).await.unwrap();
+        assert_eq!(handle.status(JOB).await.unwrap().state(), expected, "after worker {lost} was replaced");
+    }
+}
+
+#[tokio::test]
 async fn a_reported_loss_fails_the_tasks_and_frees_the_others() {
     let (handle, link) = start(CoordinatorOptions::default());
     worker(&handle, &link, 1, 1).await;
