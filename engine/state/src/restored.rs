@@ -78,11 +78,15 @@ impl Restored {
         let Some(vertex) = self.manifest.vertices.iter().find(|vertex| vertex.vertex == id.vertex) else {
             return false;
         };
-        let mut finished =
-            self.manifest.tasks.iter().filter(|one| one.task.vertex == id.vertex && one.finished);
-        if vertex.parallelism == task.parallelism {
-            return finished.any(|one| one.task == id);
+        match vertex.parallelism == task.parallelism {
+            true => self.manifest.tasks.iter().any(|one| one.task == id && one.finished),
+            false => self.had_wholly_finished(vertex),
         }
+    }
+
+    fn had_wholly_finished(&self, vertex: &ManifestVertex) -> bool {
+        let finished =
+            self.manifest.tasks.iter().filter(|one| one.task.vertex == vertex.vertex && one.finished);
         let finished: BTreeSet<TaskId> = finished.map(|one| one.task).collect();
         finished.len() == vertex.parallelism as usize
     }
@@ -99,6 +103,25 @@ impl Restored {
         }
         after_new.contains(&vertex)
             && self.manifest.tasks.iter().any(|one| one.task.vertex == vertex && !one.finished)
+    }
+
+    /// Whether the snapshot lacks the vertex, but its operators and all before them had finished in other chains.
+    pub(crate) fn had_finished_in_other_chain(&self, vertex: VertexId, graph: &JobGraph) -> bool {
+        if self.manifest.vertices.iter().any(|known| known.vertex == vertex) {
+            return false;
+        }
+        let ended = self.manifest.vertices.iter().filter(|saved| self.had_wholly_finished(saved));
+        let ended: BTreeSet<OperatorId> =
+            ended.flat_map(|saved| &saved.operators).map(|one| one.operator).collect();
+        let mut finished = BTreeSet::new();
+        for one in &graph.vertices {
+            if graph.inputs(one.id).all(|(_, edge)| finished.contains(&edge.source))
+                && one.operators.iter().all(|operator| ended.contains(&operator.id))
+            {
+                finished.insert(one.id);
+            }
+        }
+        finished.contains(&vertex)
     }
 
     fn vertex_of(&self, operator: OperatorId) -> Option<&ManifestVertex> {

@@ -143,8 +143,10 @@ impl TaskBackend {
     /// Whether the task had finished, and no records can reach it in this graph.
     pub fn stays_finished(&self, graph: &flott_schema::graph::JobGraph) -> bool {
         let vertex = self.shared.task.attempt.task.vertex;
-        self.had_finished()
-            && !self.shared.restored.as_ref().is_some_and(|restored| restored.is_fed_anew(vertex, graph))
+        self.shared.restored.as_ref().is_some_and(|restored| match self.had_finished() {
+            true => !restored.is_fed_anew(vertex, graph),
+            false => restored.had_finished_in_other_chain(vertex, graph),
+        })
     }
 
     /// Records that were in flight into the task.
