@@ -161,11 +161,11 @@ impl<T: Record> SinkConnectors<T> for DataStream<T> {
     where
         T: Line,
     {
-        self.sink_to(SingleFile::lines(path), "Text File").parallelism(1)
+        self.sink_to(SingleFile::lines(path), "Text File").parallelism(1).max_parallelism(1)
     }
 
     fn write_csv_file(&self, path: impl Into<PathBuf>) -> StreamSink {
-        self.sink_to(SingleFile::csv(path), "CSV File").parallelism(1)
+        self.sink_to(SingleFile::csv(path), "CSV File").parallelism(1).max_parallelism(1)
     }
 
     fn discard(&self) -> StreamSink {

@@ -11,7 +11,7 @@ use crate::chaos_support::{await_answer, await_checkpoint, get, submit_program};
 use crate::cluster_support::Cluster;
 use crate::process::{example_text, run};
 
-const AUTOSCALER: &[&str] = &[
+pub const AUTOSCALER: &[&str] = &[
     "execution.checkpointing.interval=2 s",
     "job.autoscaler.enabled=true",
     "job.autoscaler.stabilization.interval=2 s",
@@ -20,7 +20,7 @@ const AUTOSCALER: &[&str] = &[
     "job.autoscaler.vertex.max-parallelism=4",
 ];
 
-fn set_rate(folder: &Path, rate: u32) {
+pub fn set_rate(folder: &Path, rate: u32) {
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
     let mut rates = std::fs::File::options().create(true).append(true).open(folder.join("rates")).unwrap();
     rates.write_all(format!("{now_ms} {rate}\n").as_bytes()).unwrap();

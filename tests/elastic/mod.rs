@@ -1,7 +1,8 @@
 //! Jobs that follow their slots and their load, and checkpoints under backpressure.
 
 mod adaptive;
-mod load;
+pub mod load;
+mod single_tasks;
 
 use crate::chaos_support::await_answer;
 use crate::cluster_support::Cluster;
@@ -10,8 +11,10 @@ use crate::cluster_support::Cluster;
 #[track_caller]
 fn await_parallelism(cluster: &Cluster, job: &str, accepts: impl Fn(u64) -> bool) {
     await_answer(cluster, job, "", |job| {
-        let vertices =
-            job["vertices"].as_array().filter(|all| all.iter().all(|one| one["status"] == "RUNNING"))?;
+        let has_started = |one: &serde_json::Value| one["status"] == "RUNNING" || one["status"] == "FINISHED";
+        let vertices = job["vertices"]
+            .as_array()
+            .filter(|all| job["state"] == "RUNNING" && all.iter().all(has_started))?;
         vertices
             .iter()
             .filter_map(|vertex| vertex["parallelism"].as_u64())

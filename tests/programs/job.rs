@@ -60,6 +60,11 @@ fn run(arguments: &[&str]) -> flott::Result<()> {
         // The same with a count of another type.
         ["counted-by-u8", folder] => counted::<u8>(&env, folder),
         ["counted-by-u128", folder] => counted::<u128>(&env, folder),
+        // One branch finishes at once.
+        ["single-files", folder] => {
+            env.sequence(1, 3).write_text_file(format!("{folder}/finite"));
+            numbers(&env).write_text_file(format!("{folder}/endless"))
+        }
         // Five vertices; each task sends to one task of the next vertex.
         ["wide"] => {
             let step = |n: u64| n + 1;

@@ -153,7 +153,7 @@ fn converted<T: Record>(
     convert: impl FnMut(Batch<T>) -> Result<ChangeBatch> + Clone + Send + Sync + 'static,
 ) -> ChangeStream {
     let changes = stream.to_changes(convert);
-    if keeps_order { changes.parallelism(1) } else { changes }
+    if keeps_order { changes.parallelism(1).max_parallelism(1) } else { changes }
 }
 
 fn sql_type(ty: &DataType) -> Option<Type> {

@@ -26,7 +26,7 @@ use crate::csv::CsvEncoder;
 use crate::files::Compression;
 use crate::json::JsonEncoder;
 
-/// Writes all records to one file, in the order in which they arrive; the sink must have parallelism 1.
+/// Writes all records to one file, in the order in which they arrive; set the parallelism and max parallelism of the sink to 1.
 ///
 /// The file appears atomically at the end of input, replacing any file of that name. Without records it is
 /// empty. A name that ends in `.gz` or `.zst` enables compression. Use it for jobs that finish or are stopped
@@ -119,7 +119,7 @@ impl<E> SingleFile<E> {
         let parallelism = ctx.task.parallelism;
         if parallelism != 1 {
             return Err(Error::graph(format!(
-                "'{}' is one file and has {parallelism} writers; set parallelism(1) on its sink",
+                "'{}' is one file and has {parallelism} writers; set parallelism(1) on its sink, and max_parallelism(1) to keep it on a rescale",
                 self.path.display()
             )));
         }

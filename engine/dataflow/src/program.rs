@@ -3,6 +3,8 @@
 //! [`GraphBuilder`] gathers nodes, [`Program::compile`] chains them into vertices. The coordinator gets the graph
 //! (data), the worker keeps the program (code) and builds tasks from it.
 
+mod chains;
+
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,14 +12,11 @@ use std::sync::Arc;
 use flott_schema::config::Configuration;
 pub use flott_schema::config::options::RuntimeMode;
 use flott_schema::error::Context as _;
-use flott_schema::graph::{
-    Edge, Exchange, ExecutionMode, JobGraph, OperatorSpec, Partitioning, Vertex, check_parallelism,
-};
+use flott_schema::graph::{ExecutionMode, JobGraph, OperatorSpec, Partitioning};
 use flott_schema::ids::{OperatorId, VertexId};
-use flott_schema::key_group::default_max_parallelism;
-use flott_schema::uids::{SOURCE_PREFIX, Uids};
 use flott_schema::{Error, Result};
 
+use self::chains::{NodePlan, connect, operator_specs, vertex_heads, vertices};
 use crate::batch::{Batch, BatchDecoder, DataBatch};
 use crate::context::{OperatorContext, OperatorMetrics, Settings, TaskContext};
 use crate::exchange::{ChannelWriter, OutputFactory};
@@ -269,7 +268,7 @@ impl Program {
             node.factory.check().at(|| format!("operator '{}'", node.name))?;
         }
         let mode = resolve_mode(&nodes, options.mode)?;
-        let plan = NodePlan::of(&nodes, &options)?;
+        let plan = NodePlan::of(&nodes, &options, mode)?;
         let operators = operator_specs(&nodes);
         let vertex_of = vertex_heads(&nodes, &plan);
         let vertices = vertices(&nodes, &plan, &vertex_of, &operators);
@@ -415,166 +414,4 @@ fn resolve_mode(nodes: &[Node], mode: RuntimeMode) -> Result<ExecutionMode> {
         (RuntimeMode::Streaming, _) | (RuntimeMode::Automatic, Some(_)) => Ok(ExecutionMode::Streaming),
         (RuntimeMode::Batch | RuntimeMode::Automatic, None) => Ok(ExecutionMode::Batch),
     }
-}
-
-/// Each node's settings, with defaults resolved.
-struct NodePlan {
-    parallelism: Vec<u32>,
-    max_parallelism: Vec<u32>,
-    group: Vec<String>,
-    /// Whether the node is chained to its only input.
-    chained: Vec<bool>,
-}
-
-impl NodePlan {
-    fn of(nodes: &[Node], options: &JobOptions) -> Result<Self> {
-        let mut plan =
-            NodePlan { parallelism: vec![], max_parallelism: vec![], group: vec![], chained: vec![] };
-        for (index, node) in nodes.iter().enumerate() {
-            let parallelism =
-                if node.force_single { 1 } else { node.parallelism.unwrap_or(options.parallelism) };
-            let max = node.max_parallelism.or(options.max_parallelism);
-            // A single-task operator stays single, even on rescale.
-            let max = if node.force_single { Some(1) } else { max };
-            let max = max.unwrap_or_else(|| default_max_parallelism(parallelism));
-            check_parallelism(&node.name, parallelism, max)?;
-            if let (true, Some(wanted @ 2..)) = (node.force_single, node.parallelism) {
-                return Err(Error::graph(format!(
-                    "operator '{}' works on the whole stream and runs in one task; its parallelism cannot be {wanted}",
-                    node.name
-                )));
-            }
-            for upstream in &node.inputs {
-                let source = &nodes[upstream.node];
-                if let (Port::Side(tag, _), true) = (&upstream.port, source.inputs.is_empty()) {
-                    return Err(Error::graph(format!(
-                        "'{}' has no side outputs, but '{}' reads its side output '{tag}'; sources have none",
-                        source.name, node.name
-                    )));
-                }
-                if upstream.partitioning == Some(Partitioning::Forward)
-                    && plan.parallelism[upstream.node] != parallelism
-                {
-                    return Err(Error::graph(format!(
-                        "forward() leads from '{}' with parallelism {} to '{}' with parallelism {parallelism}; subtask i sends \
-                         to subtask i, so both must be equal (or use rescale() or rebalance())",
-                        nodes[upstream.node].name, plan.parallelism[upstream.node], node.name
-                    )));
-                }
-            }
-            plan.parallelism.push(parallelism);
-            plan.max_parallelism.push(max);
-            plan.group.push(plan.group_of(node));
-            let chained = options.chaining && plan.can_chain(nodes, index);
-            plan.chained.push(chained);
-        }
-        Ok(plan)
-    }
-
-    /// The node's own slot-sharing group, or that of its inputs if they agree, as in Flink.
-    fn group_of(&self, node: &Node) -> String {
-        if let Some(group) = &node.slot_sharing_group {
-            return group.clone();
-        }
-        let mut groups = node.inputs.iter().map(|input| &self.group[input.node]);
-        match groups.next() {
-            Some(first) if groups.all(|group| group == first) => first.clone(),
-            _ => "default".to_string(),
-        }
-    }
-
-    fn partitioning(&self, nodes: &[Node], node: usize, input: usize) -> Partitioning {
-        let upstream = &nodes[node].inputs[input];
-        upstream.partitioning.unwrap_or_else(|| {
-            if self.parallelism[upstream.node] == self.parallelism[node] {
-                Partitioning::Forward
-            } else {
-                Partitioning::Rebalance
-            }
-        })
-    }
-
-    fn can_chain(&self, nodes: &[Node], node: usize) -> bool {
-        let [upstream] = nodes[node].inputs.as_slice() else { return false };
-        self.partitioning(nodes, node, 0) == Partitioning::Forward
-            && upstream.logical_input == 0
-            && self.parallelism[upstream.node] == self.parallelism[node]
-            && self.group[upstream.node] == self.group[node]
-            // A chain has one parallelism, so a single-task operator is not chained after a scalable one.
-            && (nodes[upstream.node].force_single || !nodes[node].force_single)
-            && (nodes[node].of_source
-                || nodes[node].chaining == Chaining::Always
-                    && nodes[upstream.node].chaining != Chaining::Never)
-    }
-}
-
-fn operator_specs(nodes: &[Node]) -> Vec<OperatorSpec> {
-    let mut uids = Uids::beside(nodes.iter().filter_map(|node| node.uid.as_deref()));
-    // Per node, the source at the beginning of its first input.
-    let mut sources: Vec<&str> = Vec::with_capacity(nodes.len());
-    let mut specs = Vec::with_capacity(nodes.len());
-    for node in nodes {
-        let source = node.inputs.first().map(|upstream| sources[upstream.node]);
-        let uid = uids.next(node.uid.as_deref(), &node.name, source);
-        specs.push(OperatorSpec { id: OperatorId::of_uid(&uid), uid, name: node.name.clone() });
-        sources.push(source.unwrap_or_else(|| node.name.strip_prefix(SOURCE_PREFIX).unwrap_or(&node.name)));
-    }
-    specs
-}
-
-fn vertex_heads(nodes: &[Node], plan: &NodePlan) -> Vec<usize> {
-    let mut heads: Vec<usize> = Vec::with_capacity(nodes.len());
-    for (index, node) in nodes.iter().enumerate() {
-        heads.push(if plan.chained[index] { heads[node.inputs[0].node] } else { index });
-    }
-    heads
-}
-
-fn vertices(nodes: &[Node], plan: &NodePlan, heads: &[usize], operators: &[OperatorSpec]) -> Vec<Vertex> {
-    let mut vertices = Vec::new();
-    for head in (0..nodes.len()).filter(|node| heads[*node] == *node) {
-        let members: Vec<usize> = (head..nodes.len()).filter(|node| heads[*node] == head).collect();
-        vertices.push(Vertex {
-            id: operators[head].id.into(),
-            name: members.iter().map(|node| nodes[*node].name.as_str()).collect::<Vec<_>>().join(" -> "),
-            operators: members.iter().map(|node| operators[*node].clone()).collect(),
-            parallelism: plan.parallelism[head],
-            // A keyed operator heads its chain, so the head's key groups are those of the vertex.
-            max_parallelism: plan.max_parallelism[head],
-            slot_sharing_group: plan.group[head].clone(),
-            is_source: nodes[head].inputs.is_empty(),
-        });
-    }
-    vertices
-}
-
-fn connect(
-    nodes: &[Node],
-    plan: &NodePlan,
-    heads: &[usize],
-    operators: &[OperatorSpec],
-    mode: ExecutionMode,
-) -> (Vec<Edge>, Vec<Vec<Consumer>>) {
-    let mut edges = Vec::new();
-    let mut consumers: Vec<Vec<Consumer>> = nodes.iter().map(|_| Vec::new()).collect();
-    let (inserted, others): (Vec<_>, Vec<_>) =
-        nodes.iter().enumerate().partition(|(_, node)| node.is_inserted);
-    for (index, node) in others.into_iter().chain(inserted) {
-        for (input, upstream) in node.inputs.iter().enumerate() {
-            let edge = (!plan.chained[index]).then(|| {
-                let partitioning = plan.partitioning(nodes, index, input);
-                let pipelined = mode == ExecutionMode::Streaming || partitioning == Partitioning::Forward;
-                edges.push(Edge {
-                    source: operators[heads[upstream.node]].id.into(),
-                    target: operators[index].id.into(),
-                    input: upstream.logical_input,
-                    partitioning,
-                    exchange: if pipelined { Exchange::Pipelined } else { Exchange::Blocking },
-                });
-                edges.len() - 1
-            });
-            consumers[upstream.node].push(Consumer { node: index, input, edge });
-        }
-    }
-    (edges, consumers)
 }

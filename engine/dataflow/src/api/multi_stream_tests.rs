@@ -100,6 +100,21 @@ fn expect(graph: &JobGraph, name: &str, numbers: Partitioning, words: Partitioni
     assert_eq!(inputs(graph, name), expected, "{name}");
 }
 
+#[test]
+fn an_operator_with_max_parallelism_one_leaves_a_chain_that_can_grow() {
+    let env = StreamEnv::new();
+    env.set_parallelism(1).set_runtime_mode(crate::program::RuntimeMode::Streaming);
+    let single = env.add_source(Nothing, "numbers").map(|n| n).name("A").max_parallelism(1);
+    single.map(|n| n).name("B").map(|n| n).name("C").max_parallelism(1).rebalance().map(|n| n).name("D");
+    let program = env.compile("test").unwrap();
+    let (vertices, edges) = (&program.graph.vertices, &program.graph.edges);
+    let chains: Vec<_> =
+        vertices.iter().map(|vertex| (vertex.name.as_str(), vertex.max_parallelism)).collect();
+    assert_eq!(chains, [("Source: numbers", 128), ("A -> B -> C", 1), ("D", 128)]);
+    // The edge into D keeps the number that it has without the split.
+    assert_eq!([edges[0].target, edges[1].target], [vertices[2].id, vertices[1].id]);
+}
+
 #[derive(Clone)]
 struct Both;
 
