@@ -35,6 +35,11 @@ pub struct Settings {
     yarn: bool,
 }
 
+/// The keys of Flink that the engine ignores, each with its warning.
+pub(super) fn ignored_keys(configuration: &Configuration) -> impl Iterator<Item = (&str, String)> {
+    configuration.ineffective_key_warnings().filter(|(key, _)| !crate::internal::storage::is_key(key))
+}
+
 impl Settings {
     /// Reads the configuration and initialises logging for `role`.
     pub fn start(&self, role: &str) -> Result<Configuration> {
@@ -47,8 +52,8 @@ impl Settings {
             (None, Err(_)) => {}
         }
         crate::internal::storage::configure(&crate::internal::storage::keys_of(&configuration))?;
-        for key in configuration.ineffective_keys().filter(|key| !crate::internal::storage::is_key(key)) {
-            tracing::warn!("{key} is set, but Flott ignores it");
+        for (_, warning) in ignored_keys(&configuration) {
+            tracing::warn!("{warning}");
         }
         for (key, reason) in configuration.keys_without_effect() {
             tracing::warn!("{key} is set, but has no effect: {reason}");

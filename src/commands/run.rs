@@ -114,7 +114,14 @@ impl Arguments {
         // Reject invalid settings before starting anything.
         let configuration =
             crate::process_configuration()?.overlaid_with(Configuration::from_pairs(&properties)?);
-        for (key, reason) in Configuration::from_pairs(&properties)?.keys_without_effect() {
+        let given = Configuration::from_pairs(&properties)?;
+        for (key, warning) in super::process::ignored_keys(&given) {
+            // A program with tables reads these itself.
+            if !key.starts_with("table.") && !key.starts_with("python.") {
+                eprintln!("{warning}");
+            }
+        }
+        for (key, reason) in given.keys_without_effect() {
             eprintln!("{key} has no effect: {reason}");
         }
         if let Some(flag) = own_flag(&self.arguments).filter(|_| std::env::args_os().all(|word| word != "--"))

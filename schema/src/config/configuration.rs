@@ -152,6 +152,14 @@ impl Configuration {
             .filter(|key| matches!(known::meaning(key), Meaning::Ineffective))
     }
 
+    /// A warning for each of [`Self::ineffective_keys`], by key. Flink's key families accept any name, so it may be misspelt.
+    pub fn ineffective_key_warnings(&self) -> impl Iterator<Item = (&str, String)> {
+        self.ineffective_keys().map(|key| match known::misspelt_option(key) {
+            Some(option) => (key, format!("{key} is set, but Flott ignores it; did you mean {option}?")),
+            None => (key, format!("{key} is set, but Flott ignores it")),
+        })
+    }
+
     /// The declared options that have no effect but are set to a non-default value, each with the reason.
     pub fn keys_without_effect(&self) -> impl Iterator<Item = (&str, &'static str)> {
         self.entries.iter().filter_map(|(key, entry)| {

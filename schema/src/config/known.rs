@@ -94,6 +94,14 @@ pub(super) fn replacement(key: &str) -> Option<Option<&'static str>> {
     }
 }
 
+/// The option that is a typo away from a key which only a pattern accepts.
+pub(super) fn misspelt_option(key: &str) -> Option<&'static str> {
+    const TYPOS_MAX: usize = 2;
+    let alike = names().filter(|name| name.len().abs_diff(key.len()) <= TYPOS_MAX);
+    let (distance, nearest) = alike.map(|name| (edit_distance(key, name), name)).min()?;
+    (distance <= TYPOS_MAX && KNOWN.options.contains_key(nearest)).then_some(nearest)
+}
+
 /// Every known key without a variable part.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     KNOWN.options.keys().chain(&KNOWN.flink).chain(KNOWN.old.keys()).copied()

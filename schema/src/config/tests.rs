@@ -345,6 +345,19 @@ fn a_file_of_another_kind_is_refused_without_end() {
 }
 
 #[test]
+fn a_typo_in_a_family_of_keys_is_named() {
+    let config =
+        Configuration::from_pairs(["job.autoscaler.enable=true", "job.autoscaler.restart.time=1 s"]).unwrap();
+    assert_eq!(
+        config.ineffective_key_warnings().map(|(_, warning)| warning).collect::<Vec<_>>(),
+        [
+            "job.autoscaler.enable is set, but Flott ignores it; did you mean job.autoscaler.enabled?",
+            "job.autoscaler.restart.time is set, but Flott ignores it"
+        ]
+    );
+}
+
+#[test]
 fn keys_without_effect_and_old_keys_can_be_named() {
     let text = "env.java.opts.all: -Xmx1g\nworker.slots: 1\nstate.backend: rocksdb\njobmanager.heap.size: 1g\n\
                 metrics.reporter.jmx.port: 8789\nstate.backend.async: true";
