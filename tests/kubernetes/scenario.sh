@@ -83,6 +83,19 @@ flott stop "$job" --savepoint-path /shared/savepoints
 cut -d ' ' -f 1 "$shared"/out/part-* | sort -n | awk '$1 != 4 * seen[$1 % 4]++ + $1 % 4 { print "lost or repeated:", $1; exit 1 } END { print NR, "records" }'
 soon has_workers 0
 
+step "pods come and go with the autoscaler"
+set_rate() { echo "$(date +%s%3N) $1" >>"$shared/rates"; }
+job=$(flott run -d --json -p 2 -Djob.autoscaler.{enabled=true,stabilization.interval=2s,metrics.window=5s} \
+  -Djob.autoscaler.{scale-down.interval=1s,vertex.max-parallelism=4} "$built/test_job" load /shared 20000 even | grep -oP '"job":"\K\w+')
+soon has_workers 1
+set_rate 140
+soon says '"parallelism":4' rest "jobs/$job"
+has_workers 2
+set_rate 5
+soon has_workers 1
+says '"restarts":0' rest "jobs/$job/figures"
+flott cancel "$job"
+
 step "the cluster takes other jobs too, and leaves nothing behind"
 flott run "$built/test_job" finish 1000
 helm uninstall pay

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::server::{Hadoop, hadoop};
+use crate::elastic::load::{AUTOSCALER, set_rate};
 use crate::process::{Ended, Started, example_text, flott, flott_path, root, run};
 use crate::servers::hadoop::script;
 
@@ -152,6 +153,36 @@ fn a_session_runs_jobs_replaces_what_is_lost_and_ends_when_it_is_killed() {
     assert_eq!(user.processes("worker"), workers);
 
     user.hadoop.manager.kill(&id).unwrap();
+    user.until("something outlives the application", || {
+        user.processes("worker").is_empty() && user.processes("coordinator").is_empty()
+    });
+}
+
+#[test]
+fn containers_come_and_go_with_the_autoscaler() {
+    let Some(user) = user() else { return };
+    let flags = [&["-d", "-D", "resourcemanager.taskmanager-timeout=5 s"], &SMALL[..]].concat();
+    let Ended { code, stdout, stderr } = run(&mut user.session(&flags));
+    assert_eq!(code, Some(0), "{stderr}");
+    let (address, folder) = (stdout.trim(), user.home.path());
+    let mut submit = user.flott(&["run", "-d", "--json", "-m", address, "-p", "2"]);
+    submit.args(AUTOSCALER.iter().flat_map(|setting| ["-D", setting]));
+    submit.args([&example_text("test_job"), "load", folder.to_str().unwrap(), "20000", "even"]);
+    let submitted: Value =
+        serde_json::from_str(run(&mut submit).succeeded().lines().next().unwrap()).unwrap();
+    let job = submitted["job"].as_str().unwrap();
+    user.wait_until_it_runs(address, job);
+    // The source is one of the tasks.
+    for (rate, tasks, containers) in [(140, 4..=5, 2), (5, 2..=3, 1)] {
+        set_rate(folder, rate);
+        user.until("the job does not follow its load", || {
+            user.job(address, job)["tasks"]["running"]
+                .as_u64()
+                .is_some_and(|running| tasks.contains(&running))
+        });
+        user.until("the containers do not follow the job", || user.processes("worker").len() == containers);
+    }
+    user.hadoop.manager.kill(&application(&stderr)).unwrap();
     user.until("something outlives the application", || {
         user.processes("worker").is_empty() && user.processes("coordinator").is_empty()
     });

@@ -185,6 +185,17 @@ test('a job is cancelled by clicking, once asked', async () => {
   await see('.chip', 'canceled');
 });
 
+test('the autoscaler gives its reasons', async () => {
+  const settings = ['enabled=true', 'scaling.enabled=false', 'stabilization.interval=1 s', 'metrics.window=4 s'];
+  const flags = ['execution.checkpointing.interval=2 s', ...settings.map(pair => `job.autoscaler.${pair}`)];
+  const job = await cluster.submit('advised', ['-p', '1', ...flags.flatMap(pair => ['-D', pair])], 'slow_service');
+  await open(`jobs/${job}`);
+  await page.getByRole('link', { name: 'Scaling' }).click();
+  await see('.facts', /advises/);
+  await see('main section', /Advice.*busy.*Fraud service: parallelism 1 to [2-9]/s);
+  await shown('scaling');
+});
+
 test('a SQL job shows its statement and the expressions of its operators', async () => {
   await cluster.sql(`
     SET 'pipeline.name' = 'filter';
