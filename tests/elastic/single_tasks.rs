@@ -43,6 +43,16 @@ fn a_single_file_keeps_one_writer_through_a_rescale() {
 }
 
 #[test]
+fn a_reactive_job_grows_before_a_single_file() {
+    let cluster = Cluster::prepare(1).with(&["worker.slots=3"]).started();
+    let folder = tempfile::tempdir().unwrap();
+    let job = submit(&cluster, folder.path(), &["-p", "1", "-D", "scheduler-mode=reactive"]);
+    await_parallelism(&cluster, &job, |tasks| tasks == 3);
+    drain_and_check(&cluster, &job, folder.path());
+    cluster.stop();
+}
+
+#[test]
 fn a_finished_chain_stays_finished_when_it_is_split() {
     let cluster = Cluster::prepare(1).with(&["worker.slots=4"]).started();
     let folder = tempfile::tempdir().unwrap();

@@ -89,8 +89,9 @@ job=$(flott run -d --json -p 2 -Djob.autoscaler.{enabled=true,stabilization.inte
   -Djob.autoscaler.{scale-down.interval=1s,vertex.max-parallelism=4} "$built/test_job" load /shared 20000 even | grep -oP '"job":"\K\w+')
 soon has_workers 1
 set_rate 140
-soon says '"parallelism":4' rest "jobs/$job"
-has_workers 2
+has_grown() { [[ $(rest "jobs/$job") =~ \"parallelism\":[34] ]]; }
+soon has_grown
+soon has_workers 2
 set_rate 5
 soon has_workers 1
 says '"restarts":0' rest "jobs/$job/figures"

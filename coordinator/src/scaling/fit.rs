@@ -53,11 +53,12 @@ pub(super) fn positions(graph: &JobGraph) -> BTreeMap<VertexId, usize> {
 }
 
 /// Gives both ends of each forward edge one value. With unequal parallelism such an edge would spread its records, and a
-/// row's retraction could overtake the row.
+/// row's retraction could overtake the row. An edge into a vertex that stays single spreads nothing.
 pub(super) fn tie(graph: &JobGraph, values: &mut [u32], pick: fn(u32, u32) -> u32) {
     let positions = positions(graph);
     let forward = graph.edges.iter().filter(|edge| edge.partitioning == Partitioning::Forward);
     let mut pairs: Vec<_> = forward.map(|edge| (positions[&edge.source], positions[&edge.target])).collect();
+    pairs.retain(|(_, target)| graph.vertices[*target].max_parallelism > 1);
     while pairs.iter().any(|(one, other)| values[*one] != values[*other]) {
         for (one, other) in pairs.iter().copied() {
             values[one] = pick(values[one], values[other]);

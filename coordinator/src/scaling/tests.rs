@@ -198,6 +198,16 @@ fn sharing_groups_divide_the_slots_within_their_bounds() {
 }
 
 #[test]
+fn a_vertex_grows_before_one_that_stays_single_but_not_after_it() {
+    let mut graph = streaming("job", &[("a", 1), ("b", 1), ("c", 1)], &["a > b", "b > c"]);
+    graph.edges.iter_mut().for_each(|edge| edge.partitioning = Partitioning::Forward);
+    graph.vertices[1].max_parallelism = 1;
+    let mut uppers = [8, 1, 8];
+    tie(&graph, &mut uppers, u32::min);
+    assert_eq!(uppers, [8, 1, 1]);
+}
+
+#[test]
 fn both_ends_of_a_forward_edge_keep_one_parallelism() {
     let mut graph = streaming("job", &[("a", 1), ("b", 1), ("c", 1), ("d", 1)], &["a > b", "b > c", "c > d"]);
     graph.edges[..2].iter_mut().for_each(|edge| edge.partitioning = Partitioning::Forward);
