@@ -133,7 +133,7 @@ impl RestorePlan {
             job_name: manifest.job_name.clone(),
             checkpoint: manifest.checkpoint,
             operators,
-            obstacles: in_flight(manifest, graph, ignore_unclaimed),
+            obstacles: obstacles(manifest, graph, ignore_unclaimed),
         }
     }
 
@@ -428,9 +428,9 @@ fn compared(stored: &str, now: &str) -> (Fate, Vec<String>) {
     }
 }
 
-/// Rejects a snapshot whose in-flight records would be lost, or reach another input.
+/// Rejects a snapshot whose in-flight records would be lost or reach another input, or whose unfinished operators would not run.
 pub fn check_in_flight(from: &RestoreFrom, manifest: &Manifest, graph: &JobGraph) -> Result<()> {
-    match in_flight(manifest, graph, from.ignore_unclaimed).first() {
+    match obstacles(manifest, graph, from.ignore_unclaimed).first() {
         Some(obstacle) => Err(Error::configuration(format!("{from}: {obstacle}"))),
         None => Ok(()),
     }
@@ -447,6 +447,10 @@ fn may_mix_inputs(manifest: &Manifest, graph: &JobGraph, vertex: VertexId) -> bo
     graph.edges.iter().any(|edge| edge.target == vertex && edge.input > 0)
         && manifest.vertices.iter().position(|one| one.vertex == vertex)
             != graph.vertices.iter().filter(|one| !is_inserted(one.id)).position(|one| one.id == vertex)
+}
+
+fn obstacles(manifest: &Manifest, graph: &JobGraph, ignore_unclaimed: bool) -> Vec<String> {
+    [in_flight(manifest, graph, ignore_unclaimed), crate::finished::mixed_chains(manifest, graph)].concat()
 }
 
 /// Reasons why in-flight records cannot be restored.

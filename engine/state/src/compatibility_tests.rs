@@ -238,3 +238,59 @@ fn records_in_flight_do_not_change_inputs() {
     let error = check_in_flight(&from, &manifest, &job).unwrap_err().to_string();
     assert!(error.contains("into 'sum', and the job has changed before it"), "{error}");
 }
+
+/// A line of vertices, each with the operators whose uids it lists.
+fn chains(chains: &[&str]) -> JobGraph {
+    let alone = |uid| graph(uid, 2, 128).vertices.remove(0);
+    let mut job = graph("", 2, 128);
+    job.vertices.clear();
+    for chain in chains {
+        let mut vertex = alone(chain.split(' ').next().unwrap());
+        vertex.operators = chain.split(' ').flat_map(|uid| alone(uid).operators).collect();
+        vertex.is_source = job.vertices.is_empty();
+        job.edges.extend(job.vertices.last().map(|last| Edge {
+            source: last.id,
+            target: vertex.id,
+            input: 0,
+            partitioning: Partitioning::Forward,
+            exchange: Exchange::Pipelined,
+        }));
+        job.vertices.push(vertex);
+    }
+    job
+}
+
+/// The chain `source sink` has finished, and `sum` runs.
+fn partly_finished() -> Manifest {
+    let (mut manifest, vertex) = (snapshot(&[]), chains(&["source sink"]).vertices.remove(0));
+    let operators = vertex.operators.into_iter();
+    let operators =
+        operators.map(|one| ManifestOperator { operator: one.id, uid: one.uid, name: one.name }).collect();
+    manifest.vertices.push(ManifestVertex { vertex: vertex.id, operators, ..manifest.vertices[0].clone() });
+    for mut task in manifest.tasks.clone() {
+        (task.task.vertex, task.finished, task.operators) = (vertex.id, true, Vec::new());
+        manifest.tasks.push(task);
+    }
+    manifest
+}
+
+#[test]
+fn a_sink_that_leaves_a_finished_chain_runs_again_only_if_something_feeds_it() {
+    let sink = TaskId { vertex: OperatorId::of_uid("sink").into(), subtask: 0 };
+    let stays = |job: &[&str]| crate::finished::stays_finished(&partly_finished(), &chains(job), sink, 2);
+    assert!(stays(&["source", "sink"]));
+    assert!(stays(&["source new", "sink"]));
+    assert!(stays(&["source", "new", "sink"]));
+    assert!(!stays(&["new", "sink"]));
+    assert!(!stays(&["source", "sum", "sink"]));
+}
+
+#[test]
+fn an_unfinished_operator_with_state_cannot_join_a_finished_chain() {
+    let refusals = |job: &[&str]| obstacles(&partly_finished(), &chains(job), false);
+    assert_eq!(refusals(&["source new", "sum"]), [""; 0]);
+    assert!(
+        refusals(&["source sum"])[0]
+            .starts_with("'Op sum' had not finished, but is now chained after 'Op source'")
+    );
+}

@@ -7,7 +7,7 @@
 //! row file that both backends read; `manifests`, loading the manifest to restore from; `restored`, a task's
 //! share of it; `source`, snapshot rows in any format; `scan`, ordered table scans; `show`, row inspection;
 //! `files`, transfers to and from snapshot storage; `place` and `pool`, working files and threads; `checks`,
-//! background verification of files in use.
+//! background verification of files in use; `finished`, the tasks that stay finished on a restore.
 //!
 //! Used by the worker, which opens a [`TaskBackend`] for each task and passes it to the operators as
 //! `flott_dataflow::snapshot::TaskState`. Must never do work on a task thread that grows with state size,
@@ -18,6 +18,7 @@ mod compatibility;
 mod ending;
 mod evolution;
 mod files;
+mod finished;
 mod heap;
 mod keyed;
 mod layer;

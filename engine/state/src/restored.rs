@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flott_schema::graph::JobGraph;
-use flott_schema::ids::{OperatorId, TaskId, VertexId};
+use flott_schema::ids::{OperatorId, TaskId};
 use flott_schema::key_group::KeyGroupRange;
 use flott_schema::nearest::nearest;
 use flott_schema::snapshot::{
@@ -72,58 +71,6 @@ impl RestoredPart {
 }
 
 impl Restored {
-    /// Whether this task (at unchanged parallelism) or its whole vertex had finished.
-    pub(crate) fn had_finished(&self, task: &TaskIdentity) -> bool {
-        let id = task.attempt.task;
-        let Some(vertex) = self.manifest.vertices.iter().find(|vertex| vertex.vertex == id.vertex) else {
-            return false;
-        };
-        match vertex.parallelism == task.parallelism {
-            true => self.manifest.tasks.iter().any(|one| one.task == id && one.finished),
-            false => self.had_wholly_finished(vertex),
-        }
-    }
-
-    fn had_wholly_finished(&self, vertex: &ManifestVertex) -> bool {
-        let finished =
-            self.manifest.tasks.iter().filter(|one| one.task.vertex == vertex.vertex && one.finished);
-        let finished: BTreeSet<TaskId> = finished.map(|one| one.task).collect();
-        finished.len() == vertex.parallelism as usize
-    }
-
-    /// Whether a vertex that had not wholly finished now follows one that the snapshot lacks. That one may send records to
-    /// the tasks that had finished.
-    pub(crate) fn is_fed_anew(&self, vertex: VertexId, graph: &JobGraph) -> bool {
-        let is_new = |id: &VertexId| self.manifest.vertices.iter().all(|known| known.vertex != *id);
-        let mut after_new = BTreeSet::new();
-        for id in graph.vertices.iter().map(|one| one.id) {
-            if is_new(&id) || graph.inputs(id).any(|(_, edge)| after_new.contains(&edge.source)) {
-                after_new.insert(id);
-            }
-        }
-        after_new.contains(&vertex)
-            && self.manifest.tasks.iter().any(|one| one.task.vertex == vertex && !one.finished)
-    }
-
-    /// Whether the snapshot lacks the vertex, but its operators and all before them had finished in other chains.
-    pub(crate) fn had_finished_in_other_chain(&self, vertex: VertexId, graph: &JobGraph) -> bool {
-        if self.manifest.vertices.iter().any(|known| known.vertex == vertex) {
-            return false;
-        }
-        let ended = self.manifest.vertices.iter().filter(|saved| self.had_wholly_finished(saved));
-        let ended: BTreeSet<OperatorId> =
-            ended.flat_map(|saved| &saved.operators).map(|one| one.operator).collect();
-        let mut finished = BTreeSet::new();
-        for one in &graph.vertices {
-            if graph.inputs(one.id).all(|(_, edge)| finished.contains(&edge.source))
-                && one.operators.iter().all(|operator| ended.contains(&operator.id))
-            {
-                finished.insert(one.id);
-            }
-        }
-        finished.contains(&vertex)
-    }
-
     fn vertex_of(&self, operator: OperatorId) -> Option<&ManifestVertex> {
         let holds = |vertex: &&ManifestVertex| vertex.operators.iter().any(|one| one.operator == operator);
         self.manifest.vertices.iter().find(holds)

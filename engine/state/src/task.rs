@@ -11,6 +11,7 @@ use flott_schema::snapshot::{Barrier, ChannelSnapshot, ListSnapshot, RestoreFrom
 use flott_schema::{Context, Error, ErrorKind, Result};
 
 use crate::files;
+use crate::finished;
 use crate::layer::Layer;
 use crate::memory::StateMemory;
 use crate::operator::{Current, Fetched, OperatorState, Shared};
@@ -137,16 +138,18 @@ impl TaskBackend {
 
     /// Whether the task had finished before the restored snapshot.
     pub fn had_finished(&self) -> bool {
-        self.shared.restored.as_ref().is_some_and(|restored| restored.had_finished(&self.shared.task))
+        let (task, parallelism) = (self.shared.task.attempt.task, self.shared.task.parallelism);
+        self.shared
+            .restored
+            .as_ref()
+            .is_some_and(|from| finished::had_finished(&from.manifest, task, parallelism))
     }
 
     /// Whether the task had finished, and no records can reach it in this graph.
     pub fn stays_finished(&self, graph: &flott_schema::graph::JobGraph) -> bool {
-        let vertex = self.shared.task.attempt.task.vertex;
-        self.shared.restored.as_ref().is_some_and(|restored| match self.had_finished() {
-            true => !restored.is_fed_anew(vertex, graph),
-            false => restored.had_finished_in_other_chain(vertex, graph),
-        })
+        let (task, parallelism) = (self.shared.task.attempt.task, self.shared.task.parallelism);
+        let restored = self.shared.restored.as_ref();
+        restored.is_some_and(|from| finished::stays_finished(&from.manifest, graph, task, parallelism))
     }
 
     /// Records that were in flight into the task.

@@ -229,7 +229,8 @@ struct Keeper {
 
 impl StateKeeper for Keeper {
     fn opened(&self) -> Result<()> {
-        if self.backend.had_finished() { Ok(()) } else { self.backend.check_claimed() }
+        let had_finished = self.backend.had_finished() || self.backend.stays_finished(&self.graph);
+        if had_finished { Ok(()) } else { self.backend.check_claimed() }
     }
 
     fn begin(&self, barrier: &Barrier) -> Result<()> {
