@@ -14,7 +14,7 @@ use flott::internal::coordinator::rest::{RestOptions, Server};
 use flott::internal::known;
 use flott::internal::security::People;
 use flott_schema::config::{Configuration, options};
-use flott_schema::security::{Token, check_binding};
+use flott_schema::security::{Token, check_binding, check_bound_address};
 use flott_schema::{Context, Error, Result, variables};
 
 use super::runner::{Runner, Template};
@@ -98,7 +98,9 @@ fn public_port(configuration: &Configuration) -> Result<(TcpListener, RestOption
         advertised_address: name,
         ..RestOptions::from_configuration(configuration)?
     };
-    Ok((listen(&host, configuration.get(&options::SQL_GATEWAY_PORT)?)?, rest))
+    let listener = listen(&host, configuration.get(&options::SQL_GATEWAY_PORT)?)?;
+    check_bound_address(options::SQL_GATEWAY_BIND_ADDRESS.key(), listener.local_addr()?, &rest.token)?;
+    Ok((listener, rest))
 }
 
 /// The folder of a private gateway's address file.
