@@ -6,7 +6,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use flott_connectors::OnBadRecord;
-use flott_dataflow::api::{ChangeStream, StreamEnv, StreamSink};
+use flott_dataflow::api::{ChangeStream, DataStream, StreamEnv, StreamSink};
+use flott_dataflow::batch::Record;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::source::Source;
 use flott_schema::config::{MemorySize, parse_duration};
@@ -217,7 +218,19 @@ impl Node {
     }
 
     pub fn sink(&self, sink: StreamSink, uid: &str) {
-        let _ = self.parallelism.into_iter().fold(sink.uid(uid), StreamSink::parallelism);
+        let sink = self.parallelism.into_iter().fold(sink.uid(uid), StreamSink::parallelism);
+        let _ = self.sink_max_parallelism().into_iter().fold(sink, StreamSink::max_parallelism);
+    }
+
+    /// Gives an operator before the sink the tasks of the sink.
+    pub fn before_sink<T: Record>(&self, stream: DataStream<T>) -> DataStream<T> {
+        let stream = self.parallelism.into_iter().fold(stream, DataStream::parallelism);
+        self.sink_max_parallelism().into_iter().fold(stream, DataStream::max_parallelism)
+    }
+
+    /// A single writer stays single on a rescale. More would get the changes of one key round-robin.
+    fn sink_max_parallelism(&self) -> Option<u32> {
+        self.parallelism.filter(|tasks| *tasks == 1)
     }
 
     /// Batches go round-robin between different numbers of tasks, which would reorder the changes of a key.

@@ -116,7 +116,7 @@ impl Writing {
 
     /// With equal parallelism, each writer sees the watermarks of its own rows.
     pub fn place<T: Record>(&self, stream: DataStream<T>, uid: &str, name: &str) -> DataStream<T> {
-        self.node.parallelism.into_iter().fold(stream.uid(&format!("{uid}/{name}")), DataStream::parallelism)
+        self.node.before_sink(stream.uid(&format!("{uid}/{name}")))
     }
 
     fn build_rolling(&self, input: ChangeStream, uid: &str) -> Result<()> {

@@ -159,9 +159,7 @@ impl Write for TableWrite {
             _ if key.is_empty() => input,
             _ => input.key_by(&key),
         };
-        let sink = input.sink_to(TableSink(self.writing.clone().into()), &self.node.name);
-        let stays_single = matches!(self.writing.mode, Mode::Overwrite(_));
-        self.node.sink(if stays_single { sink.max_parallelism(1) } else { sink }, uid);
+        self.node.sink(input.sink_to(TableSink(self.writing.clone().into()), &self.node.name), uid);
         Ok(())
     }
 

@@ -54,7 +54,7 @@ impl Write for Table {
         });
         let lines = lines.uid(&format!("{uid}/lines"));
         // With other tasks in between, the changes of a single task would be reordered.
-        let lines = self.node.parallelism.into_iter().fold(lines, |lines, tasks| lines.parallelism(tasks));
+        let lines = self.node.before_sink(lines);
         self.node.sink(lines.sink_to(self.sink.clone(), &self.node.name), uid);
         Ok(())
     }
