@@ -24,11 +24,31 @@ const NAME_BYTES_MAX: usize = 120;
 pub(super) struct Autoscaler {
     /// Since when the job has had too many tasks, and the most that it has needed since.
     low: Option<(Duration, Vec<u32>)>,
+    /// When it last gave advice, or a reason not to scale.
+    advised: Option<Duration>,
 }
 
 impl Autoscaler {
     /// Returns nothing while the job has the right size, or if it would repeat its last advice.
     pub fn decide(
+        &mut self,
+        settings: &AutoscalerSettings,
+        view: &JobView,
+        loads: &[VertexLoad],
+        now: Duration,
+    ) -> Option<ScalingDecision> {
+        let decision = self.propose(settings, view, loads, now)?;
+        if !decision.rescales() {
+            // A load near a threshold would change the advice with every sample, and flood the history.
+            if self.advised.is_some_and(|at| now.saturating_sub(at) < settings.window) {
+                return None;
+            }
+            self.advised = Some(now);
+        }
+        Some(decision)
+    }
+
+    fn propose(
         &mut self,
         settings: &AutoscalerSettings,
         view: &JobView,

@@ -160,6 +160,15 @@ fn slots_and_limits_bound_a_decision() {
 }
 
 #[test]
+fn advice_changes_once_a_window_at_most() {
+    let mut model = Model::new(2, 2);
+    (model.settings.scales, model.settings.catch_up, model.settings.window) =
+        (false, Duration::ZERO, 15 * MINUTE);
+    let arrivals = [4_000.0, 5_000.0].into_iter().cycle().take(60);
+    assert_eq!(arrivals.filter_map(|rate| model.minute(rate, |_| {})).count(), 4);
+}
+
+#[test]
 fn a_dry_run_only_advises() {
     let mut model = Model::new(2, 2);
     (model.settings.scales, model.settings.catch_up) = (false, Duration::ZERO);
