@@ -82,6 +82,9 @@ pub fn warning(key: &str, value: &str) -> Option<String> {
     }
     let mut alone = Configuration::new();
     alone.set(key, value).ok()?;
+    if let Some(option) = flott_schema::config::misspelt_option(key).filter(|_| !storage::is_key(key)) {
+        return Some(format!("{written} has no effect; did you mean {option}?"));
+    }
     let reason = match key {
         DML_SYNC => "the shell waits for each INSERT unless it was started with -d",
         _ if storage::is_key(key) => return None,

@@ -95,8 +95,11 @@ pub(super) fn replacement(key: &str) -> Option<Option<&'static str>> {
 }
 
 /// The option that is a typo away from a key which only a pattern accepts.
-pub(super) fn misspelt_option(key: &str) -> Option<&'static str> {
+pub fn misspelt_option(key: &str) -> Option<&'static str> {
     const TYPOS_MAX: usize = 2;
+    if !matches!(meaning(key), Meaning::Ineffective) {
+        return None;
+    }
     let alike = names().filter(|name| name.len().abs_diff(key.len()) <= TYPOS_MAX);
     let (distance, nearest) = alike.map(|name| (edit_distance(key, name), name)).min()?;
     (distance <= TYPOS_MAX && KNOWN.options.contains_key(nearest)).then_some(nearest)

@@ -42,7 +42,7 @@ pub use configuration::{Configuration, Entry};
 pub use document::documented_defaults;
 pub use duration::{format_duration, parse_duration};
 pub use error::{BadValue, ConfigError, Origin};
-pub use known::{is_known_key, nearest_known_key};
+pub use known::{is_known_key, misspelt_option, nearest_known_key};
 pub use list::Directories;
 pub use load::{PROPERTIES_VARIABLE, VARIABLE_PREFIX};
 pub use mask::{MASKED, is_secret, is_secret_entry, masked_value};
