@@ -101,6 +101,7 @@ impl Arguments {
         let kept = [self.size(&vertices), inherited(&client, &old)?].concat();
         let untouched = |error: Error| error.at(format!("job {old} keeps running"));
         check_cluster(&client).and_then(|()| self.check_program(&client, &kept)).map_err(untouched)?;
+        self.await_tasks(&client, &old).map_err(untouched)?;
         let savepoint = self.stop(&client, &old)?;
         eprintln!("job {old} has stopped with the savepoint {savepoint}");
 
@@ -187,6 +188,15 @@ impl Arguments {
                 program.display()
             ))),
         }
+    }
+
+    /// A job that has just been deployed, as after a rollback or a rescale, cannot take a savepoint yet.
+    fn await_tasks(&self, client: &Client, job: &str) -> Result<()> {
+        let wait = Wait::begin(format!("the start of the tasks of job {job}"), self.timeout);
+        while Progress::of(client, job).is_ok_and(|now| now.state == "RUNNING" && !now.runs) {
+            wait.step("")?;
+        }
+        Ok(())
     }
 
     fn stop(&self, client: &Client, job: &str) -> Result<String> {
