@@ -90,6 +90,12 @@ mapfile -t coordinators < <(places coordinators)
 workers=()
 # Without the file, all workers may be a launcher's.
 if [ -e "$FLOTT_CONFIG_DIR/workers" ] || living worker 1 >/dev/null; then mapfile -t workers < <(places workers); fi
+# Workers that were added by hand on those hosts. The scripts of an older installation cannot list them.
+for host in $(places workers | cut -d ' ' -f 1 | sort -u); do
+  for instance in $(run_on "$host" worker.sh list 2>/dev/null); do
+    [ "$instance" = $SPARE ] || [[ " ${workers[*]} " = *" $host $instance "* ]] || workers+=("$host $instance")
+  done
+done
 
 addresses=
 for place in "${coordinators[@]}"; do

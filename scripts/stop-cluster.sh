@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Stops the cluster that scripts/start-cluster.sh has started: the SQL gateway, workers, then coordinators. Jobs end with their workers.
+# Stops the cluster that scripts/start-cluster.sh has started: the SQL gateway, workers, then coordinators.
+# With a coordinator.data-dir, jobs that can restart resume at the next start.
 #
 # usage: scripts/stop-cluster.sh
 # shellcheck source=lib/cluster.sh

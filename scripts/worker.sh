@@ -8,6 +8,7 @@
 #        scripts/worker.sh name [INSTANCE]      as `flott cluster drain-worker` expects it
 #        scripts/worker.sh stop [INSTANCE]
 #        scripts/worker.sh stop-all     without draining
+#        scripts/worker.sh list         the instances that run
 #        scripts/worker.sh status [INSTANCE]
 #        scripts/worker.sh check [INSTANCE]     fails, with its last output, if it has exited since starting
 #
@@ -57,10 +58,11 @@ case "$action" in
     ;;
   stop) end worker "$instance" ;;
   stop-all) for instance in $(instances worker); do end worker "$instance" INT; done ;;
+  list) for instance in $(instances worker); do ! living worker "$instance" >/dev/null || say "$instance"; done ;;
   status)
     pid=$(living worker "$instance") || { say "worker $instance is not running"; exit 1; }
     say "worker $instance is running (process $pid)"
     ;;
   check) check_alive worker "$instance" ;;
-  *) wrong "start, start-foreground, restart, copy, name, stop, stop-all, status or check is expected, not '$action'" ;;
+  *) wrong "start, start-foreground, restart, copy, name, stop, stop-all, list, status or check is expected, not '$action'" ;;
 esac
