@@ -55,7 +55,8 @@ fn main() -> flott::Result<()> {
         .count();
     let ranking = counts
         .sort_partition_by(|(word, count), (other, others)| others.cmp(count).then_with(|| word.cmp(other)))
-        .parallelism(1);
+        .parallelism(1)
+        .max_parallelism(1);
     let ranking = match arguments.top {
         Some(top) => ranking.first_n(usize::try_from(top).unwrap_or(usize::MAX)),
         None => ranking,

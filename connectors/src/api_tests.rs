@@ -18,7 +18,8 @@ use crate::json::Rejected;
 
 /// Runs a program whose vertices have one task each and no edges between them.
 fn run(env: &StreamEnv) -> Result<()> {
-    let program = env.compile("test")?;
+    // A single file's sink joins only a chain that cannot grow.
+    let program = env.set_max_parallelism(1).compile("test")?;
     assert!(program.graph.edges.is_empty(), "the program is one chain for each source");
     let mut cx = Context::from_waker(Waker::noop());
     for vertex in &program.graph.vertices {
