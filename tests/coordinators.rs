@@ -94,6 +94,19 @@ fn a_cluster_that_has_lost_its_coordinator_with_its_disk_goes_on_from_the_copy_i
     let job = submit(&cluster, folder.path(), &["execution.checkpointing.interval=200 ms"]);
     cluster.wait_for(&job, "RUNNING");
     goes_on(&cluster, &job);
+    let newest_copy = || {
+        let clusters = std::fs::read_dir(folder.path().join("storage")).unwrap().flatten();
+        let files = clusters.flat_map(|one| std::fs::read_dir(one.path()).unwrap().flatten());
+        files
+            .map(|file| file.file_name())
+            .filter(|name| name.to_string_lossy().starts_with("metadata-"))
+            .max()
+    };
+    // Copies lag by seconds on a busy disk, and the first new one may have been begun before the job was there.
+    for _ in 0..2 {
+        let before = newest_copy();
+        cluster.until("no copy is written", |_| newest_copy() > before);
+    }
 
     let lost = cluster.process("coordinator-1");
     kill(lost);
