@@ -1,5 +1,5 @@
-//! Detects that the whole cluster has been restarted. Its jobs then skip their restart delays, as after a
-//! failover in Flink. This happens once a term at most, so a job that keeps failing still backs off.
+//! Detects that the whole cluster has been restarted. Its jobs then skip their restart delays.
+//! This happens once a term at most, so a job that keeps failing still backs off.
 
 use flott_schema::ids::WorkerId;
 

@@ -145,7 +145,8 @@ impl Cluster {
         self.coordinators.iter().for_each(|host| host.disk.borrow().contents().sync_max_ms = 0);
         trace::note("the faults are over");
 
-        let before = self.until(progress::NAME, async |_, _| Ok(())).await;
+        let before =
+            self.until(progress::NAME, async |_, _| progress::check_removed(&self.coordinators)).await;
         self.until(progress::NAME, async |_, now| progress::check(&before, now)).await;
         self.until(no_orphans::NAME, async |_, now| no_orphans::check(now, &self.workers)).await;
         let cancel = async |handle: &Handle, now: &ClusterState| {

@@ -66,6 +66,8 @@ pub struct RaftJournal {
     is_broken: bool,
     /// Whether the group has removed this member.
     dismissed: watch::Receiver<bool>,
+    /// The sync of that removal. It is kept here because [`Journal::next`] may be cancelled meanwhile.
+    leaving: Option<oneshot::Receiver<std::io::Result<()>>>,
     roster: watch::Sender<BTreeMap<u64, String>>,
     group: Group,
     elections: tokio::task::AbortHandle,
@@ -158,6 +160,7 @@ impl RaftJournal {
             snapshot_asked: false,
             is_broken: false,
             dismissed: network.dismissal().watch(),
+            leaving: None,
             roster: watch::Sender::default(),
             group,
             elections,
@@ -346,13 +349,14 @@ impl RaftJournal {
     }
 
     /// Persists this member's removal, so that it cannot restart as a member.
-    async fn leave(&mut self) -> Notice {
+    fn leave(&mut self) -> Option<Notice> {
         self.is_broken = true;
-        let saved = self.store.upgrade().map(|store| store.save_removed(self.id));
-        if let Some(Ok(saved)) = saved {
-            let _ = saved.await;
+        self.leaving = self.store.upgrade().and_then(|store| store.save_removed(self.id).ok());
+        match self.leaving {
+            // A leader would wait for its proposals before it stops.
+            Some(_) => self.change(Role::Follower { leader: None }),
+            None => Some(Notice::Dismissed),
         }
-        Notice::Dismissed
     }
 
     fn change(&mut self, role: Role) -> Option<Notice> {
@@ -454,6 +458,11 @@ impl Journal for RaftJournal {
             if let Some(notice) = self.early.pop_front() {
                 return notice;
             }
+            if let Some(synced) = &mut self.leaving {
+                let _ = synced.await;
+                self.leaving = None;
+                return Notice::Dismissed;
+            }
             if self.is_broken {
                 std::future::pending::<()>().await;
             }
@@ -479,7 +488,7 @@ impl Journal for RaftJournal {
                     }
                 },
                 Ok(()) = self.rest_changed.changed() => self.look(),
-                Ok(()) = self.dismissed.changed() => Some(self.leave().await),
+                Ok(()) = self.dismissed.changed() => self.leave(),
             };
             if let Some(notice) = notice {
                 return notice;

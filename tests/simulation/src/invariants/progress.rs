@@ -1,6 +1,10 @@
-//! Once faults stop, every job runs and completes checkpoints again.
+//! Once faults stop, every job runs and completes checkpoints again, and removed coordinators end.
+
+use std::rc::Rc;
 
 use flott_coordinator::machine::ClusterState;
+
+use crate::coordinator::CoordinatorHost;
 
 pub const NAME: &str = "progress once faults stop";
 
@@ -19,4 +23,11 @@ pub fn check(before: &ClusterState, now: &ClusterState) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+pub fn check_removed(hosts: &[Rc<CoordinatorHost>]) -> Result<(), String> {
+    let removed = hosts
+        .iter()
+        .find(|host| host.service.borrow().as_ref().is_some_and(|(_, group)| group.is_dismissed()));
+    removed.map_or(Ok(()), |host| Err(format!("{} was removed, but still runs", host.address)))
 }
