@@ -294,3 +294,19 @@ fn an_unfinished_operator_with_state_cannot_join_a_finished_chain() {
             .starts_with("'Op sum' had not finished, but is now chained after 'Op source'")
     );
 }
+
+#[test]
+fn a_partly_finished_chain_is_joined_only_if_its_finished_tasks_get_no_state() {
+    let refuses = |finished: &[(&str, u32)]| {
+        let mut manifest = partly_finished();
+        for one in &mut manifest.tasks {
+            one.finished = finished.iter().any(|(uid, subtask)| {
+                one.task == TaskId { vertex: OperatorId::of_uid(uid).into(), subtask: *subtask }
+            });
+        }
+        !obstacles(&manifest, &chains(&["source sum"]), false).is_empty()
+    };
+    assert!(!refuses(&[]));
+    assert!(refuses(&[("source", 0)]));
+    assert!(!refuses(&[("source", 0), ("sum", 0)]));
+}
