@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-/// A channel's window until its receiver has measured something.
-pub(crate) const FIRST_WINDOW: usize = 32;
+/// A channel's window until its receiver has measured something. After a rescale, output waits for the first batch.
+pub(crate) const FIRST_WINDOW: usize = 8;
 /// The least records in flight to a task, and on one channel.
 const BUDGET_MIN: f64 = 8.0;
 const WINDOW_MIN: usize = 2;

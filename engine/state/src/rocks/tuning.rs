@@ -98,6 +98,8 @@ impl Tuning {
         options.set_compaction_readahead_size(COMPACTION_READ_BYTES);
         options.set_writable_file_max_buffer_size(FILE_BUFFER_BYTES);
         options.set_max_open_files(OPEN_FILES_MAX);
+        // Opening reads only a few files at this limit. Starting 16 threads for them lengthens every rescale.
+        options.set_max_file_opening_threads(1);
         options.set_max_background_jobs(state.threads.clamp(1, 64) as i32);
         options.set_target_file_size_base(FILE_BYTES);
         options.set_level_compaction_dynamic_level_bytes(true);
