@@ -2,6 +2,7 @@
 
 mod adaptive;
 pub mod load;
+mod order;
 mod single_tasks;
 
 use crate::chaos_support::await_answer;

@@ -24,8 +24,10 @@ fn drain_and_check(cluster: &Cluster, job: &str, folder: &Path) {
     let read = |name| std::fs::read_to_string(folder.join(name)).unwrap();
     assert_eq!(read("finite").lines().count(), 3);
     let endless = read("endless");
-    let distinct: BTreeSet<_> = endless.lines().collect();
-    assert!(distinct.contains("0") && distinct.len() == endless.lines().count(), "{endless}");
+    let distinct: BTreeSet<u64> = endless.lines().map(|line| line.parse().unwrap()).collect();
+    assert!(distinct.contains(&0) && distinct.len() == endless.lines().count(), "{endless}");
+    // The generator has one or two lanes, which end at different numbers.
+    assert_eq!(distinct.range(2..).find(|n| !distinct.contains(&(*n - 2))), None, "its predecessor is lost");
 }
 
 #[test]
@@ -43,12 +45,14 @@ fn a_single_file_keeps_one_writer_through_a_rescale() {
 }
 
 #[test]
-fn a_table_with_one_writer_keeps_it_through_a_rescale() {
+fn files_of_changes_keep_their_one_writer_through_a_rescale() {
     let cluster = Cluster::prepare(1).with(&["worker.slots=3"]).started();
-    let script = "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '20');
-        CREATE TABLE counts (k BIGINT, c BIGINT) WITH ('connector' = 'print', 'sink.parallelism' = '1');
-        INSERT INTO counts SELECT n % 5, COUNT(*) FROM numbers GROUP BY n % 5";
-    run(&mut cluster.flott(&["sql", "-d", "-p", "2", "-e", script])).succeeded();
+    let folder = tempfile::tempdir().unwrap();
+    let script = format!("CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '20');
+        CREATE TABLE counts (k BIGINT, c BIGINT)
+          WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'debezium-json', 'sink.parallelism' = '1');
+        INSERT INTO counts SELECT n % 5, COUNT(*) FROM numbers GROUP BY n % 5", folder.path().display());
+    run(&mut cluster.flott(&["sql", "-d", "-p", "2", "-e", &script])).succeeded();
     let job = cluster.jobs()[0]["jid"].as_str().unwrap().to_string();
     await_parallelism(&cluster, &job, |_| true);
     let vertices = || await_answer(&cluster, &job, "", |job| job["vertices"].as_array().cloned());

@@ -218,22 +218,15 @@ impl Node {
     }
 
     pub fn sink(&self, sink: StreamSink, uid: &str) {
-        let sink = self.parallelism.into_iter().fold(sink.uid(uid), StreamSink::parallelism);
-        let _ = self.sink_max_parallelism().into_iter().fold(sink, StreamSink::max_parallelism);
+        let _ = self.parallelism.into_iter().fold(sink.uid(uid), StreamSink::parallelism);
     }
 
     /// Gives an operator before the sink the tasks of the sink.
     pub fn before_sink<T: Record>(&self, stream: DataStream<T>) -> DataStream<T> {
-        let stream = self.parallelism.into_iter().fold(stream, DataStream::parallelism);
-        self.sink_max_parallelism().into_iter().fold(stream, DataStream::max_parallelism)
+        self.parallelism.into_iter().fold(stream, DataStream::parallelism)
     }
 
-    /// A single writer stays single on a rescale. More would get the changes of one key round-robin.
-    fn sink_max_parallelism(&self) -> Option<u32> {
-        self.parallelism.filter(|tasks| *tasks == 1)
-    }
-
-    /// Batches go round-robin between different numbers of tasks, which would reorder the changes of a key.
+    /// Refuses a parallelism of its own for a table of changes, except a single writer.
     pub fn keeping_order(self, side: &str) -> Result<Self> {
         match self.parallelism {
             Some(tasks) if tasks > 1 || side == "scan" => Err(Error::configuration(format!(

@@ -159,7 +159,10 @@ impl Write for TableWrite {
             _ if key.is_empty() => input,
             _ => input.key_by(&key),
         };
-        self.node.sink(input.sink_to(TableSink(self.writing.clone().into()), &self.node.name), uid);
+        let sink = input.sink_to(TableSink(self.writing.clone().into()), &self.node.name);
+        // Writers that end at different checkpoints cannot share one commit.
+        let stays_single = matches!(self.writing.mode, Mode::Overwrite(_));
+        self.node.sink(if stays_single { sink.max_parallelism(1) } else { sink }, uid);
         Ok(())
     }
 

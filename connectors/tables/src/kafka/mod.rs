@@ -138,22 +138,18 @@ impl Kafka {
         let semantic = options.choice("sink.semantic", &guarantees)?;
         // Scripts with the older option have no prefix. As in Flink 1.13, it then follows from names.
         let derived_prefix = semantic.map(|_| format!("flott-{}-{}", table.name, topics.join("-")));
-        let node = |side| {
-            Node::new(table, &options, side).and_then(|node| {
-                if changelog == Changelog::Append { Ok(node) } else { node.keeping_order(side) }
-            })
-        };
+        let scan = Node::new(table, &options, "scan")?;
         let table = Table {
             properties: options
                 .under("properties.")
                 .into_iter()
                 .filter(|(key, _)| key != "auto.offset.reset")
                 .collect(),
-            scan: node("scan")?,
+            scan: if changelog == Changelog::Append { scan } else { scan.keeping_order("scan")? },
             offsets: Offsets::new(&options, &topics, self.is_upsert)?,
             discovery: options.duration("scan.topic-partition-discovery.interval")?,
             on_bad_record: declared.on_bad_record()?,
-            sink: node("sink")?,
+            sink: Node::new(table, &options, "sink")?,
             guarantee: options
                 .choice("sink.delivery-guarantee", &guarantees)?
                 .or(semantic)

@@ -68,6 +68,8 @@ impl Write for Writing {
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {
+        // Even inserts replace each other in a topic of changes.
+        let input = if self.changelog == Changelog::Append { input } else { input.keep_order(true) };
         self.node.sink(input.sink_to(self.clone(), &self.node.name), uid);
         Ok(())
     }

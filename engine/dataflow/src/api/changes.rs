@@ -27,7 +27,10 @@ const INPUTS_MAX: usize = 64;
 
 /// Changes to a table, in [`ChangeBatch`]es. Partitioning and metrics are per row.
 #[derive(Clone)]
-pub struct ChangeStream(DataStream<ChangeBatch>);
+pub struct ChangeStream {
+    batches: DataStream<ChangeBatch>,
+    keeps_order: bool,
+}
 
 impl StreamEnv {
     /// A source whose records are whole batches; its reader should take `max_records` as a number of rows. The strategy sees each batch as one record,
@@ -41,7 +44,7 @@ impl StreamEnv {
         let stream = self.from_source(source, strategy, name);
         // The edge to the watermark operator, for jobs without chaining.
         let stream = stream.set(name, |node| {
-            node.inputs.iter_mut().for_each(|input| input.output = output(Partitioning::Rebalance, &[]))
+            node.inputs.iter_mut().for_each(|input| input.output = output(Partitioning::Forward, &[]))
         });
         ChangeStream::of(stream, Sides::Both)
     }
@@ -67,11 +70,20 @@ impl ChangeStream {
 
     fn of(stream: DataStream<ChangeBatch>, sides: Sides) -> Self {
         let stream = stream.set("changes", |node| over_batches(node, sides));
-        ChangeStream(stream.with_output(None, output(Partitioning::Rebalance, &[])))
+        ChangeStream { batches: stream, keeps_order: false }.keep_order(false)
     }
 
     fn set(self, setting: &str, change: impl FnMut(&mut Node)) -> Self {
-        ChangeStream(self.0.set(setting, change))
+        ChangeStream { batches: self.batches.set(setting, change), ..self }
+    }
+
+    /// Whether each task sends to a single task of the next operator, even if their parallelism differs. Otherwise batches
+    /// then go round-robin, and a retraction can overtake its row. Streams made from this one inherit the choice. An
+    /// explicit partitioning takes precedence.
+    #[must_use]
+    pub fn keep_order(&self, keeps_order: bool) -> ChangeStream {
+        let route = if keeps_order { Partitioning::Forward } else { Partitioning::Rebalance };
+        ChangeStream { batches: self.batches.with_default_output(output(route, &[])), keeps_order }
     }
 
     /// Adds an operator.
@@ -90,22 +102,24 @@ impl ChangeStream {
         name: &str,
         make: impl Fn(&OperatorContext) -> Result<Op> + Send + Sync + 'static,
     ) -> ChangeStream {
-        let (env, inputs) = (self.0.env(), others.len() + 1);
-        let mut upstreams = self.0.upstreams().to_vec();
+        let (env, inputs) = (self.batches.env(), others.len() + 1);
+        let mut upstreams = self.batches.upstreams().to_vec();
         if inputs > INPUTS_MAX {
             env.add_error(Error::graph(format!(
                 "operator '{name}' has {inputs} inputs, but the limit is {INPUTS_MAX}"
             )));
-        } else if others.iter().any(|other| !env.is_same(other.0.env())) {
+        } else if others.iter().any(|other| !env.is_same(other.batches.env())) {
             env.add_error(Error::graph(format!("operator '{name}' reads streams of different environments")));
         } else {
             for (other, logical_input) in others.iter().zip(1..) {
-                upstreams
-                    .extend(other.0.upstreams().iter().map(|one| Upstream { logical_input, ..one.clone() }));
+                upstreams.extend(
+                    other.batches.upstreams().iter().map(|one| Upstream { logical_input, ..one.clone() }),
+                );
             }
         }
         let node = env.add_node(name, upstreams, Arc::new(ColumnarFactory { make, inputs }));
-        ChangeStream::of(DataStream::of(env.clone(), node), Sides::Both)
+        let keeps_order = self.keeps_order || others.iter().any(|other| other.keeps_order);
+        ChangeStream::of(DataStream::of(env.clone(), node), Sides::Both).keep_order(keeps_order)
     }
 
     /// Numbers this operator's input edges last. Unaligned checkpoints identify edges by number, so those of the job
@@ -119,7 +133,10 @@ impl ChangeStream {
     /// The rows of both streams, which must have the same column types.
     #[must_use]
     pub fn union(&self, other: &ChangeStream) -> ChangeStream {
-        ChangeStream(self.0.union(&[&other.0]))
+        ChangeStream {
+            batches: self.batches.union(&[&other.batches]),
+            keeps_order: self.keeps_order || other.keeps_order,
+        }
     }
 
     /// Sends each row to the task that owns its key: the one that a typed stream picks for the same key as a tuple.
@@ -147,7 +164,7 @@ impl ChangeStream {
     }
 
     fn partitioned(&self, partitioning: Partitioning, key: &[KeyColumn]) -> ChangeStream {
-        ChangeStream(self.0.partitioned(partitioning, output(partitioning, key)))
+        ChangeStream { batches: self.batches.partitioned(partitioning, output(partitioning, key)), ..*self }
     }
 
     /// Converts each batch to records. `convert` sets their timestamps.
@@ -156,7 +173,7 @@ impl ChangeStream {
         convert: impl FnMut(ChangeBatch) -> Result<Batch<T>> + Function,
     ) -> DataStream<T> {
         let convert = Prototype::new(convert);
-        let stream = self.0.transform("To Records", move |_| {
+        let stream = self.batches.transform("To Records", move |_| {
             let mut convert = convert.get();
             Ok(PerBatch::new(move |batches, out| {
                 batches.records.into_iter().try_for_each(|batch| out.push_batch(convert(batch)?))
@@ -167,7 +184,7 @@ impl ChangeStream {
 
     /// Writes to a sink whose records are whole batches.
     pub fn sink_to<S: Sink<ChangeBatch>>(&self, sink: S, name: &str) -> StreamSink {
-        self.0.sink_to(sink, name).set(name, |node| over_batches(node, Sides::Input))
+        self.batches.sink_to(sink, name).set(name, |node| over_batches(node, Sides::Input))
     }
 }
 

@@ -160,17 +160,18 @@ impl<T: Record> DataStream<T> {
         partitioning: Partitioning,
         output: Arc<dyn OutputFactory>,
     ) -> DataStream<T> {
-        self.with_output(Some(partitioning), output)
-    }
-
-    pub(super) fn with_output(
-        &self,
-        partitioning: Option<Partitioning>,
-        output: Arc<dyn OutputFactory>,
-    ) -> DataStream<T> {
         let mut stream = self.clone();
         for upstream in &mut stream.upstreams {
-            upstream.partitioning = partitioning;
+            upstream.partitioning = Some(partitioning);
+            upstream.output = output.clone();
+        }
+        stream
+    }
+
+    /// Sets the output of the edges that have no explicit partitioning.
+    pub(super) fn with_default_output(&self, output: Arc<dyn OutputFactory>) -> DataStream<T> {
+        let mut stream = self.clone();
+        for upstream in stream.upstreams.iter_mut().filter(|upstream| upstream.partitioning.is_none()) {
             upstream.output = output.clone();
         }
         stream

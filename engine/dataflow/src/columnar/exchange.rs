@@ -44,7 +44,8 @@ impl OutputFactory for ChangeOutput {
                     (0..max_parallelism).map(|group| owner_of(group, max_parallelism, targets) as u16);
                 Route::ByKey { key: self.key.clone(), owners: owners.collect(), hashes: Vec::new() }
             }
-            Partitioning::Global => Route::ToFirst,
+            Partitioning::Global => Route::ToOne(0),
+            Partitioning::Forward => Route::ToOne(task.subtask as usize),
             Partitioning::Broadcast => Route::ToAll,
             _ => Route::RoundRobin(task.subtask as usize),
         };
@@ -62,7 +63,8 @@ impl OutputFactory for ChangeOutput {
 }
 
 enum Route {
-    ToFirst,
+    /// Always to this channel, modulo their number.
+    ToOne(usize),
     ToAll,
     /// Sends whole batches; holds the last channel used.
     RoundRobin(usize),
@@ -84,7 +86,7 @@ impl EdgeBuffers for ChangeBuffers {
     fn spread(&mut self, batch: ChangeBatch) -> Result<()> {
         let count = self.channels.len();
         match &mut self.route {
-            Route::ToFirst => self.channels[0].push(batch),
+            Route::ToOne(channel) => self.channels[*channel % count].push(batch),
             Route::ToAll => self.channels.iter_mut().try_for_each(|channel| channel.push(batch.clone())),
             Route::RoundRobin(last) => {
                 *last = (*last + 1) % count;

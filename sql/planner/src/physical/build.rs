@@ -53,7 +53,8 @@ impl Plan {
             let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
             let (name, input) = (format!("{}[{at}]", node.kind), || &streams[inputs[0]]);
             let all: Vec<&ChangeStream> = inputs.iter().map(|input| &streams[*input]).collect();
-            streams.push(match &node.step {
+            let needs_order = scans.needs_order(at);
+            let rows = match &node.step {
                 Step::Scan(_) => scans.build(env, at)?,
                 Step::Lookup(_) => unreachable!("its join has absorbed it"),
                 Step::Values(rows) => self.values(env, rows, &uid)?,
@@ -95,7 +96,7 @@ impl Plan {
                         let runner = Runner::new(ctx, spec.clone(), signature.clone());
                         Ok(runner.expiring(ttl).timed_by(time_origin.clone()).inheriting(inherited.clone()))
                     });
-                    self.guarded(at, rows.uid(&uid))?
+                    self.guarded(at, rows.uid(&uid).keep_order(needs_order))?
                 }
                 Step::Batch(step) => step.build(self, at, &all, &name, &uid)?,
                 Step::HashJoin(step) => step.build(self, at, &all, &name, &uid)?,
@@ -126,7 +127,9 @@ impl Plan {
                     }
                     rows
                 }
-            });
+            };
+            // Each input of a union keeps its own choice.
+            streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(needs_order) });
         }
         self.hold_in(env);
         Ok(streams.pop().filter(|_| !self.columns().is_empty()))

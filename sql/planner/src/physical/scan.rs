@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_expr::{Expr, Program};
 use flott_schema::{Error, Result};
-use flott_types::connector::{ScanRequest, SharedScan};
+use flott_types::connector::{Changelog, ScanRequest, SharedScan};
 
 use super::node::{Node, Step};
 use super::plan::Plan;
@@ -40,6 +40,11 @@ impl<'a> Scans<'a> {
             sources.insert(at, &**source);
         }
         Scans { plan, uids, sources, adapted, journals, built: BTreeMap::new() }
+    }
+
+    /// Whether the rows of a node are changes, or will be read as changes.
+    pub fn needs_order(&self, at: usize) -> bool {
+        self.plan.nodes[at].0.changelog != Changelog::Append || self.journals[at]
     }
 
     fn source(&self, at: usize) -> &Source {
@@ -87,7 +92,8 @@ impl<'a> Scans<'a> {
         };
         let (plan, source) = (self.plan, self.source(at));
         let node = &plan.nodes[at].0;
-        // From one task to many, batches would go round-robin.
+        rows = rows.keep_order(self.needs_order(at));
+        // From one task to many, only a key can spread the rows.
         if source.scan.is_single_task() {
             rows = match &source.info.primary_key[..] {
                 [] => rows.global(),
