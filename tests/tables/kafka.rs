@@ -271,3 +271,27 @@ fn the_older_name_of_the_guarantee_and_fixed_partitions_work() {
     // A transaction's marker takes an offset.
     assert!(ends[0] > 50 && ends[1..] == [0; 7], "{ends:?}");
 }
+
+#[test]
+fn updates_stay_in_order_with_any_number_of_writers() {
+    let Some(broker) = broker() else { return };
+    for (job, writers) in [("2", 3), ("3", 2)] {
+        let topic = broker.topic("writers", 2);
+        let script = format!(
+            "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '20000',
+               'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '20000');
+             CREATE TABLE counts (k BIGINT, c BIGINT, PRIMARY KEY (k) NOT ENFORCED)
+             WITH ('connector' = 'upsert-kafka', 'topic' = '{topic}', 'properties.bootstrap.servers' = '{}', 'key.format' = 'csv',
+               'value.format' = 'csv', 'value.fields-include' = 'EXCEPT_KEY', 'sink.parallelism' = '{writers}');
+             INSERT INTO counts SELECT n % 10, COUNT(*) FROM numbers GROUP BY n % 10",
+            broker.address
+        );
+        crate::process::run(&mut crate::process::flott(&["sql", "-p", job, "-e", &script])).succeeded();
+        let stored = broker.stored(&topic, "read_committed");
+        for key in 0..10 {
+            let of_key = stored.iter().filter(|one| one.key == Some(key.to_string()));
+            let counts: Vec<u32> = of_key.map(|one| one.value.as_ref().unwrap().parse().unwrap()).collect();
+            assert!(counts.is_sorted() && counts.last() == Some(&2000), "{counts:?}");
+        }
+    }
+}

@@ -177,6 +177,10 @@ pub trait DataBatch: Sized + Send + 'static {
     fn duplicate(&self) -> Self;
     /// Splits off the records from `at` on; `at` must not exceed the length.
     fn split_off(&mut self, at: usize) -> Self;
+    /// Where to split near `at`, so that records that belong together stay so. It is never below `at`.
+    fn split_point(&self, at: usize) -> usize {
+        at
+    }
     /// Appends the batch in its wire format.
     fn encode(&self, bytes: &mut Vec<u8>) -> Result<()>;
     /// Decodes the wire format.
@@ -193,6 +197,10 @@ pub trait ErasedBatch: Send {
     fn encode(&self, bytes: &mut Vec<u8>) -> Result<()>;
     /// Splits off the records from `at` on; `at` must not exceed the length.
     fn split_off(&mut self, at: usize) -> Box<dyn ErasedBatch>;
+    /// See [`DataBatch::split_point`].
+    fn split_point(&self, at: usize) -> usize {
+        at
+    }
     /// For the downcast at the receiver.
     fn into_any(self: Box<Self>) -> Box<dyn Any>;
 }
@@ -212,6 +220,10 @@ impl<B: DataBatch> ErasedBatch for B {
 
     fn split_off(&mut self, at: usize) -> Box<dyn ErasedBatch> {
         Box::new(DataBatch::split_off(self, at))
+    }
+
+    fn split_point(&self, at: usize) -> usize {
+        DataBatch::split_point(self, at)
     }
 
     fn into_any(self: Box<Self>) -> Box<dyn Any> {

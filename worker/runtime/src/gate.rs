@@ -303,8 +303,9 @@ impl InputGate {
         if is_new {
             self.begin_batch(number, batch.record_count());
         }
-        if batch.record_count() > self.piece {
-            let rest = batch.split_off(self.piece);
+        let piece = batch.split_point(self.piece);
+        if batch.record_count() > piece {
+            let rest = batch.split_off(piece);
             self.ready.push_front((number, Item::Rest(rest)));
         }
         if let Some(aligning) = &mut self.aligning {

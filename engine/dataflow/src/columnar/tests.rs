@@ -164,3 +164,11 @@ fn a_slice_of_lists_or_of_a_dictionary_is_encoded_without_the_rest() {
     assert!(bytes.len() < 5000, "nine texts take {} bytes", bytes.len());
     assert_eq!(ChangeBatch::decode(&bytes).unwrap(), batch);
 }
+
+#[test]
+fn a_batch_is_not_split_within_an_update() {
+    use RowKind::{Insert, UpdateAfter, UpdateBefore};
+    let kinds = Kinds::Each(vec![Insert, UpdateBefore, UpdateAfter, UpdateBefore].into());
+    let batch = ChangeBatch::new(4, Vec::new()).unwrap().with_kinds(kinds).unwrap();
+    assert_eq!([0, 1, 2, 3, 4, usize::MAX].map(|at| batch.split_point(at)), [0, 1, 3, 3, 4, usize::MAX]);
+}

@@ -110,6 +110,14 @@ impl DataBatch for ChangeBatch {
         rest
     }
 
+    /// An operator that gets half an update emits a result without that row.
+    fn split_point(&self, at: usize) -> usize {
+        let kind = |row| self.kinds().get(row);
+        let is_within_update = (1..self.len()).contains(&at)
+            && (kind(at - 1), kind(at)) == (RowKind::UpdateBefore, RowKind::UpdateAfter);
+        at + usize::from(is_within_update)
+    }
+
     fn encode(&self, bytes: &mut Vec<u8>) -> Result<()> {
         let kinds = match self.kinds() {
             Kinds::Same(kind) => std::slice::from_ref(kind),
