@@ -6,6 +6,7 @@
 #        scripts/coordinator.sh restart [INSTANCE]                            with the arguments that it has
 #        scripts/coordinator.sh stop [INSTANCE]
 #        scripts/coordinator.sh stop-all
+#        scripts/coordinator.sh list                                          the instances that run, with their control ports
 #        scripts/coordinator.sh status [INSTANCE]
 #
 # INSTANCE numbers the coordinators on a host; default 1. Logs are in $FLOTT_LOG_DIR/coordinator-INSTANCE.
@@ -113,9 +114,17 @@ case "$action" in
   stop-all)
     for instance in $(instances coordinator); do "${BASH_SOURCE[0]}" stop "$instance"; done
     ;;
+  list)
+    for instance in $(instances coordinator); do
+      pid=$(living coordinator "$instance") || continue
+      mapfile -d '' -t arguments <"/proc/$pid/cmdline" || continue
+      port=$(argument coordinator.port "${arguments[@]#-D}")
+      say "$instance ${port:-6123}"
+    done
+    ;;
   status)
     pid=$(living coordinator "$instance") || { say "coordinator $instance is not running"; exit 1; }
     say "coordinator $instance is running (process $pid), REST API: $(url)"
     ;;
-  *) wrong "start, start-foreground, restart, stop, stop-all or status is expected, not '$action'" ;;
+  *) wrong "start, start-foreground, restart, stop, stop-all, list or status is expected, not '$action'" ;;
 esac

@@ -32,8 +32,8 @@ find_flott
 FLOTT_BIN=$(realpath --no-symlinks "$FLOTT_BIN")
 export FLOTT_BIN
 
-# places FILE: "HOST INSTANCE CONTROL-PORT" of each line.
-places() { host_lines "$FLOTT_CONFIG_DIR/$1" | awk -F: '{ print $1, ++seen[$1], ($3 ? $3 : 6123) }'; }
+# "HOST INSTANCE" of each line of conf/workers.
+worker_instances() { host_lines "$FLOTT_CONFIG_DIR/workers" | awk '{ print $1, ++seen[$1] }'; }
 
 # cluster COMMAND ARGUMENT...
 cluster() { FLOTT_PROPERTIES=$(client_properties) "$FLOTT_BIN" cluster "$@" -m "$addresses" "${properties[@]}"; }
@@ -80,18 +80,21 @@ drain() {
   if ! refusal=$(cluster drain-worker --no-wait "$own" 2>&1); then
     [[ $refusal = *"slots lacking"* ]] || fail "$refusal"
     say "worker $SPARE is a spare, for the jobs of worker $2 on $1"
-    run_on "$1" worker.sh copy "$2" $SPARE
+    run_on "$1" worker.sh copy "$2" $SPARE "${group[@]}"
     await "the spare worker on $1" is_registered "$1" $SPARE
   fi
   cluster drain-worker "$own"
 }
 
-mapfile -t coordinators < <(places coordinators)
+mapfile -t coordinators < <(coordinator_instances)
+# The members that a worker was started with may all have been replaced.
+group=()
+[ ${#coordinators[@]} -eq 1 ] || group=(-D "coordinator.members=$(coordinator_members)")
 workers=()
 # Without the file, all workers may be a launcher's.
-if [ -e "$FLOTT_CONFIG_DIR/workers" ] || living worker 1 >/dev/null; then mapfile -t workers < <(places workers); fi
+if [ -e "$FLOTT_CONFIG_DIR/workers" ] || living worker 1 >/dev/null; then mapfile -t workers < <(worker_instances); fi
 # Workers that were added by hand on those hosts. The scripts of an older installation cannot list them.
-for host in $(places workers | cut -d ' ' -f 1 | sort -u); do
+for host in $(worker_instances | cut -d ' ' -f 1 | sort -u); do
   for instance in $(run_on "$host" worker.sh list 2>/dev/null); do
     [ "$instance" = $SPARE ] || [[ " ${workers[*]} " = *" $host $instance "* ]] || workers+=("$host $instance")
   done
@@ -123,7 +126,7 @@ done
 for place in "${workers[@]}"; do
   read -r host instance _ <<<"$place"
   ! $drains || drain "$host" "$instance"
-  run_on "$host" worker.sh restart "$instance"
+  run_on "$host" worker.sh restart "$instance" "${group[@]}"
   await "worker $instance on $host" is_registered "$host" "$instance"
   remove_spare "$host"
 done

@@ -36,12 +36,7 @@ split_line() { IFS=: read -r host rest_port control_port <<<"$1"; }
 # Coordinator addresses for all processes. The configuration has what a single line leaves out.
 group=()
 if [ ${#coordinators[@]} -gt 1 ]; then
-  members=
-  for line in "${coordinators[@]}"; do
-    split_line "$line"
-    members+=${members:+, }$host:${control_port:-6123}
-  done
-  group=(-D "coordinator.members=[$members]")
+  group=(-D "coordinator.members=$(coordinator_members)")
 else
   split_line "${coordinators[0]}"
   is_here "$host" || group=(-D "coordinator.host=$host")
@@ -102,26 +97,25 @@ note_launched() {
   if grep -q 'started (process' "$2"; then launched+=("$1"); fi
 }
 
-declare -A instance_of=()
+mapfile -t numbers < <(coordinator_instances | cut -d ' ' -f 2)
 coordinator_places=()
 for index in "${!coordinators[@]}"; do
   split_line "${coordinators[$index]}"
-  instance_of[$host]=$((${instance_of[$host]:-0} + 1))
   own=()
   after=()
   if [ ${#coordinators[@]} -gt 1 ]; then own+=(-D "coordinator.host=$host" -D "coordinator.port=${control_port:-6123}"); fi
   # Members on one host need a directory each. One that has run before finds its own; see coordinator.sh.
   if [ -n "$data_dir" ]; then
     after=(-D "coordinator.data-dir=$data_dir")
-    [ ${#coordinators[@]} -eq 1 ] || after=(-D "coordinator.data-dir=$data_dir/${instance_of[$host]}")
+    [ ${#coordinators[@]} -eq 1 ] || after=(-D "coordinator.data-dir=$data_dir/${numbers[index]}")
   fi
   [ -z "${rest_port:-}" ] || own+=(-D "rest.port=$rest_port" -D "rest.bind-port=$rest_port")
-  coordinator_places[index]="$host coordinator.sh ${instance_of[$host]}"
-  run_on "$host" coordinator.sh start "${instance_of[$host]}" "${group[@]}" "${own[@]}" "${properties[@]}" "${after[@]}" >"$outputs/$index" 2>&1 &
+  coordinator_places[index]="$host coordinator.sh ${numbers[index]}"
+  run_on "$host" coordinator.sh start "${numbers[index]}" "${group[@]}" "${own[@]}" "${properties[@]}" "${after[@]}" >"$outputs/$index" 2>&1 &
   coordinators_starting[index]=$!
 done
 # Start concurrently: workers find their coordinators themselves.
-instance_of=()
+declare -A instance_of=()
 worker_places=()
 for host in "${workers[@]}"; do
   instance_of[$host]=$((${instance_of[$host]:-0} + 1))

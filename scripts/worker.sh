@@ -3,8 +3,8 @@
 #
 # usage: scripts/worker.sh start [INSTANCE] [-D key=value]...             in the background
 #        scripts/worker.sh start-foreground [INSTANCE] [-D key=value]...  here, until Ctrl-C
-#        scripts/worker.sh restart [INSTANCE]   with the arguments that it has
-#        scripts/worker.sh copy INSTANCE NEW    starts worker NEW with the arguments of INSTANCE
+#        scripts/worker.sh restart [INSTANCE] [-D key=value]...           with the arguments that it has, and these
+#        scripts/worker.sh copy INSTANCE NEW [-D key=value]...            starts worker NEW likewise
 #        scripts/worker.sh name [INSTANCE]      as `flott cluster drain-worker` expects it
 #        scripts/worker.sh stop [INSTANCE]
 #        scripts/worker.sh stop-all     without draining
@@ -37,6 +37,7 @@ case "$action" in
   restart)
     find_flott
     recall worker "$instance"
+    override "$@"
     end worker "$instance"
     launch worker "$instance" "${recalled[@]}"
     ;;
@@ -44,6 +45,7 @@ case "$action" in
     [[ ${1:-} =~ ^[0-9]+$ ]] || wrong "copy expects two instances"
     find_flott
     recall worker "$instance"
+    override "${@:2}"
     # A single data port is taken; a range has others.
     has_setting 'data.port[:=].*[0-9] *[-,] *[0-9]' || recalled+=(-D worker.data.port=0)
     launch worker "$1" "${recalled[@]}" -D "worker.id=$HOSTNAME-worker-$1-$$"

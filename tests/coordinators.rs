@@ -168,3 +168,27 @@ fn a_single_coordinator_listens_on_the_ports_of_its_line() {
     assert!(status.contains(&cluster.control_ports()[0]), "{status}");
     cluster.stop();
 }
+
+#[test]
+fn the_scripts_upgrade_a_running_group_whose_members_were_all_replaced() {
+    let mut cluster = Cluster::prepare_group(3, 1, "");
+    cluster.script("start-cluster.sh", &[]).succeeded();
+    let port = |address: &str| address.rsplit(':').next().unwrap().to_string();
+    let mut lines = String::new();
+    for (old, instance) in cluster.control_ports().into_iter().zip(4..) {
+        let (control, rest) = cluster.start_coordinator(instance);
+        add(&cluster, &control);
+        lines += &format!("localhost:{}:{}\n", port(&rest), port(&control));
+        cluster.address = rest;
+        let process = cluster.process(&format!("coordinator-{}", instance - 3));
+        remove(&cluster, &old);
+        cluster.until("a removed coordinator lives", |cluster| !cluster.lives(process));
+    }
+    std::fs::write(cluster.logs().with_file_name("conf").join("coordinators"), lines).unwrap();
+    cluster.script("coordinator.sh", &["stop", "5"]).succeeded();
+    let said = cluster.script("start-cluster.sh", &[]).succeeded();
+    assert_eq!(said.matches(" started (").count(), 1, "{said}");
+    let said = cluster.script("rolling-upgrade.sh", &[]).succeeded();
+    assert!(said.contains("replaced 3 coordinators and 1 workers"), "{said}");
+    cluster.stop();
+}

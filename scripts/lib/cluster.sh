@@ -101,6 +101,21 @@ recall() {
   done
 }
 
+# override [-D key=value]...: sets these in `recalled`, in place of earlier values.
+override() {
+  local index is_new
+  while [ $# -gt 0 ]; do
+    [[ $1 != -D?* ]] || set -- -D "${1#-D}" "${@:2}"
+    [[ $1 = -D && ${2:-} = *=* ]] || wrong "-D key=value is expected, not '$1'"
+    is_new=true
+    for index in "${!recalled[@]}"; do
+      [[ ${recalled[index]} != "${2%%=*}="* ]] || recalled[index]=$2 is_new=false
+    done
+    ! $is_new || recalled+=(-D "$2")
+    shift 2
+  done
+}
+
 # has_setting PATTERN: whether the recalled process has such an argument, variable or line of configuration.
 has_setting() {
   { printf '%s\n' "${recalled[@]}" "${recalled_environment[@]}"; cat "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true; } \
@@ -210,3 +225,31 @@ rest_address() {
 
 # REST security settings, which other processes read from the file.
 client_properties() { echo "${FLOTT_PROPERTIES-$(sed -n '/^security\./p' "$FLOTT_CONFIG_DIR/flott.yaml" 2>/dev/null || true)}"; }
+
+# coordinator_members: the value of coordinator.members for conf/coordinators.
+coordinator_members() {
+  host_lines "$FLOTT_CONFIG_DIR/coordinators" | awk -F: '{ all = all (NR > 1 ? ", " : "") $1 ":" ($3 ? $3 : 6123) } END { print "[" all "]" }'
+}
+
+# coordinator_instances: "HOST INSTANCE CONTROL-PORT" of each line of conf/coordinators. One that runs keeps its instance, since
+# lines move when members are replaced. The others get the lowest that are left.
+coordinator_instances() {
+  local host port instance line lines
+  local -A running=() taken=()
+  mapfile -t lines < <(host_lines "$FLOTT_CONFIG_DIR/coordinators" | awk -F: '{ print $1, ($3 ? $3 : 6123) }')
+  for host in $(printf '%s\n' "${lines[@]%% *}" | sort -u); do
+    # The scripts of an older installation cannot list them.
+    while read -r instance port; do
+      [[ " ${lines[*]} " = *" $host $port "* ]] || continue
+      running[$host $port]=$instance taken[$host $instance]=1
+    done < <(run_on "$host" coordinator.sh list 2>/dev/null </dev/null)
+  done
+  for line in "${lines[@]}"; do
+    read -r host port <<<"$line"
+    instance=1
+    while [ -n "${taken[$host $instance]:-}" ]; do instance=$((instance + 1)); done
+    instance=${running[$line]:-$instance}
+    taken[$host $instance]=1
+    echo "$host $instance $port"
+  done
+}
