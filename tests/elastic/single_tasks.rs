@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::await_parallelism;
-use crate::chaos_support::{await_answer, await_checkpoint, restarts};
+use crate::chaos_support::{await_checkpoint, restarts};
 use crate::cluster_support::Cluster;
 use crate::process::{example_text, run};
 
@@ -40,27 +40,6 @@ fn a_single_file_keeps_one_writer_through_a_rescale() {
         await_parallelism(&cluster, &job, |tasks| tasks == 3);
         assert_eq!(restarts(&cluster, &job), 0);
         drain_and_check(&cluster, &job, folder.path());
-    }
-    cluster.stop();
-}
-
-#[test]
-fn files_of_changes_keep_their_one_writer_through_a_rescale() {
-    let cluster = Cluster::prepare(1).with(&["worker.slots=3"]).started();
-    let folder = tempfile::tempdir().unwrap();
-    let script = format!("CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '20');
-        CREATE TABLE counts (k BIGINT, c BIGINT)
-          WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'debezium-json', 'sink.parallelism' = '1');
-        INSERT INTO counts SELECT n % 5, COUNT(*) FROM numbers GROUP BY n % 5", folder.path().display());
-    run(&mut cluster.flott(&["sql", "-d", "-p", "2", "-e", &script])).succeeded();
-    let job = cluster.jobs()[0]["jid"].as_str().unwrap().to_string();
-    await_parallelism(&cluster, &job, |_| true);
-    let vertices = || await_answer(&cluster, &job, "", |job| job["vertices"].as_array().cloned());
-    let before = vertices();
-    assert_eq!(before.last().unwrap()["parallelism"], 1);
-    run(&mut cluster.flott(&["rescale", &job, "-p", "3"])).succeeded();
-    for (before, after) in before.iter().zip(vertices()) {
-        assert_eq!(after["parallelism"], if before["parallelism"] == 1 { 1 } else { 3 }, "{after}");
     }
     cluster.stop();
 }

@@ -7,7 +7,7 @@ use arrow_array::ArrayRef;
 use flott_connector_base::options::{Node, Options};
 use flott_connectors::file_sink::{Buckets, FileSink};
 use flott_connectors::files::Compression;
-use flott_dataflow::api::{ChangeStream, DataStream, StreamSink};
+use flott_dataflow::api::{ChangeStream, DataStream};
 use flott_dataflow::batch::{Batch, Record};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{Async, GlobalCommitter, OnThreads, Sink};
@@ -39,7 +39,7 @@ pub struct Layout {
 #[derive(Clone)]
 pub struct Writing {
     pub node: Node,
-    changelog: Changelog,
+    pub changelog: Changelog,
     pub files: FileSink<Part, PartEncoder>,
     pub target: Target,
     pub policy: Option<Policy>,
@@ -116,13 +116,7 @@ impl Writing {
 
     /// With equal parallelism, each writer sees the watermarks of its own rows.
     pub fn place<T: Record>(&self, stream: DataStream<T>, uid: &str, name: &str) -> DataStream<T> {
-        let stream = self.node.before_sink(stream.uid(&format!("{uid}/{name}")));
-        self.max_parallelism().into_iter().fold(stream, DataStream::max_parallelism)
-    }
-
-    /// A single writer of changes stays single on a rescale: the files of several have no common order.
-    fn max_parallelism(&self) -> Option<u32> {
-        self.node.parallelism.filter(|_| self.changelog != Changelog::Append)
+        self.node.before_sink(stream.uid(&format!("{uid}/{name}")))
     }
 
     fn build_rolling(&self, input: ChangeStream, uid: &str) -> Result<()> {
@@ -136,8 +130,7 @@ impl Writing {
                 "time",
             );
         }
-        let sink = input.sink_to(self.clone(), &self.node.name);
-        self.node.sink(self.max_parallelism().into_iter().fold(sink, StreamSink::max_parallelism), uid);
+        self.node.sink(input.sink_to(self.clone(), &self.node.name), uid);
         Ok(())
     }
 }

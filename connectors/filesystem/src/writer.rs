@@ -16,6 +16,7 @@ use flott_dataflow::snapshot::Background;
 use flott_dataflow::stage::Flow;
 use flott_schema::Result;
 use flott_schema::snapshot::SnapshotKind;
+use flott_types::connector::Changelog;
 use serde::{Deserialize, Serialize};
 
 use crate::commit::Prepared;
@@ -119,13 +120,16 @@ impl Writer {
                 "table '{name}': rows appear only when the job ends; SET 'execution.checkpointing.interval' to see them sooner"
             ));
         }
-        let files = match &ctx.state {
+        let mut files = match &ctx.state {
             None if is_listed || sink.is_bounded && sink.compaction.is_some() => {
                 sink.files.deferring_writer(ctx)?
             }
             _ if of_files.is_empty() => sink.files.writer(ctx)?,
             _ => sink.files.restore_writer(ctx, of_files)?,
         };
+        if sink.changelog != Changelog::Append {
+            files.name_in_order();
+        }
         let (sink, ctx) = (sink.clone(), ctx.clone());
         Ok(Writer {
             sink,

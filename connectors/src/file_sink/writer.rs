@@ -65,6 +65,8 @@ pub struct FileWriter<T, E> {
     token: String,
     /// Set if the job takes snapshots.
     lineage: Option<Lineage>,
+    /// Set if names must sort in the order of writing. It leads them, and exceeds those of earlier writers.
+    generation: Option<u64>,
     /// Files by bucket; `None` for a bucket that has none at the moment.
     parts: HashMap<String, Option<PartFile<E>>>,
     open_count: usize,
@@ -104,6 +106,7 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
             task: ctx.task.clone(),
             token: unique_token(),
             lineage,
+            generation: None,
             parts: HashMap::new(),
             open_count: 0,
             held_bytes: 0,
@@ -112,6 +115,13 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
             unsynced: Unsynced::default(),
             deadline_ms: i64::MAX,
         }
+    }
+
+    /// Names files so that they sort after those of earlier attempts and jobs, at any parallelism.
+    #[doc(hidden)]
+    pub fn name_in_order(&mut self) {
+        // A listing can miss a file that is being committed, and a clock can be behind, so both count.
+        self.generation = Some(u64::try_from(self.task.now_ms()).unwrap_or_default());
     }
 
     /// Like `prepare_commit`, with the bytes of each file.
@@ -164,22 +174,26 @@ impl<T, E: Encoder<T>> FileWriter<T, E> {
         let subtask = self.task.subtask;
         if !self.parts.contains_key(&bucket) {
             check_folder(&folder)?;
-            if self.lineage.is_none() {
-                self.next_number = self.next_number.max(next_free_number(&folder, subtask)?);
+            if let Some(generation) = &mut self.generation {
+                *generation = next_free_number(&folder, "part-")?.max(*generation);
+            } else if self.lineage.is_none() {
+                self.next_number =
+                    self.next_number.max(next_free_number(&folder, &format!("part-{subtask}-"))?);
             }
             if self.parts.len() > IDLE_BUCKETS_MAX {
                 self.parts.retain(|_, part| part.is_some());
             }
         }
+        let generation = self.generation.map(|generation| format!("{generation}-")).unwrap_or_default();
         let (name, mark) = match &mut self.lineage {
             // The token is unique to this writer, so names never repeat, whichever snapshot is restored.
             Some(lineage) => {
-                let name = format!("part-{subtask}-{}-{}", &self.token[..8], lineage.next_number);
+                let name = format!("part-{generation}{subtask}-{}-{}", &self.token[..8], lineage.next_number);
                 lineage.next_number += 1;
                 (name, &lineage.name)
             }
             None => {
-                let name = format!("part-{subtask}-{}", self.next_number);
+                let name = format!("part-{generation}{subtask}-{}", self.next_number);
                 self.next_number += 1;
                 (name, &self.token)
             }
@@ -261,14 +275,13 @@ pub fn check_folder(folder: &Path) -> Result<()> {
     }
 }
 
-/// The next number after all files, finished or not, that this subtask index has written to `folder`.
-fn next_free_number(folder: &Path, subtask: u32) -> Result<u64> {
-    let start = format!("part-{subtask}-");
+/// The next number after those that follow `start` in the names of `folder`'s files, finished or not.
+fn next_free_number(folder: &Path, start: &str) -> Result<u64> {
     let mut next = 0;
     for fs::Child { name, .. } in children(folder)? {
         let name = name.to_string_lossy();
         let name = name.strip_prefix('.').unwrap_or(&name);
-        let Some(rest) = name.strip_prefix(&start) else { continue };
+        let Some(rest) = name.strip_prefix(start) else { continue };
         let digits = rest.find(|character: char| !character.is_ascii_digit()).unwrap_or(rest.len());
         if let Ok(number) = rest[..digits].parse::<u64>() {
             next = next.max(number.saturating_add(1));
