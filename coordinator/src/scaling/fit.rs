@@ -52,8 +52,8 @@ pub(super) fn positions(graph: &JobGraph) -> BTreeMap<VertexId, usize> {
     graph.vertices.iter().map(|vertex| vertex.id).zip(0..).collect()
 }
 
-/// Gives both ends of each forward edge one value. With unequal parallelism such an edge would spread its records, and a
-/// row's retraction could overtake the row. An edge into a vertex that stays single spreads nothing.
+/// Gives both ends of each forward edge one value. With unequal parallelism such an edge would reorder its records, or
+/// leave tasks idle. An edge into a vertex that stays single spreads nothing.
 pub(super) fn tie(graph: &JobGraph, values: &mut [u32], pick: fn(u32, u32) -> u32) {
     let positions = positions(graph);
     let forward = graph.edges.iter().filter(|edge| edge.partitioning == Partitioning::Forward);

@@ -160,7 +160,6 @@ impl Write for TableWrite {
             _ => input.key_by(&key),
         };
         let sink = input.sink_to(TableSink(self.writing.clone().into()), &self.node.name);
-        // Writers that end at different checkpoints cannot share one commit.
         let stays_single = matches!(self.writing.mode, Mode::Overwrite(_));
         self.node.sink(if stays_single { sink.max_parallelism(1) } else { sink }, uid);
         Ok(())

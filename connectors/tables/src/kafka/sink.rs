@@ -5,7 +5,7 @@ use std::task::{Context, Poll, ready};
 use flott_connectors::message::Taken;
 use flott_dataflow::api::ChangeStream;
 use flott_dataflow::batch::Batch;
-use flott_dataflow::columnar::{ChangeBatch, Kinds, RowKind};
+use flott_dataflow::columnar::{ChangeBatch, KeyColumn, Kinds, RowKind};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{Sink, SinkWriter};
 use flott_dataflow::snapshot::Background;
@@ -30,6 +30,8 @@ type Row = (usize, Option<Box<ChangeBatch>>);
 pub(super) struct Writing {
     node: Node,
     changelog: Changelog,
+    /// The key that spreads changes over writers with their own parallelism.
+    exchange: Vec<KeyColumn>,
     sink: KafkaSink<Serializer>,
 }
 
@@ -38,6 +40,20 @@ pub(super) fn transaction_options(options: &Options<'_>) -> Result<bool> {
     // Ids always come from a pool. Consumers see no difference.
     options.choice("sink.transaction-naming-strategy", &[("INCREMENTING", ()), ("POOLING", ())])?;
     options.flag("sink.accept-lost-transactions")
+}
+
+fn exchange(table: &Table) -> Result<Vec<KeyColumn>> {
+    if table.changelog == Changelog::Append || table.sink.parallelism.is_none_or(|tasks| tasks == 1) {
+        return Ok(Vec::new());
+    }
+    let key = table.info.primary_key.iter().filter(|at| !table.info.columns[**at].ty.is_nested());
+    let key = Vec::from_iter(key.map(|at| KeyColumn::Nullable(*at)));
+    if key.is_empty() {
+        return Err(Error::configuration(
+            "'sink.parallelism' would reorder the updates of this table; remove it, or declare a PRIMARY KEY that is not nested",
+        ));
+    }
+    Ok(key)
 }
 
 impl Writing {
@@ -57,6 +73,7 @@ impl Writing {
         Ok(Writing {
             node: table.sink.clone(),
             changelog: table.changelog,
+            exchange: exchange(&table)?,
             sink: sink.record_serializer(Serializer::new(table)?).build(),
         })
     }
@@ -68,8 +85,7 @@ impl Write for Writing {
     }
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {
-        // Even inserts replace each other in a topic of changes.
-        let input = if self.changelog == Changelog::Append { input } else { input.keep_order(true) };
+        let input = if self.exchange.is_empty() { input } else { input.key_by(&self.exchange) };
         self.node.sink(input.sink_to(self.clone(), &self.node.name), uid);
         Ok(())
     }

@@ -43,8 +43,6 @@ impl Write for Table {
 
     fn build(&self, input: ChangeStream, uid: &str) -> Result<()> {
         let columns = self.columns.clone();
-        // Sorted rows stay sorted if a rescale adds writers.
-        let input = if self.node.parallelism == Some(1) { input.keep_order(true) } else { input };
         let lines = input.to_records(move |batch: ChangeBatch| {
             let mut cells = Cells::of_columns(&columns, batch.columns())?;
             let line = |row| {

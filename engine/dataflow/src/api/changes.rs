@@ -78,8 +78,8 @@ impl ChangeStream {
     }
 
     /// Whether each task sends to a single task of the next operator, even if their parallelism differs. Otherwise batches
-    /// then go round-robin, and a retraction can overtake its row. Streams made from this one inherit the choice. An
-    /// explicit partitioning takes precedence.
+    /// then go round-robin, and a retraction can overtake its row. Change streams made from this one inherit the choice.
+    /// An explicit partitioning takes precedence.
     #[must_use]
     pub fn keep_order(&self, keeps_order: bool) -> ChangeStream {
         let route = if keeps_order { Partitioning::Forward } else { Partitioning::Rebalance };

@@ -8,6 +8,7 @@ use flott_schema::key_group::{key_group_of, owner_of};
 
 use super::batch::{ChangeBatch, ROWS_MAX};
 use super::key::{KeyColumn, key_hashes, key_text};
+use crate::batch::DataBatch;
 use crate::context::TaskContext;
 use crate::element::{Element, Signal};
 use crate::exchange::{ChannelWriter, EdgeBuffers, EdgeStage, OutputFactory};
@@ -139,8 +140,9 @@ struct Channel {
 impl Channel {
     fn push(&mut self, piece: ChangeBatch) -> Result<()> {
         let (rows, bytes) = (piece.len(), piece.bytes());
-        if bytes > BYTES_MAX && rows > 1 {
-            let halves = [piece.slice(0, rows / 2), piece.slice(rows / 2, rows - rows / 2)];
+        let middle = piece.split_point(rows / 2);
+        if bytes > BYTES_MAX && (1..rows).contains(&middle) {
+            let halves = [piece.slice(0, middle), piece.slice(middle, rows - middle)];
             // Do not split if both halves reference most of the data, e.g. a dictionary.
             if halves[0].bytes() + halves[1].bytes() < bytes + bytes / 2 {
                 return halves.into_iter().try_for_each(|half| self.push(half));

@@ -1,7 +1,7 @@
 //! Adds a plan to a job.
 //!
-//! Operators have the job's parallelism, and only keyed edges move updates between tasks. A retraction therefore
-//! takes the same path as its row, and cannot overtake it.
+//! Updates go by key, or from each task to a single one. A retraction therefore takes the same path as its row, and
+//! cannot overtake it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,7 +53,7 @@ impl Plan {
             let (uid, time_origin) = (self.uids[at].clone(), time_origins[at].clone());
             let (name, input) = (format!("{}[{at}]", node.kind), || &streams[inputs[0]]);
             let all: Vec<&ChangeStream> = inputs.iter().map(|input| &streams[*input]).collect();
-            let needs_order = scans.needs_order(at);
+            let has_changes = scans.has_changes(at);
             let rows = match &node.step {
                 Step::Scan(_) => scans.build(env, at)?,
                 Step::Lookup(_) => unreachable!("its join has absorbed it"),
@@ -96,7 +96,7 @@ impl Plan {
                         let runner = Runner::new(ctx, spec.clone(), signature.clone());
                         Ok(runner.expiring(ttl).timed_by(time_origin.clone()).inheriting(inherited.clone()))
                     });
-                    self.guarded(at, rows.uid(&uid).keep_order(needs_order))?
+                    self.guarded(at, rows.uid(&uid).keep_order(has_changes))?
                 }
                 Step::Batch(step) => step.build(self, at, &all, &name, &uid)?,
                 Step::HashJoin(step) => step.build(self, at, &all, &name, &uid)?,
@@ -121,6 +121,10 @@ impl Plan {
                         }
                         _ => rows,
                     };
+                    // Sorted rows stay sorted if a rescale adds writers to a single one.
+                    let is_single =
+                        sink.info.options.get("sink.parallelism").is_some_and(|tasks| tasks.trim() == "1");
+                    let rows = if is_single { rows.keep_order(true) } else { rows };
                     match self.is_bounded() {
                         true => sink.write.build_bounded(rows.clone(), &uid)?,
                         false => sink.write.build(rows.clone(), &uid)?,
@@ -129,7 +133,7 @@ impl Plan {
                 }
             };
             // Each input of a union keeps its own choice.
-            streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(needs_order) });
+            streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(has_changes) });
         }
         self.hold_in(env);
         Ok(streams.pop().filter(|_| !self.columns().is_empty()))

@@ -43,7 +43,7 @@ impl<'a> Scans<'a> {
     }
 
     /// Whether the rows of a node are changes, or will be read as changes.
-    pub fn needs_order(&self, at: usize) -> bool {
+    pub fn has_changes(&self, at: usize) -> bool {
         self.plan.nodes[at].0.changelog != Changelog::Append || self.journals[at]
     }
 
@@ -92,7 +92,7 @@ impl<'a> Scans<'a> {
         };
         let (plan, source) = (self.plan, self.source(at));
         let node = &plan.nodes[at].0;
-        rows = rows.keep_order(self.needs_order(at));
+        rows = rows.keep_order(self.has_changes(at));
         // From one task to many, only a key can spread the rows.
         if source.scan.is_single_task() {
             rows = match &source.info.primary_key[..] {

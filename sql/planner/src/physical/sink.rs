@@ -65,7 +65,6 @@ impl Lowering<'_> {
         let never_conflicts = is_direct || node.keys.iter().any(|own| own.is_ordered && own.is_within(key));
         let is_mirror = rel.updates && !self.settings.without_rules && node.mirrors(key);
         let requires_on_conflict = self.settings.requires_on_conflict && !sink.is_key_implied;
-        let mut merges_updates = rel.is_captured();
         match sink.on_conflict {
             _ if key.is_empty() && upserts => {}
             _ if key.is_empty() => node.pin(),
@@ -84,15 +83,11 @@ impl Lowering<'_> {
             _ if rel.updates && !is_direct && !is_mirror => {
                 let conversion = if upserts { Conversion::RetractToUpsert } else { Conversion::RetractByKey };
                 node = convert(node, conversion, key, &all);
-                // It deletes a key if a batch ends within an update. Without chaining, a step would renumber the edges.
-                let settings = self.settings;
-                merges_updates |=
-                    !(settings.is_former || settings.without_rules || settings.without_chaining);
             }
             _ if !upserts => node.pin(),
             _ => {}
         }
-        if upserts && !key.is_empty() && node.retracts() && merges_updates {
+        if upserts && !key.is_empty() && node.retracts() && rel.is_captured() {
             node = node.upserts(key, !is_mirror);
         }
         Ok(Node::sink(sink, node))
