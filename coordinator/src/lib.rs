@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! The control plane: jobs, their states, and the slots in which their tasks run.
 //!
 //! Contents: [`machine`], the job state machine (pure); [`scheduler`], the placement of subtasks in

@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! The types that Flott's crates share.
 //!
 //! Contents: ids, key groups and the stable hash, the job graph as data, its plan as text and JSON,

@@ -36,7 +36,7 @@ pub fn example(name: &str) -> PathBuf {
 
 /// The workspace root.
 pub fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests are a folder of the workspace")
+    Path::new(flott_testing::crate_folder()).parent().expect("the tests are a folder of the workspace")
 }
 
 /// The folder of the programs, once they are up to date: cargo builds only a test's own package for it.

@@ -3,11 +3,21 @@
 use std::fs::File;
 use std::io::Write;
 use std::process::Command;
+use std::sync::LazyLock;
 
 /// The file in which `scripts/test.sh` collects a line for each skipped test.
 const SKIPS: &str = "FLOTT_TEST_SKIPS";
 /// Set in the process of [`alone_with`], to what its test is given.
 const GIVEN: &str = "FLOTT_TEST_GIVEN";
+
+/// The folder of the crate under test. It is read at run time, so that one build serves every checkout.
+pub fn crate_folder() -> &'static str {
+    static FOLDER: LazyLock<String> = LazyLock::new(|| {
+        std::env::var("CARGO_MANIFEST_DIR")
+            .expect("cargo or scripts/test.sh runs the test, and sets CARGO_MANIFEST_DIR")
+    });
+    &FOLDER
+}
 
 /// Reports that the calling test lacks a server or a tool. The test then returns.
 ///

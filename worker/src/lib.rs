@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! The worker process and its executors.
 //!
 //! Contains the [`session`] with the leader, the `supervisor` that starts one process per job, and the

@@ -33,7 +33,7 @@ fn sales() -> Vec<Sale> {
 }
 
 fn saved(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/as_saved").join(name)
+    Path::new(flott_testing::crate_folder()).join("testdata/as_saved").join(name)
 }
 
 fn records<S: Source>(source: &S) -> Vec<S::Record> {

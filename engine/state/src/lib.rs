@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Task state: storage, snapshots and restore.
 //!
 //! Modules: `options`, settings; `service`, resources shared by an executor's tasks; `task` and `operator`,

@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Storage for snapshot files.
 //!
 //! * [`Storage`]: a directory at a path or URI. Writes are atomic and durable

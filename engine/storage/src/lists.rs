@@ -99,7 +99,7 @@ mod tests {
     /// `UPDATE=1` writes a missing sample, but never changes one.
     #[test]
     fn a_file_of_the_first_version_is_read_for_ever() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/list-1.bin");
+        let path = Path::new(flott_testing::crate_folder()).join("samples/list-1.bin");
         if std::env::var_os("UPDATE").is_some() && !path.exists() {
             std::fs::write(&path, encode(&some()).unwrap()).unwrap();
         }

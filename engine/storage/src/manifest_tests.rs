@@ -60,7 +60,7 @@ fn folder() -> (tempfile::TempDir, Storage) {
 /// `UPDATE=1` writes a missing sample, but never changes one.
 #[test]
 fn a_manifest_of_the_first_version_is_read_for_ever() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/manifest-1.bin");
+    let path = Path::new(flott_testing::crate_folder()).join("samples/manifest-1.bin");
     if std::env::var_os("UPDATE").is_some() && !path.exists() {
         std::fs::write(&path, encode(&manifest()).unwrap()).unwrap();
     }
@@ -75,7 +75,7 @@ fn a_manifest_that_names_files_of_lists_is_of_the_second_version_and_read_for_ev
     list.items.clear();
     let (name, path) = ("list-0".to_string(), "list-0".to_string());
     list.file = Some(SnapshotFile { name, path, size: 30_000, crc32c: 7 });
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/manifest-2.bin");
+    let path = Path::new(flott_testing::crate_folder()).join("samples/manifest-2.bin");
     if std::env::var_os("UPDATE").is_some() && !path.exists() {
         std::fs::write(&path, encode(&manifest).unwrap()).unwrap();
     }

@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Fault injection: points on the snapshot path where a test can kill the process or fail a write.
 //!
 //! * [`point`], [`write`], [`halves`]: the hooks placed in the code

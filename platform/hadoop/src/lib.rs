@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! A Hadoop client in Rust, without Java: service addresses, requests and files.
 //!
 //! * [`site`]: the properties that locate a cluster's services

@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! What the client and the embedded cluster need from the operating system. `unix` and `windows` have the same items.
 //!
 //! Callers: every room but `schema`. Not allowed here: knowledge of Flott. Workers and executors need Linux, and call it

@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Kubernetes: starts pods on demand and tracks their status.
 //!
 //! Contents: [`access`], the API server's address and credentials; [`http`], calls to it; [`pod`], pod

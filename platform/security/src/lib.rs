@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Access control: certificates, TLS connections, user tokens.
 //!
 //! * [`Files`]: paths of a process's certificate, key and trusted CAs

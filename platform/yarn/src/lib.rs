@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Hadoop YARN: submitting an application, and requesting containers as its master. In Rust, without Java.
 //!
 //! Contains [`manager`], the ResourceManager's REST API; [`launch`], container launch settings; [`rpc`],

@@ -12,7 +12,7 @@ use crate::config::value::ConfigValue;
 
 /// Compares `actual` with the file below the crate's root, or writes it there with `UPDATE=1`.
 fn expect_file(path: &str, actual: &str) {
-    let full = format!("{}/{path}", env!("CARGO_MANIFEST_DIR"));
+    let full = format!("{}/{path}", flott_testing::crate_folder());
     if env::var_os("UPDATE").is_some() {
         fs::write(&full, actual).expect("the file can be written");
     }
@@ -23,8 +23,8 @@ fn expect_file(path: &str, actual: &str) {
 /// Runs every case of a file of lines `input -> output`; other lines are kept.
 fn check_lines(name: &str, run: impl Fn(&str) -> String) {
     let path = format!("src/config/samples/{name}");
-    let stored =
-        fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).expect("the samples are there");
+    let stored = fs::read_to_string(format!("{}/{path}", flott_testing::crate_folder()))
+        .expect("the samples are there");
     let mut cases = 0;
     let lines = stored.lines().map(|line| match line.split_once(" ->") {
         Some((input, _)) if !line.starts_with('#') => {
@@ -82,8 +82,8 @@ fn files_are_read_and_mistakes_pointed_at() {
     const CASE: &str = "=== ";
     const OUT: &str = "---- comes out as\n";
     let path = "src/config/samples/files.txt";
-    let stored =
-        fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).expect("the samples are there");
+    let stored = fs::read_to_string(format!("{}/{path}", flott_testing::crate_folder()))
+        .expect("the samples are there");
     let mut actual = String::new();
     for case in stored.split(CASE).skip(1) {
         let (title, rest) = case.split_once('\n').expect("a case has a title");
@@ -114,7 +114,7 @@ fn the_shipped_file_documents_every_option() {
 
 #[test]
 fn the_shipped_file_shows_known_keys_with_their_defaults_and_sets_nothing() {
-    let shipped = fs::read_to_string(format!("{}/{}", env!("CARGO_MANIFEST_DIR"), shipped_path()))
+    let shipped = fs::read_to_string(format!("{}/{}", flott_testing::crate_folder(), shipped_path()))
         .expect("it is shipped");
     assert_eq!(Configuration::from_yaml(&shipped, "flott.yaml").expect("it is valid"), Configuration::new());
 

@@ -9,7 +9,7 @@ fn the_generated_code_is_that_of_the_schemas() {
         flott_testing::skip("the capnp compiler is missing (apt-get install capnproto libcapnp-dev)");
         return;
     }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(flott_testing::crate_folder());
     let target = tempfile::tempdir().unwrap();
     let mut compiler = capnpc::CompilerCommand::new();
     compiler

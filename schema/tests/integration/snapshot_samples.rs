@@ -252,5 +252,5 @@ fn messages_and_manifests_stay_as_they_were_written_first() {
         sample("checkpoint_settings.delete_on_cancellation", &kept),
         sample("list_snapshot.file", &in_file),
     ];
-    crate::frozen::check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/snapshots.txt"), &samples);
+    crate::frozen::check(&Path::new(flott_testing::crate_folder()).join("samples/snapshots.txt"), &samples);
 }

@@ -248,5 +248,5 @@ fn messages_stay_as_they_were_written_first() {
         "failure.snapshot",
     ];
     samples.extend(kinds.into_iter().zip(&failures).map(|(name, failure)| sample(name, failure)));
-    crate::frozen::check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/messages.txt"), &samples);
+    crate::frozen::check(&Path::new(flott_testing::crate_folder()).join("samples/messages.txt"), &samples);
 }

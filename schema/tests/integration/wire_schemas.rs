@@ -91,7 +91,7 @@ fn lost<'a>(frozen: &'a str, now: &[String]) -> Vec<&'a str> {
 
 #[test]
 fn fields_keep_their_numbers_and_types() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(flott_testing::crate_folder());
     let stems = |folder: &str| -> BTreeSet<String> {
         let entries = std::fs::read_dir(root.join(folder)).unwrap();
         entries.map(|entry| entry.unwrap().path().file_stem().unwrap().to_string_lossy().into()).collect()

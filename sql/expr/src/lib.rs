@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! SQL expressions with Flink's semantics, evaluated on Arrow columns.
 //!
 //! [`bind`] turns syntax into a typed [`Expr`]; a [`Program`] filters and projects batches with them.

@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Runs users' Python and Java functions in child processes.
 //!
 //! Each thread of a job has at most one child for each language, which serves all its functions. Whole batches travel

@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Flott's relational operators over columnar changelogs.
 //!
 //! Operators know neither SQL text nor expressions. The planner puts key columns first in every keyed input.

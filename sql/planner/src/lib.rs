@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Plans SQL queries as Flott jobs.
 //!
 //! `bind` resolves names and types into a `logical` tree, which `rules` rewrite. `physical` prunes columns, chooses

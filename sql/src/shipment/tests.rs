@@ -8,7 +8,7 @@ use super::*;
 use crate::session::on_large_stack;
 use crate::statement::operators;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/slt");
+const FOLDER: &str = "tests/slt";
 const TABLES: &str = "CREATE TABLE t (a BIGINT, b STRING) WITH ('connector' = 'datagen');
     CREATE TABLE o (a BIGINT, n BIGINT) WITH ('connector' = 'blackhole');";
 
@@ -43,8 +43,11 @@ fn after(setup: &str, sql: &str) -> Result<Shipped> {
 
 #[test]
 fn every_recorded_query_reaches_executors_as_it_was_planned() {
-    let read =
-        |path: &str| fs::read_to_string(path).unwrap().replace("${DATA}", &format!("file://{FOLDER}/data"));
+    let read = |path: &str| {
+        fs::read_to_string(path)
+            .unwrap()
+            .replace("${DATA}", &format!("file://{}/{FOLDER}/data", flott_testing::crate_folder()))
+    };
     let files = [FOLDER.into(), format!("{FOLDER}/duckdb")]
         .into_iter()
         .flat_map(|folder| fs::read_dir(folder).unwrap());

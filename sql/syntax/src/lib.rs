@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! Flink's SQL dialect: text to statements.
 //!
 //! Three layers around `sqlparser`: a pass over tokens, a dialect for expressions, and our own statements.

@@ -13,7 +13,7 @@ use crate::harness::{
     BATCH, FOUR_TASKS, SINGLE_ROWS, STREAMING, TINY_BUDGET, Way, check_all, in_each_way, same_rows,
 };
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/slt");
+const FOLDER: &str = "tests/slt";
 
 struct Case {
     place: String,
@@ -32,7 +32,7 @@ enum Wanted {
 fn read(name: &str) -> String {
     fs::read_to_string(format!("{FOLDER}/{name}"))
         .unwrap()
-        .replace("${DATA}", &format!("file://{FOLDER}/data"))
+        .replace("${DATA}", &format!("file://{}/{FOLDER}/data", flott_testing::crate_folder()))
 }
 
 fn cases_of(name: &str) -> Vec<Case> {

@@ -20,7 +20,7 @@ const TABLES: [(&str, usize, [usize; 4]); 5] = [
 ];
 
 fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plans").join(name)
+    Path::new(flott_testing::crate_folder()).join("tests/plans").join(name)
 }
 
 /// A file's statements, each query with today's plan.

@@ -35,7 +35,7 @@ fn chains_of_outer_joins_with_a_hot_key_give_the_batch_result() {
 /// The checkpoint was taken in the middle of the input. `output.txt` has the tables that the job leaves.
 #[test]
 fn a_checkpoint_with_all_rows_of_a_key_in_one_value_restores() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/lists");
+    let folder = Path::new(flott_testing::crate_folder()).join("tests/released/lists");
     for (backend, tasks, ttl) in [("rocksdb", "1", "0"), ("hashmap", "2", "0"), ("rocksdb", "2", "1h")] {
         let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
             .args(["-p", tasks, "--var", "RATE=100000", "-s", "checkpoint", "-f", "job.sql"])

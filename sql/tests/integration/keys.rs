@@ -436,7 +436,7 @@ fn a_gap_fails_a_job_whose_snapshot_has_no_remembered_rows() {
 #[test]
 fn an_unaligned_checkpoint_from_before_rows_were_remembered_restores() {
     let (folder, sample) =
-        (Folder::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/v2/changes"));
+        (Folder::new(), Path::new(flott_testing::crate_folder()).join("tests/released/v2/changes"));
     let line = |op: &str, side: &str, id: usize, pay: usize| {
         format!("{{\"op\":\"{op}\",\"{side}\":{{\"id\":{id},\"boss\":{},\"pay\":{pay}}}}}\n", id % 5)
     };

@@ -43,7 +43,7 @@ fn streams_give_the_results_of_batch_mode() {
 
 #[test]
 fn frozen_bags_and_trees_restore() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/ordered");
+    let folder = Path::new(flott_testing::crate_folder()).join("tests/released/ordered");
     let cases =
         [("bags", "rocksdb", "2", "0"), ("bags", "hashmap", "1", "1h"), ("trees", "rocksdb", "2", "1h")];
     check_all("snapshots", &cases, |(snapshot, backend, tasks, ttl)| {

@@ -6,7 +6,7 @@ use crate::harness::{check_all, same_rows};
 use crate::user_functions::tool;
 
 fn restores_and_rescales(sample: &str, flags: &[&str]) {
-    let folder = format!("{}/tests/released/{sample}", env!("CARGO_MANIFEST_DIR"));
+    let folder = format!("{}/tests/released/{sample}", flott_testing::crate_folder());
     check_all("restores", &[("hashmap", "1"), ("rocksdb", "3")], |(backend, tasks)| {
         let output = Command::new(env!("CARGO_BIN_EXE_flott-sql"))
             .args(["-p", tasks, "--var", "RATE=100000", "-s", "checkpoint", "-f", "job.sql"])

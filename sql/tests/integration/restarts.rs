@@ -248,7 +248,7 @@ fn changed_queries_refuse_the_old_state() {
 /// The checkpoint was taken in the middle of the input. `output.txt` is the job's result in batch mode.
 #[test]
 fn a_checkpoint_of_the_first_sql_release_restores() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/v1");
+    let folder = Path::new(flott_testing::crate_folder()).join("tests/released/v1");
     restores(&folder, &[]);
     restores(&folder.join("joins"), &[]);
     restores(&folder.join("before_prefilter"), &[]);

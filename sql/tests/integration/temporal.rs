@@ -19,7 +19,7 @@ const TABLES: &str = "
     CREATE VIEW windows AS SELECT * FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '2' SECOND));";
 
 fn tables() -> String {
-    TABLES.replace("$DATA", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/slt/data"))
+    TABLES.replace("$DATA", &format!("{}/tests/slt/data", flott_testing::crate_folder()))
 }
 
 /// Rows are separated by commas.

@@ -11,11 +11,11 @@ use flott_sql::{Outcome, Session};
 
 use crate::harness::{STREAMING, Way};
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/integration/user_functions");
+const FOLDER: &str = "tests/integration/user_functions";
 
 /// The path that `scripts/lib/function-tools.sh` prints. Only outside CI may it be missing.
 pub fn tool(name: &str) -> Option<String> {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/lib/function-tools.sh");
+    let script = &format!("{}/../scripts/lib/function-tools.sh", flott_testing::crate_folder());
     let output = Command::new(script).arg(name).output().unwrap();
     let complaint = String::from_utf8_lossy(&output.stderr);
     if output.status.code() == Some(77) && std::env::var_os("CI").is_none_or(|value| value != "true") {

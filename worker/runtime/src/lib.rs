@@ -1,3 +1,5 @@
+//! Internal to Flott: only what the offered crates re-export is stable.
+//!
 //! The task runtime, which executors and the embedded cluster share.
 //!
 //! Contains slots (threads), subtask actors, the pump that drives a task, input gates and channels, spooled

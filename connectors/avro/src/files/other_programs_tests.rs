@@ -12,7 +12,7 @@ use crate::test_kit::{PLAIN, context, read};
 #[test]
 fn files_of_another_program_are_read_in_every_codec() {
     for codec in ["null", "deflate", "snappy", "zstandard", "bzip2"] {
-        let path = format!("{}/testdata/orders.{codec}.avro", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/testdata/orders.{codec}.avro", flott_testing::crate_folder());
         let orders: AvroFiles<Value> = avro_files(path);
         let orders: Vec<String> = read(&orders, PLAIN).unwrap().iter().map(Value::to_string).collect();
         let leaf = r#"{"item":"leaf","count":1,"parts":[],"instead-of":null}"#;
@@ -36,7 +36,7 @@ fn files_of_another_program_are_read_in_every_codec() {
 /// Positions are stored in snapshots, so these numbers are frozen.
 #[test]
 fn a_position_of_an_earlier_version_is_found() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/orders.null.avro");
+    let path = &format!("{}/testdata/orders.null.avro", flott_testing::crate_folder());
     for (offset, lines, expected) in [(1390, 1, 2), (0, 0, 3), (1391, 0, 0)] {
         let position = Some(Position { offset, lines });
         let compression = Compression::None;

@@ -100,7 +100,7 @@ fn a_damaged_file_ends_in_an_error_or_in_records() {
 
 fn read_damaged_files() {
     std::panic::set_hook(Box::new(|_| {}));
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
+    let samples = Path::new(flott_testing::crate_folder()).join("testdata");
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("file");
     let names = [

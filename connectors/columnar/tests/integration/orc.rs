@@ -9,7 +9,7 @@ use flott_columnar::{OrcColumns, OrcFiles};
 use crate::kit::{PLAIN, Way, read};
 
 fn sample(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name)
+    Path::new(flott_testing::crate_folder()).join("testdata").join(name)
 }
 
 /// The record that `testdata/make.py` writes.

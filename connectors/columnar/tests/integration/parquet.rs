@@ -15,7 +15,7 @@ use flott_columnar::{ArrowRows, ParquetColumns, ParquetCompression, ParquetEncod
 use crate::kit::{PLAIN, Way, context, read, write};
 
 fn sample(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name)
+    Path::new(flott_testing::crate_folder()).join("testdata").join(name)
 }
 
 fn folder() -> tempfile::TempDir {

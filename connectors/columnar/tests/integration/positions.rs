@@ -9,7 +9,7 @@ use crate::kit::read_from;
 
 #[test]
 fn a_position_of_an_earlier_version_is_found() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
+    let folder = Path::new(flott_testing::crate_folder()).join("testdata");
     let path = folder.join("pyarrow.parquet");
     for (offset, lines, expected) in [(4, 1, &[2, 3][..]), (5, 0, &[3]), (1950, 0, &[3]), (1951, 0, &[])] {
         let rest = read_from(&ParquetFiles::<(i64,)>::new(&path), &path, Position { offset, lines }).unwrap();

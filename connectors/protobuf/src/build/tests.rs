@@ -1,7 +1,7 @@
 /// `tests/types.rs` compiles and uses the generated types. `UPDATE=1 cargo test` regenerates them.
 #[test]
 fn the_types_are_those_of_the_schema() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/");
+    let folder = &format!("{}/", flott_testing::crate_folder());
     let protos = format!("{folder}testdata");
     let code = super::code(format!("{protos}/orders.proto"), [protos]).unwrap();
     let path = format!("{folder}tests/generated/orders.rs");

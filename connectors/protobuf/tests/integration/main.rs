@@ -12,8 +12,6 @@ use orders::acme::shop::order::{Line, Payment};
 use orders::acme::shop::{Currency, Order};
 use orders::google::protobuf::Timestamp;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/");
-
 #[test]
 fn they_are_written_and_read() {
     let order = Order {
@@ -33,7 +31,7 @@ fn they_are_written_and_read() {
     assert_eq!(postcard::from_bytes::<Order>(&postcard::to_allocvec(&order).unwrap()).unwrap(), order);
     assert!(serde_json::to_string(&order).unwrap().contains(r#""total":{"cents":1250}"#));
 
-    let schema = Schema::from_file(format!("{FOLDER}testdata/orders.proto"), "Order").unwrap();
+    let schema = Schema::from_file("testdata/orders.proto", "Order").unwrap();
     let mut values = Vec::new();
     ProtobufValues::with_schema(schema).decoder().unwrap().decode(&message, &mut values).unwrap();
     let expected = concat!(

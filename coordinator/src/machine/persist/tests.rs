@@ -347,7 +347,7 @@ fn canonical(mut bytes: &[u8]) -> Vec<capnp::Word> {
 /// one.
 #[test]
 fn stored_forms_are_frozen() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples");
+    let folder = Path::new(flott_testing::crate_folder()).join("samples");
     let frozen = |name: &str, bytes: Vec<u8>| {
         let path = folder.join(format!("{name}.bin"));
         if std::env::var_os("UPDATE").is_some() && !path.exists() {

@@ -41,7 +41,7 @@ use crate::machine::{
 
 #[test]
 fn scripts_lead_to_what_they_say() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
+    let folder = Path::new(flott_testing::crate_folder()).join("testdata");
     let mut paths: Vec<_> =
         std::fs::read_dir(&folder).expect("testdata is there").map(|entry| entry.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "txt"));

@@ -58,7 +58,7 @@ async fn cluster() -> Cluster {
 pub(super) fn check(name: &str, request: &str, status: u16, answer: Value) {
     let found = json!({ "request": request, "status": status, "answer": &answer });
     let found = serde_json::to_string_pretty(&found).unwrap() + "\n";
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("testdata/rest/{name}.json"));
+    let path = PathBuf::from(flott_testing::crate_folder()).join(format!("testdata/rest/{name}.json"));
     if std::env::var_os("UPDATE").is_some() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, &found).unwrap();

@@ -21,7 +21,7 @@ fn entry_of(request: &str) -> Option<&'static Entry> {
 
 /// Samples of successful responses, by entry.
 fn samples() -> BTreeMap<String, Vec<Value>> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata/rest");
+    let folder = PathBuf::from(flott_testing::crate_folder()).join("testdata/rest");
     let mut samples: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for file in std::fs::read_dir(folder).unwrap() {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
@@ -138,7 +138,7 @@ fn the_shapes_are_those_of_the_samples_and_no_path_is_without() {
         .map(|(entry, values)| (entry.clone(), shape(&values.iter().collect::<Vec<_>>())))
         .collect();
     let found = serde_json::to_string(&shapes).unwrap().replace("},\"", "},\n\"") + "\n";
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/rest/shapes.json");
+    let path = PathBuf::from(flott_testing::crate_folder()).join("src/rest/shapes.json");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &found).unwrap();
     }

@@ -126,7 +126,7 @@ fn sample_rows() -> Stored {
 #[test]
 fn files_of_the_first_version_are_read_and_written_as_ever() {
     for (name, compress) in [("rows-1.bin", false), ("rows-1-lz4.bin", true)] {
-        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples").join(name);
+        let sample = Path::new(flott_testing::crate_folder()).join("samples").join(name);
         if !sample.exists() && std::env::var_os("UPDATE").is_some() {
             std::fs::create_dir_all(sample.parent().unwrap()).unwrap();
             write(&sample, &sample_rows(), compress);

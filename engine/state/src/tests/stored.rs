@@ -57,7 +57,7 @@ fn copy(from: &Path, to: &Path) {
 fn a_database_of_the_first_version_is_read_as_ever() {
     let directory = tempfile::tempdir().unwrap();
     let tuning = Tuning::new(&options(Backend::RocksDb, directory.path()));
-    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples").join("rocksdb-1");
+    let sample = Path::new(flott_testing::crate_folder()).join("samples").join("rocksdb-1");
     if !sample.exists() && std::env::var_os("UPDATE").is_some() {
         let (made, linked) = (directory.path().join("made"), directory.path().join("linked"));
         write(&tuning, &made);

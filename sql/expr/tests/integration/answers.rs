@@ -8,7 +8,7 @@ use regex::Regex;
 
 use super::*;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/functions");
+const FOLDER: &str = "tests/functions";
 const OVERFLOWS: &str = "  overflows: ";
 const ROWS: usize = 7;
 /// Enough copies of the rows to fill more than one word of a bitmap.

@@ -84,9 +84,7 @@ fn expressions_show_as_sql() {
 
 #[test]
 fn the_book_lists_every_function() {
-    let book =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/book/sql-functions.md"))
-            .unwrap();
+    let book = std::fs::read_to_string("../../docs/book/sql-functions.md").unwrap();
     for name in flott_expr::function_names() {
         assert!(
             book.split(|one: char| !one.is_alphanumeric() && one != '_').any(|word| word == name),

@@ -228,7 +228,7 @@ fn a_catalog_store_keeps_catalogs() {
 
 #[test]
 fn the_files_of_version_1_still_open() {
-    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/catalog-v1");
+    let sample = Path::new(flott_testing::crate_folder()).join("tests/released/catalog-v1");
     let mut shell = open_as("frozen", &sample.join("catalog"), &sample.join("private"));
     assert_eq!(shell.run("SHOW TABLES IN `商店.Shop`"), ["Orders/2026", "hinted"]);
     assert_eq!(shell.run("SELECT * FROM totals, `商店.Shop`.hinted"), ["14|2|8"]);

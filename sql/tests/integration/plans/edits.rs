@@ -151,7 +151,7 @@ fn what_an_edit_has_taken_over_outlasts_later_snapshots() {
 
 #[test]
 fn a_snapshot_without_a_plan_takes_a_new_statement() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/v1");
+    let folder = &format!("{}/tests/released/v1", flott_testing::crate_folder());
     let script = std::fs::read_to_string(format!("{folder}/job.sql")).unwrap().replace("${RATE}", "1000");
     let (setup, insert) = script.split_at(script.find("INSERT INTO").unwrap());
     let (path, setup) = (format!("{folder}/checkpoint"), format!("{setup} CREATE TABLE more LIKE output;"));

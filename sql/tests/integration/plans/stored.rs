@@ -74,7 +74,7 @@ fn explain_shows_the_time_to_live() {
 /// The sample was planned with joins of several inputs, which are off by default. `output.txt` is its result in batch mode.
 #[test]
 fn a_frozen_plan_runs_although_the_rules_would_choose_another() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/plans");
+    let folder = &format!("{}/tests/released/plans", flott_testing::crate_folder());
     let read = |name: &str| std::fs::read_to_string(format!("{folder}/{name}")).unwrap();
     let script = read("job.sql").replace("${RATE}", "100000");
     let (setup, insert) = script.split_at(script.find("INSERT INTO").unwrap());
