@@ -32,6 +32,8 @@ mod value;
 struct Manual;
 
 pub use encoder::AvroEncoder;
+#[doc(hidden)]
+pub use files::container;
 pub use files::{AvroCodec, AvroContainer, AvroFileEncoder, AvroFiles, ContainerDecoder, avro_files};
 pub use flott_registry::value::{Decimal, Projection, Uuid, Value};
 pub use flott_registry::{Registry, Subject};

@@ -5,12 +5,14 @@ use std::io::{BufReader, Read, Seek, SeekFrom};
 use flott_connectors::bad_record::Undecodable;
 use flott_connectors::files::{BlockDecoder, BlockFile, BlockProgress, InputFile, Rejects};
 use flott_dataflow::batch::Record;
+use flott_registry::Value;
 use flott_schema::{Error, Result};
 
 use super::codec::BLOCK_BYTES_MAX;
-use super::header::{Header, MARKER_BYTES, Marker};
+use super::header::{Header, MARKER_BYTES, Marker, read_block};
 use crate::binary::Input;
 use crate::format::{Prepared, Reader};
+use crate::schema::Schema;
 
 /// Maximum records per call.
 const ROWS_MAX: u64 = 4096;
@@ -71,7 +73,7 @@ impl<T: Record> BlockDecoder for ContainerDecoder<T> {
         self.open = None;
         let mut reader = BufReader::with_capacity(SEARCH_BYTES, file.file);
         let header = Header::read((&mut reader).take(file.length)).map_err(damaged)?;
-        let prepared = Prepared::new(&header.schema, &self.reader);
+        let prepared = Prepared::new(&header.schema.parse::<Schema>().map_err(damaged)?, &self.reader);
         self.open = Some(OpenContainer {
             file: reader,
             length: file.length,
@@ -161,24 +163,8 @@ impl<T: Record> OpenContainer<T> {
     fn load(&mut self, begin: u64) -> Result<()> {
         self.file.seek(SeekFrom::Start(begin))?;
         let mut left = (&mut self.file).take(self.length - begin);
-        let (rows, size) = (number(&mut left)?, number(&mut left)?);
-        let (Ok(rows), Ok(size)) = (u64::try_from(rows), u64::try_from(size)) else {
-            return Err(damaged("its number of records or of bytes is negative"));
-        };
-        if size > BLOCK_BYTES_MAX as u64 {
-            return Err(damaged(format!("it has {size} bytes, but the limit is {BLOCK_BYTES_MAX}")));
-        }
         let block = &mut self.block;
-        block.packed.clear();
-        if left.by_ref().take(size).read_to_end(&mut block.packed)? as u64 != size {
-            return Err(damaged("the file ends inside it; was it written completely?"));
-        }
-        let mut marker = Marker::default();
-        left.read_exact(&mut marker)
-            .map_err(|_| damaged("the file ends inside it; was it written completely?"))?;
-        if marker != self.header.marker {
-            return Err(damaged("its sync marker does not match the file's"));
-        }
+        let rows = read_block(&mut left, &self.header.marker, BLOCK_BYTES_MAX, &mut block.packed)?;
         self.header.codec.unpack(&block.packed, &mut block.content).map_err(damaged)?;
         let next = self.length - left.limit();
         (block.read, block.row, block.rows, block.next) = (0, 0, rows, next);
@@ -206,16 +192,30 @@ impl<T: Record> OpenContainer<T> {
     }
 }
 
-fn number(reader: &mut impl Read) -> Result<i64> {
-    let mut bytes = [0; 10];
-    for at in 0..bytes.len() {
-        reader
-            .read_exact(&mut bytes[at..=at])
-            .map_err(|_| damaged("the file ends inside it; was it written completely?"))?;
-        if bytes[at] < 0x80 {
-            return crate::binary::meaning::varint(&mut &bytes[..=at])
-                .ok_or_else(|| damaged("a number has more than 64 bits"));
+/// Decodes the `blocks` that follow a header in memory. `schema` must have the same encoding as the header's, with at
+/// least one byte for a record.
+pub fn read_values(
+    header: &Header,
+    schema: &Schema,
+    mut blocks: &[u8],
+    mut take: impl FnMut(Value) -> Result<(), String>,
+) -> Result<(), String> {
+    let prepared = Prepared::<Value>::new(schema, &Reader::default());
+    let (mut packed, mut content) = (Vec::new(), Vec::new());
+    while !blocks.is_empty() {
+        let rows = read_block(&mut blocks, &header.marker, BLOCK_BYTES_MAX, &mut packed)
+            .map_err(|error| format!("a block: {error}"))?;
+        header.codec.unpack(&packed, &mut content)?;
+        let mut rest = &content[..];
+        if rows > rest.len() as u64 {
+            return Err(format!("a block of {} bytes claims {rows} records", rest.len()));
+        }
+        for _ in 0..rows {
+            take(prepared.read_next(&mut rest).map_err(|why| why.0)?)?;
+        }
+        if !rest.is_empty() {
+            return Err(format!("a block has {} bytes after its last record", rest.len()));
         }
     }
-    Err(damaged("a number has more than 64 bits"))
+    Ok(())
 }

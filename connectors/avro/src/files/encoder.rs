@@ -8,8 +8,7 @@ use flott_connectors::file_sink::Encoder;
 use flott_schema::{Error, Result};
 
 use super::codec::AvroCodec;
-use super::header::{Header, MARKER_BYTES, Marker};
-use crate::binary::meaning::put_varint;
+use super::header::{Header, MARKER_BYTES, Marker, write_block};
 use crate::encoder::append;
 use crate::schema::Schema;
 
@@ -28,19 +27,21 @@ const BLOCK_BYTES: usize = 64 << 10;
 /// ```
 pub struct AvroFileEncoder {
     schema: Schema,
+    /// The schema and the metadata in the header.
+    header: (String, Vec<(String, String)>),
     codec: AvroCodec,
     block_bytes: usize,
     marker: Option<Marker>,
     /// Records buffered for the next block.
     held: Vec<u8>,
-    rows: i64,
+    rows: u64,
 }
 
 impl Clone for AvroFileEncoder {
     /// The same settings, for another file.
     fn clone(&self) -> Self {
-        let (schema, codec, block_bytes) = (self.schema.clone(), self.codec, self.block_bytes);
-        AvroFileEncoder { schema, codec, block_bytes, marker: None, held: Vec::new(), rows: 0 }
+        let (schema, header) = (self.schema.clone(), self.header.clone());
+        AvroFileEncoder { schema, header, marker: None, held: Vec::new(), rows: 0, ..*self }
     }
 }
 
@@ -48,6 +49,7 @@ impl AvroFileEncoder {
     /// Creates an encoder for files with `schema`.
     pub fn new(schema: Schema) -> Self {
         AvroFileEncoder {
+            header: (schema.text().into(), Vec::new()),
             schema,
             codec: AvroCodec::default(),
             block_bytes: BLOCK_BYTES,
@@ -71,13 +73,21 @@ impl AvroFileEncoder {
         self
     }
 
+    /// Declares another schema, which must have the same encoding, and adds metadata.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn header(mut self, schema: String, metadata: Vec<(String, String)>) -> Self {
+        self.header = (schema, metadata);
+        self
+    }
+
     /// Returns the file's sync marker, writing the header first if needed.
     fn begin(&mut self, bytes: &mut Vec<u8>) -> Marker {
         if let Some(marker) = self.marker {
             return marker;
         }
         let marker = random_marker();
-        Header::write(&self.schema, self.codec, &marker, bytes);
+        Header::write(&self.header.0, self.codec, &self.header.1, &marker, bytes);
         self.marker = Some(marker);
         marker
     }
@@ -91,10 +101,7 @@ impl AvroFileEncoder {
         self.codec
             .pack(&self.held, &mut block)
             .map_err(|error| Error::io("a block of an Avro file", error))?;
-        put_varint(self.rows, bytes);
-        put_varint(block.len() as i64, bytes);
-        bytes.extend(block);
-        bytes.extend(marker);
+        write_block(self.rows, &block, &marker, bytes);
         self.held.clear();
         self.rows = 0;
         Ok(())

@@ -1,9 +1,10 @@
-//! The file header: schema, codec, and the sync marker that follows every block.
+//! The framing of a file: a header with schema, codec and sync marker, then blocks that each end with the marker.
 
-use std::io::Read;
+use std::io::{self, Read};
 
-use crate::binary::meaning::put_varint;
-use crate::schema::Schema;
+use flott_schema::{Error, Result};
+
+use crate::binary::meaning::{put_varint, varint};
 
 use super::codec::AvroCodec;
 
@@ -16,8 +17,10 @@ const ENTRIES_MAX: u64 = 10_000;
 
 pub type Marker = [u8; MARKER_BYTES];
 
+#[derive(Clone)]
 pub struct Header {
-    pub schema: Schema,
+    /// As JSON.
+    pub schema: String,
     pub codec: AvroCodec,
     pub marker: Marker,
     /// Where the first block begins.
@@ -43,15 +46,8 @@ impl<R: Read> Counted<R> {
     }
 
     fn number(&mut self) -> Result<i64, String> {
-        let mut number = 0u64;
-        for at in 0..10 {
-            let byte = self.bytes(1)?[0];
-            number |= u64::from(byte & 0x7f) << (7 * at);
-            if byte < 0x80 {
-                return Ok((number >> 1) as i64 ^ -((number & 1) as i64));
-            }
-        }
-        Err("its header contains an unterminated number".into())
+        number(|| self.bytes(1).map(|byte| byte[0]))?
+            .ok_or_else(|| "its header contains an unterminated number".into())
     }
 
     fn delimited(&mut self) -> Result<Vec<u8>, String> {
@@ -90,23 +86,79 @@ impl Header {
             }
         }
         let schema = schema.ok_or("its header has no schema")?;
-        let schema = std::str::from_utf8(&schema).map_err(|_| "its schema is not UTF-8")?;
-        let schema = schema.parse::<Schema>().map_err(|error| error.to_string())?;
+        let schema = String::from_utf8(schema).map_err(|_| "its schema is not UTF-8")?;
         let marker = input.bytes(MARKER_BYTES as u64)?;
         let marker = Marker::try_from(marker).map_err(|_| "its marker has the wrong length")?;
         Ok(Header { schema, codec, marker, length: input.read as u64 })
     }
 
-    pub fn write(schema: &Schema, codec: AvroCodec, marker: &Marker, file: &mut Vec<u8>) {
+    /// Appends a header, with the application's `metadata`.
+    pub fn write(
+        schema: &str,
+        codec: AvroCodec,
+        metadata: &[(String, String)],
+        marker: &Marker,
+        file: &mut Vec<u8>,
+    ) {
         file.extend(MAGIC);
-        put_varint(2, file);
-        for (key, value) in [("avro.schema", schema.text()), ("avro.codec", codec.name())] {
-            for part in [key, value] {
-                put_varint(part.len() as i64, file);
-                file.extend(part.as_bytes());
-            }
+        put_varint(2 + metadata.len() as i64, file);
+        let metadata = metadata.iter().flat_map(|(key, value)| [key.as_str(), value.as_str()]);
+        for part in ["avro.schema", schema, "avro.codec", codec.name()].into_iter().chain(metadata) {
+            put_varint(part.len() as i64, file);
+            file.extend(part.as_bytes());
         }
         file.push(0);
         file.extend(marker);
     }
+}
+
+/// Reads the next block into `packed`, still compressed. Returns its number of records.
+pub fn read_block(
+    file: &mut impl Read,
+    marker: &Marker,
+    bytes_max: usize,
+    packed: &mut Vec<u8>,
+) -> Result<u64> {
+    let failed = |error: io::Error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => {
+            Error::bad_input("the file ends inside it; was it written completely?")
+        }
+        _ => error.into(),
+    };
+    let mut count = || {
+        let mut byte = [0];
+        let count = number(|| file.read_exact(&mut byte).map(|()| byte[0])).map_err(failed)?;
+        let count = count.ok_or_else(|| Error::bad_input("a number has more than 64 bits"))?;
+        u64::try_from(count).map_err(|_| Error::bad_input("its number of records or of bytes is negative"))
+    };
+    let (rows, size) = (count()?, count()?);
+    if size > bytes_max as u64 {
+        return Err(Error::bad_input(format!("it has {size} bytes, but the limit is {bytes_max}")));
+    }
+    packed.clear();
+    file.take(size).read_to_end(packed)?;
+    // A block that is cut short has no marker.
+    let mut end = Marker::default();
+    file.read_exact(&mut end).map_err(failed)?;
+    if end == *marker { Ok(rows) } else { Err(Error::bad_input("its sync marker does not match the file's")) }
+}
+
+/// Appends a block of records that are already compressed.
+pub fn write_block(rows: u64, packed: &[u8], marker: &Marker, file: &mut Vec<u8>) {
+    put_varint(rows as i64, file);
+    put_varint(packed.len() as i64, file);
+    file.extend(packed);
+    file.extend(marker);
+}
+
+/// Reads a zigzag varint byte by byte. `None` if it has more than 64 bits.
+fn number<E>(mut next: impl FnMut() -> Result<u8, E>) -> Result<Option<i64>, E> {
+    let mut bytes = [0; 10];
+    for byte in &mut bytes {
+        *byte = next()?;
+        if *byte < 0x80 {
+            break;
+        }
+    }
+    Ok(varint(&mut &bytes[..]))
 }

@@ -1,6 +1,6 @@
 //! Object container files: a schema, then blocks of records.
 //!
-//! `header`: the file header. `codec`: block compression. `decoder`: blocks to records. `encoder`: records to
+//! `header`: the framing. `codec`: block compression. `decoder`: blocks to records. `encoder`: records to
 //! files.
 
 mod codec;
@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use flott_connectors::files::{BlockFiles, BlockFormat};
 use flott_dataflow::batch::Record;
 use flott_registry::value::{Projection, Value};
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 
 pub use codec::AvroCodec;
 pub use decoder::ContainerDecoder;
@@ -26,6 +26,15 @@ pub use encoder::AvroFileEncoder;
 
 use crate::format::Reader;
 use crate::schema::Schema;
+
+/// For the connectors that handle Avro files themselves.
+#[doc(hidden)]
+pub mod container {
+    pub use flott_registry::value::{Fields, Names};
+
+    pub use super::decoder::read_values;
+    pub use super::header::{Header, read_block, write_block};
+}
 
 /// Reads one Avro file, or all under a directory. Each file embeds its schema; records are of type `T`, or
 /// [`Value`]s. Blocks may be compressed with deflate, snappy, zstandard or bzip2. Large files
@@ -84,6 +93,7 @@ impl<T: Record> BlockFormat for AvroContainer<T> {
 impl Schema {
     /// The schema in the header of an Avro file.
     pub fn of_container(file: impl std::io::Read) -> Result<Schema> {
-        Ok(header::Header::read(file).map_err(flott_schema::Error::bad_input)?.schema)
+        let header = header::Header::read(file).map_err(Error::bad_input)?;
+        header.schema.parse::<Schema>().map_err(|error| Error::bad_input(error.to_string()))
     }
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use flott_connectors::OnBadRecord;
 use flott_connectors::file_sink::Encoder;
 
+use super::container::{Header, read_block, write_block};
 use super::{AvroCodec, AvroFileEncoder, avro_files};
 use crate::test_kit::{PLAIN, Way, read, write};
 use crate::{Schema, Value};
@@ -143,4 +144,22 @@ fn records_of_items_without_content_are_read_on_behind_any_number_of_them() {
     write(folder.path(), AvroFileEncoder::new(schema), ".avro", &records).unwrap();
     let way = Way { readers: 1, max: 1, turns: 2 };
     assert_eq!(read(&avro_files::<Empty>(folder.path()), way).unwrap(), records);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn any_bytes_are_copied_or_refused(noise in prop::collection::vec(prop_oneof![0..4u8, any::<u8>()], 0..80)) {
+        prop_assert!(Header::read(&[b"Obj\x01", &noise[..]].concat()[..]).is_err());
+        let sound = file(encoder(AvroCodec::Null), &clicks(3));
+        let whole = [&sound[..], &noise].concat();
+        let (mut input, mut packed, mut copy) = (&whole[..], Vec::new(), Vec::new());
+        let header = Header::read(&mut input).unwrap();
+        Header::write(&header.schema, header.codec, &[], &header.marker, &mut copy);
+        while let Ok(rows) = read_block(&mut input, &header.marker, usize::MAX, &mut packed) {
+            write_block(rows, &packed, &header.marker, &mut copy);
+        }
+        prop_assert_eq!(copy, sound);
+    }
 }

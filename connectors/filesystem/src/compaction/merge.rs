@@ -3,10 +3,11 @@
 //! The merged file first gets a hidden name that follows from the group. Only then are the small files removed, and only
 //! then does it appear. So a later attempt can tell how far an earlier one came.
 
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use flott_avro::container::{Header, read_block, write_block};
 use flott_connector_base::options::Options;
 use flott_connectors::file_sink::{
     Encoder, FileCommittable, Merged, children, exists, remove_if_there, sync_folder, unique_token,
@@ -19,7 +20,6 @@ use flott_schema::{Error, Result};
 use flott_types::ZoneId;
 use flott_types::connector::TableInfo;
 
-use super::avro;
 use super::plan::Written;
 use crate::decode::{Decoding, Kind, context, drain};
 use crate::encode::{Encoding, PartEncoder};
@@ -187,23 +187,27 @@ impl Merger {
     }
 }
 
+/// Copies the blocks of Avro files with equal schema and codec.
 fn blocks(inputs: &[&Path], out: &mut Merged) -> Result<()> {
-    let mut first = None;
+    let (mut first, mut packed, mut bytes) = (None, Vec::new(), Vec::new());
     for path in inputs {
-        let (mut input, mut bytes) = (BufReader::new(out.open(path)?), Vec::new());
-        let own = avro::header(&mut input, &mut bytes).map_err(|error| failed(path, error))?;
+        let unreadable = |why: String| failed(path, io::Error::other(why));
+        let mut input = BufReader::new(out.open(path)?);
+        let own = Header::read(&mut input).map_err(unreadable)?;
         if first.is_none() {
-            out.write(&[&bytes[..], &own].concat())?;
+            Header::write(&own.schema, own.codec, &[], &own.marker, &mut bytes);
+            out.write(&bytes)?;
         }
-        let (header, marker) = first.get_or_insert_with(|| (bytes.clone(), own));
-        if bytes != *header {
+        let first = first.get_or_insert_with(|| own.clone());
+        if own.schema != first.schema || own.codec != first.codec {
             return Err(unlike(path));
         }
-        bytes.clear();
-        while avro::block(&mut input, own, &mut bytes).map_err(|error| failed(path, error))? {
-            bytes.extend(*marker);
-            out.write(&bytes)?;
+        while !input.fill_buf().map_err(|error| failed(path, error))?.is_empty() {
+            let rows = read_block(&mut input, &own.marker, usize::MAX, &mut packed)
+                .map_err(|error| unreadable(format!("a block: {error}")))?;
             bytes.clear();
+            write_block(rows, &packed, &first.marker, &mut bytes);
+            out.write(&bytes)?;
         }
     }
     Ok(())

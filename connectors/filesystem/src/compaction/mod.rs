@@ -1,6 +1,5 @@
-//! Merges small files before they appear: `plan` chooses which, `merge` does it exactly once, and `avro` copies blocks.
+//! Merges small files before they appear: `plan` chooses which, and `merge` does it exactly once.
 
-mod avro;
 mod merge;
 mod plan;
 

@@ -6,7 +6,7 @@ use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use super::avro::{self, Parsed, Value, field, optional};
+use super::avro::{self, Parsed, Record, Value, field, optional};
 use super::datum::spare_bytes;
 use super::{Counts, Datum, FieldSummary, Kind, ManifestFile, PartitionSpec, TableMetadata};
 
@@ -86,8 +86,8 @@ pub fn read_manifest(
 ) -> Result<Vec<ManifestEntry>> {
     let spec = table.spec_by_id(manifest.spec_id)?;
     let kinds = table.partition_kinds(spec);
-    let entry = |mut record: Value| {
-        let status = match record.require(0, Value::long)? {
+    let entry = |record: Record<'_>| {
+        let status = match record.require(0, Record::long)? {
             0 => Status::Existing,
             1 => Status::Added,
             2 => Status::Deleted,
@@ -95,14 +95,14 @@ pub fn read_manifest(
         };
         let inherited =
             (status == Status::Added || manifest.sequence_number == 0).then_some(manifest.sequence_number);
-        let sequence_number = record.take(3).long().or(inherited);
+        let sequence_number = record.long(3).or(inherited);
         Ok(ManifestEntry {
             status,
-            snapshot_id: record.take(1).long().unwrap_or(manifest.added_snapshot_id),
+            snapshot_id: record.long(1).unwrap_or(manifest.added_snapshot_id),
             sequence_number: (sequence_number.or((status == Status::Deleted).then_some(0)))
                 .ok_or("an existing file lacks its sequence number")?,
-            file_sequence_number: record.take(4).long().or(inherited),
-            file: file_of(record.take(2), spec, &kinds)?,
+            file_sequence_number: record.long(4).or(inherited),
+            file: file_of(Record(record.require(2, Record::field)?), spec, &kinds)?,
         })
     };
     let entries = avro::read_file(file, entry).and_then(|entries| {
@@ -115,58 +115,65 @@ pub fn read_manifest(
     entries.map_err(|why| Error::configuration(format!("the manifest is damaged: {why}")))
 }
 
-fn map_of<T>(record: &mut Value, map: (i32, &str, i32), read: fn(Value) -> Option<T>) -> BTreeMap<i32, T> {
-    let pair = |mut pair: Value| Some((pair.take(map.2).int()?, read(pair.take(map.2 + 1))?));
-    record.take(map.0).items().filter_map(pair).collect()
+fn map_of<'a, T>(
+    record: Record<'a>,
+    map: (i32, &str, i32),
+    read: fn(Record<'a>, i32) -> Option<T>,
+) -> BTreeMap<i32, T> {
+    record
+        .items(map.0)
+        .map(Record)
+        .filter_map(|pair| Some((pair.int(map.2)?, read(pair, map.2 + 1)?)))
+        .collect()
 }
 
-fn file_of(mut record: Value, spec: &PartitionSpec, kinds: &[Kind]) -> Parsed<DataFile> {
+fn file_of(record: Record<'_>, spec: &PartitionSpec, kinds: &[Kind]) -> Parsed<DataFile> {
     let [column_sizes, value_counts, null_counts, nan_counts] =
-        COUNTS.map(|map| map_of(&mut record, map, Value::long));
-    let [lower_bounds, upper_bounds] = BOUNDS.map(|map| map_of(&mut record, map, Value::bytes));
+        COUNTS.map(|map| map_of(record, map, Record::long));
+    let [lower_bounds, upper_bounds] = BOUNDS.map(|map| map_of(record, map, Record::bytes));
     Ok(DataFile {
-        content: match record.take(134).long() {
+        content: match record.long(134) {
             None | Some(0) => Content::Data,
             Some(1) => Content::PositionDeletes,
             Some(2) => Content::EqualityDeletes,
             Some(other) => return Err(format!("a file has the content {other}")),
         },
-        path: record.require(100, Value::string)?,
-        format: record.require(101, Value::string)?.to_ascii_uppercase(),
+        path: record.require(100, Record::string)?,
+        format: record.require(101, Record::string)?.to_ascii_uppercase(),
         spec_id: spec.id,
-        partition: partition_of(record.take(102), spec, kinds)?,
-        record_count: record.require(103, Value::long)?,
-        file_size: record.require(104, Value::long)?,
+        partition: partition_of(Record(record.field(102).unwrap_or(&Value::Null)), spec, kinds)?,
+        record_count: record.require(103, Record::long)?,
+        file_size: record.require(104, Record::long)?,
         column_sizes,
         value_counts,
         null_counts,
         nan_counts,
         lower_bounds,
         upper_bounds,
-        key_metadata: record.take(131).bytes(),
-        split_offsets: record.take(132).items().filter_map(Value::long).collect(),
-        equality_ids: record.take(135).items().filter_map(Value::int).collect(),
-        sort_order_id: record.take(140).int(),
-        referenced_data_file: record.take(143).string(),
-        content_offset: record.take(144).long(),
-        content_size: record.take(145).long(),
+        key_metadata: record.bytes(131),
+        split_offsets: record.items(132).filter_map(Value::as_i64).collect(),
+        equality_ids: record.items(135).filter_map(|id| i32::try_from(id.as_i64()?).ok()).collect(),
+        sort_order_id: record.int(140),
+        referenced_data_file: record.string(143),
+        content_offset: record.long(144),
+        content_size: record.long(145),
     })
 }
 
-fn partition_of(record: Value, spec: &PartitionSpec, kinds: &[Kind]) -> Parsed<Vec<Option<Datum>>> {
-    let values = if let Value::Record(values) = record { values } else { Vec::new() };
+fn partition_of(record: Record<'_>, spec: &PartitionSpec, kinds: &[Kind]) -> Parsed<Vec<Option<Datum>>> {
+    let values = record.0.as_record().map(|fields| fields.values()).unwrap_or_default();
     let datum = |(at, kind): (usize, &Kind)| {
         let field = &spec.fields[at];
         // Before partition fields had ids, their order counted.
         let by_order = || values.get(at).filter(|_| values.len() == kinds.len());
-        let found = values.iter().find(|value| value.0 == field.field_id).or_else(by_order);
+        let found = record.field(field.field_id).or_else(by_order);
         let wrong = || format!("the partition field '{}' is missing, or not of the type {kind}", field.name);
-        let datum = match (&found.ok_or_else(wrong)?.1, kind) {
+        let datum = match (found.ok_or_else(wrong)?, kind) {
             (Value::Null, _) => return Ok(None),
-            (Value::Boolean(value), Kind::Boolean | Kind::Other(_)) => Some(Datum::Boolean(*value)),
-            (Value::Long(number), Kind::Int | Kind::Date) => i32::try_from(*number).ok().map(Datum::Int),
-            (Value::Long(number), Kind::Other(_)) => Some(Datum::Long(*number)),
-            (Value::Long(number), _) => {
+            (Value::Bool(value), Kind::Boolean | Kind::Other(_)) => Some(Datum::Boolean(*value)),
+            (Value::Int(number), Kind::Int | Kind::Date) => i32::try_from(*number).ok().map(Datum::Int),
+            (Value::Int(number), Kind::Other(_)) => Some(Datum::Long(*number)),
+            (Value::Int(number), _) => {
                 Datum::from_bytes(kind, &number.to_le_bytes()).filter(|datum| matches!(datum, Datum::Long(_)))
             }
             (Value::Float(number), Kind::Float) => Some(Datum::Float(*number)),
@@ -207,7 +214,7 @@ pub fn write_manifest(
         ("schema-id", schema_for(spec, table).id.to_string()),
     ];
     header.extend((version > 1).then(|| ("content", if has_deletes { "deletes" } else { "data" }.into())));
-    let records = entries.iter().map(|entry| record_of(version, entry, &kinds));
+    let records = entries.iter().map(|entry| record_of(entry, spec, &kinds));
     let file =
         entry_schema(version, spec, &kinds).and_then(|schema| avro::write_file(&schema, &header, records));
     let file = file.map_err(|why| Error::configuration(format!("a manifest cannot be written: {why}")))?;
@@ -339,75 +346,68 @@ fn avro_type(kind: &Kind, id: i32) -> Option<Json> {
 }
 
 fn partition_value(value: Option<&Datum>, kind: &Kind) -> Parsed<Value> {
-    let Some(value) = widened(value, kind) else { return Ok(Value::optional(None)) };
-    Ok(Value::optional(Some(match (value, kind) {
-        (Datum::Boolean(value), Kind::Boolean) => Value::Boolean(value),
-        (Datum::Int(number), Kind::Int | Kind::Date) => Value::Long(number.into()),
+    let Some(value) = widened(value, kind) else { return Ok(Value::Null) };
+    Ok(match (value, kind) {
+        (Datum::Boolean(value), Kind::Boolean) => Value::Bool(value),
+        (Datum::Int(number), Kind::Int | Kind::Date) => Value::Int(number.into()),
         (Datum::Long(number), Kind::Long | Kind::Time | Kind::Timestamp | Kind::TimestampTz) => {
-            Value::Long(number)
+            Value::Int(number)
         }
         (Datum::Float(number), Kind::Float) => Value::Float(number),
         (Datum::Double(number), Kind::Double) => Value::Double(number),
         (Datum::String(text), Kind::String) => Value::Bytes(text.into()),
         (Datum::Bytes(bytes), Kind::Binary) => Value::Bytes(bytes),
-        (Datum::Bytes(bytes), Kind::Uuid) if bytes.len() == 16 => Value::Fixed(bytes),
-        (Datum::Bytes(bytes), Kind::Fixed(length)) if bytes.len() == *length as usize => Value::Fixed(bytes),
+        (Datum::Bytes(bytes), Kind::Uuid) if bytes.len() == 16 => Value::Bytes(bytes),
+        (Datum::Bytes(bytes), Kind::Fixed(length)) if bytes.len() == *length as usize => Value::Bytes(bytes),
         (Datum::Decimal(number), Kind::Decimal(precision, _))
             if 16 - spare_bytes(number) <= decimal_bytes(*precision) =>
         {
-            Value::Fixed(number.to_be_bytes()[16 - decimal_bytes(*precision)..].into())
+            Value::Bytes(number.to_be_bytes()[16 - decimal_bytes(*precision)..].into())
         }
         (value, _) => return Err(format!("the partition value {value:?} is not of the type {kind}")),
-    })))
+    })
 }
 
-fn record_of(version: u8, entry: &ManifestEntry, kinds: &[Kind]) -> Parsed<Value> {
+/// Has the fields of all format versions.
+fn record_of(entry: &ManifestEntry, spec: &PartitionSpec, kinds: &[Kind]) -> Parsed<Value> {
     let file = &entry.file;
     if file.partition.len() != kinds.len() {
         return Err(format!("the partition of {} does not match its spec", file.path));
     }
-    let list = |items: Vec<Value>| Value::optional((!items.is_empty()).then_some(Value::List(items)));
-    let pair = |id: &i32, value: Value| Value::Row(vec![Value::Long((*id).into()), value]);
-    let long = |number: Option<i64>| Value::optional(number.map(Value::Long));
+    let list = |items: Vec<Value>| if items.is_empty() { Value::Null } else { Value::List(items) };
+    let partition = spec.fields.iter().zip(&file.partition).zip(kinds);
     let partition =
-        file.partition.iter().zip(kinds).map(|(value, kind)| partition_value(value.as_ref(), kind));
-
-    let mut fields = vec![Value::Long(entry.status as i64)];
-    match version {
-        1 => fields.push(Value::Long(entry.snapshot_id)),
-        _ => {
-            // As other writers do, a new file inherits the number of its commit.
-            let is_new = entry.status == Status::Added;
-            let inherits = is_new && entry.file_sequence_number == Some(entry.sequence_number);
-            fields.extend([
-                long(Some(entry.snapshot_id)),
-                long(Some(entry.sequence_number).filter(|_| !inherits)),
-                long(entry.file_sequence_number.filter(|_| !is_new)),
-                Value::Long(file.content as i64),
-            ]);
-        }
+        partition.map(|((field, value), kind)| Ok((field.field_id, partition_value(value.as_ref(), kind)?)));
+    let mut fields = vec![
+        (134, Value::Int(file.content as i64)),
+        (100, avro::text(&file.path)),
+        (101, avro::text(&file.format)),
+        (102, avro::row(partition.collect::<Parsed<Vec<_>>>()?)),
+        (103, file.record_count.into()),
+        (104, file.file_size.into()),
+        (105, BLOCK_SIZE.into()),
+        (131, file.key_metadata.clone().map(Value::Bytes).into()),
+        (132, list(file.split_offsets.iter().copied().map(Value::from).collect())),
+        (135, list(file.equality_ids.iter().copied().map(Value::from).collect())),
+        (140, file.sort_order_id.into()),
+        (143, file.referenced_data_file.as_deref().map(avro::text).into()),
+    ];
+    let counts = [&file.column_sizes, &file.value_counts, &file.null_counts, &file.nan_counts];
+    for ((id, _, key), counts) in COUNTS.into_iter().zip(counts) {
+        fields.push((id, list(avro::pairs(key, counts.iter().map(|(id, count)| (*id, Value::Int(*count)))))));
     }
-    fields.extend([
-        Value::text(&file.path),
-        Value::text(&file.format),
-        Value::Row(partition.collect::<Parsed<_>>()?),
-    ]);
-    fields.extend([file.record_count, file.file_size].map(Value::Long));
-    fields.extend((version == 1).then_some(Value::Long(BLOCK_SIZE)));
-    for counts in [&file.column_sizes, &file.value_counts, &file.null_counts, &file.nan_counts] {
-        fields.push(list(counts.iter().map(|(id, count)| pair(id, Value::Long(*count))).collect()));
+    for ((id, _, key), bounds) in BOUNDS.into_iter().zip([&file.lower_bounds, &file.upper_bounds]) {
+        let bounds = bounds.iter().map(|(id, bound)| (*id, Value::Bytes(bound.clone())));
+        fields.push((id, list(avro::pairs(key, bounds))));
     }
-    for bounds in [&file.lower_bounds, &file.upper_bounds] {
-        fields.push(list(bounds.iter().map(|(id, bound)| pair(id, Value::Bytes(bound.clone()))).collect()));
-    }
-    fields.push(Value::optional(file.key_metadata.clone().map(Value::Bytes)));
-    fields.push(list(file.split_offsets.iter().copied().map(Value::Long).collect()));
-    fields.extend(
-        (version > 1).then(|| list(file.equality_ids.iter().map(|id| Value::Long((*id).into())).collect())),
-    );
-    fields.push(long(file.sort_order_id.map(i64::from)));
-    fields.extend(
-        (version > 1).then(|| Value::optional(file.referenced_data_file.as_deref().map(Value::text))),
-    );
-    Ok(Value::Row(fields))
+    // As other writers do, a new file inherits the number of its commit.
+    let is_new = entry.status == Status::Added;
+    let inherits = is_new && entry.file_sequence_number == Some(entry.sequence_number);
+    Ok(avro::row([
+        (0, Value::Int(entry.status as i64)),
+        (1, entry.snapshot_id.into()),
+        (3, (!inherits).then_some(entry.sequence_number).into()),
+        (4, entry.file_sequence_number.filter(|_| !is_new).into()),
+        (2, avro::row(fields)),
+    ]))
 }

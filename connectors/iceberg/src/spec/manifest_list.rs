@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use flott_schema::{Error, Result};
 
-use super::avro::{self, Parsed, Value, field, optional};
+use super::avro::{self, Parsed, Record, Value, field, optional};
 use super::{Datum, Snapshot};
 
 /// A manifest, as a list describes it.
@@ -72,31 +72,31 @@ pub fn read_manifest_list(file: &[u8]) -> Result<Vec<ManifestFile>> {
         .map_err(|why| Error::configuration(format!("the manifest list is damaged: {why}")))
 }
 
-fn manifest_of(mut record: Value) -> Parsed<ManifestFile> {
-    let mut three = |ids: [(i32, &str); 3]| {
-        let [added, existing, deleted] = ids.map(|(id, _)| record.take(id).long());
+fn manifest_of(record: Record<'_>) -> Parsed<ManifestFile> {
+    let three = |ids: [(i32, &str); 3]| {
+        let [added, existing, deleted] = ids.map(|(id, _)| record.long(id));
         Some([added?, existing?, deleted?])
     };
     let counts = three(FILES).zip(three(ROWS)).map(|(files, rows)| Counts { files, rows });
-    let summary = |mut record: Value| {
+    let summary = |record: Record<'_>| {
         Ok(FieldSummary {
-            contains_null: record.require(509, Value::boolean)?,
-            contains_nan: record.take(518).boolean(),
-            lower: record.take(510).bytes(),
-            upper: record.take(511).bytes(),
+            contains_null: record.require(509, Record::boolean)?,
+            contains_nan: record.boolean(518),
+            lower: record.bytes(510),
+            upper: record.bytes(511),
         })
     };
     Ok(ManifestFile {
-        path: record.require(500, Value::string)?,
-        length: record.require(501, Value::long)?,
-        spec_id: record.require(502, Value::int)?,
-        has_deletes: record.take(517).long().is_some_and(|content| content != 0),
-        sequence_number: record.take(515).long().unwrap_or(0),
-        min_sequence_number: record.take(516).long().unwrap_or(0),
-        added_snapshot_id: record.require(503, Value::long)?,
+        path: record.require(500, Record::string)?,
+        length: record.require(501, Record::long)?,
+        spec_id: record.require(502, Record::int)?,
+        has_deletes: record.long(517).is_some_and(|content| content != 0),
+        sequence_number: record.long(515).unwrap_or(0),
+        min_sequence_number: record.long(516).unwrap_or(0),
+        added_snapshot_id: record.require(503, Record::long)?,
         counts,
-        partitions: record.take(507).items().map(summary).collect::<Parsed<_>>()?,
-        key_metadata: record.take(519).bytes(),
+        partitions: record.items(507).map(Record).map(summary).collect::<Parsed<_>>()?,
+        key_metadata: record.bytes(519),
     })
 }
 
@@ -128,31 +128,32 @@ pub fn write_manifest_list(version: u8, snapshot: &Snapshot, manifests: &[Manife
     fields.extend(ROWS.map(|(id, name)| field(id, name, "long")));
     fields.push(optional(507, "partitions", avro::list(508, avro::record("r508", summary))));
     fields.push(optional(519, "key_metadata", "bytes"));
-    let records = manifests.iter().map(|manifest| record_of(version, manifest));
+    let records = manifests.iter().map(record_of);
     avro::write_file(&avro::record("manifest_file", fields), &header, records).map_err(Error::internal)
 }
 
-fn record_of(version: u8, manifest: &ManifestFile) -> Parsed<Value> {
-    let bytes = |bytes: &Option<Vec<u8>>| Value::optional(bytes.clone().map(Value::Bytes));
+fn record_of(manifest: &ManifestFile) -> Parsed<Value> {
+    let bytes = |bytes: &Option<Vec<u8>>| bytes.clone().map_or(Value::Null, Value::Bytes);
     let summary = |summary: &FieldSummary| {
-        let contains_nan = Value::optional(summary.contains_nan.map(Value::Boolean));
-        Value::Row(vec![
-            Value::Boolean(summary.contains_null),
-            contains_nan,
-            bytes(&summary.lower),
-            bytes(&summary.upper),
+        avro::row([
+            (509, summary.contains_null.into()),
+            (518, summary.contains_nan.into()),
+            (510, bytes(&summary.lower)),
+            (511, bytes(&summary.upper)),
         ])
     };
     let counts = manifest.counts.ok_or("a manifest lacks its counts")?;
-    let mut numbers = vec![manifest.length, manifest.spec_id.into()];
-    if version > 1 {
-        numbers.extend([manifest.has_deletes.into(), manifest.sequence_number, manifest.min_sequence_number]);
-    }
-    numbers.push(manifest.added_snapshot_id);
-    numbers.extend(counts.files.into_iter().chain(counts.rows));
-    let mut fields = vec![Value::text(&manifest.path)];
-    fields.extend(numbers.into_iter().map(Value::Long));
-    let partitions = Value::List(manifest.partitions.iter().map(summary).collect());
-    fields.extend([Value::optional(Some(partitions)), bytes(&manifest.key_metadata)]);
-    Ok(Value::Row(fields))
+    let counts = FILES.into_iter().zip(counts.files).chain(ROWS.into_iter().zip(counts.rows));
+    let fields = [
+        (500, avro::text(&manifest.path)),
+        (501, manifest.length.into()),
+        (502, manifest.spec_id.into()),
+        (517, Value::Int(manifest.has_deletes.into())),
+        (515, manifest.sequence_number.into()),
+        (516, manifest.min_sequence_number.into()),
+        (503, manifest.added_snapshot_id.into()),
+        (507, Value::List(manifest.partitions.iter().map(summary).collect())),
+        (519, bytes(&manifest.key_metadata)),
+    ];
+    Ok(avro::row(fields.into_iter().chain(counts.map(|((id, _), count)| (id, count.into())))))
 }

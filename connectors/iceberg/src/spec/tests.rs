@@ -1,5 +1,7 @@
 //! Tests of the format, with the examples of Iceberg's specification.
 
+use flott_avro::AvroCodec;
+use flott_avro::container::{Header, read_block, write_block};
 use proptest::prelude::*;
 use serde_json::{Value as Json, json};
 
@@ -167,6 +169,76 @@ fn manifests_and_their_lists_keep_every_value() {
     }
 }
 
+/// A manifest with a different value in every field that its version has, and its list.
+fn full_manifest(version: u8) -> (TableMetadata, ManifestFile, Vec<ManifestEntry>, [Vec<u8>; 2]) {
+    let (table, mut manifest, mut entries, _) = manifest(version);
+    for ManifestEntry { file, .. } in &mut entries {
+        (file.column_sizes, file.value_counts) = ([(1, 21), (2, 22)].into(), [(1, 23)].into());
+        (file.nan_counts, file.lower_bounds) = ([(4, 24)].into(), [(8, vec![25])].into());
+        (file.file_size, file.key_metadata, file.sort_order_id) = (26, Some(vec![27]), Some(28));
+        if version > 1 {
+            (file.content, file.equality_ids) = (Content::EqualityDeletes, vec![1, 2]);
+            file.referenced_data_file = Some("/t/g".into());
+        }
+    }
+    // Truncation can give a decimal one digit more than its type has.
+    entries[0].file.partition[5] = Some(Datum::Decimal(-1_000_000_000));
+    let bytes = write_manifest(&entries, &mut manifest, &table).unwrap();
+    (manifest.path, manifest.length, manifest.key_metadata) = ("/t/m".into(), 29, Some(vec![30]));
+    let list = write_manifest_list(version, &Snapshot::default(), std::slice::from_ref(&manifest)).unwrap();
+    (table, manifest, entries, [bytes, list])
+}
+
+#[test]
+fn manifests_are_read_and_written_as_by_release_0_1_2() {
+    let content = |mut file: &[u8]| {
+        let (header, mut packed, mut records) = (Header::read(&mut file).unwrap(), Vec::new(), Vec::new());
+        let rows = read_block(&mut file, &header.marker, usize::MAX, &mut packed).unwrap();
+        header.codec.unpack(&packed, &mut records).unwrap();
+        (serde_json::from_str::<Json>(&header.schema).unwrap(), header.length, rows, records, file.len())
+    };
+    for version in [1, 2] {
+        let (table, manifest, entries, written) = full_manifest(version);
+        let released = ["manifest", "list"]
+            .map(|name| std::fs::read(format!("testdata/{name}-v{version}.avro")).unwrap());
+        assert_eq!(read_manifest(&released[0], &manifest, &table).unwrap(), entries);
+        assert_eq!(read_manifest_list(&released[1]).unwrap(), [manifest]);
+        assert_eq!(written.map(|file| content(&file)), released.map(|file| content(&file)));
+    }
+}
+
+/// A file of one record.
+fn avro_file(schema: &Json, record: &[u8]) -> Vec<u8> {
+    let mut file = Vec::new();
+    Header::write(&schema.to_string(), AvroCodec::Null, &[], &[7; 16], &mut file);
+    write_block(1, record, &[7; 16], &mut file);
+    file
+}
+
+#[test]
+fn fields_are_found_by_id_whatever_their_names() {
+    let fixed = |size: u8| json!({"type": "fixed", "name": "a.twice", "size": size});
+    let fields = vec![
+        json!({"name": "3", "type": "int"}),
+        avro::field(1, "no name of Avro", fixed(1)),
+        avro::field(2, "same", fixed(2)),
+        avro::field(3, "same", "twice"),
+    ];
+    let file = avro_file(&avro::record("r", fields), &[0, 1, 2, 2, 3, 3]);
+    let read = avro::read_file(&file, |record| Ok([1, 2, 3, 4].map(|id| record.bytes(id))));
+    assert_eq!(read.unwrap(), [[Some(vec![1]), Some(vec![2, 2]), Some(vec![3, 3]), None]]);
+}
+
+#[test]
+fn a_schema_that_doubles_at_each_level_is_refused() {
+    let schema = (1..20).fold(avro::record("r0", Vec::new()), |inner, level| {
+        let again = avro::field(2, "b", format!("r{}", level - 1));
+        avro::record(&format!("r{level}"), vec![avro::field(1, "a", inner), again])
+    });
+    let error = read_manifest_list(&avro_file(&schema, &[0])).unwrap_err();
+    assert!(error.message().contains("more than 10000 types"), "{error}");
+}
+
 #[test]
 fn a_manifest_that_is_cut_off_is_refused() {
     let (table, manifest, _, bytes) = manifest(2);
@@ -193,8 +265,7 @@ proptest! {
         let _ = TableMetadata::parse(&damaged(earliest().to_string().into_bytes()));
         // Noise within a valid block reaches the decoder of records.
         let schema = json!({"type": "map", "values": ["null", "string", avro::list(1, "double")]});
-        let records = [Ok(avro::Value::Fixed(noise))].into_iter();
-        let _ = read_manifest_list(&avro::write_file(&schema, &[], records).unwrap());
+        let _ = read_manifest_list(&avro_file(&schema, &noise));
     }
 
     #[test]
