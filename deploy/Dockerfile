@@ -2,9 +2,9 @@
 # and have to find a C library here that is as new as where they were built.
 #
 #   scripts/dist.sh
-#   docker build -f deploy/Dockerfile -t REGISTRY/flott:0.1.0 dist
+#   docker build -f deploy/Dockerfile -t REGISTRY/flott:0.1.3 dist
 FROM debian:trixie-slim AS archive
-ARG VERSION=0.1.0
+ARG VERSION=0.1.3
 COPY flott-${VERSION}-linux-*.tar.gz /tmp/
 RUN mkdir /opt/flott && tar -xzf "/tmp/flott-${VERSION}-linux-$(uname -m).tar.gz" -C /opt/flott --strip-components=1
 

@@ -52,7 +52,7 @@ case "$action" in
     ;;
   name)
     logs=$FLOTT_LOG_DIR/worker-$instance
-    # Only its log has the name of a worker of 51a92de.
+    # Only its log has the name of a worker of 0.1.1.
     name=$(head -n 1 "$logs/.worker-0" 2>/dev/null) \
       || name=$(grep -hs ' worker name=' "$logs"/flott-worker.log* | sort | sed -n '$s/.* worker name=\([^ ]*\).*/\1/p') || true
     [ -n "$name" ] || fail "$logs does not have the name of worker $instance; flott cluster status lists all names"

@@ -117,8 +117,23 @@ fn help_shows_an_example_of_every_command() {
         assert!(stdout.contains(&format!("Examples:\n  flott {command} ")), "{stdout}");
     }
     assert!(run(&mut flott(&["--help"])).succeeded().contains("Examples:\n  flott run "));
+}
+
+#[test]
+fn the_version_names_the_commit_if_git_knows_it() {
+    let git = |arguments: &[&str]| {
+        let output = std::process::Command::new("git").args(arguments).output();
+        output.is_ok_and(|output| output.status.success())
+    };
     let version = run(&mut flott(&["--version"])).succeeded();
-    assert_eq!(version, format!("flott {}\n", env!("CARGO_PKG_VERSION")));
+    let rest = version.strip_prefix(concat!("flott ", env!("CARGO_PKG_VERSION"))).expect(&version);
+    if git(&["rev-parse", "HEAD"]) {
+        let commit = rest.strip_prefix(" (").and_then(|rest| rest.strip_suffix(")\n")).expect(&version);
+        // An ancestor, since someone may commit while the tests run.
+        assert!(git(&["merge-base", "--is-ancestor", commit, "HEAD"]), "{version}");
+    } else {
+        assert_eq!(rest, "\n");
+    }
 }
 
 #[test]

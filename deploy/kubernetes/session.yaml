@@ -132,7 +132,7 @@ spec:
       enableServiceLinks: false
       containers:
         - name: coordinator
-          image: flott:0.1.0
+          image: flott:0.1.3
           args:
             - coordinator
             - --config=/etc/flott/conf/flott.yaml
@@ -237,7 +237,7 @@ template:
     enableServiceLinks: false
     containers:
       - name: worker
-        image: flott:0.1.0
+        image: flott:0.1.3
         args:
           - worker
           - --config=/etc/flott/conf/flott.yaml

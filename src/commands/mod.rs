@@ -36,6 +36,7 @@ mod upgrade;
 mod worker;
 mod yarn;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -48,7 +49,7 @@ use crate::{Error, ErrorKind};
 
 /// Distributed, stateful stream processing: Flink's model in one binary, without a JVM.
 #[derive(Parser)]
-#[command(name = "flott", version, arg_required_else_help = true, after_help = EXAMPLES)]
+#[command(name = "flott", arg_required_else_help = true, after_help = EXAMPLES)]
 struct CommandLine {
     #[command(subcommand)]
     command: Command,
@@ -85,6 +86,15 @@ enum Command {
     Completions(completions::Arguments),
 }
 
+/// What an executable knows of its own build.
+#[derive(Clone, Copy)]
+pub struct Build {
+    /// The text of `--version`.
+    pub version: &'static str,
+    /// The folder with Flott's sources, on which `flott new` makes projects depend.
+    pub checkout: Option<&'static str>,
+}
+
 /// Parses and runs the command line, and returns the exit code. The caller runs `sql` itself; it is given for the
 /// help and the completions.
 ///
@@ -92,17 +102,20 @@ enum Command {
 /// No other thread may be running: this changes the arguments of the process.
 pub unsafe fn main(sql: clap::Command) -> ExitCode {
     // SAFETY: the caller upholds the contract.
-    unsafe { main_with(&[sql]) }
+    unsafe { main_with(&[sql], Build { version: env!("CARGO_PKG_VERSION"), checkout: None }) }
 }
 
 /// [`main`] for a caller that runs several commands itself.
 ///
 /// # Safety
 /// As for [`main`].
-pub unsafe fn main_with(others: &[clap::Command]) -> ExitCode {
+pub unsafe fn main_with(others: &[clap::Command], build: Build) -> ExitCode {
     // Among equals the help sorts by name, so they follow `run`.
-    let all =
-        || CommandLine::command().subcommands(others.iter().map(|other| other.clone().display_order(0)));
+    let all = || {
+        CommandLine::command()
+            .version(build.version)
+            .subcommands(others.iter().map(|other| other.clone().display_order(0)))
+    };
     // Clap prints usage errors itself, suggests the closest command, and exits with code 2.
     let matches = all().get_matches_from(yarn::flags::written_out(std::env::args_os()));
     let command = CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).command;
@@ -131,7 +144,7 @@ pub unsafe fn main_with(others: &[clap::Command]) -> ExitCode {
         Command::Worker(arguments) => arguments.run(),
         Command::HistoryServer(arguments) => arguments.run(),
         Command::YarnSession(arguments) => arguments.run(),
-        Command::New(arguments) => arguments.run(),
+        Command::New(arguments) => arguments.run(build.checkout.map(Path::new)),
         Command::Setup(arguments) => arguments.run(),
         Command::Completions(arguments) => arguments.run(all()),
         Command::Stop(arguments) => arguments.run(),

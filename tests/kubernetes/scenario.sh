@@ -27,7 +27,7 @@ kubectl label namespace strict pod-security.kubernetes.io/warn=restricted
 kubectl apply --namespace strict --dry-run=server --warnings-as-errors -f "$deploy/session.yaml" -f "$deploy/application.yaml" >/dev/null
 
 step "an application cluster with three coordinators starts"
-load_image flott:0.1.0 "$built/flott" "$built/test_job"
+load_image flott:0.1.3 "$built/flott" "$built/test_job"
 token=$(openssl rand -hex 24)
 kubectl create secret generic pay --from-literal=token="$token"
 mkdir -m 777 "$shared" "$NODE"/volume-{0,1,2}

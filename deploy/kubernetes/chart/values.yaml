@@ -1,5 +1,5 @@
 # Built with deploy/Dockerfile.
-image: flott:0.1.0
+image: flott:0.1.3
 
 # An existing Secret with the key `token`; its optional key `properties` holds configuration such as s3.secret-key. Default: the release's name.
 secret: ""

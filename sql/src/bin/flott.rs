@@ -6,10 +6,23 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+use flott::commands::Build;
 use flott::internal::ProcessRole;
 
 #[global_allocator]
 static ALLOCATOR: flott::MiMalloc = flott::MiMalloc;
+
+/// Only this file depends on the commit and on the checkout's path. A build script would recompile the package's
+/// library and tests with each commit.
+const BUILD: Build = Build {
+    version: git_version::git_version!(
+        args = ["--always", "--abbrev=8", "--exclude=*"],
+        prefix = concat!(env!("CARGO_PKG_VERSION"), " ("),
+        suffix = ")",
+        fallback = env!("CARGO_PKG_VERSION")
+    ),
+    checkout: Some(concat!(env!("CARGO_MANIFEST_DIR"), "/..")),
+};
 
 fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
@@ -20,7 +33,10 @@ fn main() -> ExitCode {
             None if words.get(1).is_some_and(|word| word == "sql-gateway") => {
                 flott_sql::gateway::main(&words[1..])
             }
-            None => flott::commands::main_with(&[flott_sql::shell::command(), flott_sql::gateway::command()]),
+            None => flott::commands::main_with(
+                &[flott_sql::shell::command(), flott_sql::gateway::command()],
+                BUILD,
+            ),
         }
     }
 }

@@ -44,8 +44,8 @@ const FILES: [(&str, &str); 3] = [
 ];
 
 impl Arguments {
-    /// Creates the project.
-    pub fn run(self) -> Result<ExitCode> {
+    /// Creates the project. `checkout` is where this command was built.
+    pub fn run(self, checkout: Option<&Path>) -> Result<ExitCode> {
         let name = project_name(&self.path)?;
         if fs::read_dir(&self.path).is_ok_and(|mut entries| entries.next().is_some()) {
             let path = self.path.display();
@@ -54,7 +54,7 @@ impl Arguments {
         let source = match (self.flott, self.git) {
             (Some(folder), _) => Source::folder(&folder)?,
             (_, Some(url)) => Source::git(&url)?,
-            _ => Source::of_this_command()?,
+            _ => Source::of_this_command(checkout)?,
         };
         let manifest = MANIFEST.replace("NAME", &name).replace("SOURCE", &source.dependency());
         write(&self.path.join("Cargo.toml"), &manifest)?;
@@ -62,7 +62,7 @@ impl Arguments {
             write(&self.path.join(file), text)?;
         }
         // Start from the dependency versions that Flott was tested with.
-        if let Some(lock) = source.lock_file() {
+        if let Some(lock) = source.lock_file(checkout) {
             write(&self.path.join("Cargo.lock"), &lock)?;
         }
         let path = self.path.display();

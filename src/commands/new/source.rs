@@ -37,7 +37,7 @@ impl Source {
     }
 
     /// The source this command was built from: the one recorded by `cargo install`, or else the clone.
-    pub fn of_this_command() -> Result<Self> {
+    pub fn of_this_command(checkout: Option<&Path>) -> Result<Self> {
         let program = std::env::current_exe().ok();
         // `cargo install` puts programs into ROOT/bin, and records their sources in ROOT/.crates.toml.
         let root = program.as_deref().and_then(Path::parent).and_then(Path::parent);
@@ -45,7 +45,7 @@ impl Source {
         if let Some(source) = installed.and_then(|text| installed_from_git(&text)) {
             return Ok(source);
         }
-        Source::folder(Path::new(env!("CARGO_MANIFEST_DIR"))).map_err(|_| {
+        checkout.and_then(|folder| Source::folder(folder).ok()).ok_or_else(|| {
             Error::configuration(
                 "the source this command was built from no longer exists; specify it with --flott-path or --flott-git",
             )
@@ -64,10 +64,10 @@ impl Source {
     }
 
     /// The dependency versions that Flott was tested with, if available.
-    pub fn lock_file(&self) -> Option<String> {
+    pub fn lock_file(&self, checkout: Option<&Path>) -> Option<String> {
         let folder = match self {
-            Source::Folder(folder) => folder,
-            Source::Git { .. } => Path::new(env!("CARGO_MANIFEST_DIR")),
+            Source::Folder(folder) => folder.as_path(),
+            Source::Git { .. } => checkout?,
         };
         fs::read_to_string(folder.join("Cargo.lock")).ok()
     }
