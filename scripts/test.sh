@@ -1,19 +1,21 @@
 #!/usr/bin/env bash
 # Sets up what is missing, and runs the checks and tests of the project.
 #
-# usage: scripts/test.sh                  format, lint, test, doc, web
-#        scripts/test.sh NAME...          only the steps named: those, browser, secure, peers, kubernetes, hosts
+# usage: scripts/test.sh                  format, test, web, doc, lint, book
+#        scripts/test.sh quick            the tests that are fast and need no server
+#        scripts/test.sh NAME...          only the steps named: those above, api, browser, secure, peers, kubernetes, hosts
 #
-# TESTS   runs only the Rust tests whose names contain this text, such as kafka::
+# TESTS   runs only the Rust tests whose names contain one of these words, such as kafka::
 # LONG    if set, property tests and simulations of the crates run all their cases
+# LANES   how many tests run at a time; default: three for each core
 # CI      if set, a missing server or tool is a failure; otherwise the last lines name what was skipped
 case "${1:-}" in
   -h | --help) sed -n '2,/^case/{/^#/s/^# \{0,1\}//p}' "$0"; exit 0 ;;
 esac
 
-STEPS="format lint test doc web"
-# Minutes each: all browser tests, HBase with Kerberos, the benchmarks of other engines, a real Kubernetes, the Rust targets of macOS and Windows.
-ON_REQUEST="browser secure peers kubernetes hosts"
+STEPS="format test web doc lint book"
+# tests/README.md says what each does.
+ON_REQUEST="quick api browser secure peers kubernetes hosts"
 read -ra steps <<<"$STEPS"
 [ $# -eq 0 ] || steps=("$@")
 for step in "${steps[@]}"; do
@@ -29,7 +31,7 @@ cd "$FLOTT_ROOT"
 # Tests compare error messages; the engine captures user backtraces itself.
 export RUST_BACKTRACE=0
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+trap 'rm -rf "$work"; share_builds seal' EXIT
 export FLOTT_TEST_SKIPS=$work/skips
 : >"$FLOTT_TEST_SKIPS"
 
@@ -72,7 +74,7 @@ fetch_promtool() {
     || install_for_tests promtool
 }
 
-PYTHON_CHECKERS=(ruff==0.17.8 mypy==2.5.0)
+PYTHON_CHECKERS=(ruff==0.17.8 mypy==2.5.0 griffe==2.5.0)
 # Sets `checkers` to a folder of the cache that has them, built for this Python.
 has_python_checkers() {
   python3 -m pip --version >/dev/null 2>&1 || install_for_tests python3-pip
@@ -87,11 +89,11 @@ has_python_checkers() {
 lint_python() {
   local checkers folder
   has_python_checkers || return 0
-  for folder in benches/availability benches/clients benches/databases benches/sql examples/apps/* scripts/lib/clickhouse sql/hosts/python/flott_host; do
+  for folder in benches/availability benches/clients benches/databases benches/sql examples/apps/* scripts/lib/clickhouse sql/hosts/python/flott_host tests/api tests/runner; do
     compgen -G "$folder/*.py" >/dev/null || continue
     "$checkers/bin/ruff" check --quiet --isolated --no-cache --line-length 140 --target-version py310 --select E,F,W,I,B,UP \
       --config "src = ['$folder']" "$folder"
-    MYPYPATH=examples/apps/common PYTHONPATH=$checkers python3 -m mypy --strict --no-error-summary --cache-dir "$checkers/cache/$folder" "$folder"
+    MYPYPATH=examples/apps/common PYTHONPATH=$checkers python3 -m mypy --strict --exclude /test_ --no-error-summary --cache-dir "$checkers/cache/$folder" "$folder"
   done
   (cd python && "$checkers/bin/ruff" check --quiet --no-cache && PYTHONPATH=$checkers python3 -m mypy --no-error-summary --cache-dir "$checkers/cache/python")
 }
@@ -102,10 +104,10 @@ install_test_tools() {
   command -v java >/dev/null || install_for_tests default-jdk-headless
   command -v mvn >/dev/null || install_for_tests maven
   command -v capnp >/dev/null || install_for_tests capnproto libcapnp-dev
-  install_for_tests curl iproute2 krb5-kdc krb5-admin-server krb5-user
+  install_for_tests curl iproute2
   PATH=$PATH:$FLOTT_CACHE/tools
   command -v promtool >/dev/null || fetch_promtool
-  for tool in java mvn capnp curl kinit promtool; do
+  for tool in java mvn capnp curl promtool; do
     [ -z "${CI:-}" ] || command -v "$tool" >/dev/null || fail "$tool is missing, and with CI set the tests that need it are not skipped"
   done
   [ -z "${CI:-}" ] || [ "$(id -u)" = 0 ] || fail "one test mounts a small disk, so with CI set the tests need root"
@@ -114,7 +116,7 @@ install_test_tools() {
 # Downloads wait for the network, so they run beside the build. A test that misses its server says why.
 fetch_servers() {
   local script
-  for script in kafka hadoop schema-registry flink-client flink-gateway-clients s3-server postgres mysql search clickhouse mongodb redis hbase hive iceberg; do
+  for script in kerberos kafka hadoop schema-registry flink-client flink-gateway-clients s3-server postgres mysql search clickhouse mongodb redis hbase hive iceberg; do
     "scripts/lib/$script.sh" fetch || true
   done
   MYSQL_SERVER=mariadb scripts/lib/mysql.sh fetch || true
@@ -130,6 +132,8 @@ EXAMPLES=(--example executor_job)
 for example in batch_report card_alerts fraud_alerts nexmark_windows page_views slow_service word_count; do EXAMPLES+=(--example "$example"); done
 
 FEATURES=(kafka avro protobuf columnar clickhouse elasticsearch hbase hive iceberg mongodb mysql postgres redis)
+# With the optional features and our own benchmarks, so that they keep building.
+ALL_FEATURES=$(printf 'flott/%s,' "${FEATURES[@]}")flott-benches/kafka,flott-tests/secure-stores
 
 step_format() { ! has_cargo fmt || cargo fmt --all --check; }
 step_lint() {
@@ -140,46 +144,46 @@ step_lint() {
     shellcheck --external-sources --source-path=SCRIPTDIR "${scripts[@]}"
   fi
   lint_python
-  # With the optional features and our own benchmarks, so that they keep building.
-  ! has_cargo clippy || cargo clippy --locked --quiet --workspace --all-targets \
-    --features "$(printf 'flott/%s,' "${FEATURES[@]}")flott-benches/kafka,flott-tests/secure-stores" -- --deny warnings
+  ! has_cargo clippy || nice -n 19 cargo clippy --locked --quiet --workspace --all-targets --features "$ALL_FEATURES" -- --deny warnings
+}
+# with_tool WHAT COMMAND...: for a script that exits with 77 if it cannot get its tool.
+with_tool() {
+  "${@:2}" || { [ $? = 77 ] && { skip "$1" "it cannot run on this machine (see above)" || true; }; }
+}
+step_book() {
+  with_tool "the book" scripts/book.sh "$work/manual" >/dev/null
+  with_tool "the licence check" scripts/licenses.sh
+}
+step_api() {
+  local checkers
+  has_python_checkers || fail "the API check needs griffe, and $(tail -n 1 "$FLOTT_TEST_SKIPS")"
+  PYTHONPATH=$checkers FLOTT_CACHE=$FLOTT_CACHE tests/api/check.sh "$ALL_FEATURES"
 }
 # in_background COMMAND...: a script's background jobs would ignore Ctrl-C, and so would the programs that tests interrupt.
 in_background() { (trap - INT QUIT; "$@") & }
-step_test() {
-  local status=0 cores threads short=()
-  cores=$(getconf _NPROCESSORS_ONLN)
-  in_background fetch_servers >/dev/null 2>&1
-  cargo build "${PACKAGES[@]}" --bins "${EXAMPLES[@]}" --tests
-  wait $!
-  printf '   built in %s s\n' "$((SECONDS - before))" >&2
-  export FLOTT_TEST_PROGRAMS_BUILT=1
-  [ -n "${LONG:-}" ] || short=("PROPTEST_CASES=${PROPTEST_CASES:-40}" "SEEDS=${SEEDS:-40}")
-  in_background env "${short[@]}" cargo test "${PACKAGES[@]}" --no-fail-fast --lib --test integration -- --test-threads "$cores" "${TESTS:-}" >"$work/crates" 2>&1
-  # System tests mostly wait for servers and timers, so they get more threads than cores. The shared servers bear 16.
-  threads=$((cores < 8 ? 2 * cores : 16))
-  cargo test "${PACKAGES[@]}" --test system -- --test-threads "$threads" "${TESTS:-}" 2>&1 | tee "$work/system" || status=1
-  wait $! || status=1
-  cat "$work/crates"
-  grep -qE ' [1-9][0-9]* (passed|failed)' "$work/system" "$work/crates" || fail "no test has '${TESTS:-}' in its name"
-  return "$status"
-}
-web_beside_doc() { check_dashboard; : >"$work/web-passed"; }
-# The browser mostly waits, so a web step that follows runs beside this one and reports afterwards.
-step_doc() {
-  local status=0
-  [[ " ${steps[*]} " != *" doc web "* ]] || in_background web_beside_doc >"$work/web" 2>&1
-  cargo test "${PACKAGES[@]}" --doc || status=1
+step_build() {
+  # A test that is chosen by name fetches its own server.
+  if wants test && [ -z "${TESTS:-}" ]; then in_background fetch_servers >/dev/null 2>&1; fi
+  cargo build "${PACKAGES[@]}" --bins "${EXAMPLES[@]}" --tests --message-format json-render-diagnostics >"$work/built"
   wait
-  return "$status"
 }
+rust_tests() {
+  [ -n "${LONG:-}" ] || export PROPTEST_CASES=${PROPTEST_CASES:-40} SEEDS=${SEEDS:-40}
+  FLOTT_TEST_PROGRAMS_BUILT=1 python3 tests/runner/run.py "$work/built" "$CARGO_TARGET_DIR/test-times.tsv" --only "${TESTS:-}" "$@"
+}
+step_test() {
+  [ -n "${TESTS:-}" ] || python3 -m unittest discover --quiet --start-directory tests/runner
+  rust_tests
+}
+step_quick() { rust_tests --quick; }
+step_doc() { cargo test "${PACKAGES[@]}" --doc | { grep -vE '^$|^running 0 tests|ok\. 0 passed' || true; }; }
 # browser_tests [FILE]
 browser_tests() {
   has_browser || return 0
-  cargo build "${PACKAGES[@]}" --bins "${EXAMPLES[@]}"
+  [ -e "$work/built" ] || cargo build "${PACKAGES[@]}" --bins "${EXAMPLES[@]}"
   (cd coordinator/web && npm run --silent test:browser -- "$@")
 }
-check_dashboard() {
+step_web() {
   install_dashboard || return 0
   (cd coordinator/web && npm test --silent && npm run --silent build -- --outDir "$work/dashboard" --emptyOutDir --logLevel warn)
   # The built dashboard is checked in for users without Node.
@@ -187,21 +191,13 @@ check_dashboard() {
     || fail "coordinator/dashboard is older than its sources; run: cd coordinator/web && npm run build"
   browser_tests browser/real.test.ts browser/worksheet.test.ts
 }
-step_web() {
-  [ -e "$work/web" ] || { check_dashboard; return; }
-  cat "$work/web"
-  [ -e "$work/web-passed" ]
-}
 step_browser() { ! install_dashboard || browser_tests; }
 step_secure() { cargo test "${PACKAGES[@]}" --features flott-tests/secure-stores --test system -- hbase::security; }
 step_peers() { ! has_cargo clippy || cargo clippy --locked --quiet -p flott-benches --features peers --bench peers -- --deny warnings; }
 step_kubernetes() {
   install_for_tests containerd runc containernetworking-plugins iproute2 dnsmasq-base
   cargo build "${PACKAGES[@]}" --bins "${EXAMPLES[@]}"
-  scripts/lib/kubernetes.sh tests/kubernetes/scenario.sh "$CARGO_TARGET_DIR/debug" || {
-    [ $? = 77 ] || return 1
-    skip kubernetes "it cannot run on this machine (see above)" || true
-  }
+  with_tool kubernetes scripts/lib/kubernetes.sh tests/kubernetes/scenario.sh "$CARGO_TARGET_DIR/debug"
 }
 step_hosts() { scripts/lib/other-hosts.sh; }
 
@@ -211,17 +207,55 @@ report_skips() {
   sort -u "$FLOTT_TEST_SKIPS" | sed 's/^/   /' >&2
 }
 
-[[ " ${steps[*]} " != *" test "* ]] || install_test_tools
+wants() { [[ " ${steps[*]} " = *" $1 "* ]]; }
+
+# run_steps STEP...: a failure does not stop the next step.
+run_steps() {
+  local step before status
+  for step in "$@"; do
+    say "$step"
+    before=$SECONDS
+    # Not behind `||`, where bash would ignore a failure of any command but the step's last.
+    set +e
+    (set -e; "step_$step")
+    status=$?
+    set -e
+    [ "$status" != 130 ] || exit 130
+    if [ "$status" = 0 ]; then status=ok; : >"$work/$step.passed"; else status=FAILED; fi
+    printf '   %s: %s, %s s\n' "$step" "$status" "$((SECONDS - before))" >&2
+  done
+}
+
+# require STEP...: ends the script unless all have passed.
+require() {
+  local step failed=()
+  for step in "$@"; do [ -e "$work/$step.passed" ] || failed+=("$step"); done
+  [ "${#failed[@]}" = 0 ] || { report_skips; fail "failed after $SECONDS s: ${failed[*]}"; }
+}
+
+if wants format; then run_steps format; require format; fi
+! wants test || install_test_tools
+if wants test || wants quick; then
+  command -v python3 >/dev/null || apt_install python3 || fail "python3 runs the tests, and is missing; install version 3.10 or later"
+  run_steps build
+  require build
+fi
+# Tests often wait, so the other default steps run beside them and report afterwards.
+beside=() after=()
 for step in "${steps[@]}"; do
-  say "$step"
-  before=$SECONDS
-  # Not behind `||`, where bash would ignore a failure of any command but the step's last.
-  set +e
-  (set -e; "step_$step")
-  status=$?
-  set -e
-  [ "$status" = 0 ] || { report_skips; fail "$step failed after $((SECONDS - before)) s"; }
-  printf '   %s: ok, %s s\n' "$step" "$((SECONDS - before))" >&2
+  case $step in
+    format | test) ;;
+    web | doc | lint | book) if wants test; then beside+=("$step"); else after+=("$step"); fi ;;
+    *) after+=("$step") ;;
+  esac
 done
+if wants test; then
+  in_background run_steps "${beside[@]}" >"$work/beside" 2>&1
+  run_steps test
+  wait
+  cat "$work/beside"
+fi
+run_steps "${after[@]}"
+require "${steps[@]}"
 report_skips
 say "ok: ${steps[*]} in $SECONDS s; $(sort -u "$FLOTT_TEST_SKIPS" | wc -l) skipped"

@@ -25,7 +25,7 @@ PORT=${CLICKHOUSE_PORT:-8123}
 SERVER=${CLICKHOUSE_SERVER:-chdb}
 CHDB=26.9.0
 FRONT=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/clickhouse/front.py
-PATH=$PATH:/usr/sbin
+PATH=$PATH:/usr/sbin:$SERVERS/clickhouse/usr/sbin
 
 install_chdb() {
   python3 -m pip install --quiet --no-deps --only-binary :all: --target "$1" "chdb-core==$CHDB" >"$1/log" 2>&1 \
@@ -36,7 +36,7 @@ fetch() {
   command -v curl >/dev/null || left_out "curl tells when ClickHouse answers, and is missing; install it"
   case $SERVER in
     chdb) once "chdb-core-$CHDB" install_chdb ;;
-    debian) command -v clickhouse-server >/dev/null || debian clickhouse-server ;;
+    debian) PATH=${PATH%:*} command -v clickhouse-server >/dev/null || unpacked clickhouse clickhouse-server clickhouse-common ;;
     *) fail "CLICKHOUSE_SERVER is chdb or debian, not $SERVER" ;;
   esac
 }
@@ -73,7 +73,7 @@ XML
   <users>$(user default '' default)$(user flott "$password" default)$(user reader "$password" reader)</users>
 </yandex>
 XML
-  launch "$dir" clickhouse-server "--config-file=$dir/config.xml"
+  launch "$dir" env "LD_LIBRARY_PATH=$SERVERS/clickhouse/usr/lib/$(uname -m)-linux-gnu" clickhouse-server "--config-file=$dir/config.xml"
 }
 
 answers() { curl --silent --fail --noproxy '*' --max-time 5 "http://127.0.0.1:$PORT/ping"; }

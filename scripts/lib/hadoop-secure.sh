@@ -3,6 +3,11 @@
 
 REALM=FLOTT.TEST
 
+fetch_kerberos() {
+  KERBEROS=$("$(dirname "${BASH_SOURCE[0]}")/kerberos.sh" fetch) || exit
+  PATH=$PATH:$KERBEROS/usr/sbin
+}
+
 # The realm has Hadoop's principals and the user ann.
 start_kdc() {
   local dir=$1 address=127.0.0.1:${PORTS[14]}
@@ -21,6 +26,8 @@ $REALM = {
   database_name = $dir/principals
   key_stash_file = $dir/stash
 }
+[dbmodules]
+db_module_dir = $KERBEROS/usr/lib/$(uname -m)-linux-gnu/krb5/plugins/kdb
 [logging]
 kdc = FILE:$dir/kdc.log
 CONF

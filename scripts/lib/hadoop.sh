@@ -58,11 +58,7 @@ fetch() {
   command -v java >/dev/null || left_out "Hadoop runs on Java, which is missing; install Java 17 or later (Debian, Ubuntu: openjdk-17-jre-headless)"
   found=$(java -version 2>&1 | sed -nE 's/.* version "([0-9]+).*/\1/p' | head -n 1)
   [ "${found:-0}" -ge 17 ] || left_out "Hadoop needs Java 17 or later, and this is ${found:-another}"
-  if [ -n "${HADOOP_SECURE:-}" ]; then
-    PATH=$PATH:/usr/sbin
-    hash krb5kdc kadmin.local kinit openssl 2>/dev/null \
-      || left_out "MIT Kerberos or OpenSSL is missing; install them (Debian, Ubuntu: krb5-kdc krb5-admin-server krb5-user openssl)"
-  fi
+  [ -z "${HADOOP_SECURE:-}" ] || fetch_kerberos
   mkdir -p "$CACHE"
   exec 9>"$CACHE/hadoop.lock"
   flock 9

@@ -43,9 +43,7 @@ compile() { javac -proc:none -nowarn -cp "$JARS/*" -d "$1" "$LIB/hbase/Client.ja
 
 fetch() {
   command -v javac >/dev/null || left_out "HBase needs a JDK, which is missing; install Java 17 or later (Debian, Ubuntu: default-jdk-headless)"
-  PATH=$PATH:/usr/sbin
-  [ -z "${HBASE_SECURE:-}" ] || hash krb5kdc kadmin.local kinit openssl 2>/dev/null \
-    || left_out "MIT Kerberos or OpenSSL is missing; install them (Debian, Ubuntu: krb5-kdc krb5-admin-server krb5-user openssl)"
+  [ -z "${HBASE_SECURE:-}" ] || fetch_kerberos
   once "hbase-$VERSION" download
   once "$CLIENT" compile
 }

@@ -53,7 +53,7 @@ fetch() {
       OWN=(--mysqlx=OFF --gtid-mode=ON --enforce-gtid-consistency=ON --innodb-redo-log-capacity=64M)
       ;;
     mariadb)
-      command -v mariadbd >/dev/null || debian mariadb-server
+      hash mariadbd mariadb 2>/dev/null || debian mariadb-server-core mariadb-client-core
       SERVER=$(command -v mariadbd) CLIENT=$(command -v mariadb)
       VERSION=$("$SERVER" --no-defaults --version | grep -oE '[0-9]+\.[0-9]+' | sed -n 1p)
       OWN=(--innodb-log-file-size=32M)

@@ -27,6 +27,7 @@ OPTIONS=${POSTGRES_OPTIONS:-}
 KILL_SIGNAL=QUIT STOP_SIGNAL=INT
 
 installed() { compgen -G "/usr/lib/postgresql/${POSTGRES_VERSION:-*}/bin/postgres" | sort -V | tail -n 1 || true; }
+debian_version() { apt-cache depends postgresql 2>/dev/null | sed -n 's/.*Depends: postgresql-//p' | grep -x '[0-9]*'; }
 
 # initialise FOLDER: in a place that the server's user can reach.
 initialise() (
@@ -43,14 +44,17 @@ initialise() (
 )
 
 fetch() {
-  local server place=$SERVERS
-  [ -n "$(installed)" ] || [ -n "${POSTGRES_VERSION:-}" ] || debian postgresql
+  local server major place=$SERVERS
+  # The server's user cannot enter root's home.
+  [ "$(id -u)" != 0 ] || place=/var/cache/flott
   server=$(installed)
   if [ -n "$server" ]; then
     PROGRAMS=${server%/bin/postgres}
+  elif [ -z "${POSTGRES_VERSION:-}" ]; then
+    major=$(debian_version) || { locked apt root_apt update; major=$(debian_version); } || left_out "PostgreSQL is missing; install it"
+    SERVERS=$place unpacked "postgresql-debian-$major" "postgresql-$major" "postgresql-client-$major"
+    PROGRAMS=$place/postgresql-debian-$major/usr/lib/postgresql/$major
   else
-    # It cannot be moved, and the server's user cannot enter root's home.
-    [ "$(id -u)" != 0 ] || place=/var/cache/flott
     SERVERS=$place conda "postgresql-$POSTGRES_VERSION" "postgresql=$POSTGRES_VERSION"
     PROGRAMS=$place/postgresql-$POSTGRES_VERSION
   fi

@@ -26,9 +26,11 @@ fetch() {
   if [ -n "${REDIS_VERSION:-}" ]; then
     conda "redis-$REDIS_VERSION" "redis-server=$REDIS_VERSION"
     PROGRAMS=$SERVERS/redis-$REDIS_VERSION/bin
-  else
-    command -v redis-server >/dev/null || debian redis-server
+  elif command -v redis-server >/dev/null; then
     PROGRAMS=$(dirname "$(command -v redis-server)")
+  else
+    unpacked redis redis-server redis-tools
+    PROGRAMS=$SERVERS/redis/usr/bin
   fi
   echo "$PROGRAMS/redis-cli"
 }

@@ -45,25 +45,41 @@ build_folder() {
   mv "$folder.new" "$folder"
 }
 
-# debian PACKAGE: installs it without starting its service.
-debian() { locked apt install_package "$1"; }
-install_package() {
-  local sudo=() log=$SERVERS/apt.log
+# root_apt ARGUMENT...
+root_apt() {
+  local sudo=()
   [ "$(id -u)" = 0 ] || sudo=(sudo -n)
-  { command -v apt-get && "${sudo[@]}" true; } >/dev/null 2>&1 || left_out "$1 is missing; install it (Debian, Ubuntu: sudo apt-get install $1)"
-  printf 'installing %s\n' "$1" >&2
-  # shellcheck disable=SC2016  # the inner shell expands them
-  "${sudo[@]}" sh -c '
-    policy=/usr/sbin/policy-rc.d
-    if [ ! -e $policy ]; then
-      trap "rm -f $policy" EXIT
-      trap "exit 1" HUP INT TERM
-      printf "#!/bin/sh\nexit 101\n" >$policy && chmod 755 $policy
-    fi
-    apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends -o DPkg::Lock::Timeout=300 "$1"' - "$1" >"$log" 2>&1 \
-    || left_out "$1 cannot be installed: $(tail -n 3 "$log")"
+  "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -y -qq --no-install-recommends --no-upgrade -o DPkg::Lock::Timeout=300 "$@" >"$SERVERS/apt.log" 2>&1
 }
+
+# debian PACKAGE...: installs them. Only for packages without a system service.
+debian() { locked apt install_packages "$@"; }
+install_packages() {
+  printf 'installing %s\n' "$*" >&2
+  root_apt install "$@" || { root_apt update && root_apt install "$@"; } \
+    || left_out "$* cannot be installed (Debian, Ubuntu: sudo apt-get install $*): $(tail -n 3 "$SERVERS/apt.log")"
+}
+
+# unpacked NAME PACKAGE...: unpacks Debian's packages in the cache's folder NAME, since installing them would enable their services.
+# The libraries that they need are installed, also where the cache comes from another machine.
+unpacked() {
+  local libraries
+  once "$1" unpack "${@:2}"
+  mapfile -t libraries <"$SERVERS/$1/libraries"
+  dpkg --status "${libraries[@]}" >/dev/null 2>&1 || debian "${libraries[@]}"
+}
+unpack() (
+  packages=("${@:1:$#-1}")
+  cd "${!#}"
+  command -v apt-get >/dev/null || left_out "${packages[*]} is missing; install it"
+  apt-get download -qq "${packages[@]}" >log 2>&1 || { root_apt update && apt-get download -qq "${packages[@]}" >log 2>&1; } \
+    || left_out "${packages[*]} cannot be downloaded: $(tail -n 3 log)"
+  for package in *.deb; do
+    dpkg-deb --extract "$package" .
+    dpkg-deb --field "$package" Depends | tr , '\n' | awk '$1 ~ /^lib/ { print $1 }' >>libraries
+  done
+  rm ./*.deb log
+)
 
 # conda NAME PACKAGE...: installs conda-forge's packages in the cache's folder NAME, which cannot be moved afterwards.
 conda() { [ -e "$SERVERS/$1/complete" ] || locked "$1" install_environment "$@"; }

@@ -74,12 +74,19 @@ use_rocksdb() {
   export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
 }
 
-# Builds `flott` and two examples into $CARGO_TARGET_DIR/debug, with only the hot paths optimised: a release build takes twice as long.
+# build_for_trying [TARGET...]: builds `flott` and two examples, or the targets named, into $CARGO_TARGET_DIR/debug.
+# Only the hot paths are optimised: a release build takes twice as long.
+# shellcheck disable=SC2120  # most scripts want all
 build_for_trying() {
   local crate options=(--config profile.dev.incremental=false)
   for crate in flott flott-{schema,connectors,dataflow,state,table,tables,expr}; do options+=(--config "profile.dev.package.$crate.opt-level=1"); done
-  (cd "$FLOTT_ROOT" && cargo build --locked "${options[@]}" --bin flott --example word_count --example nexmark_windows)
+  [ $# -gt 0 ] || set -- --bin flott --example word_count --example nexmark_windows
+  (cd "$FLOTT_ROOT" && cargo build --locked "${options[@]}" "$@")
+  share_builds seal
 }
+
+# share_builds adopt|seal: before and after cargo, so that another checkout compiles only what differs.
+share_builds() { ! command -v python3 >/dev/null || (cd "$FLOTT_ROOT" && python3 tests/runner/checkouts.py "$1" "$CARGO_TARGET_DIR"); }
 
 # version_at_least WANTED FOUND
 version_at_least() { [ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -n 1)" = "$1" ]; }
@@ -101,4 +108,5 @@ check_rust() {
 install_packages
 check_rust
 mkdir -p "$CARGO_TARGET_DIR"
+share_builds adopt
 use_rocksdb
