@@ -1,8 +1,9 @@
-"""Puts the `flott` executable into the wheel. Builds it, unless FLOTT_BIN names one."""
+"""Puts the `flott` executable and its notices into the wheel. Builds the executable, unless FLOTT_BIN names one."""
 
 import os
 import platform
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -23,3 +24,6 @@ class Executable(BuildHookInterface):  # type: ignore[misc]
         build_data.update(pure_python=False, tag=f"py3-none-{system}_{platform.machine()}")
         build_data["shared_scripts"][executable] = "flott"
         build_data["extra_metadata"][str(root / "LICENSE")] = "LICENSE"
+        notices = Path(self.folder.name) / "THIRD-PARTY-NOTICES.txt"
+        notices.write_bytes(subprocess.check_output([sys.executable, root / "scripts/lib/notices.py"]))
+        build_data["extra_metadata"][str(notices)] = notices.name

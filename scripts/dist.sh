@@ -4,6 +4,8 @@
 #
 # usage: scripts/dist.sh [FOLDER]                where they go; default: dist/ of this project
 #        scripts/dist.sh --executable [FOLDER]   makes only FOLDER/flott
+#
+# FLOTT_DIST_BIN   an executable of this checkout to pack instead of a new release build
 case "${1:-}" in
   -h | --help) sed -n '2,/^case/{/^#/s/^# \{0,1\}//p}' "$0"; exit 0 ;;
   --executable) only=executable; shift ;;
@@ -23,18 +25,27 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 top=$work/$name
 
+# These come first, so that a fault shows before the long build.
+if [ -z "$only" ]; then
+  say "the manual and the notices"
+  command -v python3 >/dev/null || apt_install python3 || fail "python3 is missing; install it"
+  scripts/book.sh "$top/docs" >/dev/null
+  python3 scripts/lib/notices.py >"$top/THIRD-PARTY-NOTICES.txt"
+fi
+
 say "building (slow the first time; kept in $CARGO_TARGET_DIR)"
 # The release profile drops the line tables; here they go into a file of their own.
 flags=(-C strip=none)
 # Packed relocations save 4 MB.
 if version_at_least 2.36 "$(getconf GNU_LIBC_VERSION 2>/dev/null | cut -d ' ' -f 2)"; then flags+=(-C "link-arg=-Wl,-z,pack-relative-relocs"); fi
-cargo rustc --locked --release -p flott-sql --bin flott -- "${flags[@]}"
+[ -n "${FLOTT_DIST_BIN:-}" ] || cargo rustc --locked --release -p flott-sql --bin flott -- "${flags[@]}"
 
 say "packing"
+built=${FLOTT_DIST_BIN:-$CARGO_TARGET_DIR/release/flott}
 mkdir -p "$top"/{bin,scripts/lib,examples,deploy,docs}
-objcopy --only-keep-debug --compress-debug-sections=zlib "$CARGO_TARGET_DIR/release/flott" "$work/$name.debug"
+objcopy --only-keep-debug --compress-debug-sections=zlib "$built" "$work/$name.debug"
 # Flott's own symbols stay, for flame graphs and backtraces. Those of libraries are 15 MB.
-objcopy --strip-all --wildcard --keep-symbol='*flott*' "--add-gnu-debuglink=$work/$name.debug" "$CARGO_TARGET_DIR/release/flott" "$top/bin/flott"
+objcopy --strip-all --wildcard --keep-symbol='*flott*' "--add-gnu-debuglink=$work/$name.debug" "$built" "$top/bin/flott"
 [ -z "$only" ] || { mv "$top/bin/flott" "$output/"; exit 0; }
 ln -s flott "$top/bin/flott-sql"
 cp -R deploy/conf "$top/"
@@ -42,6 +53,7 @@ cp -R deploy/{systemd,grafana} "$top/deploy/"
 cp scripts/{start-cluster,stop-cluster,rolling-upgrade,coordinator,worker,sql-gateway,yarn-session}.sh "$top/scripts/"
 cp scripts/lib/cluster.sh "$top/scripts/lib/"
 cp -R examples/*.sql examples/data "$top/examples/"
+# Error messages name these pages.
 cp -R docs/book "$top/docs/"
 cp LICENSE "$top/"
 libraries=$(objdump -p "$top/bin/flott" | sed -n 's/^ *NEEDED *//p' | sort | xargs)

@@ -60,6 +60,13 @@ fn the_wheel_has_the_command_and_the_package_and_needs_no_other() {
     };
     let mut install = in_folder("python3", &["-m", "pip", "install", "--quiet", "--target", "site"]);
     run(install.arg(root().join("python")).env("FLOTT_BIN", flott_path())).succeeded();
+    let metadata = concat!("site/flott-", env!("CARGO_PKG_VERSION"), ".dist-info/extra_metadata");
+    let notices =
+        std::fs::read_to_string(folder.path().join(metadata).join("THIRD-PARTY-NOTICES.txt")).unwrap();
+    for part in ["\ntokio 1.", "The LevelDB Authors", "zstd/LICENSE", "\npreact ", "Rust's standard library"]
+    {
+        assert!(notices.contains(part), "the notices lack {part}");
+    }
     std::fs::write(folder.path().join("orders.csv"), "n\n1\n2\n").unwrap();
     let query = "SELECT SUM(n) AS total FROM 'orders.csv'";
     assert_eq!(run(&mut in_folder("env", &["site/bin/flott", "sql", "-e", query])).succeeded(), "total\n3\n");

@@ -30,7 +30,7 @@ struct File {
     text: &'static [u8],
 }
 
-const FILES: [File; 4] = [
+const FILES: [File; 5] = [
     File {
         name: "index.html",
         kind: "text/html; charset=utf-8",
@@ -47,6 +47,11 @@ const FILES: [File; 4] = [
         text: include_bytes!("../../dashboard/page.css"),
     },
     File { name: "icon.svg", kind: "image/svg+xml", text: include_bytes!("../../dashboard/icon.svg") },
+    File {
+        name: "notices.txt",
+        kind: "text/plain; charset=utf-8",
+        text: include_bytes!("../../dashboard/notices.txt"),
+    },
 ];
 
 /// Each file compressed, with its ETag.

@@ -49,6 +49,9 @@ function Page() {
         )}
         <span class="gap" />
         {config?.['flott-version'] && <span class="quiet version">{config['flott-version']}</span>}
+        <a class="version" href="./notices.txt">
+          Licences
+        </a>
       </nav>
       <Lost />
       <main id="content" tabIndex={-1}>

@@ -41,6 +41,15 @@ async fn a_browser_that_has_the_page_is_told_so() {
 }
 
 #[tokio::test]
+async fn the_page_comes_with_the_licences_of_its_libraries() {
+    let cluster = Cluster::start(options()).await;
+    let notices = cluster.call("GET", "/notices.txt").await.body;
+    for part in ["preact", "@dagrejs/dagre", "@dagrejs/graphlib", "Permission is hereby granted"] {
+        assert!(notices.contains(part), "{part}: {notices}");
+    }
+}
+
+#[tokio::test]
 async fn the_page_lies_below_the_prefix() {
     let cluster = Cluster::start(RestOptions { url_prefix: "/flott/".into(), ..options() }).await;
     assert_eq!(cluster.call("GET", "/flott/").await.status, 200);
