@@ -294,7 +294,20 @@ pub const ARROWS: &[(&str, &[&str])] = &[
     ("flott-columnar", &["flott-schema", "flott-dataflow", "flott-connectors", "flott-types"]),
     ("flott-kafka", &["flott-faults", "flott-schema", "flott-dataflow", "flott-connectors"]),
     ("flott-connector-kit", &["flott-schema", "flott-dataflow", "flott-connectors", "flott"]),
-    ("flott-benches", &["flott"]),
+    (
+        "flott-benches",
+        &[
+            "flott",
+            "flott-avro",
+            "flott-columnar",
+            "flott-connector-base",
+            "flott-connectors",
+            "flott-dataflow",
+            "flott-formats",
+            "flott-protobuf",
+            "flott-types",
+        ],
+    ),
 ];
 
 /// The top-level folders with crates. A folder uses only itself and the layers before its own.

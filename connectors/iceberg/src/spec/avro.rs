@@ -2,7 +2,7 @@
 //!
 //! `flott-avro` reads and writes them with a [physical schema](PhysicalSchema), which has the same encoding as the file's.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 pub use flott_avro::Value;
 use flott_avro::container::{Fields, Header, Names, read_values};
@@ -55,11 +55,19 @@ impl<'a> Record<'a> {
     }
 }
 
+/// A field is named by its id, or by its position if it has no id of its own.
+fn field_names(ids: &[Option<i64>]) -> impl Iterator<Item = String> {
+    ids.iter().enumerate().map(|(at, id)| match id {
+        Some(number) if !ids[..at].contains(id) => number.to_string(),
+        _ => format!("_{at}"),
+    })
+}
+
 /// A record to write. Fields that the schema lacks are left out.
 pub fn row(fields: impl IntoIterator<Item = (i32, Value)>) -> Value {
-    let (names, values): (Vec<String>, _) =
-        fields.into_iter().map(|(id, value)| (id.to_string(), value)).unzip();
-    Value::Record(Fields::new(Names::new(names), values))
+    let (ids, values): (Vec<_>, _) =
+        fields.into_iter().map(|(id, value)| (Some(i64::from(id)), value)).unzip();
+    Value::Record(Fields::new(Names::new(field_names(&ids)), values))
 }
 
 /// The records of a map whose keys have the id `key_id`. Its values have the next id.
@@ -149,13 +157,12 @@ impl PhysicalSchema {
             "array" => json!({"type": "array", "items": self.convert(&schema["items"])?}),
             "map" => json!({"type": "map", "values": self.convert(&schema["values"])?}),
             "record" => {
-                let (mut fields, mut ids) = (Vec::new(), HashSet::new());
-                for field in schema["fields"].as_array().ok_or("a record lacks its fields")? {
-                    let id = field["field-id"].as_i64().filter(|id| ids.insert(*id));
-                    let name = id.map_or_else(|| format!("_{}", fields.len()), |id| id.to_string());
-                    fields.push(json!({"name": name, "type": self.convert(&field["type"])?}));
-                }
-                record(&format!("record{before}"), fields)
+                let fields = schema["fields"].as_array().ok_or("a record lacks its fields")?;
+                let ids: Vec<_> = fields.iter().map(|field| field["field-id"].as_i64()).collect();
+                let fields = fields.iter().zip(field_names(&ids));
+                let fields = fields
+                    .map(|(field, name)| Ok(json!({"name": name, "type": self.convert(&field["type"])?})));
+                record(&format!("record{before}"), fields.collect::<Parsed<_>>()?)
             }
             name => {
                 let (physical, count) =
