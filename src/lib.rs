@@ -106,7 +106,7 @@ pub use flott_protobuf as protobuf;
 #[cfg(feature = "redis")]
 pub use flott_redis as redis;
 pub use flott_runtime::metrics::VertexSummary;
-pub use flott_schema::{Context, Error, ErrorKind, Result};
+pub use flott_schema::{Context, Error, ErrorCode, ErrorKind, Result};
 /// An allocator suited to batches that cross threads. The library does not install it; a program opts in with
 ///
 /// ```

@@ -1,7 +1,20 @@
 //! The error type shared between crates, which job authors also return from their functions.
 
+use std::collections::BTreeMap;
 use std::error::Error as StdError;
 use std::fmt;
+
+use crate::config::ConfigError;
+pub use crate::error_code::ErrorCode;
+
+/// An error's data by name: `code`, and where known `subject`, `remedy`, `suggestion`, `expected` and `table`.
+pub type Labels = BTreeMap<String, String>;
+
+/// A longer label is left out when an error leaves its process. The message still has its text.
+pub(crate) const LABEL_BYTES_MAX: usize = 4 << 10;
+
+/// Part of the REST API, and frozen: Flink's form of a refusal has only text, so clients know this one by it.
+pub const NO_SAVEPOINT_DIRECTORY: &str = "no savepoint directory is configured";
 
 /// `Result` with Flott's [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -45,6 +58,28 @@ impl ErrorKind {
             ErrorKind::Snapshot => "snapshot",
         }
     }
+
+    /// The code of an error that has no specific one.
+    pub fn code(self) -> ErrorCode {
+        match self {
+            ErrorKind::UserCode => ErrorCode::UserCode,
+            ErrorKind::BadInput => ErrorCode::BadInput,
+            ErrorKind::Configuration => ErrorCode::Configuration,
+            ErrorKind::Graph => ErrorCode::JobGraph,
+            ErrorKind::Resources => ErrorCode::Resources,
+            ErrorKind::Io => ErrorCode::Io,
+            ErrorKind::Cancelled => ErrorCode::Cancelled,
+            ErrorKind::Internal => ErrorCode::Internal,
+            ErrorKind::Snapshot => ErrorCode::Snapshot,
+        }
+    }
+}
+
+impl ErrorCode {
+    /// An error with this code, of the kind [`ErrorKind::UserCode`].
+    pub fn error(self, message: impl Into<String>) -> Error {
+        Error::user(message).with_code(self)
+    }
 }
 
 /// What happened, where, and why. Any `std::error::Error` converts into it with `?` (as
@@ -62,6 +97,8 @@ pub struct Error(Box<Inner>);
 
 struct Inner {
     kind: ErrorKind,
+    code: Option<ErrorCode>,
+    labels: Labels,
     message: String,
     places: Vec<String>,
     source: Option<Box<dyn StdError + Send + Sync>>,
@@ -73,6 +110,8 @@ impl Error {
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Error(Box::new(Inner {
             kind,
+            code: None,
+            labels: Labels::new(),
             message: message.into(),
             places: Vec::new(),
             source: None,
@@ -98,6 +137,11 @@ impl Error {
     /// A wrong configuration value.
     pub fn configuration(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::Configuration, message)
+    }
+
+    /// A configuration that asks for a feature which Flott lacks.
+    pub fn unsupported(message: impl Into<String>) -> Self {
+        Self::configuration(message).with_code(ErrorCode::Unsupported)
     }
 
     /// A bug in Flott.
@@ -130,6 +174,113 @@ impl Error {
         self
     }
 
+    /// The same error with a specific code.
+    pub fn with_code(mut self, code: ErrorCode) -> Self {
+        self.0.code = Some(code).filter(|code| *code != self.0.kind.code());
+        self
+    }
+
+    /// Sets the [subject](Self::subject). The message stays as it is.
+    pub fn about(self, subject: impl fmt::Display) -> Self {
+        self.with_label("subject", Some(subject))
+    }
+
+    /// Says what to do. The message gets it too, after a semicolon. An empty remedy is ignored.
+    pub fn with_remedy(self, remedy: impl fmt::Display) -> Self {
+        self.remedied("; ", remedy.to_string())
+    }
+
+    #[doc(hidden)]
+    pub fn with_remedy_after_colon(self, remedy: impl fmt::Display) -> Self {
+        self.remedied(": ", remedy.to_string())
+    }
+
+    fn remedied(mut self, joint: &str, remedy: String) -> Self {
+        if remedy.is_empty() {
+            return self;
+        }
+        self.0.message.extend([joint, &remedy]);
+        self.with_label("remedy", Some(remedy))
+    }
+
+    /// Gives a misspelled name its remedy: the `nearest` name if there is one, and else `otherwise`.
+    pub fn suggesting(self, nearest: Option<&str>, otherwise: impl fmt::Display) -> Self {
+        match nearest {
+            Some(name) => {
+                self.with_label("suggestion", nearest).with_remedy(format!("did you mean '{name}'?"))
+            }
+            None => self.with_remedy(otherwise),
+        }
+    }
+
+    /// Sets one of the [`Labels`] other than the code, if there is a value.
+    #[doc(hidden)]
+    pub fn with_label(mut self, name: &str, value: Option<impl fmt::Display>) -> Self {
+        self.0.labels.extend(value.map(|value| (name.into(), value.to_string())));
+        self
+    }
+
+    /// Takes over the [labels](Self::labels) of another error. An unknown code gives way to the general one.
+    pub fn with_labels(mut self, mut labels: Labels) -> Self {
+        let code = labels.remove("code").and_then(|name| ErrorCode::named(&name)).unwrap_or(self.code());
+        self.0.labels.append(&mut labels);
+        self.with_code(code)
+    }
+
+    /// An error of the same kind and labels whose whole text is `text`. A label goes when its words go, since they
+    /// may have been a secret.
+    pub fn reworded(&self, text: impl Into<String>) -> Self {
+        let (before, mut error) = (self.to_string(), Self::new(self.kind(), text).with_code(self.code()));
+        let mut labels = self.0.labels.clone();
+        labels.retain(|_, value| error.message().contains(&**value) || !before.contains(&**value));
+        error.0.labels = labels;
+        error
+    }
+
+    /// A copy without the source and the backtrace.
+    pub fn duplicate(&self) -> Self {
+        self.reworded(self.to_string())
+    }
+
+    /// What went wrong. Programs should test this, not the message.
+    pub fn code(&self) -> ErrorCode {
+        use std::io::ErrorKind as Cause;
+        let cause = self.source().and_then(|source| source.downcast_ref::<std::io::Error>());
+        let is_outside = matches!(self.0.kind, ErrorKind::Io | ErrorKind::Configuration);
+        self.0.code.unwrap_or(match cause.filter(|_| is_outside).map(std::io::Error::kind) {
+            Some(Cause::NotFound) => ErrorCode::NotFound,
+            Some(Cause::PermissionDenied) => ErrorCode::AccessDenied,
+            Some(Cause::ConnectionRefused | Cause::HostUnreachable) => ErrorCode::ConnectionFailed,
+            _ => self.0.kind.code(),
+        })
+    }
+
+    /// What the error is about, such as the name of a column or the key of an option.
+    pub fn subject(&self) -> Option<&str> {
+        self.label("subject")
+    }
+
+    /// What to do about it.
+    pub fn remedy(&self) -> Option<&str> {
+        self.label("remedy")
+    }
+
+    /// The name that was probably meant.
+    pub fn suggestion(&self) -> Option<&str> {
+        self.label("suggestion")
+    }
+
+    #[doc(hidden)]
+    pub fn label(&self, name: &str) -> Option<&str> {
+        self.0.labels.get(name).map(String::as_str)
+    }
+
+    /// The code, subject, remedy and other data, by their names in JSON.
+    pub fn labels(&self) -> Labels {
+        let short = self.0.labels.clone().into_iter().filter(|(_, value)| value.len() <= LABEL_BYTES_MAX);
+        short.chain([("code".into(), self.code().to_string())]).collect()
+    }
+
     /// The kind of error.
     pub fn kind(&self) -> ErrorKind {
         self.0.kind
@@ -154,17 +305,27 @@ impl Error {
 impl<E: StdError + Send + Sync + 'static> From<E> for Error {
     fn from(source: E) -> Self {
         let erased: &dyn StdError = &source;
-        let kind = if erased.is::<std::io::Error>() {
-            ErrorKind::Io
-        } else if erased.is::<crate::config::ConfigError>() {
-            ErrorKind::Configuration
-        } else {
-            ErrorKind::UserCode
+        let mut error = match erased.downcast_ref::<ConfigError>() {
+            Some(wrong) => of_setting(wrong),
+            None if erased.is::<std::io::Error>() => Self::new(ErrorKind::Io, source.to_string()),
+            None => Self::user(source.to_string()),
         };
-        let mut error = Self::new(kind, source.to_string());
         error.0.source = Some(Box::new(source));
         error
     }
+}
+
+fn of_setting(wrong: &ConfigError) -> Error {
+    let error = Error::configuration(wrong.to_string());
+    let (code, key, label, value): (_, &str, _, _) = match wrong {
+        ConfigError::UnknownKey { key, nearest, .. } => {
+            (ErrorCode::UnknownOption, key, "suggestion", nearest)
+        }
+        ConfigError::BadValue { bad, .. } => (ErrorCode::InvalidOption, &bad.key, "expected", &bad.expected),
+        ConfigError::Missing { key, expected } => (ErrorCode::MissingOption, key, "expected", expected),
+        _ => return error,
+    };
+    error.with_code(code).about(key).with_label(label, Some(value))
 }
 
 /// Wraps an [`Error`] as a standard error. `Error` cannot be one itself, since all standard errors convert
@@ -254,6 +415,40 @@ mod tests {
         let error = Error::user("no such rule").at("line 3").at("rules.txt");
         assert_eq!(error.to_string(), "rules.txt: line 3: no such rule");
         assert_eq!(format!("{error:?}"), "user code: rules.txt: line 3: no such rule");
+    }
+
+    #[test]
+    fn without_a_specific_code_the_kind_or_the_cause_decides() {
+        assert_eq!(Error::user("no").duplicate().with_kind(ErrorKind::Graph).code().name(), "job-graph");
+        let missing = Error::io("rules", std::io::ErrorKind::NotFound.into());
+        assert_eq!(missing.duplicate().code(), ErrorCode::NotFound);
+        assert_eq!(missing.with_kind(ErrorKind::Snapshot).code(), ErrorCode::Snapshot);
+        let later = Error::bad_input("no").with_labels([("code".into(), "of-a-later-release".into())].into());
+        assert_eq!(later.code(), ErrorCode::BadInput);
+    }
+
+    #[test]
+    fn labels_outlast_a_rewording_unless_it_hides_them() {
+        let error =
+            ErrorCode::UnknownColumn.error("no 'pw'").about("pw").suggesting(Some("p"), "").at("view");
+        assert_eq!(error.to_string(), "view: no 'pw'; did you mean 'p'?");
+        assert_eq!(error.duplicate().labels(), error.labels());
+        let masked = error.reworded(error.to_string().replace("pw", "**"));
+        assert_eq!((masked.code(), masked.subject()), (ErrorCode::UnknownColumn, None));
+        assert_eq!((masked.remedy(), masked.suggestion()), (Some("did you mean 'p'?"), Some("p")));
+        assert!(!error.about("x".repeat(LABEL_BYTES_MAX + 1)).labels().contains_key("subject"));
+    }
+
+    #[test]
+    fn the_manual_lists_exactly_the_codes() {
+        let manual = std::fs::read_to_string("../docs/book/errors.md").unwrap();
+        let rows = manual.split_once("## General codes").unwrap().1.lines().filter_map(|line| {
+            let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
+            Some((ErrorCode::named(name).expect(name), name, rest.split_once(" |")?.0))
+        });
+        let (listed, all) = (Vec::from_iter(rows), ErrorCode::ALL);
+        all.iter().for_each(|code| assert!(listed.contains(code), "the manual lacks {code:?}"));
+        assert_eq!(listed.len(), all.len());
     }
 
     #[test]

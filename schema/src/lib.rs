@@ -11,6 +11,7 @@ pub mod calendar;
 pub mod config;
 pub mod control;
 pub mod error;
+mod error_code;
 pub mod fitting;
 pub mod graph;
 pub mod ids;
@@ -30,7 +31,7 @@ pub mod uids;
 pub mod variables;
 pub mod wire;
 
-pub use error::{Context, Error, ErrorKind, Result};
+pub use error::{Context, Error, ErrorCode, ErrorKind, Result};
 
 /// The version that coordinators and workers report. The revision after the `+` grows when the coordinators' log gets new
 /// kinds of events, which a leader writes only once all members can read them.

@@ -171,7 +171,7 @@ impl OperatorState {
 
     fn check(&self) -> Result<()> {
         match &self.refused {
-            Some(error) => Err(Error::new(error.kind(), error.to_string()).at(self.place())),
+            Some(error) => Err(error.duplicate().at(self.place())),
             None => Ok(()),
         }
     }

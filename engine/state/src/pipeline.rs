@@ -393,7 +393,7 @@ impl Pipeline {
             state.broken.get_or_insert_with(|| error.to_string());
         }
         if let Some(snapshot) = &layer.snapshot {
-            snapshot.fail(Error::new(error.kind(), error.to_string()));
+            snapshot.fail(error.duplicate());
         }
         error
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 
 use crate::ending;
 use crate::sync::wait_until;
@@ -55,7 +55,7 @@ pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
 /// Runs `work` and turns a panic, for example in a user's serialiser, into an error.
 pub(crate) fn guarded<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work))
-        .unwrap_or_else(|panic| Err(Error::user(format!("panicked: {}", panic_text(&*panic)))))
+        .unwrap_or_else(|panic| Err(ErrorCode::Panic.error(format!("panicked: {}", panic_text(&*panic)))))
 }
 
 impl Pool {

@@ -221,7 +221,7 @@ impl Pending {
         let done = ended.done.take()?;
         if let Some(error) = state.failed.take() {
             // Keep the error, so that parts still being written see that they are not needed.
-            state.failed = Some(Error::new(error.kind(), error.to_string()));
+            state.failed = Some(error.duplicate());
             return Some((done, Err(error)));
         }
         if state.is_given_up {

@@ -11,7 +11,7 @@ use arrow_array::ArrayRef;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::time::WatermarkStrategy;
-use flott_schema::{Error, Result};
+use flott_schema::{ErrorCode, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::ExternalCatalog;
@@ -99,16 +99,21 @@ pub trait TableConnector: Send + Sync {
     }
 
     fn scan(&self, _table: &TableInfo) -> Result<Box<dyn Scan>> {
-        Err(Error::user(format!("the connector '{}' cannot be read", self.name())))
+        Err(ErrorCode::WrongDirection
+            .error(format!("the connector '{}' cannot be read", self.name()))
+            .about(self.name()))
     }
 
     fn write(&self, _table: &TableInfo) -> Result<Box<dyn Write>> {
-        Err(Error::user(format!("the connector '{}' cannot be written", self.name())))
+        Err(ErrorCode::WrongDirection
+            .error(format!("the connector '{}' cannot be written", self.name()))
+            .about(self.name()))
     }
 
     /// For `FOR SYSTEM_TIME AS OF` a processing time.
     fn lookup(&self, _table: &TableInfo) -> Result<Arc<dyn Lookup>> {
-        Err(Error::user(format!("the connector '{}' does not support lookup joins", self.name())))
+        Err(ErrorCode::Unsupported
+            .error(format!("the connector '{}' does not support lookup joins", self.name())))
     }
 
     /// Lookups that ask the server for the rows with given values in the columns `key`, which are positions in
@@ -242,7 +247,9 @@ pub trait Write {
     /// without partitions. `fixed` has an entry for each column of `partitioned_by`: an array of one value if `PARTITION`
     /// names it. A partition that is named in full is replaced even by no rows. The rows have all columns.
     fn overwriting(&self, _fixed: &[Option<ArrayRef>]) -> Result<Box<dyn Write>> {
-        Err(Error::user("its connector does not support INSERT OVERWRITE: use INSERT INTO"))
+        Err(ErrorCode::Unsupported
+            .error("its connector does not support INSERT OVERWRITE")
+            .with_remedy_after_colon("use INSERT INTO"))
     }
 
     /// Takes the place of [`build`](Self::build) if all input of the job ends.

@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 
 thread_local! {
     static CATCHING: Cell<bool> = const { Cell::new(false) };
@@ -50,9 +50,9 @@ fn panic_error(payload: &(dyn Any + Send)) -> Error {
             let reason = format!("panicked{place}: {message}");
             // Repeat the reason at the end, where it stays visible in a terminal.
             let backtrace = format!("{}\n{reason}", own_frames(&backtrace).join("\n"));
-            Error::user(reason).with_backtrace(backtrace.trim_start_matches('\n'))
+            ErrorCode::Panic.error(reason).with_backtrace(backtrace.trim_start_matches('\n'))
         }
-        None => Error::user(format!("panicked: {message}")),
+        None => ErrorCode::Panic.error(format!("panicked: {message}")),
     }
 }
 

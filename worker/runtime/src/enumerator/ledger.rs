@@ -74,7 +74,7 @@ impl Ledger {
     fn call<T>(&mut self, call: impl FnOnce(&mut dyn ErasedEnumerator) -> Result<T>) -> Result<T> {
         match &mut self.enumerator {
             Ok(enumerator) => panics::guard(|| call(&mut **enumerator)),
-            Err(error) => Err(Error::new(error.kind(), error.to_string())),
+            Err(error) => Err(error.duplicate()),
         }
     }
 
@@ -190,7 +190,7 @@ impl Ledger {
     fn state(&self) -> Result<Vec<u8>> {
         match &self.enumerator {
             Ok(enumerator) => panics::guard(|| enumerator.snapshot()),
-            Err(error) => Err(Error::new(error.kind(), error.to_string())),
+            Err(error) => Err(error.duplicate()),
         }
     }
 
