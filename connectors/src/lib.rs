@@ -3,7 +3,7 @@
 //! Sources: [`collection`], [`sequence`], [`generator`], [`nexmark`], [`text`], [`csv`], [`json`] (line-based
 //! files and folders, built on [`files`]), [`socket`]. Sinks: [`mod@print`], [`file_sink`], [`blackhole`],
 //! [`collect`]. Shorthands for all of them are in [`api`]; policies for bad input are in [`bad_record`].
-//! Message formats are in [`text`], [`json`], [`csv`] and [`change`]; `FORMATS.md` lists them all.
+//! Message formats are in [`text`], [`json`], [`csv`] and [`change`]; `docs/book/datastream-formats.md` lists them all.
 //!
 //! Callers: job authors, the SQL planner and the binary. Not allowed here: a use of the runtime; a
 //! connector knows the traits of `flott-dataflow` and nothing that runs them.

@@ -28,7 +28,7 @@ mod value;
 
 /// Compiles the manual's examples.
 #[cfg(doctest)]
-#[doc = include_str!("../README.md")]
+#[doc = include_str!("../../../docs/book/avro.md")]
 struct Manual;
 
 pub use encoder::AvroEncoder;

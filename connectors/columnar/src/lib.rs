@@ -22,7 +22,7 @@ mod values;
 
 /// Compiles the manual's examples.
 #[cfg(doctest)]
-#[doc = include_str!("../README.md")]
+#[doc = include_str!("../../../docs/book/parquet-orc.md")]
 struct Manual;
 
 pub use self::parquet::{Parquet, ParquetColumns, ParquetCompression, ParquetEncoder, ParquetFiles};

@@ -21,7 +21,7 @@ mod values;
 
 /// Compiles the manual's examples.
 #[cfg(doctest)]
-#[doc = include_str!("../README.md")]
+#[doc = include_str!("../../../docs/book/protobuf.md")]
 struct Manual;
 
 pub use encoder::{ProtobufEncoder, ProtobufValueEncoder};

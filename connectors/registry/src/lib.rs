@@ -19,7 +19,7 @@ pub mod value;
 
 /// Compiles the manual's examples.
 #[cfg(doctest)]
-#[doc = include_str!("../README.md")]
+#[doc = include_str!("../../../docs/book/schema-registries.md")]
 struct Manual;
 
 pub use client::{Call, Lookup, Registry};
