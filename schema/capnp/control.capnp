@@ -223,6 +223,12 @@ struct OperatorStats {
   # Null: it has had nothing to commit.
   hasPendingRecords @6 :Bool;
   pendingRecords @7 :UInt64;
+  counters @8 :List(NamedCounter);
+}
+
+struct NamedCounter {
+  name @0 :Text;
+  value @1 :UInt64;
 }
 
 struct CommitStats {

@@ -45,6 +45,15 @@ pub struct OperatorStats {
     pub commits: Option<CommitStats>,
     /// For a source: records available but not yet read, if known.
     pub pending_records: Option<u64>,
+    /// All other metrics. Workers and coordinators show them without knowing their names.
+    pub counters: Vec<NamedCounter>,
+}
+
+/// A metric that its operator names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedCounter {
+    pub name: String,
+    pub value: u64,
 }
 
 /// Counters of committables of one task.

@@ -4,63 +4,15 @@
 //! as text. Aggregated endpoints return the minimum, maximum, average, sum and skew over subtasks, jobs or
 //! workers as numbers.
 
-use std::collections::BTreeMap;
-
 use flott_schema::graph::Vertex;
-use flott_schema::metric_names::{
-    BACKPRESSURED_FROM, COMMIT_COUNTERS, OPERATOR_COUNTERS, PENDING_RECORDS, TASK_COUNTERS, TASK_TIMES,
-};
-use flott_schema::stats::{OperatorStats, TaskStats, WorkerUsage};
+pub(super) use flott_schema::metric_names::{Metrics, Number, of_operators, of_task_alone, watermark};
+use flott_schema::stats::WorkerUsage;
 use serde_json::{Map, Value, json};
 
 use super::body::Body;
 use super::error::ApiError;
 use super::path::Parameters;
 use crate::live::TaskSamples;
-
-/// A metric value.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Number {
-    Int(i64),
-    Float(f64),
-    Flag(bool),
-}
-
-impl Number {
-    fn text(self) -> String {
-        match self {
-            Number::Int(number) => number.to_string(),
-            Number::Float(number) => format!("{number:?}"),
-            Number::Flag(flag) => flag.to_string(),
-        }
-    }
-
-    /// As a gauge; a flag is 0 or 1.
-    pub(super) fn gauge(self) -> f64 {
-        match self {
-            Number::Flag(flag) => f64::from(u8::from(flag)),
-            other => other.float().unwrap_or(0.0),
-        }
-    }
-
-    /// As a number to aggregate; `None` for flags.
-    fn float(self) -> Option<f64> {
-        match self {
-            Number::Int(number) => Some(number as f64),
-            Number::Float(number) => Some(number),
-            Number::Flag(_) => None,
-        }
-    }
-}
-
-impl From<u64> for Number {
-    fn from(number: u64) -> Self {
-        Number::Int(i64::try_from(number).unwrap_or(i64::MAX))
-    }
-}
-
-/// Metrics by id.
-pub(super) type Metrics = BTreeMap<String, Number>;
 
 /// A task's metrics, including its operators' as `<operator>.<metric>`, where the name is free of id
 /// separators.
@@ -71,63 +23,6 @@ pub(super) fn of_task(vertex: &Vertex, samples: &TaskSamples) -> Metrics {
         metrics.extend(of_operator.into_iter().map(|(name, number)| (format!("{operator}.{name}"), number)));
     }
     metrics
-}
-
-/// The metrics of a task without those of its operators.
-pub(super) fn of_task_alone(samples: &TaskSamples) -> Metrics {
-    let stats = &samples.latest.value;
-    let mut metrics = Metrics::new();
-    for (name, of) in TASK_COUNTERS {
-        metrics.insert(name.into(), of(stats).into());
-        metrics.insert(format!("{name}PerSecond"), Number::Float(samples.per_second(of)));
-    }
-    for (rate, total, of) in TASK_TIMES {
-        metrics.insert(rate.into(), Number::Float(samples.per_second(of)));
-        metrics.insert(total.into(), of(stats).into());
-    }
-    let waiting = samples.per_second(|stats| stats.backpressured_ms);
-    metrics.insert("isBackPressured".into(), Number::Flag(waiting >= BACKPRESSURED_FROM));
-    metrics.insert("currentInputWatermark".into(), watermark(stats));
-    let late = stats.operators.iter().map(|operator| operator.late_records_dropped).sum::<u64>();
-    metrics.insert("numLateRecordsDropped".into(), late.into());
-    metrics
-}
-
-/// The metrics of each operator of a task, with its name.
-pub(super) fn of_operators<'a>(
-    vertex: &'a Vertex,
-    samples: &'a TaskSamples,
-) -> impl Iterator<Item = (&'a str, Metrics)> {
-    samples.latest.value.operators.iter().enumerate().map(move |(index, operator)| {
-        let rate = |of: fn(&OperatorStats) -> u64| {
-            Number::Float(samples.per_second(move |stats| stats.operators.get(index).map_or(0, of)))
-        };
-        let mut metrics = Metrics::new();
-        for (name, rate_name, of) in OPERATOR_COUNTERS {
-            metrics.insert(name.to_owned(), of(operator).into());
-            if let Some(rate_name) = rate_name {
-                metrics.insert(rate_name.to_owned(), rate(of));
-            }
-        }
-        if let Some(pending) = operator.pending_records {
-            metrics.insert(PENDING_RECORDS.to_owned(), pending.into());
-        }
-        if let Some(commits) = &operator.commits {
-            metrics.extend(COMMIT_COUNTERS.map(|(name, of)| (name.to_owned(), of(commits).into())));
-        }
-        (operator_name(vertex, operator, index), metrics)
-    })
-}
-
-/// The watermark, or Flink's value before the first one.
-pub(super) fn watermark(stats: &TaskStats) -> Number {
-    Number::Int(stats.input_watermark_ms.unwrap_or(i64::MIN))
-}
-
-/// The name of an operator, by its id or its position in the chain.
-fn operator_name<'a>(vertex: &'a Vertex, stats: &OperatorStats, index: usize) -> &'a str {
-    let by_id = stats.operator.and_then(|id| vertex.operators.iter().find(|operator| operator.id == id));
-    by_id.or_else(|| vertex.operators.get(index)).map_or("operator", |operator| operator.name.as_str())
 }
 
 /// The metrics of a worker.

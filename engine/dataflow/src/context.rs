@@ -1,10 +1,11 @@
 //! The runtime context of a task and its operators.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Waker;
 
 use futures_util::task::AtomicWaker;
@@ -12,6 +13,7 @@ use futures_util::task::AtomicWaker;
 use flott_schema::graph::ExecutionMode;
 use flott_schema::ids::{JobId, OperatorId};
 use flott_schema::key_group::KeyGroupRange;
+use flott_schema::stats::NamedCounter;
 
 use crate::memory::{Lease, MemoryPool};
 use crate::sink::settings::CommitSettings;
@@ -174,6 +176,24 @@ pub fn count(counter: &AtomicU64, n: usize) {
     counter.fetch_add(n as u64, Ordering::Relaxed);
 }
 
+/// The metrics of [`OperatorContext::counter`] in one task, by operator uid and name.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct NamedCounters(Mutex<BTreeMap<(Arc<str>, &'static str), Arc<AtomicU64>>>);
+
+impl NamedCounters {
+    /// The current values of one operator.
+    pub fn of(&self, uid: &str) -> Vec<NamedCounter> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let own = all.iter().filter(|((operator, _), _)| **operator == *uid);
+        own.map(|(&(_, name), value)| NamedCounter {
+            name: name.into(),
+            value: value.load(Ordering::Relaxed),
+        })
+        .collect()
+    }
+}
+
 /// Where a task runs, and what it shares with its operators.
 pub struct TaskContext {
     /// Nil if there is no job, as in a test harness.
@@ -205,6 +225,8 @@ pub struct TaskContext {
     pub snapshots: Snapshots,
     /// Retry limits and timeouts for sink commits.
     pub commits: CommitSettings,
+    #[doc(hidden)]
+    pub counters: Arc<NamedCounters>,
     now_ms: Cell<i64>,
     first_input: Cell<Option<u16>>,
 }
@@ -234,6 +256,7 @@ impl TaskContext {
             records_sent: Arc::default(),
             snapshots: Snapshots::default(),
             commits: CommitSettings::default(),
+            counters: Arc::default(),
             now_ms: Cell::new(0),
             first_input: Cell::new(None),
         }
@@ -293,6 +316,14 @@ impl OperatorContext {
     pub fn new(task: Rc<TaskContext>, name: &str, uid: &str) -> Self {
         let state = task.snapshots.state().map(|state| state.operator(OperatorId::of_uid(uid), uid));
         OperatorContext { task, name: name.into(), uid: uid.into(), metrics: Arc::default(), state }
+    }
+
+    /// The operator's metric of this name, as in `count(&ctx.counter("cache.hitCount"), hits)`. REST and Prometheus show
+    /// it from its first use. The call takes a lock: make it once per batch, or keep the result.
+    #[doc(hidden)]
+    pub fn counter(&self, name: &'static str) -> Arc<AtomicU64> {
+        let mut all = self.task.counters.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.entry((self.uid.clone(), name)).or_default().clone()
     }
 
     /// A part of the executor's memory, for data that the operator spills by itself. Without a state backend, the

@@ -3,13 +3,13 @@
 use super::Wire;
 use super::fields::{list, optional, required, text, text_to_write, write_list};
 use super::generated::control_capnp::{
-    commit_stats, frequent_key, input_stats, load_stats, log_file, operator_stats, sampled_stack, task_stats,
-    thread_info, worker_profile, worker_stats, worker_usage,
+    commit_stats, frequent_key, input_stats, load_stats, log_file, named_counter, operator_stats,
+    sampled_stack, task_stats, thread_info, worker_profile, worker_stats, worker_usage,
 };
 use crate::error::Result;
 use crate::stats::{
-    CommitStats, FrequentKey, InputStats, LoadStats, LogFile, OperatorStats, SampledStack, TaskStats,
-    ThreadInfo, WorkerProfile, WorkerStats, WorkerUsage,
+    CommitStats, FrequentKey, InputStats, LoadStats, LogFile, NamedCounter, OperatorStats, SampledStack,
+    TaskStats, ThreadInfo, WorkerProfile, WorkerStats, WorkerUsage,
 };
 
 impl Wire for WorkerProfile {
@@ -58,6 +58,9 @@ impl Wire for OperatorStats {
             form.set_has_pending_records(true);
             form.set_pending_records(pending);
         }
+        if !self.counters.is_empty() {
+            write_list("counters", &self.counters, |length| form.reborrow().init_counters(length))?;
+        }
         if let Some(commits) = &self.commits {
             commits.write(form.init_commits())?;
         }
@@ -73,7 +76,22 @@ impl Wire for OperatorStats {
             undecodable_records: form.get_undecodable_records(),
             commits: optional("commits", form.has_commits(), form.get_commits())?,
             pending_records: form.get_has_pending_records().then(|| form.get_pending_records()),
+            counters: list("counters", form.get_counters())?,
         })
+    }
+}
+
+impl Wire for NamedCounter {
+    type Form = named_counter::Owned;
+
+    fn write(&self, mut form: named_counter::Builder<'_>) -> Result<()> {
+        form.set_name(text_to_write("name", &self.name)?);
+        form.set_value(self.value);
+        Ok(())
+    }
+
+    fn read(form: named_counter::Reader<'_>) -> Result<Self> {
+        Ok(NamedCounter { name: text("name", form.get_name())?, value: form.get_value() })
     }
 }
 

@@ -127,6 +127,7 @@ fn worker_stats() -> WorkerStats {
         undecodable_records: 4,
         commits: None,
         pending_records: None,
+        counters: Vec::new(),
     };
     let task = TaskStats {
         inputs: Vec::new(),

@@ -1,5 +1,9 @@
 //! Lookup joins and pushed conditions on PostgreSQL.
 
+use serde_json::Value;
+
+use crate::cluster_support::{Cluster, http_get};
+use crate::process::run;
 use crate::servers::database::{self, Database};
 use crate::servers::sql::{Script, run_sql};
 
@@ -45,6 +49,55 @@ fn every_cache_gives_the_same_rows_and_reports_its_hits() {
     assert_eq!(db.rows("SELECT * FROM totals ORDER BY name"), wanted);
     let loaded = "lookups in table 'loaded' by task 1 of 1: 20000 hits (100.0 %), 0 misses, 1 loads";
     assert!(ended.stderr.contains(loaded) && ended.stderr.contains("table 'cached' by task 1"), "{ended:?}");
+}
+
+#[test]
+fn rest_and_prometheus_show_the_hit_rate() {
+    let Some(db) = database::postgres() else { return };
+    db.run(SHOPS);
+    // 200 lookups of 20 keys. The job keeps running, as it watches the folder.
+    let folder = tempfile::tempdir().unwrap();
+    let orders: Vec<String> = (0..200).map(|order| (order % 20 + 1).to_string()).collect();
+    std::fs::write(folder.path().join("orders.csv"), orders.join("\n")).unwrap();
+    let script = format!(
+        "CREATE TABLE orders (shop INT, p AS PROCTIME()) WITH ('connector' = 'filesystem', 'path' = '{}',
+           'format' = 'csv', 'source.monitor-interval' = '1 s');
+         CREATE TABLE nowhere (name STRING) WITH ('connector' = 'blackhole'); {}
+         INSERT INTO nowhere SELECT s.name FROM orders o JOIN shops FOR SYSTEM_TIME AS OF o.p AS s ON s.id = o.shop;",
+        folder.path().display(),
+        shops(&db, "shops", ", 'lookup.cache.max-rows' = '1000', 'lookup.cache.ttl' = '1 h'")
+    );
+    let cluster = Cluster::start(1);
+    run(&mut cluster.flott(&["sql", "-m", &cluster.address, "-d", "-p", "1", "-e", &script])).succeeded();
+    let get = |path: &str| -> Value {
+        serde_json::from_str(http_get(&cluster.address, path).split_once("\r\n\r\n").unwrap().1).unwrap()
+    };
+    let job = format!("/jobs/{}", cluster.jobs()[0]["jid"].as_str().unwrap());
+    let over_rest = |name: &str| {
+        let mut values = Vec::new();
+        for vertex in get(&job)["vertices"].as_array().unwrap() {
+            let path = format!("{job}/vertices/{}/subtasks/metrics", vertex["id"].as_str().unwrap());
+            for id in get(&path).as_array().unwrap().iter().filter_map(|metric| metric["id"].as_str()) {
+                if id.ends_with(&format!(".cache.{name}")) {
+                    let escaped = Vec::from_iter(id.bytes().map(|byte| format!("%{byte:02X}"))).concat();
+                    values.extend(get(&format!("{path}?get={escaped}"))[0]["sum"].as_f64());
+                }
+            }
+        }
+        values
+    };
+    let log = cluster.log("worker-1");
+    let worker = log.split_once("metrics for Prometheus: http://").unwrap().1.split('/').next().unwrap();
+    let over_prometheus = |name: &str| -> Vec<f64> {
+        let series = format!("flink_taskmanager_job_task_operator_cache_{name}{{");
+        let text = http_get(worker, "/metrics");
+        text.lines().filter_map(|line| line.strip_prefix(&series)?.rsplit_once(' ')?.1.parse().ok()).collect()
+    };
+    for (name, wanted) in [("hitCount", 180.0), ("missCount", 20.0), ("hitPercent", 90.0)] {
+        cluster.until(&format!("REST has no {name} of {wanted}"), |_| over_rest(name) == [wanted]);
+        assert_eq!(over_prometheus(name), [wanted], "{name}");
+    }
+    cluster.stop();
 }
 
 #[test]

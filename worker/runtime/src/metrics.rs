@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
-use flott_dataflow::context::{AtomicI64Min, CommitMetrics, OperatorMetrics};
+use flott_dataflow::context::{AtomicI64Min, CommitMetrics, NamedCounters, OperatorMetrics};
 use flott_schema::graph::{JobGraph, OperatorSpec, Vertex};
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::stats::{CommitStats, LoadStats, OperatorStats, TaskStats};
@@ -76,6 +76,7 @@ pub struct TaskMetrics {
     /// not waiting.
     waiting: AtomicU64,
     born: Instant,
+    counters: Arc<NamedCounters>,
     pub(crate) running: Running,
 }
 
@@ -85,6 +86,7 @@ impl TaskMetrics {
         attempt: AttemptId,
         operators: Vec<(OperatorSpec, Arc<OperatorMetrics>)>,
         records_sent: Arc<AtomicU64>,
+        counters: Arc<NamedCounters>,
         traffic: Arc<Traffic>,
     ) -> Self {
         TaskMetrics {
@@ -99,6 +101,7 @@ impl TaskMetrics {
             blocked_ns: AtomicU64::new(0),
             waiting: AtomicU64::new(0),
             born: Instant::now(),
+            counters,
             running: Running::default(),
         }
     }
@@ -174,6 +177,7 @@ impl TaskMetrics {
             commits: (get(&metrics.commits.total) > 0).then(|| commits(&metrics.commits)),
             // Negative means unknown.
             pending_records: u64::try_from(metrics.pending_records.0.load(Ordering::Relaxed)).ok(),
+            counters: self.counters.of(&spec.uid),
         });
         let watermark_ms = self.input_watermark_ms.0.load(Ordering::Relaxed);
         TaskStats {
@@ -313,7 +317,7 @@ mod tests {
     fn a_wait_counts_while_it_lasts_and_once() {
         let attempt =
             AttemptId { task: TaskId { vertex: VertexId(1), subtask: 0 }, job_epoch: 0, attempt: 0 };
-        let metrics = TaskMetrics::new(attempt, Vec::new(), Arc::default(), Arc::default());
+        let metrics = TaskMetrics::new(attempt, Vec::new(), Arc::default(), Arc::default(), Arc::default());
         let at = |seconds| metrics.born + Duration::from_secs(seconds);
         let waits = |seconds| metrics.waits_ns(at(seconds)).map(|ns| ns / 1_000_000_000);
         metrics.wait(Wait::Backpressured, at(1));

@@ -347,8 +347,8 @@ impl Worker {
             let ctx = Rc::new(ctx);
             let built = program
                 .build_task(task.vertex, &ctx, &mut |edge| outputs.remove(&edge).unwrap_or_default())?;
-            let task_metrics =
-                Arc::new(TaskMetrics::new(attempt, built.metrics, ctx.records_sent.clone(), traffic));
+            let (sent, counters) = (ctx.records_sent.clone(), ctx.counters.clone());
+            let task_metrics = Arc::new(TaskMetrics::new(attempt, built.metrics, sent, counters, traffic));
             metrics.add(task_metrics.clone());
             let origin = match inputs {
                 Some(inputs) => {

@@ -3,12 +3,9 @@
 //!
 //! Each scrape collects the metrics into a new recorder, so a job that is gone leaves no series behind.
 
-use flott_schema::graph::{JobGraph, Vertex};
-use flott_schema::metric_names::{
-    BACKPRESSURED_FROM, COMMIT_COUNTERS, OPERATOR_COUNTERS, PENDING_RECORDS, TASK_COUNTERS, TASK_TIMES,
-};
+use flott_schema::graph::JobGraph;
+use flott_schema::metric_names::{Metrics, of_operators, of_task_alone};
 use flott_schema::samples::TaskSamples;
-use flott_schema::stats::OperatorStats;
 use metrics::{Label, describe_gauge, gauge, with_local_recorder};
 use metrics_exporter_prometheus::PrometheusBuilder;
 
@@ -79,57 +76,27 @@ fn task_series(own: &[Label], graph: &JobGraph, samples: &TaskSamples) {
         Label::new("subtask_index", stats.attempt.task.subtask.to_string()),
         Label::new("task_attempt_num", stats.attempt.attempt.to_string()),
     ]);
-    let set = |name: &str, value: f64| {
-        gauge!(format!("flink_taskmanager_job_task_{name}"), labels.iter()).set(value);
+    let set = |scope: &str, labels: &[Label], metrics: Metrics| {
+        for (name, number) in metrics {
+            gauge!(format!("flink_taskmanager_job_{scope}_{name}"), labels.iter()).set(number.gauge());
+        }
     };
-    for (name, of) in TASK_COUNTERS {
-        set(name, of(stats) as f64);
-        set(&format!("{name}PerSecond"), samples.per_second(of));
-    }
-    for (rate, total, of) in TASK_TIMES {
-        set(rate, samples.per_second(of));
-        set(total, of(stats) as f64);
-    }
-    let waiting = samples.per_second(|stats| stats.backpressured_ms);
-    set("isBackPressured", f64::from(u8::from(waiting >= BACKPRESSURED_FROM)));
-    set("currentInputWatermark", stats.input_watermark_ms.unwrap_or(i64::MIN) as f64);
-    for (index, operator) in stats.operators.iter().enumerate() {
+    set("task", &labels, of_task_alone(samples));
+    for (operator, (name, metrics)) in stats.operators.iter().zip(of_operators(vertex, samples)) {
         let mut labels = labels.clone();
-        if let Some(id) = operator.operator {
-            labels.push(Label::new("operator_id", id.to_string()));
-        }
-        labels.push(Label::new("operator_name", operator_name(vertex, operator, index).to_owned()));
-        let set = |name: &str, value: f64| {
-            gauge!(format!("flink_taskmanager_job_task_operator_{name}"), labels.iter()).set(value);
-        };
-        for (name, rate, of) in OPERATOR_COUNTERS {
-            set(name, of(operator) as f64);
-            if let Some(rate) = rate {
-                set(rate, samples.per_second(|stats| stats.operators.get(index).map_or(0, of)));
-            }
-        }
-        if let Some(pending) = operator.pending_records {
-            set(PENDING_RECORDS, pending as f64);
-        }
-        if let Some(commits) = &operator.commits {
-            COMMIT_COUNTERS.iter().for_each(|(name, of)| set(name, of(commits) as f64));
-        }
+        labels.extend(operator.operator.map(|id| Label::new("operator_id", id.to_string())));
+        labels.push(Label::new("operator_name", name.to_owned()));
+        set("task_operator", &labels, metrics);
     }
-}
-
-/// The name of an operator, by its id or its position in the chain.
-fn operator_name<'a>(vertex: &'a Vertex, stats: &OperatorStats, index: usize) -> &'a str {
-    let by_id = stats.operator.and_then(|id| vertex.operators.iter().find(|operator| operator.id == id));
-    by_id.or_else(|| vertex.operators.get(index)).map_or("operator", |operator| operator.name.as_str())
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use flott_schema::graph::{Edge, Exchange, ExecutionMode, OperatorSpec, Partitioning};
+    use flott_schema::graph::{Edge, Exchange, ExecutionMode, OperatorSpec, Partitioning, Vertex};
     use flott_schema::ids::{AttemptId, JobId, OperatorId, TaskId};
-    use flott_schema::stats::TaskStats;
+    use flott_schema::stats::{OperatorStats, TaskStats};
 
     use super::*;
     use crate::supervisor::statistics::ExecutorUsage;

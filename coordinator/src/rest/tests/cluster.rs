@@ -88,6 +88,7 @@ impl ReadStats for Played {
                 undecodable_records: 1,
                 commits: None,
                 pending_records: (task.vertex == source).then_some(700 + u64::from(task.subtask)),
+                counters: Vec::new(),
             }],
         };
         let graph = graph(2);

@@ -25,7 +25,9 @@ use crate::snapshot::{
     ManifestOperator, ManifestVertex, OperatorSnapshot, RestoreFrom, SavepointFormat, SnapshotFile,
     SnapshotKind, SnapshotTimes, TableSnapshot, TaskSnapshot,
 };
-use crate::stats::{CommitStats, LogFile, OperatorStats, TaskStats, WorkerProfile, WorkerStats, WorkerUsage};
+use crate::stats::{
+    CommitStats, LogFile, NamedCounter, OperatorStats, TaskStats, WorkerProfile, WorkerStats, WorkerUsage,
+};
 
 fn text() -> impl Strategy<Value = String> {
     vec(any::<char>(), 0..6).prop_map(String::from_iter)
@@ -489,14 +491,18 @@ fn commit_stats() -> impl Strategy<Value = CommitStats> {
 fn operator_stats() -> impl Strategy<Value = OperatorStats> {
     let parts =
         (option::of(operator_id()), any::<[u64; 4]>(), option::of(commit_stats()), option::of(any::<u64>()));
-    parts.prop_map(|(operator, counts, commits, pending_records)| OperatorStats {
-        operator,
-        records_in: counts[0],
-        records_out: counts[1],
-        late_records_dropped: counts[2],
-        undecodable_records: counts[3],
-        commits,
-        pending_records,
+    let counter = (text(), any::<u64>()).prop_map(|(name, value)| NamedCounter { name, value });
+    (parts, vec(counter, 0..3)).prop_map(|((operator, counts, commits, pending_records), counters)| {
+        OperatorStats {
+            operator,
+            records_in: counts[0],
+            records_out: counts[1],
+            late_records_dropped: counts[2],
+            undecodable_records: counts[3],
+            commits,
+            pending_records,
+            counters,
+        }
     })
 }
 

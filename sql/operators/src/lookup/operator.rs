@@ -1,6 +1,7 @@
 //! Keeps rows and signals in order while calls are in flight. It never blocks its thread.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::Context;
 
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
@@ -172,6 +173,10 @@ impl LookingUp {
             self.counts.misses += calls.ask(number, &keys, &unknown.slots)? as u64;
             calls.send(now_ms)?;
         }
+        let Counts { lookups, misses } = self.counts;
+        self.ctx.counter("cache.hitCount").store(lookups - misses, Relaxed);
+        self.ctx.counter("cache.missCount").store(misses, Relaxed);
+        self.ctx.counter("cache.hitPercent").store((lookups - misses) * 100 / lookups.max(1), Relaxed);
         self.started.push_back(Item::Rows(Box::new(round)));
         Ok(true)
     }
