@@ -62,6 +62,8 @@ struct TaskFailure {
   message @4 :Text;
   backtrace @5 :Text;
   # Empty: none.
+  labels @6 :List(Property);
+  # The error's code, subject and remedy. Empty: the general code of its kind.
 }
 
 struct Property {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, LABEL_BYTES_MAX, Labels};
 use crate::ids::{AttemptId, JobId, SlotId, WorkerId};
 use crate::job::JobSpec;
 use crate::snapshot::{Barrier, RestoreFrom, TaskSnapshot};
@@ -84,10 +84,14 @@ pub struct TaskFailure {
     pub message: String,
     /// Text of a backtrace, for a panic.
     pub backtrace: Option<String>,
+    /// See [`Error::labels`].
+    #[serde(default)]
+    pub labels: Labels,
 }
 
 /// Maximum bytes per text of a truncated [`TaskFailure`].
 pub const FAILURE_TEXT_BYTES_MAX: usize = 16 << 10;
+const LABELS_MAX: usize = 8;
 
 impl TaskFailure {
     /// Truncates texts that are too long for the failure log, and marks them as truncated.
@@ -99,12 +103,21 @@ impl TaskFailure {
                 text.push_str(&note);
             }
         }
+        let fits = |(name, value): &(String, String)| name.len().max(value.len()) <= LABEL_BYTES_MAX;
+        self.labels = self.labels.into_iter().filter(fits).take(LABELS_MAX).collect();
         self
+    }
+
+    /// The bytes that its texts add to a message.
+    pub fn text_bytes(&self) -> usize {
+        // A label has two pointers, and each of its texts up to a word of padding.
+        let labels: usize = self.labels.iter().map(|(name, value)| name.len() + value.len() + 32).sum();
+        self.vertex.len() + self.message.len() + self.backtrace.as_ref().map_or(0, String::len) + labels
     }
 
     /// The failure as an error that names vertex and subtask.
     pub fn to_error(&self) -> Error {
-        let error = Error::new(self.kind, self.message.clone()).at(format!(
+        let error = Error::new(self.kind, self.message.clone()).with_labels(self.labels.clone()).at(format!(
             "task '{}' (subtask {} of {})",
             self.vertex,
             u64::from(self.subtask) + 1,
@@ -354,6 +367,7 @@ mod tests {
             parallelism: 1,
             message: "\u{20ac}".repeat(FAILURE_TEXT_BYTES_MAX),
             backtrace: Some("x".repeat(FAILURE_TEXT_BYTES_MAX)),
+            labels: Default::default(),
         };
         let cut = failure.clone().cut();
         assert_eq!((&cut.vertex, &cut.backtrace), (&failure.vertex, &failure.backtrace));

@@ -29,8 +29,8 @@ impl Places {
     ) -> Result<String> {
         let target = target.filter(|target| !target.is_empty()).or(settings.savepoint_directory.as_deref());
         let target = target.ok_or_else(|| {
-            Error::bad_input(
-                "no savepoint directory is configured: name one with the request, or set execution.checkpointing.savepoint-dir",
+            Error::bad_input(flott_schema::error::NO_SAVEPOINT_DIRECTORY).with_remedy_after_colon(
+                "name one with the request, or set execution.checkpointing.savepoint-dir",
             )
         })?;
         Storage::open(target)?;

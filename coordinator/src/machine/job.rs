@@ -411,6 +411,7 @@ impl JobRecord {
             parallelism: vertex.map_or(0, |vertex| vertex.parallelism),
             message,
             backtrace: None,
+            labels: Default::default(),
         }
     }
 }

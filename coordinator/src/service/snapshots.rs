@@ -191,6 +191,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             parallelism: vertex.map_or(0, |vertex| vertex.parallelism),
             message,
             backtrace: None,
+            labels: Default::default(),
         };
         let at_ms = self.now_ms();
         Event::TaskStateChanged { job, attempt, state: TaskState::Failed, failure: Some(failure), at_ms }

@@ -75,6 +75,7 @@ async fn report(handle: &Handle, job: JobId, task: Placement, state: TaskState) 
         parallelism: 2,
         message: "line 3 is no record".into(),
         backtrace: None,
+        labels: Default::default(),
     });
     let message = TaskReport { job, attempt: task.attempt, state, failure };
     handle.worker_message(ToCoordinator::TaskState(message)).await.unwrap();

@@ -5,6 +5,8 @@ pub mod zone_names;
 use std::iter::Peekable;
 use std::str::Chars;
 
+use flott_schema::{Error, ErrorCode, Result};
+
 use crate::ZoneId;
 use crate::text::{join_date, split_date, write_padded};
 
@@ -81,10 +83,15 @@ struct Moment {
 impl<const IS_LEGACY: bool> TimePattern<IS_LEGACY> {
     /// The error says what is wrong with the pattern.
     pub fn parse(text: &str) -> Result<Self, String> {
+        Self::new(text).map_err(|error| error.to_string())
+    }
+
+    /// Like [`Self::parse`], with an error that has a code.
+    pub fn new(text: &str) -> Result<Self> {
         Self::section(&mut text.chars().peekable(), 0).map(TimePattern)
     }
 
-    fn section(chars: &mut Peekable<Chars>, depth: usize) -> Result<Vec<Piece>, String> {
+    fn section(chars: &mut Peekable<Chars>, depth: usize) -> Result<Vec<Piece>> {
         let (mut pieces, mut is_quoted) = (Vec::new(), false);
         while let Some(one) = chars.next() {
             match one {
@@ -92,23 +99,26 @@ impl<const IS_LEGACY: bool> TimePattern<IS_LEGACY> {
                 _ if is_quoted || !(one.is_ascii_alphabetic() || !IS_LEGACY && "[]{}#".contains(one)) => {
                     pieces.push(Piece::Text(one))
                 }
-                '[' if depth == DEPTH_MAX => return Err(format!("more than {DEPTH_MAX} brackets are open")),
+                '[' if depth == DEPTH_MAX => {
+                    return Err(Error::user(format!("more than {DEPTH_MAX} brackets are open")));
+                }
                 '[' => pieces.push(Piece::Optional(Self::section(chars, depth + 1)?)),
-                ']' if depth == 0 => return Err("']' closes no '['; quote it if it is text".into()),
+                ']' if depth == 0 => return Err(Error::user("']' closes no '['; quote it if it is text")),
                 ']' => break,
                 'p' if !IS_LEGACY => {
                     let width = 1 + std::iter::from_fn(|| chars.next_if_eq(&one)).count();
-                    let letter =
-                        chars.next_if(char::is_ascii_alphabetic).ok_or("'p' must precede a letter")?;
+                    let letter = chars
+                        .next_if(char::is_ascii_alphabetic)
+                        .ok_or_else(|| Error::user("'p' must precede a letter"))?;
                     pieces.push(Piece::Padded(width, Box::new(Self::field(letter, chars)?)));
                 }
                 _ => pieces.push(Self::field(one, chars)?),
             }
         }
-        if is_quoted { Err("a quote is not closed".into()) } else { Ok(pieces) }
+        if is_quoted { Err(Error::user("a quote is not closed")) } else { Ok(pieces) }
     }
 
-    fn field(letter: char, chars: &mut Peekable<Chars>) -> Result<Piece, String> {
+    fn field(letter: char, chars: &mut Peekable<Chars>) -> Result<Piece> {
         let count = 1 + std::iter::from_fn(|| chars.next_if_eq(&letter)).count();
         let is_valid = match letter {
             'Q' if IS_LEGACY => count <= 2,
@@ -134,7 +144,9 @@ impl<const IS_LEGACY: bool> TimePattern<IS_LEGACY> {
             false => "G y u Y Q q M L w W D d E e c a H k K h m s S A n N V z O Z X x p",
         };
         let field = letter.to_string().repeat(count);
-        Err(format!("'{field}' is not supported; use the letters {letters}, and quote other text"))
+        Err(ErrorCode::Unsupported
+            .error(format!("'{field}' is not supported"))
+            .with_remedy(format!("use the letters {letters}, and quote other text")))
     }
 
     /// The part of a name that so many letters stand for.

@@ -1,7 +1,7 @@
 //! Wire formats of ids, states and failures.
 
 use super::Wire;
-use super::fields::{known, required, text, text_to_write};
+use super::fields::{known, list, required, text, text_to_write, write_list};
 use super::generated::common_capnp;
 use super::generated::common_capnp::{attempt_id, id, placement, property, slot_id, task_failure, task_id};
 use crate::control::{Placement, TaskFailure, TaskState};
@@ -155,6 +155,9 @@ impl Wire for TaskFailure {
         if let Some(backtrace) = &self.backtrace {
             form.set_backtrace(beginning(backtrace, FAILURE_BYTES_MAX));
         }
+        if !self.labels.is_empty() {
+            write_list("labels", &Vec::from_iter(self.labels.clone()), |length| form.init_labels(length))?;
+        }
         Ok(())
     }
 
@@ -167,6 +170,7 @@ impl Wire for TaskFailure {
             parallelism: form.get_parallelism(),
             message: text("message", form.get_message())?,
             backtrace: form.has_backtrace().then_some(backtrace),
+            labels: list::<(String, String)>("labels", form.get_labels())?.into_iter().collect(),
         })
     }
 }

@@ -115,6 +115,7 @@ fn failure(kind: ErrorKind, backtrace: Option<&str>) -> TaskFailure {
         parallelism: 4,
         message: "disk full".into(),
         backtrace: backtrace.map(str::to_string),
+        labels: Default::default(),
     }
 }
 
@@ -201,6 +202,8 @@ fn messages_stay_as_they_were_written_first() {
     ];
     let failures = kinds.map(|kind| failure(kind, None));
     let failed = report(TaskState::Failed, Some(failure(ErrorKind::Io, Some("at write"))));
+    let labels = flott_schema::ErrorCode::BadRecord.error("").about("a.csv").with_remedy("skip it").labels();
+    let labelled = TaskFailure { labels, ..failure(ErrorKind::BadInput, None) };
     let (stats, profile) = (worker_stats(), profile());
     let commits =
         CommitStats { total: 1, successful: 2, already_committed: 3, retried: 4, failed: 5, pending: 6 };
@@ -224,6 +227,7 @@ fn messages_stay_as_they_were_written_first() {
         sample("worker_stats.pending_records", &of_source),
         sample("worker_profile", &profile),
         sample("log_file", &log_file),
+        sample("failure.labels", &labelled),
     ];
     let states = [
         "state.created",

@@ -423,6 +423,7 @@ impl Worker {
                 parallelism: vertex.map_or(0, |vertex| vertex.parallelism),
                 message: error.to_string(),
                 backtrace: None,
+                labels: error.labels(),
             };
             self.report(job, placement.attempt, TaskState::Failed, Some(failure)).await;
         }

@@ -174,6 +174,7 @@ impl Subtask {
             parallelism: self.parallelism,
             message: error.to_string(),
             backtrace: error.backtrace().map(str::to_string),
+            labels: error.labels(),
         };
         (self.report)(self.attempt, TaskState::Failed, Some(failure));
     }

@@ -168,9 +168,7 @@ fn fitting(sizes: impl Iterator<Item = usize>, count_max: usize, bytes_max: usiz
 }
 
 fn failure_bytes(report: &TaskReport) -> usize {
-    report.failure.as_ref().map_or(0, |failure| {
-        failure.vertex.len() + failure.message.len() + failure.backtrace.as_ref().map_or(0, String::len)
-    })
+    report.failure.as_ref().map_or(0, |failure| failure.text_bytes())
 }
 
 fn snapshot_bytes(report: &SnapshotReport) -> usize {
@@ -268,6 +266,7 @@ mod tests {
                 parallelism: 4,
                 message,
                 backtrace: Some("line".into()),
+                labels: Default::default(),
             };
             TaskReport { failure: Some(failure), ..report(subtask, TaskState::Failed) }
         };

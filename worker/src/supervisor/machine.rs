@@ -521,6 +521,7 @@ fn failure(spec: &JobSpec, attempt: AttemptId, reason: &(ErrorKind, String)) -> 
         parallelism,
         message: reason.1.clone(),
         backtrace: None,
+        labels: Default::default(),
     }
 }
 

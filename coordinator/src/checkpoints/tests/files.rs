@@ -48,6 +48,7 @@ fn a_job_that_fails_keeps_its_checkpoints() {
         parallelism: 1,
         message: "refused".into(),
         backtrace: None,
+        labels: Default::default(),
     });
     // The event as every version logs it: replayed, it still ends the job.
     let attempt = leader.attempt("map");

@@ -390,12 +390,7 @@ impl Journal for RaftJournal {
         Ok(match event {
             // These arrive by the thousand, and their layout is known.
             Event::TaskStateChanged { failure, .. } => {
-                let text = |failure: &TaskFailure| {
-                    failure.vertex.len()
-                        + failure.message.len()
-                        + failure.backtrace.as_ref().map_or(0, String::len)
-                };
-                SMALL_EVENT_BYTES + failure.as_ref().map_or(0, text)
+                SMALL_EVENT_BYTES + failure.as_ref().map_or(0, TaskFailure::text_bytes)
             }
             Event::WorkerLost { .. }
             | Event::WorkerDraining { .. }

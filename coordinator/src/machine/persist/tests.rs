@@ -35,6 +35,7 @@ fn report(vertex: &str, state: TaskState, message: Option<&str>, at_ms: u64) -> 
         parallelism: 1,
         message: message.to_string(),
         backtrace: Some("at line 7".to_string()),
+        labels: Default::default(),
     });
     Event::TaskStateChanged { job: JOB, attempt: attempt(vertex, 0), state, failure, at_ms }
 }

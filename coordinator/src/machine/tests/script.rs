@@ -388,6 +388,7 @@ impl Player {
             parallelism,
             message: cause.join(" "),
             backtrace: None,
+            labels: Default::default(),
         };
         let task = TaskId { vertex: vertex_id, subtask };
         let current = self.state.job(job).and_then(|job| job.task(task)).map(|task| task.attempt());

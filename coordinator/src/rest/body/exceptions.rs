@@ -59,7 +59,7 @@ impl Entry {
                 exception_name: class_of(*kind),
                 stacktrace: trace(&exception.cause.to_error()),
                 timestamp: exception.at_ms,
-                failure_labels: BTreeMap::new(),
+                failure_labels: exception.cause.to_error().labels(),
                 task_name: None,
                 endpoint: None,
                 task_manager_id: None,
@@ -87,13 +87,18 @@ impl Entry {
             exception_name: class_of(failure.kind),
             stacktrace: trace(&failure.to_error()),
             timestamp: at_ms,
-            failure_labels: BTreeMap::new(),
+            failure_labels: labels_of(failure),
             task_name: Some(format!("{} - execution #{attempt}", name_of(failure))),
             endpoint: host.as_ref().map(|host| host.endpoint.clone()),
             task_manager_id: host.map(|host| host.name),
             concurrent_exceptions: None,
         }
     }
+}
+
+/// A program of a later release may send a code that this one does not know.
+fn labels_of(failure: &TaskFailure) -> BTreeMap<String, String> {
+    [("code".into(), failure.kind.code().to_string())].into_iter().chain(failure.labels.clone()).collect()
 }
 
 /// `Map (1/4)`.

@@ -303,6 +303,7 @@ impl Cluster {
             parallelism: 2,
             message: "panicked: too many words".into(),
             backtrace: Some("   0: count".into()),
+            labels: Default::default(),
         };
         let attempt = record.vertices()[1].tasks()[subtask as usize].attempt();
         let report = TaskReport { job, attempt, state: TaskState::Failed, failure: Some(failure) };

@@ -84,6 +84,7 @@ fn failure() -> impl Strategy<Value = TaskFailure> {
             parallelism,
             message,
             backtrace,
+            labels: Default::default(),
         },
     )
 }
@@ -102,6 +103,7 @@ pub fn long_report(bytes: usize) -> TaskReport {
         parallelism: 1,
         message: "é".repeat(bytes / 2),
         backtrace: None,
+        labels: Default::default(),
     };
     let task = TaskId { vertex: VertexId(1), subtask: 0 };
     let attempt = AttemptId { task, job_epoch: 0, attempt: 0 };

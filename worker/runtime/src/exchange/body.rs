@@ -7,6 +7,7 @@ use flott_dataflow::batch::ErasedBatch;
 use flott_dataflow::codec::{decode_value, encode_value};
 use flott_dataflow::element::Signal;
 use flott_dataflow::source::Assignment;
+use flott_schema::error::Labels;
 use flott_schema::{Error, ErrorKind, Result};
 use serde::{Deserialize, Serialize};
 
@@ -132,6 +133,8 @@ pub(super) enum Answer {
     Later(u64),
     NoMore,
     Failed(Failure),
+    /// With more labels than the general code of its kind.
+    Labelled(Failure, Labels),
 }
 
 impl From<Result<Assignment<Vec<u8>>>> for Answer {
@@ -140,7 +143,10 @@ impl From<Result<Assignment<Vec<u8>>>> for Answer {
             Ok(Assignment::Split(split)) => Answer::Split(split),
             Ok(Assignment::Later(wait_ms)) => Answer::Later(wait_ms),
             Ok(Assignment::NoMore) => Answer::NoMore,
-            Err(error) => Answer::Failed(Failure::from(&error)),
+            Err(error) if error.labels() == Error::new(error.kind(), "").labels() => {
+                Answer::Failed(Failure::from(&error))
+            }
+            Err(error) => Answer::Labelled(Failure::from(&error), error.labels()),
         }
     }
 }
@@ -152,6 +158,7 @@ impl From<Answer> for Result<Assignment<Vec<u8>>> {
             Answer::Later(wait_ms) => Assignment::Later(wait_ms),
             Answer::NoMore => Assignment::NoMore,
             Answer::Failed(failure) => return Err(failure.into()),
+            Answer::Labelled(failure, labels) => return Err(Error::from(failure).with_labels(labels)),
         })
     }
 }
@@ -171,6 +178,16 @@ mod tests {
     use super::*;
 
     const CHANNEL: ChannelId = ChannelId { edge: 0, source: 1, target: 2 };
+
+    #[test]
+    fn the_failure_of_an_enumerator_keeps_its_labels() {
+        let error = || Error::io("in", std::io::ErrorKind::NotFound.into()).about("in");
+        let header = FrameHeader::new(Kind::SplitAnswer, CHANNEL, 4, 0);
+        let frame = value_frame(header, &Answer::from(Err(error()))).unwrap();
+        let read: Result<Assignment<Vec<u8>>> =
+            decode_value::<Answer>(&frame[HEADER_BYTES..]).unwrap().into();
+        assert_eq!(read.err().map(|error| error.labels()), Some(error().labels()));
+    }
 
     #[test]
     fn a_batch_survives_each_compression_and_is_compressed_only_if_it_shrinks() {

@@ -230,5 +230,6 @@ fn failure_of(attempt: AttemptId) -> TaskFailure {
         parallelism: 1,
         message: "simulated".into(),
         backtrace: None,
+        labels: Default::default(),
     }
 }
