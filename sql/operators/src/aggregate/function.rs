@@ -1,45 +1,26 @@
-//! Aggregate functions and their types.
+//! What defines an aggregate function, and a call of one.
 
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef};
 use arrow_buffer::BooleanBuffer;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use flott_schema::Result;
 use flott_types::Type;
-use flott_udf::Kind;
+
+use super::arguments::{Packed, Written};
+use super::contract::Aggregate;
 
 /// A function has one argument, and skips the rows in which that is NULL. Several arguments are one ROW.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Function {
     Count,
     Sum,
     Avg,
     Min,
     Max,
-    /// 0 for no rows.
-    Sum0,
-    FirstValue,
-    LastValue,
-    /// Fails for more than one row.
-    SingleValue,
-    /// Of a ROW of the text and the separator before it.
-    ListAgg,
-    /// Of a ROW of the item, so that an item can be NULL.
-    ArrayAgg,
-    Collect,
-    VarPop,
-    VarSamp,
-    StddevPop,
-    StddevSamp,
-    /// Of a ROW of a DOUBLE, its frequency, and a percentage or an array of them.
-    Percentile,
-    ApproxCountDistinct,
-    /// Of JSON text.
-    JsonArrayAgg,
-    /// Of a ROW of the JSON texts of key and value.
-    JsonObjectAgg,
-    Bitmap(Bits),
-    BitmapCardinality(Bits),
+    /// A built-in function for which the operators have no loop of their own.
+    Other(&'static Definition),
     /// Of a ROW of its arguments.
     User(UserAggregate),
 }
@@ -55,153 +36,106 @@ impl UserAggregate {
 }
 
 impl<'de> Deserialize<'de> for UserAggregate {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
         flott_udf::Function::deserialize(deserializer).map(Self::new)
     }
 }
 
-/// How a bitmap takes in a row.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Bits {
-    /// It adds an INT.
-    Build,
-    And,
-    Or,
-    Xor,
-}
+type Open = fn(&Call) -> Result<Box<dyn Aggregate>>;
 
-impl Function {
-    /// Those that the operators have loops of their own for, beside their [`super::Aggregate`].
-    pub const ALL: [Function; 5] = [Self::Count, Self::Sum, Self::Avg, Self::Min, Self::Max];
-
-    /// The built-in functions. One with two names has its usual name first.
-    pub const NAMED: [(&str, Function); 30] = [
-        ("COUNT", Self::Count),
-        ("SUM", Self::Sum),
-        ("AVG", Self::Avg),
-        ("MIN", Self::Min),
-        ("MAX", Self::Max),
-        ("$SUM0", Self::Sum0),
-        ("FIRST_VALUE", Self::FirstValue),
-        ("LAST_VALUE", Self::LastValue),
-        ("SINGLE_VALUE", Self::SingleValue),
-        ("LISTAGG", Self::ListAgg),
-        ("ARRAY_AGG", Self::ArrayAgg),
-        ("COLLECT", Self::Collect),
-        ("VAR_POP", Self::VarPop),
-        ("VAR_SAMP", Self::VarSamp),
-        ("VARIANCE", Self::VarSamp),
-        ("STDDEV_POP", Self::StddevPop),
-        ("STDDEV_SAMP", Self::StddevSamp),
-        ("STDDEV", Self::StddevSamp),
-        ("PERCENTILE", Self::Percentile),
-        ("APPROX_COUNT_DISTINCT", Self::ApproxCountDistinct),
-        ("JSON_ARRAYAGG", Self::JsonArrayAgg),
-        ("JSON_OBJECTAGG", Self::JsonObjectAgg),
-        ("BITMAP_BUILD_AGG", Self::Bitmap(Bits::Build)),
-        ("BITMAP_AND_AGG", Self::Bitmap(Bits::And)),
-        ("BITMAP_OR_AGG", Self::Bitmap(Bits::Or)),
-        ("BITMAP_XOR_AGG", Self::Bitmap(Bits::Xor)),
-        ("BITMAP_BUILD_CARDINALITY_AGG", Self::BitmapCardinality(Bits::Build)),
-        ("BITMAP_AND_CARDINALITY_AGG", Self::BitmapCardinality(Bits::And)),
-        ("BITMAP_OR_CARDINALITY_AGG", Self::BitmapCardinality(Bits::Or)),
-        ("BITMAP_XOR_CARDINALITY_AGG", Self::BitmapCardinality(Bits::Xor)),
-    ];
-
-    /// `name` is in upper case.
-    pub fn named(name: &str) -> Option<Self> {
-        Self::NAMED.iter().find(|(other, _)| *other == name).map(|(_, function)| *function)
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::User(user) => &user.0.definition().name,
-            _ => Self::NAMED.iter().find(|(_, other)| *other == self).map_or("", |(name, _)| name),
-        }
-    }
-
-    /// The result type by Flink's rules, if the function accepts this argument.
-    pub fn result(self, argument: &Type) -> Option<Type> {
-        let field = |at: usize| match argument {
-            Type::Row(fields) => fields.get(at).map(|field| field.ty.clone()),
-            _ => None,
-        };
-        let takes = |bits| if bits == Bits::Build { *argument == Type::Int } else { argument.is_bitmap() };
-        match self {
-            Self::Count => Some(Type::BigInt),
-            Self::Sum | Self::Sum0 => match argument {
-                Type::Decimal(_, scale) => Some(Type::Decimal(38, *scale)),
-                ty => ty.is_numeric().then(|| ty.clone()),
-            },
-            Self::Avg | Self::VarPop | Self::VarSamp | Self::StddevPop | Self::StddevSamp => match argument {
-                Type::Decimal(_, scale) => Some(Type::Decimal(38, (*scale).max(6))),
-                ty => ty.is_numeric().then(|| ty.clone()),
-            },
-            Self::Min | Self::Max => (!argument.is_nested()).then(|| argument.clone()),
-            Self::FirstValue | Self::LastValue | Self::SingleValue => Some(argument.clone()),
-            Self::ListAgg | Self::JsonObjectAgg => field(1).and(field(0)).filter(|ty| *ty == Type::String),
-            Self::JsonArrayAgg => (*argument == Type::String).then_some(Type::String),
-            Self::ArrayAgg => field(0).map(|item| Type::Array(item.into())),
-            Self::Collect => {
-                (*argument != Type::Null).then(|| Type::Map(argument.clone().into(), Type::Int.into()))
-            }
-            Self::Percentile => field(2),
-            Self::ApproxCountDistinct => (!argument.is_nested()).then_some(Type::BigInt),
-            Self::Bitmap(bits) => takes(bits).then(Type::bitmap),
-            Self::BitmapCardinality(bits) => takes(bits).then_some(Type::BigInt),
-            Self::User(user) => Some(user.0.definition().result.clone()),
-        }
-    }
-
-    pub fn is_basic(self) -> bool {
-        Self::ALL.contains(&self)
-    }
-
-    pub fn merges(self) -> bool {
-        !matches!(self, Self::User(user) if matches!(user.0.definition().kind, Kind::Aggregate { merges: false, .. }))
-    }
-
-    pub fn retracts(self) -> bool {
-        !matches!(self, Self::User(user) if matches!(user.0.definition().kind, Kind::Aggregate { retracts: false, .. }))
-    }
-
+/// All that the planner and the operators know of a function.
+#[derive(Debug)]
+pub struct Definition {
+    /// Its name in stored plans, which never changes.
+    pub id: &'static str,
+    /// Its names in SQL, the usual one first.
+    pub names: &'static [&'static str],
+    /// How it is called, for errors. Empty if it takes one column.
+    pub usage: &'static str,
+    /// Its one argument, if it takes these. The flag is `IGNORE NULLS`.
+    pub pack: fn(&[Written], bool) -> Option<Packed>,
+    /// Whether a call may have `IGNORE NULLS` or `RESPECT NULLS`.
+    pub has_null_treatment: bool,
+    /// The result type by Flink's rules, if it accepts this packed argument.
+    pub result: fn(&Type) -> Option<Type>,
+    pub empty: Empty,
     /// Whether the result may show the order of the rows, by more than its rounding.
-    pub fn is_ordered(self) -> bool {
-        self.is_list() || matches!(self, Self::FirstValue | Self::LastValue | Self::Collect | Self::User(_))
-    }
+    pub is_ordered: bool,
+    pub growth: Growth,
+    /// Its code for inserts.
+    pub open: Open,
+    /// Its code for `DISTINCT`. Without one, the distinct values are kept and replayed.
+    pub distinct: Option<Open>,
+    pub retraction: Retraction,
+}
 
-    /// Whether the result lists all values.
-    pub fn is_list(self) -> bool {
-        matches!(self, Self::ListAgg | Self::ArrayAgg | Self::JsonArrayAgg)
-    }
+/// The result for no rows.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Empty {
+    Null,
+    Zero,
+    Text(&'static str),
+    Map,
+}
 
-    /// Whether its state grows with the rows even without retractions.
-    pub fn grows(self) -> bool {
-        self.is_list()
-            || matches!(
-                self,
-                Self::Collect
-                    | Self::Percentile
-                    | Self::JsonObjectAgg
-                    | Self::Bitmap(_)
-                    | Self::BitmapCardinality(_)
-            )
-    }
+/// When the state grows with the rows.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Growth {
+    Never,
+    WithRetractions,
+    Always,
+}
 
-    /// Whether it needs all values to retract one.
-    pub fn retracts_by_values(self) -> bool {
-        self.grows()
-            || matches!(
-                self,
-                Self::Min
-                    | Self::Max
-                    | Self::FirstValue
-                    | Self::LastValue
-                    | Self::SingleValue
-                    | Self::ApproxCountDistinct
-            )
+/// Which code computes a function over an input that retracts.
+#[derive(Clone, Copy, Debug)]
+pub enum Retraction {
+    /// The code for inserts, which can retract.
+    Same,
+    /// The code for inserts, which gets the kept values anew for each result.
+    Replay(Kept),
+    By(Open),
+    /// Code that ignores repeated values, and so serves `DISTINCT` too.
+    BySet(Open),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Kept {
+    All,
+    Distinct,
+}
+
+impl Definition {
+    /// A function of one column, with a state of a fixed size and code that can retract.
+    pub const fn new(
+        id: &'static str,
+        names: &'static [&'static str],
+        result: fn(&Type) -> Option<Type>,
+        open: Open,
+    ) -> Self {
+        Definition {
+            id,
+            names,
+            usage: "",
+            pack: |written, _| (written.len() == 1).then_some(Packed::Argument(0)),
+            has_null_treatment: false,
+            result,
+            empty: Empty::Null,
+            is_ordered: false,
+            growth: Growth::Never,
+            open,
+            distinct: None,
+            retraction: Retraction::Same,
+        }
     }
 }
+
+impl PartialEq for Definition {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
+}
+
+impl Eq for Definition {}
 
 /// An aggregate over columns of the input.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! Aggregate functions and `GROUP BY`.
 
 mod accumulators;
+mod arguments;
 mod contract;
 mod distinct;
 mod extremes;
@@ -13,8 +14,9 @@ mod stored;
 mod tests;
 
 pub(crate) use accumulators::{Accumulators, overflow, put_number};
+pub use arguments::{Packed, Written};
 pub use contract::{Aggregate, Rows};
-pub use function::{Bits, Call, Function, UserAggregate};
+pub use function::{Call, Definition, Empty, Function, UserAggregate};
 pub use functions::open;
 pub use group::Group;
 pub use local::{Combining, Local};

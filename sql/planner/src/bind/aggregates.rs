@@ -4,7 +4,7 @@ use flott_expr::{Expr, bind};
 use flott_schema::Result;
 use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned};
 use flott_syntax::{Span, located};
-use flott_table::aggregate::{Bits, Function, UserAggregate};
+use flott_table::aggregate::{Empty, Function, Packed, UserAggregate, Written};
 use flott_types::Type;
 
 use super::binder::{error, unsupported_aggregate};
@@ -13,70 +13,22 @@ use super::scope::{AGGREGATE, Clause, DEFERRED, boolean};
 use crate::exprs::{columns, intern};
 use crate::logical::{Aggregate, has_parameter};
 
-/// How a function is called, after its name.
-fn usage(function: Function) -> &'static str {
-    match function {
-        Function::ListAgg => "(text) or (text, 'separator')",
-        Function::Percentile => {
-            "(number, percentage or ARRAY of percentages), and optionally a whole frequency"
+/// The one argument that a function has for the operators.
+fn computed(packed: &Packed, values: &[Expr]) -> Result<Expr> {
+    match packed {
+        Packed::Argument(at) => Ok(values[*at].clone()),
+        Packed::Cast(at, ty) => values[*at].clone().cast(ty),
+        Packed::Text(text) => Ok(Expr::string(text)),
+        Packed::BigInt(number) => Ok(Expr::bigint(*number)),
+        Packed::Scalar(name, operands) => {
+            Expr::call(name, operands.iter().map(|one| computed(one, values)).collect::<Result<_>>()?)
         }
-        Function::JsonArrayAgg => "(value)",
-        Function::JsonObjectAgg => "(KEY text VALUE value)",
-        Function::Bitmap(Bits::Build) | Function::BitmapCardinality(Bits::Build) => "(an INT)",
-        Function::Bitmap(_) | Function::BitmapCardinality(_) => "(a BITMAP)",
-        _ => "",
+        Packed::UnlessNull(at, value) => {
+            let value = computed(value, values)?;
+            let null = Expr::null(value.ty.clone());
+            Expr::call("CASE", vec![Expr::call("IS NOT NULL", vec![values[*at].clone()])?, value, null])
+        }
     }
-}
-
-/// `value` in the rows where `tested` is not NULL.
-fn unless_null(tested: &Expr, value: Expr) -> Result<Expr> {
-    let (is_there, null) = (Expr::call("IS NOT NULL", vec![tested.clone()])?, Expr::null(value.ty.clone()));
-    Expr::call("CASE", vec![is_there, value, null])
-}
-
-/// The one argument that a function has for the operators, if it takes these.
-fn packed(function: Function, arguments: &[Expr], ignores_nulls: bool) -> Result<Option<Expr>> {
-    let row = |fields: &[&Expr]| Expr::call("ROW", fields.iter().copied().cloned().collect());
-    let json = |value: &Expr| Expr::call("JSON_STRING", vec![value.clone()]);
-    let or_null = |text: Expr| Expr::call("COALESCE", vec![text, Expr::string("null")]);
-    Ok(Some(match (function, arguments) {
-        (Function::ListAgg, [text]) => return packed(function, &[text.clone(), Expr::string(",")], true),
-        (Function::ListAgg, [text, separator]) if text.ty == Type::String && separator.as_str().is_some() => {
-            unless_null(text, row(&[text, separator])?)?
-        }
-        (Function::ArrayAgg, [item]) if ignores_nulls => unless_null(item, row(&[item])?)?,
-        (Function::ArrayAgg, [item]) => row(&[item])?,
-        (Function::Percentile, [value, percentages, frequency @ ..]) => {
-            let wanted = match &percentages.ty {
-                Type::Array(item) if item.is_numeric() => Type::Array(Type::Double.into()),
-                ty if ty.is_numeric() => Type::Double,
-                _ => return Ok(None),
-            };
-            let frequency = match frequency {
-                [] => Expr::bigint(1),
-                [frequency] if frequency.ty.is_integer() => frequency.clone().cast(&Type::BigInt)?,
-                _ => return Ok(None),
-            };
-            if !value.ty.is_numeric() {
-                return Ok(None);
-            }
-            row(&[&value.clone().cast(&Type::Double)?, &frequency, &percentages.clone().cast(&wanted)?])?
-        }
-        // The parser appends whether NULL values are absent.
-        (Function::JsonArrayAgg, [value, is_absent]) => match is_absent.as_bool() {
-            Some(true) => json(value)?,
-            _ => or_null(json(value)?)?,
-        },
-        (Function::JsonObjectAgg, [key, value, is_absent]) if key.ty == Type::String => {
-            let member = row(&[&json(key)?, &or_null(json(value)?)?])?;
-            if is_absent.as_bool() == Some(true) { unless_null(value, member)? } else { member }
-        }
-        (Function::ListAgg | Function::Percentile | Function::JsonArrayAgg | Function::JsonObjectAgg, _) => {
-            return Ok(None);
-        }
-        (_, [argument]) => argument.clone(),
-        _ => return Ok(None),
-    }))
 }
 
 /// Whether a call has DISTINCT, and whether it has IGNORE NULLS.
@@ -88,7 +40,7 @@ fn modifiers(function: Function, name: &str, call: &ast::Function) -> Result<(bo
         [ast::FunctionArgumentClause::IgnoreOrRespectNulls(nulls)] => Some(*nulls),
         _ => return Err(refusal()),
     };
-    if !call.within_group.is_empty() || nulls.is_some() && function != Function::ArrayAgg {
+    if !call.within_group.is_empty() || nulls.is_some() && !function.definition().has_null_treatment {
         return Err(refusal());
     }
     let is_distinct = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct)
@@ -104,9 +56,16 @@ fn typed(
     ignores_nulls: bool,
     span: Span,
 ) -> Result<(Expr, Type)> {
-    let argument = packed(function, values, ignores_nulls).map_err(|error| located(span, error))?;
+    let written = values.iter().map(|value| Written {
+        ty: value.ty.clone(),
+        is_string_literal: value.as_str().is_some(),
+        is_true: value.as_bool() == Some(true),
+    });
+    let packed = (function.definition().pack)(&Vec::from_iter(written), ignores_nulls);
+    let argument =
+        packed.map(|packed| computed(&packed, values)).transpose().map_err(|error| located(span, error))?;
     let typed = argument.and_then(|argument| function.result(&argument.ty).map(|ty| (argument, ty)));
-    typed.ok_or_else(|| match (usage(function), values) {
+    typed.ok_or_else(|| match (function.definition().usage, values) {
         ("", [one]) => {
             error(span, format!("{name} does not accept {}; cast the argument to a number", one.ty))
         }
@@ -218,10 +177,52 @@ impl Clause<'_, '_> {
         let result = Expr::column(AGGREGATE + at, ty.clone());
         // A subquery's missing group is padded with NULL, and only COUNT is mended there.
         match function {
-            Function::Sum0 | Function::ApproxCountDistinct => {
+            Function::Other(definition) if definition.empty == Empty::Zero => {
                 Expr::call("COALESCE", vec![result, Expr::bigint(0).cast(&ty)?])
             }
             _ => Ok(result),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn plans_store_the_functions_as_release_0_1_2_did() {
+        let stored = json!({
+            "COUNT": "Count", "SUM": "Sum", "AVG": "Avg", "MIN": "Min", "MAX": "Max", "$SUM0": "Sum0",
+            "FIRST_VALUE": "FirstValue", "LAST_VALUE": "LastValue", "SINGLE_VALUE": "SingleValue",
+            "LISTAGG": "ListAgg", "ARRAY_AGG": "ArrayAgg", "COLLECT": "Collect",
+            "VAR_POP": "VarPop", "VAR_SAMP": "VarSamp", "VARIANCE": "VarSamp",
+            "STDDEV_POP": "StddevPop", "STDDEV_SAMP": "StddevSamp", "STDDEV": "StddevSamp",
+            "PERCENTILE": "Percentile", "APPROX_COUNT_DISTINCT": "ApproxCountDistinct",
+            "JSON_ARRAYAGG": "JsonArrayAgg", "JSON_OBJECTAGG": "JsonObjectAgg",
+        });
+        let check = |name: &str, form: Value| {
+            assert_eq!(json!(Function::named(name)), form, "{name}");
+            assert_eq!(from_value(form).ok(), Function::named(name), "{name}");
+        };
+        stored.as_object().unwrap().iter().for_each(|(name, form)| check(name, form.clone()));
+        for bits in ["Build", "And", "Or", "Xor"] {
+            let name = format!("BITMAP_{}", bits.to_uppercase());
+            check(&format!("{name}_AGG"), json!({ "Bitmap": bits }));
+            check(&format!("{name}_CARDINALITY_AGG"), json!({ "BitmapCardinality": bits }));
+        }
+        assert_eq!(
+            from_value::<Function>(json!("Mode")).unwrap_err().to_string(),
+            "unknown aggregate `Mode`"
+        );
+    }
+
+    #[test]
+    fn no_two_functions_share_a_name_or_an_id() {
+        for function in Function::built_in() {
+            assert_eq!(from_value::<Function>(json!(function)).unwrap().name(), function.name());
+            assert!(function.definition().names.iter().all(|name| Function::named(name) == Some(function)));
         }
     }
 }

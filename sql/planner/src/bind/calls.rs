@@ -1,5 +1,7 @@
 //! The syntax of the calls that the planner binds itself.
 
+use std::sync::LazyLock;
+
 use flott_schema::Result;
 use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned};
 use flott_table::aggregate::Function;
@@ -11,18 +13,10 @@ pub const OF_OVER: [&str; 8] =
     ["ROW_NUMBER", "RANK", "DENSE_RANK", "PERCENT_RANK", "CUME_DIST", "NTILE", "LAG", "LEAD"];
 
 /// The functions that the planner binds in any clause.
-pub static RELATIONAL: [&str; Function::NAMED.len() + OF_OVER.len() + OF_GROUPS.len()] = {
-    let (mut names, mut at) = ([""; Function::NAMED.len() + OF_OVER.len() + OF_GROUPS.len()], 0);
-    while at < names.len() {
-        names[at] = match at.checked_sub(Function::NAMED.len()) {
-            None => Function::NAMED[at].0,
-            Some(at) if at < OF_OVER.len() => OF_OVER[at],
-            Some(at) => OF_GROUPS[at - OF_OVER.len()],
-        };
-        at += 1;
-    }
-    names
-};
+pub static RELATIONAL: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    let aggregates = Function::built_in().flat_map(|function| function.definition().names);
+    aggregates.copied().chain(OF_OVER).chain(OF_GROUPS).collect()
+});
 
 const OF_GROUPS: [&str; 19] = [
     "GROUP_ID",
@@ -48,7 +42,7 @@ const OF_GROUPS: [&str; 19] = [
 
 /// The names of all functions, sorted.
 pub fn function_names() -> Vec<&'static str> {
-    let mut names = [&flott_expr::function_names()[..], &RELATIONAL].concat();
+    let mut names = [&flott_expr::function_names()[..], &RELATIONAL[..]].concat();
     names.sort_unstable();
     names.dedup();
     names

@@ -6,7 +6,7 @@
 
 use flott_schema::Result;
 
-use super::sketch::xxh64;
+use super::hash::xxh64;
 use super::words::{add_i64, i64_at, set_i64, set_size, size_at};
 use crate::aggregate::contract::{STATE_BYTES_MAX, too_large};
 

@@ -6,11 +6,62 @@
 use roaring::RoaringBitmap;
 
 use flott_schema::{Error, Result};
+use flott_types::Type;
 
 use super::lists::fields;
+use super::numbers::DistinctCount;
 use super::words::{add_i64, i64_at, set_size, size_at};
-use crate::aggregate::{Aggregate, Bits};
+use crate::aggregate::Aggregate;
+use crate::aggregate::function::{Definition, Growth, Kept, Retraction};
 use crate::row::token::{NULL, items, put_bytes, put_int, take_bytes, take_int, take_null};
+
+pub const FUNCTIONS: &[Definition] = &[
+    define::<{ Bits::Build as usize }, false>("Bitmap.Build", &["BITMAP_BUILD_AGG"]),
+    define::<{ Bits::And as usize }, false>("Bitmap.And", &["BITMAP_AND_AGG"]),
+    define::<{ Bits::Or as usize }, false>("Bitmap.Or", &["BITMAP_OR_AGG"]),
+    define::<{ Bits::Xor as usize }, false>("Bitmap.Xor", &["BITMAP_XOR_AGG"]),
+    define::<{ Bits::Build as usize }, true>("BitmapCardinality.Build", &["BITMAP_BUILD_CARDINALITY_AGG"]),
+    define::<{ Bits::And as usize }, true>("BitmapCardinality.And", &["BITMAP_AND_CARDINALITY_AGG"]),
+    define::<{ Bits::Or as usize }, true>("BitmapCardinality.Or", &["BITMAP_OR_CARDINALITY_AGG"]),
+    define::<{ Bits::Xor as usize }, true>("BitmapCardinality.Xor", &["BITMAP_XOR_CARDINALITY_AGG"]),
+];
+
+/// The parameters are constants, because a function pointer cannot capture values.
+const fn define<const BITS: usize, const COUNTS: bool>(
+    id: &'static str,
+    names: &'static [&'static str],
+) -> Definition {
+    let result = |ty: &Type| {
+        let is_taken = if Bits::ALL[BITS] == Bits::Build { *ty == Type::Int } else { ty.is_bitmap() };
+        is_taken.then(|| if COUNTS { Type::BigInt } else { Type::bitmap() })
+    };
+    Definition {
+        usage: if matches!(Bits::ALL[BITS], Bits::Build) { "(an INT)" } else { "(a BITMAP)" },
+        growth: Growth::Always,
+        retraction: match Bits::ALL[BITS] {
+            Bits::Build if COUNTS => Retraction::BySet(|_| Ok(Box::new(DistinctCount { is_nullable: true }))),
+            Bits::Xor => Retraction::Same,
+            _ => Retraction::Replay(Kept::Distinct),
+        },
+        ..Definition::new(id, names, result, |_| {
+            Ok(Box::new(Bitmaps { bits: Bits::ALL[BITS], counts: COUNTS }))
+        })
+    }
+}
+
+/// How a bitmap takes in a row.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Bits {
+    /// It adds an INT.
+    Build,
+    And,
+    Or,
+    Xor,
+}
+
+impl Bits {
+    const ALL: [Bits; 4] = [Bits::Build, Bits::And, Bits::Or, Bits::Xor];
+}
 
 const ROWS: usize = 0;
 const LENGTH: usize = 8;

@@ -1,11 +1,104 @@
 //! Aggregates whose result has all their values.
 
 use flott_schema::{Error, Result};
+use flott_types::Type;
 
 use super::bag::{self, Bag};
 use super::words::{add_i64, i64_at, set_size, size_at};
 use crate::aggregate::Aggregate;
+use crate::aggregate::arguments::Packed::{self, Argument, Scalar, Text, UnlessNull};
+use crate::aggregate::arguments::field;
+use crate::aggregate::function::{Definition, Empty, Growth, Kept, Retraction};
 use crate::row::token::{NULL, pairs, put_bytes, put_int, take_bytes, take_int};
+
+pub const FUNCTIONS: &[Definition] = &[LISTAGG, ARRAY_AGG, COLLECT, JSON_ARRAYAGG, JSON_OBJECTAGG];
+
+/// Of a ROW of the text and the separator before it.
+const LISTAGG: Definition = Definition {
+    usage: "(text) or (text, 'separator')",
+    pack: |written, _| {
+        let separator = match written {
+            [_] => Text(","),
+            [_, separator] if separator.is_string_literal => Argument(1),
+            _ => return None,
+        };
+        (written[0].ty == Type::String)
+            .then(|| UnlessNull(0, Scalar("ROW", vec![Argument(0), separator]).into()))
+    },
+    is_ordered: true,
+    growth: Growth::Always,
+    retraction: Retraction::Replay(Kept::All),
+    ..Definition::new("ListAgg", &["LISTAGG"], text, |_| Ok(Box::new(Joined { is_json: false })))
+};
+
+/// Of a ROW of the item, so that an item can be NULL.
+const ARRAY_AGG: Definition = Definition {
+    id: "ArrayAgg",
+    names: &["ARRAY_AGG"],
+    usage: "",
+    pack: |written, ignores_nulls| {
+        let [_] = written else { return None };
+        let item = Scalar("ROW", vec![Argument(0)]);
+        Some(if ignores_nulls { UnlessNull(0, item.into()) } else { item })
+    },
+    has_null_treatment: true,
+    result: |row| field(row, 0).map(|item| Type::Array(item.into())),
+    open: |_| Ok(Box::new(Array)),
+    ..LISTAGG
+};
+
+const COLLECT: Definition = Definition {
+    empty: Empty::Map,
+    is_ordered: true,
+    growth: Growth::Always,
+    ..Definition::new(
+        "Collect",
+        &["COLLECT"],
+        |ty| (*ty != Type::Null).then(|| Type::Map(ty.clone().into(), Type::Int.into())),
+        |_| Ok(Box::new(Collect)),
+    )
+};
+
+/// Of JSON text. The parser appends an argument to both JSON functions: whether NULL values are absent.
+const JSON_ARRAYAGG: Definition = Definition {
+    id: "JsonArrayAgg",
+    names: &["JSON_ARRAYAGG"],
+    usage: "(value)",
+    pack: |written, _| {
+        let [_, is_absent] = written else { return None };
+        Some(if is_absent.is_true { json(0) } else { json_or_null(0) })
+    },
+    empty: Empty::Text("[]"),
+    open: |_| Ok(Box::new(Joined { is_json: true })),
+    ..LISTAGG
+};
+
+/// Of a ROW of the JSON texts of key and value.
+const JSON_OBJECTAGG: Definition = Definition {
+    usage: "(KEY text VALUE value)",
+    pack: |written, _| {
+        let [key, _, is_absent] = written else { return None };
+        let member = Scalar("ROW", vec![json(0), json_or_null(1)]);
+        (key.ty == Type::String)
+            .then(|| if is_absent.is_true { UnlessNull(1, member.into()) } else { member })
+    },
+    empty: Empty::Text("{}"),
+    growth: Growth::Always,
+    retraction: Retraction::Replay(Kept::All),
+    ..Definition::new("JsonObjectAgg", &["JSON_OBJECTAGG"], text, |_| Ok(Box::new(JsonObject)))
+};
+
+fn text(_argument: &Type) -> Option<Type> {
+    Some(Type::String)
+}
+
+fn json(argument: usize) -> Packed {
+    Scalar("JSON_STRING", vec![Argument(argument)])
+}
+
+fn json_or_null(argument: usize) -> Packed {
+    Scalar("COALESCE", vec![json(argument), Text("null")])
+}
 
 /// Characters of a key that an error shows.
 const SHOWN_MAX: usize = 100;

@@ -1,13 +1,14 @@
-//! The code and the state of each aggregate function. The layouts of the states are frozen.
+//! The definition, the code and the state of each aggregate function. The layouts of the states are frozen.
 //!
-//! A new function is a name and a type in [`super::Function`], and an [`super::Aggregate`] that [`open`] chooses.
+//! A new function is a file with its [`super::Definition`] and its [`super::Aggregate`], and a line in `registry.rs`.
 
 mod bag;
 mod bitmap;
-mod choice;
+mod hash;
 mod lists;
 mod numbers;
 mod percentile;
+mod registry;
 mod sketch;
 mod spread;
 #[cfg(test)]
@@ -16,5 +17,5 @@ mod user;
 mod values;
 mod words;
 
-pub use choice::open;
-pub(super) use choice::open_merging;
+pub use registry::open;
+pub(super) use registry::open_merging;

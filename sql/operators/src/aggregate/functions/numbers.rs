@@ -7,9 +7,42 @@ use flott_types::Type;
 
 use super::bag::{self, Bag};
 use super::words::{add_i64, i64_at, i128_at, set_i128};
+use crate::aggregate::function::{Definition, Empty, Growth, Kept, Retraction};
 use crate::aggregate::{Aggregate, Call, Function, overflow, put_number};
 use crate::row::token::{NULL, put_int, take_bytes, take_int, take_wide};
 use crate::row::{Values, float_of};
+
+pub const COUNT: Definition = Definition {
+    empty: Empty::Zero,
+    distinct: Some(|_| Ok(Box::new(DistinctCount { is_nullable: false }))),
+    ..Definition::new("Count", &["COUNT"], |_| Some(Type::BigInt), |_| Ok(Box::new(Count)))
+};
+pub const SUM: Definition = Definition {
+    distinct: Some(|call| Ok(Box::new(DistinctSum(Sum::new(call))))),
+    ..Definition::new("Sum", &["SUM"], |ty| widened(ty, 0), |call| Ok(Box::new(Sum::new(call))))
+};
+pub const AVG: Definition = Definition { id: "Avg", names: &["AVG"], result: |ty| widened(ty, 6), ..SUM };
+pub const MIN: Definition = Definition {
+    growth: Growth::WithRetractions,
+    retraction: Retraction::Replay(Kept::Distinct),
+    ..Definition::new(
+        "Min",
+        &["MIN"],
+        |ty| (!ty.is_nested()).then(|| ty.clone()),
+        |call| Ok(Box::new(Extreme::new(call))),
+    )
+};
+pub const MAX: Definition = Definition { id: "Max", names: &["MAX"], ..MIN };
+pub const FUNCTIONS: &[Definition] =
+    &[Definition { id: "Sum0", names: &["$SUM0"], empty: Empty::Zero, ..SUM }];
+
+/// The type of a sum or a mean.
+fn widened(argument: &Type, scale_min: u8) -> Option<Type> {
+    match argument {
+        Type::Decimal(_, scale) => Some(Type::Decimal(38, scale_min.max(*scale))),
+        ty => ty.is_numeric().then(|| ty.clone()),
+    }
+}
 
 pub struct Count;
 
@@ -100,7 +133,7 @@ impl Aggregate for Sum {
     fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
         let (count, number) = match state.is_empty() {
             false => (i64_at(state, 0), i128_at(state, 8)),
-            true if self.call.function == Function::Sum0 => (1, 0),
+            true if self.call.function.definition().empty == Empty::Zero => (1, 0),
             true => {
                 to.push(NULL);
                 return Ok(());

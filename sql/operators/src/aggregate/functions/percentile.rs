@@ -13,9 +13,40 @@ use flott_types::Type;
 
 use super::lists::fields;
 use super::words::{i64_at, set_i64, set_size, size_at};
+use crate::aggregate::arguments::{Packed, Written, field};
+use crate::aggregate::function::{Definition, Growth};
 use crate::aggregate::{Aggregate, Call};
 use crate::row::token::{NULL, put_int, take_int, take_null};
 use crate::row::{Values, float_of};
+
+pub const FUNCTIONS: &[Definition] = &[Definition {
+    usage: "(number, percentage or ARRAY of percentages), and optionally a whole frequency",
+    pack,
+    growth: Growth::Always,
+    ..Definition::new(
+        "Percentile",
+        &["PERCENTILE"],
+        |row| field(row, 2),
+        |call| Ok(Box::new(Percentile::new(call))),
+    )
+}];
+
+/// A ROW of a DOUBLE, its frequency, and a percentage or an array of them.
+fn pack(written: &[Written], _ignores_nulls: bool) -> Option<Packed> {
+    let [value, percentages, frequency @ ..] = written else { return None };
+    let percentages = match &percentages.ty {
+        Type::Array(item) if item.is_numeric() => Type::Array(Type::Double.into()),
+        ty if ty.is_numeric() => Type::Double,
+        _ => return None,
+    };
+    let frequency = match frequency {
+        [] => Packed::BigInt(1),
+        [frequency] if frequency.ty.is_integer() => Packed::Cast(2, Type::BigInt),
+        _ => return None,
+    };
+    let fields = vec![Packed::Cast(0, Type::Double), frequency, Packed::Cast(1, percentages)];
+    value.ty.is_numeric().then_some(Packed::Scalar("ROW", fields))
+}
 
 const ENTRY: usize = 16;
 /// Up to this length, the last run takes a value in place.

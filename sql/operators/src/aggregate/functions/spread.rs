@@ -5,23 +5,40 @@ use smallvec::SmallVec;
 use flott_schema::Result;
 use flott_types::Type;
 
+use super::numbers::AVG;
 use super::words::{add_i64, f64_at, i64_at, set_f64, set_i64};
-use crate::aggregate::{Aggregate, Call, Function, overflow, put_number};
+use crate::aggregate::function::{Definition, Retraction};
+use crate::aggregate::{Aggregate, Call, overflow, put_number};
 use crate::row::token::{NULL, put_int, take_int, take_wide};
 use crate::row::{Values, float_of};
+
+pub const FUNCTIONS: &[Definition] = &[
+    VAR_POP,
+    Definition { id: "VarSamp", names: &["VAR_SAMP", "VARIANCE"], ..VAR_POP },
+    Definition { id: "StddevPop", names: &["STDDEV_POP"], ..VAR_POP },
+    Definition { id: "StddevSamp", names: &["STDDEV_SAMP", "STDDEV"], ..VAR_POP },
+];
+
+const VAR_POP: Definition = Definition {
+    retraction: Retraction::By(|call| Ok(Box::new(ExactSpread(call.clone())))),
+    ..Definition::new("VarPop", &["VAR_POP"], AVG.result, |call| match call.argument_type {
+        Type::Float | Type::Double => Ok(Box::new(FloatSpread(call.clone()))),
+        _ => Ok(Box::new(ExactSpread(call.clone()))),
+    })
+};
 
 /// Larger values count as infinite, so that no sum of squares overflows.
 const VALUE_MAX: f64 = 1e134;
 
 /// `squares` is the sum of the squared distances from the mean.
 fn put_spread(call: &Call, count: i64, squares: f64, to: &mut Vec<u8>) -> Result<()> {
-    let divisor = count - i64::from(matches!(call.function, Function::VarSamp | Function::StddevSamp));
+    let divisor = count - i64::from(call.function.name().ends_with("_SAMP"));
     if divisor <= 0 {
         to.push(NULL);
         return Ok(());
     }
     let variance = squares / divisor as f64;
-    let is_root = matches!(call.function, Function::StddevPop | Function::StddevSamp);
+    let is_root = call.function.name().starts_with("STDDEV");
     let spread = if is_root { variance.sqrt() } else { variance };
     let number = match call.argument_type {
         Type::Double | Type::Float => {

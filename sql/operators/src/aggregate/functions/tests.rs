@@ -3,14 +3,18 @@
 use flott_dataflow::element::{MAX_WATERMARK, Signal};
 use flott_types::{Column, Type};
 
+use super::hash::xxh64;
 use super::open;
-use super::sketch::xxh64;
 use crate::aggregate::{Call, Function, Group};
 use crate::row::token::{NULL, put_int, take_int};
 use crate::row::{Values, float_of};
 use crate::state::{Emit, Ttl};
 use crate::testing::{BACKENDS, Driven, Random, Table};
 use crate::window::{Grid, Sessions, Shift, Sliced};
+
+fn named(name: &str) -> Function {
+    Function::named(name).unwrap()
+}
 
 fn call(function: Function, argument_type: Type) -> Call {
     Call { function, argument: Some(1), argument_type, is_distinct: false, filter: None, text: String::new() }
@@ -43,20 +47,20 @@ fn random_additions_retractions_and_merges_give_the_naive_results() {
     let plain = |value| encoded(&[value]);
     let of = |function| call(function, Type::BigInt);
     let cases: [Case; 7] = [
-        (of(Function::FirstValue), plain, |all| encoded(&all[..1])),
-        (of(Function::LastValue), plain, |all| encoded(&all[all.len() - 1..])),
-        (of(Function::VarPop), plain, |all| encoded(&[variance(all)])),
+        (of(named("FIRST_VALUE")), plain, |all| encoded(&all[..1])),
+        (of(named("LAST_VALUE")), plain, |all| encoded(&all[all.len() - 1..])),
+        (of(named("VAR_POP")), plain, |all| encoded(&[variance(all)])),
         (of(Function::Min), plain, |all| encoded(&sorted(all, false)[..1])),
         (Call { is_distinct: true, ..of(Function::Sum) }, plain, |all| {
             encoded(&[sorted(all, true).iter().sum()])
         }),
         (
-            call(Function::ArrayAgg, row_of(&[Type::BigInt])),
+            call(named("ARRAY_AGG"), row_of(&[Type::BigInt])),
             |value| encoded(&[1, value]),
             |all| encoded(&[&[all.len() as i64], all].concat()),
         ),
         (
-            call(Function::Percentile, row_of(&[Type::Double, Type::BigInt, Type::Double])),
+            call(named("PERCENTILE"), row_of(&[Type::Double, Type::BigInt, Type::Double])),
             |value| encoded(&[1, Values::of_float(value as f64), 1, Values::of_float(0.5)]),
             |all| {
                 let all = sorted(all, false);
@@ -93,7 +97,7 @@ fn random_additions_retractions_and_merges_give_the_naive_results() {
 
 #[test]
 fn a_retracted_outlier_leaves_no_trace_in_a_variance() {
-    let (aggregate, mut state) = (open(&call(Function::VarSamp, Type::Double), true).unwrap(), Vec::new());
+    let (aggregate, mut state) = (open(&call(named("VAR_SAMP"), Type::Double), true).unwrap(), Vec::new());
     let (encode, mut result) = (|value| encoded(&[Values::of_float(value)]), Vec::new());
     for value in [1e9 + 1.0, 1.234_567e30, f64::NAN, 1e9 + 2.0, 1e9 + 3.0] {
         aggregate.add(&mut state, &encode(value)).unwrap();
@@ -108,7 +112,7 @@ fn a_retracted_outlier_leaves_no_trace_in_a_variance() {
 #[test]
 fn estimates_are_within_three_percent() {
     assert_eq!(xxh64(b"", 0), 0xef46_db37_51d8_e999);
-    let aggregate = open(&call(Function::ApproxCountDistinct, Type::BigInt), false).unwrap();
+    let aggregate = open(&call(named("APPROX_COUNT_DISTINCT"), Type::BigInt), false).unwrap();
     let mut state = Vec::new();
     for count in 1..=100_000 {
         aggregate.add(&mut state, &encoded(&[count])).unwrap();
@@ -121,7 +125,7 @@ fn estimates_are_within_three_percent() {
 }
 
 fn ends() -> Vec<Call> {
-    [Function::FirstValue, Function::LastValue].map(|function| call(function, Type::BigInt)).into()
+    [named("FIRST_VALUE"), named("LAST_VALUE")].map(|function| call(function, Type::BigInt)).into()
 }
 
 #[test]

@@ -11,13 +11,17 @@ use arrow_select::filter::filter;
 use flott_dataflow::columnar::RowKind;
 use flott_schema::{Error, Result};
 use flott_types::Type;
-use flott_udf::{Aggregator, Function};
+use flott_udf::Aggregator;
 
 use super::lists::fields;
 use crate::aggregate::contract::check_size;
-use crate::aggregate::{Aggregate, Rows};
+use crate::aggregate::{Aggregate, Call, Definition, Function, Rows};
 use crate::row::token::put_bytes;
 use crate::row::{Encoder, Output, arrow_error, is_added};
+
+/// What all users' functions share. Each has its own name and types.
+pub const USER: Definition =
+    Definition { is_ordered: true, ..Definition::new("User", &[], |_| None, User::open) };
 
 pub struct User {
     aggregator: RefCell<Box<dyn Aggregator>>,
@@ -25,9 +29,12 @@ pub struct User {
 }
 
 impl User {
-    pub fn open(function: &Function) -> Result<Self> {
-        let parameters = function.definition().parameters.clone();
-        Ok(User { aggregator: RefCell::new(function.aggregator()?), parameters })
+    fn open(call: &Call) -> Result<Box<dyn Aggregate>> {
+        let Function::User(user) = call.function else {
+            return Err(Error::internal("it is no user's aggregate"));
+        };
+        let parameters = user.0.definition().parameters.clone();
+        Ok(Box::new(User { aggregator: RefCell::new(user.0.aggregator()?), parameters }))
     }
 
     fn change(&self, state: &mut Vec<u8>, values: &[&[u8]], retracts: Option<&BooleanBuffer>) -> Result<()> {

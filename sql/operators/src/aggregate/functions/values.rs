@@ -1,10 +1,44 @@
 //! Aggregates that keep values: the first, the last, or all for another aggregate.
 
 use flott_schema::{Error, Result};
+use flott_types::Type;
 
 use super::bag::{self, Bag};
-use crate::aggregate::{Aggregate, Function};
+use crate::aggregate::Aggregate;
+use crate::aggregate::function::{Definition, Growth, Kept, Retraction};
 use crate::row::token::NULL;
+
+pub const FUNCTIONS: &[Definition] = &[
+    Definition {
+        is_ordered: true,
+        growth: Growth::WithRetractions,
+        retraction: Retraction::By(|_| Ok(Box::new(Ends(Which::First)))),
+        ..Definition::new("FirstValue", &["FIRST_VALUE"], same, |_| Ok(Box::new(One(Which::First))))
+    },
+    Definition {
+        is_ordered: true,
+        growth: Growth::WithRetractions,
+        retraction: Retraction::By(|_| Ok(Box::new(Ends(Which::Last)))),
+        ..Definition::new("LastValue", &["LAST_VALUE"], same, |_| Ok(Box::new(One(Which::Last))))
+    },
+    Definition {
+        growth: Growth::WithRetractions,
+        retraction: Retraction::By(|_| Ok(Box::new(Ends(Which::Single)))),
+        ..Definition::new("SingleValue", &["SINGLE_VALUE"], same, |_| Ok(Box::new(One(Which::Single))))
+    },
+];
+
+fn same(argument: &Type) -> Option<Type> {
+    Some(argument.clone())
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Which {
+    First,
+    Last,
+    /// Fails for more than one row.
+    Single,
+}
 
 /// Values that another aggregate gets in one call.
 const REPLAYED_MAX: usize = 4096;
@@ -14,15 +48,15 @@ fn not_single() -> Error {
 }
 
 /// `FIRST_VALUE`, `LAST_VALUE` or `SINGLE_VALUE` of inserts. The state is the value.
-pub struct One(pub Function);
+struct One(Which);
 
 impl Aggregate for One {
     #[inline]
     fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
         match self.0 {
             _ if state.is_empty() => {}
-            Function::FirstValue => return Ok(()),
-            Function::SingleValue => return Err(not_single()),
+            Which::First => return Ok(()),
+            Which::Single => return Err(not_single()),
             _ => state.clear(),
         }
         state.extend_from_slice(value);
@@ -40,7 +74,7 @@ impl Aggregate for One {
 }
 
 /// The same over retractions. The state is a queued bag.
-pub struct Ends(pub Function);
+struct Ends(Which);
 
 impl Aggregate for Ends {
     fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
@@ -57,19 +91,13 @@ impl Aggregate for Ends {
     }
 
     fn result(&self, state: &[u8], to: &mut Vec<u8>) -> Result<()> {
-        if self.0 == Function::SingleValue && bag::has_several(state) {
+        if self.0 == Which::Single && bag::has_several(state) {
             return Err(not_single());
         }
-        let value = if self.0 == Function::LastValue { bag::last(state) } else { bag::first(state) };
+        let value = if self.0 == Which::Last { bag::last(state) } else { bag::first(state) };
         to.extend_from_slice(value.unwrap_or(&[NULL]));
         Ok(())
     }
-}
-
-#[derive(Clone, Copy)]
-pub enum Kept {
-    All,
-    Distinct,
 }
 
 /// Keeps a bag of values, and gives them to an aggregate of inserts for each result.

@@ -4,7 +4,7 @@ use arrow_array::{make_array, new_null_array};
 use flott_expr::Expr;
 use flott_schema::{Error, Result};
 use flott_syntax::located;
-use flott_table::aggregate::Function;
+use flott_table::aggregate::{Empty, Function};
 
 use super::outer::{Key, Lifted, NULL_SAFE, Outer, Parameters, computed, equal, shifted};
 use crate::exprs::{ExprExt, intern};
@@ -21,13 +21,10 @@ fn like(original: &Rel, rel: Rel) -> Rel {
 /// Aggregates after an outer join with their groups: without a group, each has its result for no rows.
 pub fn or_of_no_rows(results: Vec<Expr>, calls: &[Aggregate]) -> Result<Vec<Expr>> {
     let one = |(result, call): (Expr, &Aggregate)| {
-        let of_no_rows = match call.function {
-            Function::Count | Function::ApproxCountDistinct | Function::Sum0 => {
-                Expr::bigint(0).cast(&call.ty)?
-            }
-            Function::JsonArrayAgg => Expr::string("[]"),
-            Function::JsonObjectAgg => Expr::string("{}"),
-            Function::Collect => {
+        let of_no_rows = match call.function.definition().empty {
+            Empty::Zero => Expr::bigint(0).cast(&call.ty)?,
+            Empty::Text(text) => Expr::string(text),
+            Empty::Map => {
                 let empty = new_null_array(&call.ty.arrow(), 1).to_data().into_builder().nulls(None).build();
                 Expr::literal(
                     make_array(empty.map_err(|error| Error::internal(error.to_string()))?),
@@ -35,13 +32,13 @@ pub fn or_of_no_rows(results: Vec<Expr>, calls: &[Aggregate]) -> Result<Vec<Expr
                 )
             }
             // Only its code knows that result.
-            Function::User(_) => {
+            Empty::Null if matches!(call.function, Function::User(_)) => {
                 return Err(Error::user(format!(
                     "the user's aggregate '{}' in a correlated subquery is not supported; join a GROUP BY instead",
                     call.function.name()
                 )));
             }
-            _ => return Ok(result),
+            Empty::Null => return Ok(result),
         };
         Expr::call("COALESCE", vec![result, of_no_rows])
     };
