@@ -32,6 +32,7 @@ pub mod commands;
 mod control;
 mod embedded;
 mod environment;
+mod error_json;
 mod execute;
 mod interrupt;
 mod known;
@@ -142,6 +143,7 @@ pub mod internal {
 
     pub use crate::allocator::start_small;
     pub use crate::control::JobControl;
+    pub use crate::error_json::report_as_json;
     pub use crate::execute::{Launch, PreparedJob};
     pub use crate::restarts::advise_flag_only;
     pub use crate::role::ProcessRole;

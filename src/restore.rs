@@ -14,7 +14,7 @@ use flott_schema::config::options::{
 };
 use flott_schema::graph::{JobGraph, OperatorSpec};
 use flott_schema::snapshot::{MANIFEST_FILE, Manifest, RestoreFrom};
-use flott_schema::{Error, Result, fitting, uids};
+use flott_schema::{Error, ErrorCode, Result, fitting, uids};
 use flott_state::RestorePlan;
 use flott_storage::{Storage, manifest};
 use serde::{Deserialize, Serialize};
@@ -178,7 +178,8 @@ fn refused(mut reasons: Vec<String>) -> Result<()> {
     Err(Error::bad_input(format!(
         "the job cannot take over the state: {}{more}. `flott run -s PATH --plan` shows all of it",
         reasons.join("; ")
-    )))
+    ))
+    .with_code(ErrorCode::IncompatibleState))
 }
 
 #[cfg(test)]

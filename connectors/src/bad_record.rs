@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use flott_dataflow::context::{OperatorMetrics, count};
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 
 /// Maximum characters of a bad record shown in an error.
 const EXCERPT_CHARS: usize = 200;
@@ -72,7 +72,7 @@ impl Place<'_> {
             (None, Some(offset)) => format!("{}: byte {offset}", self.origin),
             (None, None) => self.origin.to_string(),
         };
-        Error::bad_input(what).at(place)
+        Error::bad_input(what).with_code(ErrorCode::BadRecord).about(self.origin).at(place)
     }
 }
 

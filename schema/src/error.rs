@@ -7,7 +7,7 @@ use std::fmt;
 use crate::config::ConfigError;
 pub use crate::error_code::ErrorCode;
 
-/// An error's data by name: `code`, and where known `subject`, `remedy`, `suggestion`, `expected` and `table`.
+/// An error's data by name: `code`, and where known `subject`, `remedy`, `suggestion`, `typo`, `expected` and `table`.
 pub type Labels = BTreeMap<String, String>;
 
 /// A longer label is left out when an error leaves its process. The message still has its text.

@@ -69,6 +69,7 @@ codes! {
     TlsFailed "tls-failed" "The TLS handshake failed, or a certificate is refused."
     ClusterUnavailable "cluster-unavailable" "No coordinator answers, or there is no leader."
     UnknownJob "unknown-job" "The cluster has no such job."
+    Timeout "timeout" "A statement or command took longer than its limit."
     NoSavepointDirectory "no-savepoint-directory" "Neither the command nor the job names a folder for savepoints."
     NoEffect "no-effect" "A statement, option or setting is accepted and ignored."
     UnboundedState "unbounded-state" "The state of a query can grow without end."

@@ -13,7 +13,7 @@ mod report;
 
 use std::collections::BTreeMap;
 
-use flott_schema::Result;
+use flott_schema::{ErrorCode, Result};
 
 use self::finding::{Finding, Kind};
 use self::rehearsal::Rehearsal;
@@ -35,12 +35,9 @@ pub struct Check<'a> {
 }
 
 fn unknown_names(findings: &[Finding]) -> usize {
-    let is_of_object = |finding: &&Finding| {
-        ["table or view", "function", "catalog", "database"]
-            .iter()
-            .any(|what| finding.message.starts_with(&format!("unknown {what}")))
-    };
-    findings.iter().filter(is_of_object).count()
+    use ErrorCode::{UnknownCatalog, UnknownDatabase, UnknownFunction, UnknownTable};
+    let codes = [UnknownTable, UnknownFunction, UnknownCatalog, UnknownDatabase].map(ErrorCode::name);
+    findings.iter().filter(|finding| codes.contains(&finding.code)).count()
 }
 
 impl Check<'_> {
@@ -74,7 +71,7 @@ impl Check<'_> {
                 if unknown_names(&continued) < unknown_names(&own) {
                     let text = "this file was checked as a sequel to those before it; run it with -i or -f for those";
                     own = continued;
-                    own.push(Finding::new(Kind::Sequel, text, (&file.name, 1, 1)));
+                    own.push(Finding::new(Kind::Sequel, &ErrorCode::Caution.error(text), (&file.name, 1, 1)));
                 }
             }
             findings.extend(own.into_iter().chain(alone.unused_tables()));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flott_hosts::local_path;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::Ident;
 use flott_types::connector::TableConnector;
 
@@ -57,22 +57,27 @@ impl Jars {
     }
 
     /// Returns a warning if the jar is not needed.
-    pub fn add(&mut self, path: &str, connectors: &[Arc<dyn TableConnector>]) -> Result<Option<String>> {
+    pub fn add(&mut self, path: &str, connectors: &[Arc<dyn TableConnector>]) -> Result<Option<Error>> {
         let file = file_name(path);
         let warning = match local_path(path) {
-            _ if is_built_in(file, connectors) && is_needless(path) => {
-                Some(format!("ADD JAR has no effect: what {file} provides is built in"))
-            }
+            _ if is_built_in(file, connectors) && is_needless(path) => Some(
+                ErrorCode::NoEffect.error(format!("ADD JAR has no effect: what {file} provides is built in")),
+            ),
             _ if is_needless(path) => {
                 let names: Vec<_> = connectors.iter().map(|connector| connector.name()).collect();
-                return Err(Error::user(format!(
-                    "cannot load {file}: connectors from jars are not supported; \
-                    remove the statement if the script needs only these connectors: {}",
-                    names.join(", ")
-                )));
+                return Err(ErrorCode::Unsupported
+                    .error(format!("cannot load {file}: connectors from jars are not supported"))
+                    .with_remedy(format!(
+                        "remove the statement if the script needs only these connectors: {}",
+                        names.join(", ")
+                    )));
             }
             Ok(_) => None,
-            Err(error) => return Err(Error::user(format!("cannot load {file}: {}", error.message()))),
+            Err(error) => {
+                return Err(error
+                    .reworded(format!("cannot load {file}: {}", error.message()))
+                    .with_kind(flott_schema::ErrorKind::UserCode));
+            }
         };
         if !self.added.iter().any(|added| added == path) {
             self.added.push(path.into());
@@ -82,11 +87,13 @@ impl Jars {
     }
 
     /// Returns a warning if the jar was not in use.
-    pub fn remove(&mut self, path: &str) -> Option<String> {
+    pub fn remove(&mut self, path: &str) -> Option<Error> {
         let was_loaded = self.added.iter().any(|added| added == path) && !is_needless(path);
         self.added.retain(|added| added != path);
         self.functions.set_jars(&self.added);
-        (!was_loaded).then(|| format!("REMOVE JAR has no effect: {} was not loaded", file_name(path)))
+        (!was_loaded).then(|| {
+            ErrorCode::NoEffect.error(format!("REMOVE JAR has no effect: {} was not loaded", file_name(path)))
+        })
     }
 
     pub fn shown(&self) -> impl Iterator<Item = String> {
@@ -94,17 +101,19 @@ impl Jars {
     }
 
     /// Returns a warning, unless it is the module of the built-in functions.
-    pub fn load(&mut self, Ident { value: name, .. }: &Ident) -> Result<Option<String>> {
+    pub fn load(&mut self, Ident { value: name, .. }: &Ident) -> Result<Option<Error>> {
         if ![CORE, "hive"].contains(&name.as_str()) {
-            return Err(Error::user(format!(
-                "cannot load the module `{name}`: modules are not supported; register its functions with CREATE FUNCTION"
-            )));
+            return Err(ErrorCode::Unsupported
+                .error(format!("cannot load the module `{name}`: modules are not supported"))
+                .with_remedy("register its functions with CREATE FUNCTION"));
         }
         if self.modules.iter().all(|(loaded, _)| loaded != name) {
             self.modules.push((name.clone(), true));
         }
-        Ok((name != CORE)
-            .then(|| format!("LOAD MODULE {name} has no effect: its functions are not available")))
+        Ok((name != CORE).then(|| {
+            ErrorCode::NoEffect
+                .error(format!("LOAD MODULE {name} has no effect: its functions are not available"))
+        }))
     }
 
     fn position(&self, name: &str) -> Result<usize> {

@@ -12,7 +12,7 @@ use flott_planner::{
 };
 use flott_schema::config::options::RECOVERY_IGNORE_UNCLAIMED;
 use flott_schema::snapshot::{MANIFEST_FILE, Manifest};
-use flott_schema::{Context, Error, Result, fitting, uids};
+use flott_schema::{Context, Error, ErrorCode, Result, fitting, uids};
 
 use crate::remote::RemoteSink;
 use crate::settings::Resolved;
@@ -202,7 +202,7 @@ impl Restore {
             return Err(Error::configuration(format!(
                 "{what}: {}. EXPLAIN RESTORE FROM '{path}' before the statement shows what becomes of each state",
                 refused.join(". ")
-            )));
+            )).with_code(ErrorCode::IncompatibleState));
         }
         if self.verdicts.iter().any(|one| one.fate == Fate::Dropped) {
             // Each state that this lets the engine drop has been judged.

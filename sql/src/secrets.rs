@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use flott_schema::config::{MASKED, masked_value};
-use flott_schema::{Error, Result};
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::{is_secret_option, mask_options};
 use flott_types::options::OptionSpec;
 
@@ -75,7 +75,8 @@ pub fn expand(key: &str, value: &str) -> Result<String> {
         } else if let Some(opening) = opening
             && let Some((name, after)) = from[opening.len()..].split_once('}')
         {
-            filled += &look_up(opening, name).map_err(|why| Error::user(format!("option '{key}': {why}")))?;
+            filled += &look_up(opening, name)
+                .map_err(|why| ErrorCode::MissingSecret.error(format!("option '{key}': {why}")).about(key))?;
             rest = after;
         } else {
             filled.push_str("${");

@@ -6,7 +6,7 @@ use flott_dataflow::columnar::ROWS_MAX;
 use flott_dataflow::program::RuntimeMode;
 use flott_planner::PlannerSettings;
 use flott_schema::config::{Configuration, options};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 
 const BATCH_SIZE: &str = "table.exec.batch-size";
 const DEFAULT_BATCH_SIZE: usize = 4096;
@@ -68,22 +68,23 @@ fn is_same(one: &str, other: &str) -> bool {
 }
 
 /// Says so if a valid setting is ignored.
-pub fn warning(key: &str, value: &str) -> Option<String> {
+pub fn warning(key: &str, value: &str) -> Option<Error> {
     let (written, key) = (key, current(key));
+    let ignored =
+        |rest: &str| ErrorCode::NoEffect.error(format!("{written} has no effect{rest}")).about(written);
     if key.starts_with(CATALOG_STORE) || flott_hosts::Settings::default().set(key, value).unwrap_or(true) {
         return None;
     }
     if key == DIALECT && value.eq_ignore_ascii_case("hive") {
-        return Some(format!("{written} has no effect on queries: they are read in Flink's own dialect"));
+        return Some(ignored(" on queries").with_remedy_after_colon("they are read in Flink's own dialect"));
     }
     if key.starts_with("table.") && key != DML_SYNC {
-        return PlannerSettings::without_effect(key, value)
-            .map(|reason| format!("{written} has no effect: {reason}"));
+        return PlannerSettings::without_effect(key, value).map(|reason| ignored(&format!(": {reason}")));
     }
     let mut alone = Configuration::new();
     alone.set(key, value).ok()?;
     if let Some(option) = flott_schema::config::misspelt_option(key).filter(|_| !storage::is_key(key)) {
-        return Some(format!("{written} has no effect; did you mean {option}?"));
+        return Some(ignored("").with_remedy(format!("did you mean {option}?")));
     }
     let reason = match key {
         DML_SYNC => "the shell waits for each INSERT unless it was started with -d",
@@ -92,7 +93,7 @@ pub fn warning(key: &str, value: &str) -> Option<String> {
         _ if alone.ineffective_keys().next().is_some() => "Flott ignores this key of Flink",
         _ => alone.keys_without_effect().next()?.1,
     };
-    Some(format!("{written} has no effect: {reason}"))
+    Some(ignored(&format!(": {reason}")))
 }
 
 impl Settings {
@@ -123,7 +124,10 @@ impl Settings {
                     && !flott_schema::config::is_known_key(current(key)) =>
             {
                 let near = flott_schema::config::nearest_known_key(key);
-                return Err(Error::user(format!("'{key}' is not set; did you mean '{near}'?")));
+                return Err(ErrorCode::UnknownOption
+                    .error(format!("'{key}' is not set"))
+                    .about(key)
+                    .suggesting(Some(near), ""));
             }
             _ => {}
         }

@@ -176,7 +176,7 @@ pub unsafe fn main_with(arguments: &[OsString]) -> ExitCode {
     if arguments.check {
         return match on_large_stack(|| arguments.check(&matches)) {
             Ok(has_obstacles) => ExitCode::from(u8::from(has_obstacles)),
-            Err(error) => failure(&error, true),
+            Err(error) => arguments.failure(&error, true),
         };
     }
     let printer =
@@ -205,7 +205,7 @@ pub unsafe fn main_with(arguments: &[OsString]) -> ExitCode {
     };
     let Err(error) = run() else { return ExitCode::SUCCESS };
     // `flott sql | head` ends silently, but not with success: later statements did not run.
-    failure(&error, !lock(&printer).is_closed)
+    arguments.failure(&error, !lock(&printer).is_closed)
 }
 
 pub(crate) fn failure(error: &Error, is_reported: bool) -> ExitCode {
@@ -230,6 +230,14 @@ pub(crate) fn read(path: &Path) -> Script {
 }
 
 impl Arguments {
+    fn failure(&self, error: &Error, is_reported: bool) -> ExitCode {
+        let code = failure(error, is_reported);
+        if is_reported && (self.json || matches!(self.output, Some(Format::Json))) {
+            flott::internal::report_as_json(error);
+        }
+        code
+    }
+
     fn cluster(&self) -> Result<Option<Addresses>> {
         let named = self.coordinator.as_deref().filter(|text| !text.trim().is_empty());
         if self.detached && named.is_none() && !is_submitting() {
@@ -257,8 +265,9 @@ impl Arguments {
         }
         let engine =
             session.settings.resolve().map_err(|error| error.with_kind(ErrorKind::Configuration))?.engine;
-        session
-            .warn(session.settings.initial.iter().filter_map(|(key, value)| settings::warning(key, value)));
+        session.warn_of(
+            session.settings.initial.iter().filter_map(|(key, value)| settings::warning(key, value)),
+        );
         let cluster = std::env::var(variables::SUBMIT).ok().and_then(|addresses| addresses.parse().ok());
         let secret = cluster.and_then(|addresses| known::property(&addresses, &engine));
         session.settings.initial.extend(secret.as_deref().map(split));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, StringViewArray};
 use flott_dataflow::columnar::ChangeBatch;
-use flott_schema::Result;
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::{Ident, ObjectName, Spanned};
 use flott_syntax::{ColumnKind, Listing, NameFilter, ObjectKind, located};
 use flott_types::catalog::Answer;
@@ -114,7 +114,12 @@ pub fn function(catalogs: &Catalogs, name: &ObjectName, output: &SharedOutput) -
         _ if is_built_in && name.0.len() == 1 => {
             vec![("is system function", "true".into()), ("is temporary", "false".into())]
         }
-        _ => return Err(refusal(name, format!("unknown function '{name}'; see SHOW FUNCTIONS"))),
+        _ => {
+            return Err(refusal(name, format!("unknown function '{name}'"))
+                .with_code(ErrorCode::UnknownFunction)
+                .about(name)
+                .with_remedy("see SHOW FUNCTIONS"));
+        }
     };
     let rows: Vec<Row> =
         facts.into_iter().map(|(name, value)| vec![Some(name.into()), Some(value)]).collect();

@@ -1,6 +1,6 @@
 //! Request errors and how to handle them.
 
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 use thiserror::Error as ThisError;
 
 /// A failed request.
@@ -69,14 +69,21 @@ impl ClientError {
 
     /// The error as job authors and the command line see it.
     pub fn into_error(self) -> Error {
-        let kind = match &self {
-            ClientError::Unreachable { .. }
-            | ClientError::Unavailable { .. }
-            | ClientError::Strange { .. } => ErrorKind::Io,
-            ClientError::Refused { status: 401 | 403, .. } => ErrorKind::Configuration,
-            ClientError::Refused { status: 500.., .. } => ErrorKind::Internal,
-            ClientError::Refused { .. } => ErrorKind::BadInput,
-        };
-        Error::new(kind, self.to_string())
+        let error = |kind| Error::new(kind, self.to_string());
+        match &self {
+            ClientError::Unreachable { addresses: address, .. }
+            | ClientError::Unavailable { address, .. } => {
+                error(ErrorKind::Io).with_code(ErrorCode::ClusterUnavailable).about(address)
+            }
+            ClientError::Strange { .. } => error(ErrorKind::Io),
+            ClientError::Refused { status: 401 | 403, .. } => {
+                error(ErrorKind::Configuration).with_code(ErrorCode::AccessDenied)
+            }
+            ClientError::Refused { status: 404, .. } => {
+                error(ErrorKind::BadInput).with_code(ErrorCode::NotFound)
+            }
+            ClientError::Refused { status: 500.., .. } => error(ErrorKind::Internal),
+            ClientError::Refused { .. } => error(ErrorKind::BadInput),
+        }
     }
 }

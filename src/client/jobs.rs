@@ -1,7 +1,7 @@
 //! Job lookup by id or id prefix.
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 
 use super::error::ClientError;
 use super::transport::Client;
@@ -69,7 +69,9 @@ fn find(text: &str, jobs: Vec<JobOverview>) -> Result<JobOverview> {
     let matching: Vec<&JobOverview> = jobs.iter().filter(|job| job.jid.starts_with(&wanted)).collect();
     match matching.as_slice() {
         [job] if !wanted.is_empty() => Ok((*job).clone()),
-        [] => Err(Error::bad_input(format!("there is no job {text}{}", advice(&wanted, text, &jobs)))),
+        [] => Err(Error::bad_input(format!("there is no job {text}{}", advice(&wanted, text, &jobs)))
+            .with_code(ErrorCode::UnknownJob)
+            .about(text)),
         several => {
             let named: Vec<String> = several.iter().take(NAMED_MAX).map(|job| described(job)).collect();
             let more = if several.len() > NAMED_MAX { ", .." } else { "" };

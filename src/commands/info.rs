@@ -40,8 +40,11 @@ impl Arguments {
         let client = self.connection.client()?;
         let id = client.find_job(&self.job)?.jid;
         if self.json {
-            let details: serde_json::Value =
+            let mut details: serde_json::Value =
                 client.get(&format!("/jobs/{id}")).map_err(|error| error.into_error())?;
+            if details["state"] == "FAILED" {
+                details["error"] = crate::error_json::to_json(&crate::submit::failure(&client, &id));
+            }
             println!("{}", serde_json::to_string_pretty(&details)?);
             return Ok(ExitCode::SUCCESS);
         }

@@ -155,6 +155,10 @@ pub unsafe fn main_with(others: &[clap::Command], build: Build) -> ExitCode {
     };
     result.unwrap_or_else(|error| {
         eprintln!("flott: {error}");
+        let mut levels = std::iter::successors(Some(&matches), |level| Some(level.subcommand()?.1));
+        if levels.any(|level| matches!(level.try_get_one::<bool>("json"), Ok(Some(true)))) {
+            crate::error_json::report_as_json(&error);
+        }
         exit_code(&error)
     })
 }

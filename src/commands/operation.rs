@@ -53,7 +53,8 @@ impl Wait {
                     "{} is not done after {:?} (--timeout); it continues without this command",
                     self.what, self.timeout
                 ),
-            ));
+            )
+            .with_code(ErrorCode::Timeout));
         }
         if let Some(bar) = &self.bar {
             let comma = if how_far.is_empty() { "" } else { ", " };
@@ -145,11 +146,13 @@ pub fn savepoint_folder(client: &Client, folder: &str) -> Result<String> {
 
 /// If a savepoint failed because no directory is configured, explains how to set one.
 pub fn with_folder(error: Error, advice: &str) -> Error {
-    match error.to_string().contains("no savepoint directory is configured") {
-        true => Error::bad_input(format!(
-            "the job has no folder for savepoints: {advice}, or set {} for the job",
-            options::SAVEPOINT_DIR.key()
-        )),
+    match error.to_string().contains(flott_schema::error::NO_SAVEPOINT_DIRECTORY) {
+        true => Error::bad_input("the job has no folder for savepoints")
+            .with_code(ErrorCode::NoSavepointDirectory)
+            .with_remedy_after_colon(format!(
+                "{advice}, or set {} for the job",
+                options::SAVEPOINT_DIR.key()
+            )),
         false => error,
     }
 }

@@ -35,6 +35,7 @@ use crate::restore::restore_from;
 use crate::result::JobResult;
 
 pub use fetch::ResultReader;
+pub(crate) use watch::failure;
 
 /// The media type of a submission.
 const CONTENT_TYPE: &str = "application/x-flott-submission";

@@ -261,7 +261,7 @@ fn ended(
         }
         _ => {
             say_where_output_is(client, job);
-            let failure = failure(client, job);
+            let failure = failure(client, &job.to_string());
             let retained = client.retained(&job.to_string()).unwrap_or_default();
             // If the snapshot itself caused the failure, the error already suggests another.
             if failure.kind() != ErrorKind::Snapshot
@@ -297,16 +297,18 @@ fn say_where_output_is(client: &Client, job: JobId) {
 }
 
 /// Why the job failed.
-fn failure(client: &Client, job: JobId) -> Error {
-    let entries = match client.exceptions(&job.to_string()) {
-        Ok(history) => history.exception_history.entries,
+pub(crate) fn failure(client: &Client, job: &str) -> Error {
+    // Programs build `ExceptionEntry` with literals, so it cannot get a field for the labels.
+    let latest = match client.get::<serde_json::Value>(&format!("/jobs/{job}/exceptions")) {
+        Ok(history) => history["exceptionHistory"]["entries"][0].clone(),
         Err(error) => return error.into_error().at("its failure cannot be read"),
     };
-    let Some(entry) = entries.into_iter().next() else {
+    let labels = serde_json::from_value(latest["failureLabels"].clone()).unwrap_or_default();
+    let Ok(entry) = serde_json::from_value::<ExceptionEntry>(latest) else {
         return Error::internal("the cluster does not say why");
     };
     let (message, rest) = message_of(&entry);
-    let error = Error::new(kind_of(&entry.exception_name), message.trim());
+    let error = Error::new(kind_of(&entry.exception_name), message.trim()).with_labels(labels);
     match rest.trim().is_empty() {
         true => error,
         false => error.with_backtrace(rest.trim_end()),

@@ -12,7 +12,7 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::source::Source;
 use flott_schema::config::{MemorySize, parse_duration};
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::{ScanRequest, TableInfo};
 pub use flott_types::options::OptionSpec;
 use flott_types::options::find;
@@ -69,22 +69,26 @@ impl<'a> Options<'a> {
         let known = self.known.borrow();
         let is_unknown = |other: &&str| !known.contains(*other) && self.spec(other).is_none();
         let others = self.given.keys().map(String::as_str).filter(is_unknown);
-        let hint =
-            nearest(key, others).map_or("add it to WITH".into(), |typo| format!("is '{typo}' misspelled?"));
-        Error::configuration(format!("the option '{key}' is missing; {hint}"))
+        let typo = nearest(key, others);
+        let remedy = typo.map_or("add it to WITH".into(), |typo| format!("is '{typo}' misspelled?"));
+        let error = Error::configuration(format!("the option '{key}' is missing"))
+            .with_code(ErrorCode::MissingOption);
+        error.about(key).with_label("typo", typo).with_remedy(remedy)
     }
 
     /// The error for an option whose value is not `wanted`.
     pub fn invalid(&self, key: &str, wanted: &str) -> Error {
-        match self.given(key) {
+        let message = match self.given(key) {
             Some(_) if self.spec(key).is_some_and(|spec| spec.is_secret) => {
-                Error::configuration(format!("the option '{key}' must be {wanted}"))
+                format!("the option '{key}' must be {wanted}")
             }
-            Some(value) => {
-                Error::configuration(format!("the option '{key}' is '{value}', but must be {wanted}"))
-            }
-            None => Error::configuration(format!("the option '{key}' must be set to {wanted}")),
-        }
+            Some(value) => format!("the option '{key}' is '{value}', but must be {wanted}"),
+            None => format!("the option '{key}' must be set to {wanted}"),
+        };
+        Error::configuration(message)
+            .with_code(ErrorCode::InvalidOption)
+            .about(key)
+            .with_label("expected", Some(wanted))
     }
 
     pub fn parsed<T>(
@@ -173,11 +177,11 @@ impl<'a> Options<'a> {
         let Some(key) = self.given.keys().find(is_unknown) else { return Ok(()) };
         let names: Vec<&str> = known.iter().map(String::as_str).collect();
         let with_prefix = names.iter().copied().find(|name| name.ends_with(&format!(".{key}")));
-        let hint = match with_prefix.or_else(|| nearest(key, names.iter().copied())) {
-            Some(name) => format!("did you mean '{name}'?"),
-            None => format!("this table takes '{}'", names.join("', '")),
-        };
-        Err(Error::configuration(format!("unknown option '{key}'; {hint}")))
+        let near = with_prefix.or_else(|| nearest(key, names.iter().copied()));
+        let error = Error::configuration(format!("unknown option '{key}'"))
+            .with_code(ErrorCode::UnknownOption)
+            .about(key);
+        Err(error.suggesting(near, format!("this table takes '{}'", names.join("', '"))))
     }
 }
 
@@ -188,9 +192,12 @@ pub fn check_metadata(table: &TableInfo, keys: &[&str]) -> Result<()> {
     };
     let known = if keys.is_empty() { "none".into() } else { format!("'{}'", keys.join("', '")) };
     Err(Error::configuration(format!(
-        "the metadata '{}' is not available here, where the connector has {known}; read-only metadata must be declared VIRTUAL",
+        "the metadata '{}' is not available here, where the connector has {known}",
         column.name
-    )))
+    ))
+    .with_code(ErrorCode::UnknownMetadata)
+    .about(&column.name)
+    .with_remedy("read-only metadata must be declared VIRTUAL"))
 }
 
 /// The name and parallelism of a source or sink in the job.

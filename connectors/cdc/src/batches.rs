@@ -7,7 +7,7 @@ use flott_connector_base::columns::{BATCH_BYTES, Builder, Rows};
 use flott_connectors::bad_record::{BadRecords, Place, Undecodable};
 use flott_dataflow::columnar::{ChangeBatch, ROWS_MAX, RowKind};
 use flott_dataflow::context::OperatorMetrics;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::{Column, Type};
 
 use crate::Table;
@@ -76,12 +76,12 @@ impl Metadata {
         };
         match (kind, wanted) {
             (Some(kind), None) => Ok((kind, column.ty.clone())),
-            _ => Err(Error::configuration(format!(
-                "the metadata '{}' cannot be a {}; declare it as {}",
-                column.name,
-                column.ty,
-                wanted.unwrap_or_default()
-            ))),
+            _ => {
+                Err(Error::configuration(format!("the metadata '{}' cannot be a {}", column.name, column.ty))
+                    .with_code(ErrorCode::MetadataType)
+                    .about(&column.name)
+                    .with_remedy(format!("declare it as {}", wanted.unwrap_or_default())))
+            }
         }
     }
 }

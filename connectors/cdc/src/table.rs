@@ -116,9 +116,8 @@ impl Table {
         check_metadata(info, &Metadata::KEYS.map(|(key, _)| key))?;
         let is_refused = |key: &String| REFUSED.iter().any(|prefix| key.starts_with(prefix));
         if let Some(key) = options.under("debezium.").into_iter().map(|(key, _)| key).find(is_refused) {
-            return Err(Error::configuration(format!(
-                "the option 'debezium.{key}' is not supported; filter or mask the rows in the query"
-            )));
+            return Err(Error::unsupported(format!("the option 'debezium.{key}' is not supported"))
+                .with_remedy("filter or mask the rows in the query"));
         }
         let is_upsert = options.choice("changelog-mode", &[("all", false), ("upsert", true)])? == Some(true);
         if is_upsert && info.primary_key.is_empty() {

@@ -209,9 +209,8 @@ impl Table {
             Some(kind) => {
                 Err(Error::configuration(format!("{found}, not {ty}; declare it as {}", kind.natural())))
             }
-            None => Err(Error::configuration(format!(
-                "{found}, which Flott does not support; leave it out, or convert it in a view"
-            ))),
+            None => Err(Error::unsupported(format!("{found}, which Flott does not support"))
+                .with_remedy("leave it out, or convert it in a view")),
         }
     }
 }

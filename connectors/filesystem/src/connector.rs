@@ -7,7 +7,7 @@ use std::time::Duration;
 use flott_avro::{AvroCodec, AvroFileEncoder};
 use flott_connectors::OnBadRecord;
 use flott_connectors::files::{Compression, FolderFilter};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::{Changelog, Lookup, Scan, TableConnector, TableInfo, Write};
 
 use crate::decode::{Decoding, Kind};
@@ -83,25 +83,28 @@ impl TableConnector for Filesystem {
         let (reading, writing) = parse(table)?;
         if reading.glob.is_some() {
             return Err(Error::configuration(format!(
-                "a table with '{}' cannot be written; remove the option",
+                "a table with '{}' cannot be written",
                 pattern::OPTION
-            )));
+            ))
+            .with_code(ErrorCode::WrongDirection)
+            .with_remedy("remove the option"));
         }
         if reading.decoding.encoding.is_some_and(|name| !name.eq_ignore_ascii_case("utf-8")) {
             return Err(Error::configuration("files are written in UTF-8; remove the option 'encoding'"));
         }
-        Ok(Box::new(
-            writing
-                .ok_or_else(|| Error::configuration("the format 'orc' cannot be written; use 'parquet'"))?,
-        ))
+        Ok(Box::new(writing.ok_or_else(|| {
+            Error::configuration("the format 'orc' cannot be written")
+                .with_code(ErrorCode::WrongDirection)
+                .with_remedy("use 'parquet'")
+        })?))
     }
 
     fn lookup(&self, table: &TableInfo) -> Result<Arc<dyn Lookup>> {
         let reading = parse(table)?.0;
         if reading.changes() != Changelog::Append {
-            return Err(Error::configuration(
-                "files of changes cannot be a lookup table; use a regular join",
-            ));
+            return Err(Error::configuration("files of changes cannot be a lookup table")
+                .with_code(ErrorCode::InvalidLookup)
+                .with_remedy("use a regular join"));
         }
         Ok(Arc::new(Reading { interval: None, ..reading }))
     }

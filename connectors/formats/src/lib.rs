@@ -85,10 +85,11 @@ impl<'a> Declared<'a> {
         let is_refused = |ty: &Type| holds(ty, Type::is_bitmap) || !is_json && holds(ty, Type::is_variant);
         match declared.columns.iter().find(|column| is_refused(&column.ty)) {
             None => Ok(declared),
-            Some(Column { name, ty }) => Err(Error::configuration(format!(
-                "the column `{name}` {ty} is not supported by the format '{}'; {OPAQUE_REMEDY}",
+            Some(Column { name, ty }) => Err(Error::unsupported(format!(
+                "the column `{name}` {ty} is not supported by the format '{}'",
                 declared.name
-            ))),
+            ))
+            .with_remedy(OPAQUE_REMEDY)),
         }
     }
 

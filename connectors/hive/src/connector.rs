@@ -13,7 +13,7 @@ use flott_filesystem::warehouse::{self as files, Follow};
 use flott_hadoop::hdfs;
 use flott_hadoop::site::Site;
 use flott_metastore::{Client, Settings, Table};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::ZoneId;
 use flott_types::catalog::{DescribedTable, ExternalCatalog};
 use flott_types::connector::{Lookup, Scan, TableConnector, TableInfo, Write};
@@ -155,9 +155,11 @@ impl TableConnector for Hive {
         let (options, order) = (planned.options()?, planned.order()?);
         let follow = match &order {
             Some(order) if order.is_latest && !planned.info.partitioned_by.is_empty() => {
-                return Err(Error::configuration(
-                    "only a lookup join reads the 'latest' partition; to scan the table, add /*+ OPTIONS('streaming-source.partition.include' = 'all') */",
-                ));
+                return Err(Error::configuration("only a lookup join reads the 'latest' partition")
+                    .with_code(ErrorCode::InvalidLookup)
+                    .with_remedy(
+                        "to scan the table, add /*+ OPTIONS('streaming-source.partition.include' = 'all') */",
+                    ));
             }
             Some(_) => Follow::Partitions(
                 options.duration("streaming-source.monitor-interval")?.unwrap_or(Duration::from_secs(60)),

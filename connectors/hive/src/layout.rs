@@ -86,15 +86,19 @@ impl Layout {
                 if is_on(&properties, "parquet.column.index.access")
                     || is_on(&properties, "orc.force.positional.evolution") =>
             {
-                Err(Error::configuration(
-                    "its files are read by the position of columns, which is not supported; copy it in Hive to a plain table",
-                ))
+                Err(Error::unsupported(
+                    "its files are read by the position of columns, which is not supported",
+                )
+                .with_remedy("copy it in Hive to a plain table"))
             }
             Some("parquet") => Ok(Layout::Parquet),
             Some(_) => Ok(Layout::Orc),
-            None => Err(Error::configuration(format!(
-                "the SerDe {serde} with the input format {input} is not supported; use a table that is STORED AS TEXTFILE, PARQUET or ORC, or the connector 'filesystem'"
-            ))),
+            None => Err(Error::unsupported(format!(
+                "the SerDe {serde} with the input format {input} is not supported"
+            ))
+            .with_remedy(
+                "use a table that is STORED AS TEXTFILE, PARQUET or ORC, or the connector 'filesystem'",
+            )),
         }
     }
 

@@ -30,9 +30,10 @@ pub fn columns_of(table: &Table, precision: u8) -> Result<DescribedTable> {
     let fields = || table.storage.columns.iter().chain(&table.partition_keys);
     let column = |Field { name, type_name, .. }: &Field| {
         let ty = types::parse(type_name, precision).ok_or_else(|| {
-            Error::configuration(format!(
-                "the column `{name}` has the type {type_name}, which is not supported; copy the table in Hive to one without it"
+            Error::unsupported(format!(
+                "the column `{name}` has the type {type_name}, which is not supported"
             ))
+            .with_remedy("copy the table in Hive to one without it")
         })?;
         Ok(Column::new(name, ty))
     };

@@ -57,9 +57,8 @@ impl Settings {
         }
         let is_on = |key: &str| properties.get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         if let Some(key) = [TLS, COMPACT].into_iter().find(|key| is_on(key)) {
-            return Err(Error::configuration(format!(
-                "'{key}' is not supported; connect to a metastore service that has it off"
-            )));
+            return Err(Error::unsupported(format!("'{key}' is not supported"))
+                .with_remedy("connect to a metastore service that has it off"));
         }
         let uris = properties.get(URIS).ok_or_else(|| {
             Error::configuration(format!(

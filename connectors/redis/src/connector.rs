@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flott_connector_base::options::{OptionSpec, Options, check_metadata};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::{Lookup, Scan, TableConnector, TableInfo, Write};
 use flott_types::lookup::KeyLookup;
 
@@ -33,7 +33,9 @@ struct Connector;
 fn options<'a>(table: &'a TableInfo, metadata: &[&str]) -> Result<Options<'a>> {
     check_metadata(table, metadata)?;
     if let Some((key, remedy)) = UNSUPPORTED.iter().find(|(key, _)| table.options.contains_key(*key)) {
-        return Err(Error::configuration(format!("the option '{key}' is not supported; {remedy}")));
+        return Err(Error::unsupported(format!("the option '{key}' is not supported"))
+            .about(key)
+            .with_remedy(remedy));
     }
     Options::declared(&table.options, GROUPS.into())
 }
@@ -56,9 +58,9 @@ impl TableConnector for Connector {
     }
 
     fn lookup(&self, _table: &TableInfo) -> Result<Arc<dyn Lookup>> {
-        Err(Error::configuration(
-            "Redis is only asked by key; join on the key's column, and set 'lookup.cache' to 'PARTIAL' or 'NONE'",
-        ))
+        Err(Error::configuration("Redis is only asked by key")
+            .with_code(ErrorCode::InvalidLookup)
+            .with_remedy("join on the key's column, and set 'lookup.cache' to 'PARTIAL' or 'NONE'"))
     }
 
     fn key_lookup(

@@ -194,7 +194,7 @@ pub fn check_readable(root: &Path) -> Result<()> {
 
 /// The error for an unreadable path.
 pub fn unreadable(path: &Path, error: std::io::Error) -> Error {
-    Error::io(format!("cannot read '{}'", path.display()), error)
+    Error::io(format!("cannot read '{}'", path.display()), error).about(path.display())
 }
 
 /// Opens a file that was listed with `length` bytes, and returns its current length too.

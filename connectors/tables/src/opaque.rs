@@ -24,13 +24,13 @@ impl Guarded {
         let is_opaque = |ty: &Type| ty.is_variant() || ty.is_bitmap();
         match table.columns.iter().find(|column| flott_formats::holds(&column.ty, is_opaque)) {
             None => Ok(&*self.0),
-            Some(column) => Err(Error::configuration(format!(
-                "the column `{}` {} is not supported by the connector '{}'; {}",
+            Some(column) => Err(Error::unsupported(format!(
+                "the column `{}` {} is not supported by the connector '{}'",
                 column.name,
                 column.ty,
-                self.name(),
-                flott_formats::OPAQUE_REMEDY
-            ))),
+                self.name()
+            ))
+            .with_remedy(flott_formats::OPAQUE_REMEDY)),
         }
     }
 }

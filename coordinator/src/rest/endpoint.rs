@@ -7,6 +7,7 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::{self, HeaderValue};
 use actix_web::web::{Bytes, Data, Payload};
 use actix_web::{HttpRequest, HttpResponse};
+use flott_schema::error::{ErrorCode, Labels};
 use flott_security::Role;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::timeout;
@@ -33,9 +34,26 @@ pub struct Reply {
     pub body: Bytes,
 }
 
-/// An HTTP status, and the reason.
+/// A request with this header gets a failure's code, subject and remedy too. Flink's clients accept only `errors`.
+const DETAILS: &str = "flott-error-details";
+
+/// An HTTP status, the reason, and its labels.
 #[derive(Clone, Debug)]
-pub struct Refusal(pub u16, pub String);
+pub struct Refusal(pub u16, pub String, pub Labels);
+
+impl Refusal {
+    /// With the code that the status implies.
+    pub fn new(status: u16, why: String) -> Self {
+        let code = match status {
+            401 | 403 => ErrorCode::AccessDenied,
+            404 => ErrorCode::NotFound,
+            429 | 503 => ErrorCode::Resources,
+            500.. => ErrorCode::Internal,
+            _ => ErrorCode::BadInput,
+        };
+        Refusal(status, why, code.error("").labels())
+    }
+}
 
 /// An API.
 pub trait Endpoint: Send + Sync {
@@ -49,19 +67,25 @@ pub(super) struct Hosted {
 }
 
 pub(super) async fn serve(request: HttpRequest, payload: Payload, hosted: Data<Hosted>) -> HttpResponse {
-    let mut response = match respond(&request, payload, &hosted).await {
+    let answered = match admit(&request, payload, &hosted.options).await {
+        Ok(call) => hosted.endpoint.answer(call).await,
+        Err(error) => Err(Refusal::new(error.status.as_u16(), error.message)),
+    };
+    let mut response = match answered {
         Ok(reply) => HttpResponse::Ok().content_type(reply.content_type).body(reply.body),
-        Err(error) => error.response(),
+        Err(Refusal(status, why, labels)) => {
+            let mut body = serde_json::json!({ "errors": [why] });
+            if request.headers().contains_key(DETAILS) {
+                body["error"] = serde_json::json!(labels);
+            }
+            HttpResponse::build(StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST)).json(body)
+        }
     };
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }
 
-async fn respond(
-    request: &HttpRequest,
-    payload: Payload,
-    Hosted { options, endpoint }: &Hosted,
-) -> Result<Reply, ApiError> {
+async fn admit(request: &HttpRequest, payload: Payload, options: &RestOptions) -> Result<Call, ApiError> {
     let person = recognise(request, options)?;
     require_role(&person, Role::Operate)?;
     check_origin(request.headers(), options)?;
@@ -88,8 +112,5 @@ async fn respond(
         };
     let (method, path, query) =
         (request.method().to_string(), request.path().into(), request.query_string().into());
-    let answered = endpoint.answer(Call { method, path, query, body, caller: person.name }).await;
-    answered.map_err(|Refusal(status, why)| {
-        ApiError::new(StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST), why)
-    })
+    Ok(Call { method, path, query, body, caller: person.name })
 }

@@ -3,7 +3,7 @@
 pub(crate) mod forms;
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{ast, located, to_type};
 use flott_types::Type;
 use sqlparser::ast::Spanned;
@@ -236,9 +236,10 @@ impl Binder<'_> {
                 }
                 AccessExpr::Subscript(ast::Subscript::Index { index }) => item(value, self.bind(index)?)?,
                 _ => {
-                    return Err(Error::user(format!(
-                        "{step} is not supported; use .field, [index] or ARRAY_SLICE"
-                    )));
+                    return Err(ErrorCode::Unsupported
+                        .error(format!("{step} is not supported"))
+                        .about(step)
+                        .with_remedy("use .field, [index] or ARRAY_SLICE"));
                 }
             };
         }
@@ -257,8 +258,11 @@ impl Binder<'_> {
             .function(&written)
             .or(built_in)
             .ok_or_else(|| functions::unknown(&written, self.0.other_functions()))?;
-        let refuse =
-            |what: &str| Err(Error::user(format!("{name} is a scalar function and takes no {what}")));
+        let refuse = |what: &str| {
+            Err(ErrorCode::InvalidArguments
+                .error(format!("{name} is a scalar function and takes no {what}"))
+                .about(&name))
+        };
         if call.over.is_some()
             || call.filter.is_some()
             || call.null_treatment.is_some()
@@ -395,12 +399,15 @@ fn item(value: Expr, index: Expr) -> Result<Expr> {
 
 fn field(row: Expr, name: &str) -> Result<Expr> {
     let (Type::Row(fields), false) = (&row.ty, row.ty.is_variant() || row.ty.is_bitmap()) else {
-        return Err(Error::user(format!("{} has no field '{name}'; only a ROW has fields", row.ty)));
+        return Err(ErrorCode::TypeMismatch
+            .error(format!("{} has no field '{name}'", row.ty))
+            .about(name)
+            .with_remedy("only a ROW has fields"));
     };
     let Some(at) = fields.iter().position(|field| field.name == name) else {
         let near = nearest(name, fields.iter().map(|field| field.name.as_str()));
-        let hint = near.map(|near| format!("; did you mean '{near}'?")).unwrap_or_default();
-        return Err(Error::user(format!("{} has no field '{name}'{hint}", row.ty)));
+        let error = ErrorCode::TypeMismatch.error(format!("{} has no field '{name}'", row.ty));
+        return Err(error.about(name).suggesting(near, ""));
     };
     Ok(Expr { ty: fields[at].ty.clone(), kind: ExprKind::Field(Box::new(row), at) })
 }
@@ -418,5 +425,5 @@ fn unsupported(node: &ast::Expr) -> Error {
         E::MemberOf(_) => "use ARRAY_CONTAINS, or multiset[value] IS NOT NULL",
         _ => "SHOW FUNCTIONS lists what is available",
     };
-    Error::user(format!("{node} is not supported here; {remedy}"))
+    ErrorCode::Unsupported.error(format!("{node} is not supported here")).about(node).with_remedy(remedy)
 }

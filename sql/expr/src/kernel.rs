@@ -225,7 +225,7 @@ pub(crate) trait Pattern: Any + Send + Sync + Sized {
     /// For a call that omits the argument.
     const DEFAULT: &'static str = "";
 
-    fn compile(text: &str, args: &[Expr]) -> Result<Self, String>;
+    fn compile(text: &str, args: &[Expr]) -> Result<Self, Error>;
 }
 
 /// Compiles the second argument if it is constant, so that a bad one is refused before the job starts.
@@ -233,7 +233,7 @@ pub(crate) fn prepare<P: Pattern>(args: &[Expr]) -> Result<Prepared> {
     let Some(text) = args.get(1).map_or(Some(P::DEFAULT), Expr::as_str) else { return Ok(None) };
     match P::compile(text, args) {
         Ok(pattern) => Ok(Some(Arc::new(pattern))),
-        Err(reason) => Err(Error::user(format!("cannot use the pattern '{text}': {reason}"))),
+        Err(reason) => Err(reason.reworded(format!("cannot use the pattern '{text}': {reason}"))),
     }
 }
 

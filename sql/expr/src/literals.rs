@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_array::BinaryViewArray;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{ast, to_type};
 use flott_types::Type;
 use flott_types::text::{parse_date, parse_decimal, parse_time, parse_timestamp};
@@ -29,9 +29,9 @@ pub(crate) fn value(value: &ast::Value) -> Result<Expr> {
                 .ok_or_else(|| Error::user(format!("{value} needs two hexadecimal digits for each byte")))?;
             Ok(Expr::literal(Arc::new(BinaryViewArray::from(vec![&bytes[..]])), Type::Bytes))
         }
-        _ => Err(Error::user(format!(
-            "the literal {value} is not supported; write strings in single quotes and names in backticks"
-        ))),
+        _ => Err(ErrorCode::Unsupported
+            .error(format!("the literal {value} is not supported"))
+            .with_remedy("write strings in single quotes and names in backticks")),
     }
 }
 
@@ -82,9 +82,9 @@ pub(crate) fn typed(literal: &ast::TypedString) -> Result<Expr> {
             return local.cast(&Type::TimestampLtz(digits));
         }
         other => {
-            return Err(Error::user(format!(
-                "{other} has no literals of this form; use CAST('{text}' AS {other})"
-            )));
+            return Err(ErrorCode::TypeMismatch
+                .error(format!("{other} has no literals of this form"))
+                .with_remedy(format!("use CAST('{text}' AS {other})")));
         }
     };
     let value =

@@ -12,7 +12,7 @@ use arrow_schema::DataType;
 use arrow_select::filter::{FilterBuilder, FilterPredicate};
 use flott_dataflow::batch::Timestamps;
 use flott_dataflow::columnar::{ChangeBatch, Kinds};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::{Type, ZoneId};
 
 use crate::branches::merge;
@@ -115,7 +115,9 @@ impl Program {
         let mut compiler = Compiler::default();
         let filter = match filter {
             Some(filter) if !matches!(filter.ty, Type::Boolean | Type::Null) => {
-                return Err(Error::user(format!("a condition must be BOOLEAN, not {}", filter.ty)));
+                return Err(
+                    ErrorCode::TypeMismatch.error(format!("a condition must be BOOLEAN, not {}", filter.ty))
+                );
             }
             Some(filter) => Some(compiler.add(&filter.clone().cast(&Type::Boolean)?, 0)?),
             None => None,
@@ -267,9 +269,10 @@ impl<'a> Frame<'a> {
             ExprKind::Call(WATERMARK, _) => match self.program.watermark_ms {
                 Some(i64::MIN) => Ok(new_null_array(&node.layout, 1)),
                 Some(watermark_ms) => Ok(i64::build(&node.expr.ty, vec![watermark_ms], None)),
-                None => Err(Error::user(
-                    "CURRENT_WATERMARK is not supported in this place; compute it in an inner SELECT over inserts",
-                )),
+                None => Err(ErrorCode::Unsupported
+                    .error("CURRENT_WATERMARK is not supported in this place")
+                    .about("CURRENT_WATERMARK")
+                    .with_remedy("compute it in an inner SELECT over inserts")),
             },
             ExprKind::Call(..) => {
                 let mut columns = Vec::with_capacity(node.inputs.len());
@@ -391,6 +394,6 @@ impl<'a> Frame<'a> {
                 joint = ",";
             }
         }
-        Error::user(format!("{message}: {}", fault.reason))
+        ErrorCode::InvalidValue.error(format!("{message}: {}", fault.reason)).about(show(&node.expr))
     }
 }

@@ -3,7 +3,7 @@
 //! `STRING, INTEGER? -> INT | BYTES... -> SAME` has two alternatives. `?` marks an optional parameter and `...`
 //! one that repeats. `SAME` is the type of the first argument. Without `->` the function's rule gives the type.
 
-use flott_schema::{Error, Result};
+use flott_schema::{ErrorCode, Result};
 use flott_types::Type;
 
 use crate::Expr;
@@ -26,18 +26,20 @@ pub(crate) fn check(function: &Function, args: &mut [Expr]) -> Result<Type> {
     });
     ty.ok_or_else(|| {
         let given: Vec<String> = given.iter().map(Type::to_string).collect();
+        let name = function.name.trim_start_matches('$');
         let accepted: Vec<&str> = alternatives().map(|(parameters, _)| parameters.trim()).collect();
-        Error::user(format!(
-            "'{}' cannot be applied to ({}); it accepts ({}){}",
-            function.name.trim_start_matches('$'),
-            given.join(", "),
-            accepted.join(") or ("),
-            if function.signatures.split([' ', ',', '.']).any(|word| word == "T") {
-                ", where each T has a compatible type; add a CAST"
-            } else {
-                ""
-            },
-        ))
+        ErrorCode::TypeMismatch
+            .error(format!("'{}' cannot be applied to ({})", name, given.join(", ")))
+            .about(name)
+            .with_remedy(format!(
+                "it accepts ({}){}",
+                accepted.join(") or ("),
+                if function.signatures.split([' ', ',', '.']).any(|word| word == "T") {
+                    ", where each T has a compatible type; add a CAST"
+                } else {
+                    ""
+                }
+            ))
     })
 }
 

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Component, Path, PathBuf};
 
-use flott_schema::{Context, Error, Result};
+use flott_schema::{Context, Error, ErrorCode, Result};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tempfile::{NamedTempFile, TempPath};
@@ -67,9 +67,9 @@ pub fn local_path(written: &str) -> Result<PathBuf> {
     let path = written.strip_prefix("file://").or(written.strip_prefix("file:")).unwrap_or(written);
     // A URL may hold a login, so errors do not show it.
     if let Some((scheme, _)) = path.split_once("://") {
-        return Err(Error::user(format!(
-            "a jar or Python file at {scheme}:// is not supported; copy it to this machine"
-        )));
+        return Err(ErrorCode::Unsupported
+            .error(format!("a jar or Python file at {scheme}:// is not supported"))
+            .with_remedy("copy it to this machine"));
     }
     let path = std::path::absolute(path).at(|| path.to_string())?;
     match path.metadata() {

@@ -1,6 +1,6 @@
 //! Chooses among the overloads of a function, by Flink's implicit casts.
 
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{ast, parse_expr, to_type};
 use flott_types::Type;
 
@@ -21,7 +21,7 @@ pub fn parse_type(text: &str) -> Result<Type> {
         Ok(_) => Err(Error::user("it is no type")),
         Err(error) => Err(error),
     };
-    ty.map_err(|error| Error::user(format!("cannot use the type '{text}': {}", error.message())))
+    ty.map_err(|error| error.reworded(format!("cannot use the type '{text}': {}", error.message())))
 }
 
 /// How far `from` is from `to`: 0 if it needs no cast, 1 for an implicit one.
@@ -79,10 +79,12 @@ pub fn choose<'a>(
             let types = one.parameters.iter().map(|ty| ty.as_ref().map_or("ANY".into(), Type::to_string));
             Vec::from_iter(types).join(", ") + if one.is_variadic { "..." } else { "" }
         };
-        Error::user(format!(
-            "'{name}' cannot be applied to ({}); it accepts ({})",
-            Vec::from_iter(arguments.iter().map(Type::to_string)).join(", "),
-            Vec::from_iter(overloads.map(shown)).join(") or (")
-        ))
+        ErrorCode::TypeMismatch
+            .error(format!(
+                "'{name}' cannot be applied to ({})",
+                Vec::from_iter(arguments.iter().map(Type::to_string)).join(", ")
+            ))
+            .about(name)
+            .with_remedy(format!("it accepts ({})", Vec::from_iter(overloads.map(shown)).join(") or (")))
     })
 }

@@ -9,7 +9,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::element::{Barrier, MAX_WATERMARK, Signal};
 use flott_dataflow::snapshot::ListMode;
 use flott_dataflow::stage::Flow;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::row::with_time_origin;
@@ -146,9 +146,9 @@ impl Signature {
                 "SET 'table.exec.accept-changed-query' = 'true' to start that part empty",
             ),
         };
-        Err(Error::configuration(format!(
-            "the query has changed since the snapshot: {change}; run the original query, or {remedy}"
-        )))
+        Err(Error::configuration(format!("the query has changed since the snapshot: {change}"))
+            .with_code(ErrorCode::IncompatibleState)
+            .with_remedy(format!("run the original query, or {remedy}")))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flott_schema::config::parse_duration;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::Span;
 use flott_table::lookup::{CacheLimits, MissRetry, Reload};
 use flott_types::connector::{TableConnector, TableInfo};
@@ -58,8 +58,12 @@ impl Options<'_> {
     fn read<T>(&self, key: &str, expected: &str, parse: impl Fn(&str) -> Option<T>) -> Result<Option<T>> {
         let former = find(&[LOOKUP_OPTIONS], key).map_or(&[][..], |spec| spec.former_keys);
         let found = [key].iter().chain(former).find_map(|key| self.given.get_key_value(*key));
-        let wrong =
-            |key, text| Error::user(format!("{} '{key}' is '{text}'; expected {expected}", self.noun));
+        let wrong = |key, text| {
+            ErrorCode::InvalidOption
+                .error(format!("{} '{key}' is '{text}'", self.noun))
+                .about(key)
+                .with_remedy(format!("expected {expected}"))
+        };
         found.map(|(key, text)| parse(text.trim()).ok_or_else(|| wrong(key, text))).transpose()
     }
 
@@ -102,8 +106,9 @@ impl Default for Hint {
 impl Hint {
     pub fn new(given: &BTreeMap<String, String>) -> Result<Self> {
         let options = Options { given, noun: "the LOOKUP hint's option" };
-        let table =
-            given.get("table").ok_or_else(|| Error::user("the LOOKUP hint needs the option 'table'"))?;
+        let table = given
+            .get("table")
+            .ok_or_else(|| ErrorCode::MissingOption.error("the LOOKUP hint needs the option 'table'"))?;
         // Rows in order are also right where any order is allowed.
         options.choice("output-mode", &["ordered", "allow_unordered"])?;
         let capacity =
@@ -237,8 +242,9 @@ impl LookupTable {
             let key = "lookup.full-cache.timed-reload.iso-time";
             let time = options
                 .read(key, "a time such as '03:00Z'", |text| time_of_day(text, self.info.zone_id()))?;
-            let (ms_of_day, zone) =
-                time.ok_or_else(|| Error::user(format!("a TIMED reload needs the option '{key}'")))?;
+            let (ms_of_day, zone) = time.ok_or_else(|| {
+                ErrorCode::MissingOption.error(format!("a TIMED reload needs the option '{key}'"))
+            })?;
             let days = options.count("lookup.full-cache.timed-reload.interval-in-days", 1)?.unwrap_or(1);
             return Ok(Reload::Timed { ms_of_day, zone, days: days.into() });
         }

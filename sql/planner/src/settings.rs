@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flott_schema::config::{is_known_key, nearest_known_key, parse_duration};
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::ZoneId;
 use serde::{Deserialize, Serialize};
 
@@ -115,7 +115,11 @@ impl PlannerSettings {
     }
 
     pub fn set(&mut self, key: &str, value: &str) -> Result<()> {
-        let invalid = |why: &str| Error::configuration(format!("'{key}' is '{value}': {why}"));
+        let invalid = |why: &str| {
+            Error::configuration(format!("'{key}' is '{value}': {why}"))
+                .with_code(ErrorCode::InvalidOption)
+                .about(key)
+        };
         let either = |no: &str, yes: &str| {
             let found = [no, yes].iter().position(|word| word.eq_ignore_ascii_case(value));
             found.map(|at| at == 1).ok_or_else(|| invalid(&format!("expected {yes} or {no}")))
@@ -150,16 +154,18 @@ impl PlannerSettings {
                 if !either("false", "true")? => {}
             _ if key.starts_with("table.exec.emit.") => {
                 let remedy = "a window emits once; for early results use CUMULATE";
-                return Err(Error::configuration(format!("the option '{key}' is not supported: {remedy}")));
+                return Err(Error::unsupported(format!("the option '{key}' is not supported"))
+                    .about(key)
+                    .with_remedy_after_colon(remedy));
             }
             _ if IGNORED.iter().any(|prefix| key.starts_with(prefix)) && !is_misspelled(key) => {}
             _ => {
                 let of_flink = nearest_known_key(key);
-                let hint = nearest(key, KEYS.into_iter().chain([of_flink])).map_or_else(
-                    || format!("the options are {}", KEYS.join(", ")),
-                    |near| format!("did you mean '{near}'?"),
-                );
-                return Err(Error::configuration(format!("unknown option '{key}'; {hint}")));
+                let near = nearest(key, KEYS.into_iter().chain([of_flink]));
+                return Err(Error::configuration(format!("unknown option '{key}'"))
+                    .with_code(ErrorCode::UnknownOption)
+                    .about(key)
+                    .suggesting(near, format!("the options are {}", KEYS.join(", "))));
             }
         }
         Ok(())

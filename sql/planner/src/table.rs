@@ -12,7 +12,7 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::time::WatermarkStrategy;
 use flott_expr::{Expr, Program};
 use flott_schema::config::parse_duration;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{OnConflict, Span, located};
 use flott_types::connector::{Changelog, Scan, TableConnector, TableInfo, Write};
 
@@ -137,7 +137,10 @@ pub struct Outlet {
 
 /// Points an error of a connector at the use of its table.
 pub fn of_table(info: &TableInfo, span: Span) -> impl Fn(Error) -> Error {
-    move |error| located(span, reworded(&info.options, error).at(format!("table '{}'", info.name)))
+    move |error| {
+        located(span, reworded(&info.options, error).at(format!("table '{}'", info.name)))
+            .with_label("table", Some(&info.name))
+    }
 }
 
 /// For expressions that run outside an operator.
@@ -154,24 +157,25 @@ fn strategy(
     let (mut idle, mut group, mut drift, mut interval) =
         (settings.idle_timeout, None, None, Duration::from_secs(1));
     for (key, value) in options {
-        let duration = || parse_duration(value).map_err(|why| Error::user(format!("option '{key}': {why}")));
+        let duration = || {
+            parse_duration(value)
+                .map_err(|why| ErrorCode::InvalidOption.error(format!("option '{key}': {why}")).about(key))
+        };
         match &key[WATERMARK_OPTIONS.len()..] {
             "idle-timeout" => idle = duration()?,
             // Either way a watermark follows its batch as soon as the task would wait.
             "emit.strategy"
                 if ["on-event", "on-periodic"].contains(&&*value.to_lowercase().replace('_', "-")) => {}
             "emit.strategy" => {
-                return Err(Error::user(format!(
-                    "option '{key}' is '{value}', but must be on-event or on-periodic"
-                )));
+                return Err(ErrorCode::InvalidOption
+                    .error(format!("option '{key}' is '{value}', but must be on-event or on-periodic"))
+                    .about(key));
             }
             "alignment.group" => group = Some(value),
             "alignment.max-drift" => drift = Some(duration()?),
             "alignment.update-interval" => interval = duration()?,
             _ => {
-                return Err(Error::user(format!(
-                    "unknown option '{key}'; after {WATERMARK_OPTIONS} use idle-timeout, emit.strategy, alignment.group, alignment.max-drift or alignment.update-interval"
-                )));
+                return Err(ErrorCode::UnknownOption.error(format!("unknown option '{key}'")).about(key).with_remedy(format!("after {WATERMARK_OPTIONS} use idle-timeout, emit.strategy, alignment.group, alignment.max-drift or alignment.update-interval")));
             }
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Context, Error, Result};
+use flott_schema::{Context, Error, ErrorCode, Result};
 use flott_syntax::ast::{ObjectName, Spanned};
 use flott_syntax::{ObjectKind, Sources, located};
 use flott_types::connector::TableConnector;
@@ -58,20 +58,28 @@ impl Default for Catalogs {
     }
 }
 
-fn similar<'a>(name: &str, known: impl Iterator<Item = &'a String> + Clone) -> Option<String> {
+/// Completes the error for an unknown `name`. `otherwise` is the remedy if no known name is similar.
+fn advised<'a>(
+    error: Error,
+    name: &str,
+    known: impl Iterator<Item = &'a String> + Clone,
+    otherwise: &str,
+) -> Error {
     let known = known.map(String::as_str);
     let near = known.clone().find(|one| one.eq_ignore_ascii_case(name)).or_else(|| nearest(name, known));
-    near.map(|near| format!("did you mean `{near}`?"))
+    let remedy = near.map_or(otherwise.into(), |near| format!("did you mean `{near}`?"));
+    error.about(name).with_label("suggestion", near).with_remedy(remedy)
 }
 
-fn unknown(what: &str, name: &str, known: &BTreeSet<String>, prefix: &str) -> Error {
+fn unknown(code: ErrorCode, name: &str, known: &BTreeSet<String>, prefix: &str) -> Error {
+    let what = if code == ErrorCode::UnknownCatalog { "catalog" } else { "database" };
     let listed: Vec<_> = known.iter().map(|one| format!("{prefix}{one}")).collect();
-    let advice = similar(name, known.iter()).unwrap_or_else(|| match listed.len() {
+    let advice = match listed.len() {
         1 => format!("there is only {}", listed[0]),
         2..=LISTED_MAX => format!("there are {}", listed.join(", ")),
         _ => format!("see SHOW {}S", what.to_uppercase()),
-    });
-    Error::user(format!("unknown {what} `{name}`; {advice}"))
+    };
+    advised(code.error(format!("unknown {what} `{name}`")), name, known.iter(), &advice)
 }
 
 impl Catalogs {
@@ -118,7 +126,7 @@ impl Catalogs {
         {
             return Ok(document.properties());
         }
-        Err(unknown("catalog", name, &self.names()?, ""))
+        Err(unknown(ErrorCode::UnknownCatalog, name, &self.names()?, ""))
     }
 
     fn open(&self, name: &str, properties: Properties) -> Result<Opened> {
@@ -181,11 +189,17 @@ impl Catalogs {
             Ok(store)
         } else if self.names()?.contains(&database.name) {
             let name = &database.name;
-            Err(Error::user(format!(
-                "unknown database {database}; for the catalog, write USE CATALOG {name} or {name}.database.table"
-            )))
+            Err(ErrorCode::UnknownDatabase
+                .error(format!("unknown database {database}"))
+                .about(name)
+                .with_remedy(format!("for the catalog, write USE CATALOG {name} or {name}.database.table")))
         } else {
-            Err(unknown("database", &database.name, &known, &format!("{}.", database.catalog)))
+            Err(unknown(
+                ErrorCode::UnknownDatabase,
+                &database.name,
+                &known,
+                &format!("{}.", database.catalog),
+            ))
         }
     }
 
@@ -217,9 +231,12 @@ impl Catalogs {
         };
         let meant = database.path(Space::Relations, &format!("{schema}.{}", path.name));
         self.get(Space::Relations, &meant).ok()??;
-        Some(Error::user(format!(
-            "unknown database `{schema}`; a schema is part of the table's name, in backticks: write {meant}"
-        )))
+        Some(
+            ErrorCode::UnknownDatabase
+                .error(format!("unknown database `{schema}`"))
+                .about(schema)
+                .with_remedy(format!("a schema is part of the table's name, in backticks: write {meant}")),
+        )
     }
 
     /// Explains why there is no table or view at `path`.
@@ -230,14 +247,13 @@ impl Catalogs {
         };
         let names = objects.iter().filter(|(_, kind)| *kind != ObjectKind::Function).map(|(name, _)| name);
         let is_remote = !self.is_near(&path.database.catalog);
-        let advice = similar(&path.name, names).unwrap_or_else(|| {
-            if is_remote { "see SHOW TABLES" } else { "define it with CREATE TABLE" }.into()
-        });
+        let advice = if is_remote { "see SHOW TABLES" } else { "define it with CREATE TABLE" };
         let place = if path.database == Database::initial() {
             String::new()
         } else {
             format!(" in {}", path.database)
         };
-        Error::user(format!("unknown table or view `{}`{place}; {advice}", path.name))
+        let error = ErrorCode::UnknownTable.error(format!("unknown table or view `{}`{place}", path.name));
+        advised(error, &path.name, names, advice)
     }
 }

@@ -39,10 +39,9 @@ pub fn definition(path: &str, options: &BTreeMap<String, String>) -> Result<Stri
 /// Says where an option goes, if the error suggests one.
 pub fn with_advice(error: Error) -> Error {
     match error.to_string() {
-        text if ["'csv.", "'encoding'"].iter().any(|option| text.contains(option)) => Error::new(
-            error.kind(),
-            format!("{text}\noptions follow the path: 'PATH' /*+ OPTIONS('key' = 'value') */"),
-        ),
+        text if ["'csv.", "'encoding'"].iter().any(|option| text.contains(option)) => {
+            error.reworded(format!("{text}\noptions follow the path: 'PATH' /*+ OPTIONS('key' = 'value') */"))
+        }
         _ => error,
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::{Ident, ObjectName, Spanned};
 use flott_syntax::{ObjectKind, located};
 use serde::{Deserialize, Serialize};
@@ -35,7 +35,7 @@ impl Space {
 }
 
 pub fn refusal(name: &impl Spanned, message: String) -> Error {
-    located(name.span(), Error::user(message))
+    located(name.span(), ErrorCode::InvalidStatement.error(message))
 }
 
 pub(super) fn parts(name: &ObjectName) -> Vec<&str> {

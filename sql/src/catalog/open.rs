@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::Sources;
 use flott_types::connector::TableConnector;
 
@@ -31,11 +31,10 @@ pub struct Opened {
 
 fn check_keys(kind: &str, options: &BTreeMap<String, String>, known: &[&str]) -> Result<()> {
     let Some(key) = options.keys().find(|key| !known.contains(&key.as_str())) else { return Ok(()) };
-    let advice = match nearest(key, known.iter().copied()) {
-        Some(near) => format!("did you mean '{near}'?"),
-        None => format!("it takes '{}'", known.join("', '")),
-    };
-    Err(Error::user(format!("a catalog of type '{kind}' has no option '{key}'; {advice}")))
+    let error = ErrorCode::UnknownOption
+        .error(format!("a catalog of type '{kind}' has no option '{key}'"))
+        .about(key);
+    Err(error.suggesting(nearest(key, known.iter().copied()), format!("it takes '{}'", known.join("', '"))))
 }
 
 impl Opened {
@@ -69,7 +68,9 @@ impl Opened {
             FOLDER => {
                 check_keys(FOLDER, &options, &["path", DEFAULT_DATABASE, "secrets.path"])?;
                 let path = options.get("path").ok_or_else(|| {
-                    Error::user(format!("a catalog of type '{FOLDER}' needs the option 'path', its folder"))
+                    ErrorCode::MissingOption
+                        .error(format!("a catalog of type '{FOLDER}' needs the option 'path', its folder"))
+                        .about("path")
                 })?;
                 let files = Files::open("path", path, options.get("secrets.path").map(String::as_str))?;
                 Arc::new(Folder::new(files, sources.clone()))
@@ -109,10 +110,14 @@ fn unknown_type(kind: &str, connectors: &[Arc<dyn TableConnector>]) -> Error {
     let known: Vec<_> =
         [MEMORY, FOLDER].into_iter().chain(others.map(|connector| connector.name())).collect();
     let known = format!("the types are '{}'", known.join("', '"));
-    Error::user(match kind {
-        "" => format!("a catalog needs the option 'type'; {known}"),
-        _ => format!(
-            "catalogs of type '{kind}' are not supported; {known}, of which '{FOLDER}' stores definitions"
-        ),
-    })
+    match kind {
+        "" => ErrorCode::MissingOption
+            .error("a catalog needs the option 'type'")
+            .about("type")
+            .with_remedy(known),
+        _ => ErrorCode::Unsupported
+            .error(format!("catalogs of type '{kind}' are not supported"))
+            .about(kind)
+            .with_remedy(format!("{known}, of which '{FOLDER}' stores definitions")),
+    }
 }

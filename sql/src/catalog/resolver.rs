@@ -71,7 +71,8 @@ impl<'a> Resolver<'a> {
         let filled = written
             .clone()
             .with_values(secrets::expand)
-            .at(|| format!("table '{}'", written.path.label()))?;
+            .at(|| format!("table '{}'", written.path.label()))
+            .map_err(|error| error.with_label("table", Some(written.path.label())))?;
         let mut end = &self.found;
         while let Some(link) = end.0.get() {
             end = &link.1;

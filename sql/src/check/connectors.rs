@@ -7,7 +7,7 @@ use arrow_array::ArrayRef;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_planner::{OPAQUE, Planner, reworded};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::catalog::ExternalCatalog;
 use flott_types::connector::{
     Changelog, Lookup, PartitionFilter, Scan, ScanRequest, SharedScan, TableConnector, TableInfo, Write,
@@ -60,10 +60,6 @@ fn guess(key: &str) -> &'static str {
     }
 }
 
-fn quoted_after<'a>(text: &'a str, words: &str) -> Option<&'a str> {
-    text.split_once(words)?.1.split('\'').next()
-}
-
 /// A table from which one error after the other is removed.
 struct Repair {
     info: TableInfo,
@@ -77,10 +73,10 @@ struct Repair {
 
 impl Repair {
     /// Removes the cause of an error. Returns the option at fault, whether to report it, and whether to try again.
-    fn step(&mut self, text: &str) -> (Option<String>, bool, bool) {
-        let options = &mut self.info.options;
-        if let Some(key) = quoted_after(text, "the option '").filter(|_| text.contains("' is missing")) {
-            let typo = quoted_after(text, "; is '").and_then(|typo| options.remove_entry(typo));
+    fn step(&mut self, error: &Error, is_undeclared: bool) -> (Option<String>, bool, bool) {
+        let (options, code) = (&mut self.info.options, error.code());
+        if let (ErrorCode::MissingOption, Some(key)) = (code, error.subject()) {
+            let typo = error.label("typo").and_then(|typo| options.remove_entry(typo));
             let is_new = self.spent.insert(key.into());
             if typo.is_none() {
                 self.is_altered = true;
@@ -89,13 +85,15 @@ impl Repair {
             let (typo, value) = typo.map_or((None, guess(key).into()), |(typo, value)| (Some(typo), value));
             return (typo, is_new, options.insert(key.into(), value).is_none());
         }
-        if let Some(name) = quoted_after(text, "the metadata '") {
+        if let (ErrorCode::UnknownMetadata | ErrorCode::MetadataType, Some(name)) = (code, error.subject()) {
             self.is_altered = true;
             let removed = self.info.metadata.extract_if(.., |column| column.name == name).count();
             return (None, self.of_lost_format.is_none(), removed > 0);
         }
-        let named =
-            text.split('\'').skip(1).step_by(2).find(|key| *key != "connector" && options.contains_key(*key));
+        // An error without a subject, such as one about several options, is about the first key that it quotes.
+        let text = error.to_string();
+        let mut keys = error.subject().into_iter().chain(text.split('\'').skip(1).step_by(2));
+        let named = keys.find(|key| *key != "connector" && options.contains_key(*key));
         let Some((key, value)) = named.and_then(|key| options.remove_entry(key)) else {
             let is_first = self.spent.is_empty() && !self.is_altered;
             self.is_altered = true;
@@ -113,16 +111,12 @@ impl Repair {
         if bare == "format" {
             self.of_lost_format = Some(value.clone());
         }
-        match quoted_after(text, "did you mean '")
-            .filter(|meant| text.starts_with("unknown option") && !options.contains_key(*meant))
-        {
+        let is_misspelled = code == ErrorCode::UnknownOption;
+        match error.suggestion().filter(|meant| is_misspelled && !options.contains_key(*meant)) {
             Some(meant) if self.spent.insert(meant.into()) => _ = options.insert(meant.into(), value.clone()),
-            _ => {
-                self.is_altered |= !text.starts_with("unknown option") && !text.contains("not supported here")
-            }
+            _ => self.is_altered |= !is_undeclared,
         }
-        let (is_new, is_known) =
-            (self.spent.insert(key.clone()), !value.contains("${") || text.starts_with("unknown option"));
+        let (is_new, is_known) = (self.spent.insert(key.clone()), !value.contains("${") || is_misspelled);
         (Some(key), is_new && is_known && !is_follow_up, true)
     }
 }
@@ -134,11 +128,11 @@ fn repaired<T>(table: &TableInfo, open: impl Fn(&TableInfo) -> Result<T>) -> (Op
     let mut repair = Repair { info, spent: BTreeSet::new(), of_lost_format: None, is_altered: is_partial };
     let mut complaints = Vec::new();
     for _ in 0..REPAIRS_MAX {
-        let error = match open(&repair.info) {
+        let (is_undeclared, error) = match open(&repair.info) {
             Ok(opened) => return (Some(opened).filter(|_| !repair.is_altered), complaints),
-            Err(error) => reworded(&repair.info.options, error),
+            Err(error) => (error.code() == ErrorCode::UnknownOption, reworded(&repair.info.options, error)),
         };
-        let (key, is_reported, goes_on) = repair.step(&error.to_string());
+        let (key, is_reported, goes_on) = repair.step(&error, is_undeclared);
         // What a table lacks after a syntax error may be in the part that was left out.
         let is_certain = !is_partial || key.as_ref().is_some_and(|key| !key.contains("fields"));
         complaints.extend((is_reported && is_certain).then(|| Complaint {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::{ObjectName, Spanned};
 use flott_syntax::{
     Action, Command, Creation, Defined, Existing, Lifetime, Listing, Management, NewObject, ObjectKind,
@@ -139,7 +139,7 @@ impl Rehearsal {
         for (key, value) in options.iter_mut() {
             // The machine that checks a script need not have its secrets.
             if let Err(error) = secrets::expand(key, value) {
-                self.say(Kind::Environment, &error.to_string(), place(key));
+                self.say(Kind::Environment, &error, place(key));
                 *value = "${unknown}".into();
             }
         }
@@ -149,7 +149,11 @@ impl Rehearsal {
             return connectors.push(Lenient::absent(name, &self.real_connectors, &self.log));
         };
         for key in options.keys().filter(|key| find(&declared, key).is_some_and(|spec| spec.is_ignored())) {
-            self.say(Kind::Ignored, &format!("the option '{key}' has no effect"), place(key));
+            self.say(
+                Kind::Ignored,
+                &ErrorCode::NoEffect.error(format!("the option '{key}' has no effect")).about(key),
+                place(key),
+            );
         }
     }
 
@@ -184,14 +188,13 @@ impl Rehearsal {
         if database.is_some_and(|database| self.is_remote(&database)) {
             return self.say(
                 Kind::NotChecked,
-                "only the server of its catalog can tell whether this statement runs",
+                &ErrorCode::Caution
+                    .error("only the server of its catalog can tell whether this statement runs"),
                 None,
             );
         }
         match action {
-            Action::Catalog(name, Management::Create { .. })
-                if !error.to_string().contains("already exists") =>
-            {
+            Action::Catalog(name, Management::Create { .. }) if error.code() != ErrorCode::AlreadyExists => {
                 self.obstacle(&error, Kind::BadOption);
                 self.stand_in(Defined::Catalog, &ObjectName::from(vec![name.clone()]));
             }
@@ -203,7 +206,7 @@ impl Rehearsal {
             Action::Plain(StatementKind::UseCatalog(name) | StatementKind::UseDatabase(name)) => {
                 self.obstacle(&error, Kind::InvalidStatement);
                 let is_catalog = matches!(action, Action::Plain(StatementKind::UseCatalog(_)));
-                if !error.to_string().contains("did you mean") {
+                if error.suggestion().is_none() {
                     self.stand_in(if is_catalog { Defined::Catalog } else { Defined::Database }, name);
                     let _ = self.dispatch(command);
                 }
@@ -239,7 +242,10 @@ impl Rehearsal {
             std::mem::take(&mut lock(&self.log).complaints)
         };
         let (mut read, written) = (complaints(false), complaints(true));
-        let cannot = |all: &[Complaint]| all.iter().any(|one| one.error.to_string().contains("' cannot be "));
+        let cannot = |all: &[Complaint]| {
+            all.iter()
+                .any(|one| matches!(one.error.code(), ErrorCode::WrongDirection | ErrorCode::MetadataType))
+        };
         if cannot(&read) && !cannot(&written) {
             read = written;
         } else if !cannot(&written) {
@@ -258,7 +264,7 @@ impl Rehearsal {
     fn failed(&mut self, creation: &Creation, error: &Error, settings: &Resolved) {
         let (kind, name) = (creation.kind(), creation.name());
         let definition = match creation.object.clone() {
-            _ if error.to_string().contains("already exists") => None,
+            _ if error.code() == ErrorCode::AlreadyExists => None,
             NewObject::Table(table) => Some(Definition::Table(table.into())),
             NewObject::View(view) => Some(Definition::View(view, self.session.catalogs.current.clone())),
             _ => None,

@@ -32,54 +32,19 @@ pub enum Severity {
     Note,
 }
 
-/// Phrases by which the binder and the functions complain of types.
-const OF_TYPES: [&str; 14] = [
-    "CAST",
-    "cast",
-    "must be BOOLEAN",
-    "cannot compare",
-    "cannot take",
-    "does not accept",
-    "cannot be applied",
-    "has no field",
-    "event time is",
-    "common type",
-    "expected",
-    " takes ",
-    " needs a number",
-    "argument",
-];
-
 impl Kind {
-    /// Errors have no code for this, but their wording is uniform.
+    /// `otherwise` is what the stage that found the error says of it.
     pub fn of(error: &Error, otherwise: Kind) -> Kind {
-        let text = error.to_string();
-        let claim = text.split("; ").next().unwrap_or_default();
-        match () {
-            _ if ["not supported", "does not support", "is supported only"]
-                .iter()
-                .any(|words| claim.contains(words)) =>
-            {
-                Kind::MissingFeature
-            }
+        use ErrorCode::*;
+        match error.code() {
+            Unsupported => Kind::MissingFeature,
+            UnboundedState => Kind::UnboundedState,
+            NoEffect => Kind::Ignored,
             _ if otherwise == Kind::BadOption || error.kind() == ErrorKind::Configuration => Kind::BadOption,
-            _ if text.starts_with("unknown ") || text.contains("is ambiguous") => Kind::UnknownName,
-            _ if otherwise == Kind::SyntaxError => otherwise,
-            _ if text.contains("option '") || text.contains("has no connector") => Kind::BadOption,
-            _ if !text.starts_with("the query has")
-                && OF_TYPES.iter().any(|phrase| text.contains(phrase)) =>
-            {
-                Kind::TypeError
-            }
+            code if code.is_unknown_name() || code == AmbiguousColumn => Kind::UnknownName,
+            UnknownOption | MissingOption | InvalidOption | MissingSecret => Kind::BadOption,
+            TypeMismatch | InvalidArguments | SinkColumnType => Kind::TypeError,
             _ => otherwise,
-        }
-    }
-
-    pub fn of_warning(text: &str) -> Kind {
-        match () {
-            _ if text.contains("can grow without end") => Kind::UnboundedState,
-            _ if text.contains("has no effect") => Kind::Ignored,
-            _ => Kind::Caution,
         }
     }
 
@@ -120,6 +85,11 @@ pub struct Finding {
     pub line: usize,
     pub column: usize,
     pub kind: Kind,
+    pub code: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suggestion: Option<String>,
     pub message: String,
     pub remedy: String,
     /// Its line with a mark, for people.
@@ -127,38 +97,42 @@ pub struct Finding {
     pub excerpt: Option<String>,
 }
 
-/// A message ends with what to do, after a semicolon or a colon outside quotes and brackets.
+/// For an error without a remedy as data, such as that of a user's connector. By convention a message ends with what
+/// to do, after a semicolon or a colon outside quotes and brackets.
 fn split_remedy(text: &str) -> Option<(&str, &str)> {
     let is_outside = |at: usize| {
         let count = |c: char| text[..at].matches(c).count();
         count('\'') % 2 == 0 && count('(') <= count(')')
     };
-    let is_of_place = |at: usize| {
-        ["table '", "option '", "catalog `", "function '"].iter().any(|place| text.starts_with(place))
-            && text[..at].matches(' ').count() == 1
-    };
-    let at = match text.find("is not supported: ") {
-        Some(at) => at + "is not supported".len(),
-        None => {
-            let mut ends = text.match_indices("; ").chain(text.match_indices(": ")).map(|(at, _)| at);
-            ends.find(|at| is_outside(*at) && !is_of_place(*at)).or_else(|| text.rfind("; "))?
-        }
-    };
+    // As in `table 'orders': ...`.
+    let is_of_place = |at: usize| text[..at].ends_with(['\'', '`']) && text[..at].matches(' ').count() == 1;
+    let mut ends = text.match_indices("; ").chain(text.match_indices(": ")).map(|(at, _)| at);
+    let at = ends.find(|at| is_outside(*at) && !is_of_place(*at)).or_else(|| text.rfind("; "))?;
     Some((&text[..at], &text[at + 2..]))
 }
 
 impl Finding {
-    pub fn new(kind: Kind, text: &str, (file, line, column): (&str, usize, usize)) -> Self {
+    pub fn new(kind: Kind, error: &Error, (file, line, column): (&str, usize, usize)) -> Self {
         // A message may quote a URL or a condition.
-        let text = secrets::mask(text);
-        let is_reason =
-            text.contains("has no effect: ") || kind == Kind::UnreadableFile && !text.contains("save ");
-        let (message, remedy) = split_remedy(&text).filter(|_| !is_reason).unwrap_or((&text, kind.words().1));
+        let error = error.reworded(secrets::mask(&error.to_string()));
+        let text = error.message();
+        let parts = match error.remedy() {
+            Some(remedy) => {
+                Some((text.strip_suffix(remedy).unwrap_or(text).trim_end_matches([';', ':', ' ']), remedy))
+            }
+            // These end with a reason.
+            None if matches!(kind, Kind::Ignored | Kind::UnreadableFile) => None,
+            None => split_remedy(text),
+        };
+        let (message, remedy) = parts.unwrap_or((text, kind.words().1));
         Finding {
             file: file.into(),
             line,
             column,
             kind,
+            code: error.code().name(),
+            subject: error.subject().map(String::from),
+            suggestion: error.suggestion().map(String::from),
             message: message.into(),
             remedy: remedy.into(),
             excerpt: None,

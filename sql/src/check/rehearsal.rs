@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use flott_planner::{OPAQUE, Survey};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_syntax::{
     Action, Command, NewObject, Position, Salvaged, Span, StatementKind, Write, substitute, unset_variables,
 };
@@ -55,9 +55,12 @@ impl Rehearsal {
         let lenient = real_connectors.iter().map(|real| Lenient::around(real.clone(), &log));
         session.catalogs.connectors = lenient.chain([Lenient::absent(UNKNOWN, &[], &log)]).collect();
         session.catalogs.rehearsal = Some(catalogs::open);
-        let of_flags = session.heard.replace(Mutex::default()).map(|heard| lock(&heard).clone());
         let of_flags =
-            of_flags.iter().flatten().map(|text| Finding::new(Kind::of_warning(text), text, ("-D", 1, 1)));
+            session.heard.replace(Mutex::default()).map(|heard| std::mem::take(&mut *lock(&heard)));
+        let of_flags = of_flags
+            .iter()
+            .flatten()
+            .map(|one| Finding::new(Kind::of(one, Kind::Caution), one, ("-D", 1, 1)));
         Rehearsal {
             session,
             real_connectors,
@@ -89,8 +92,8 @@ impl Rehearsal {
         let before = std::mem::take(&mut self.created);
         let parsed = text
             .as_ref()
-            .map_err(Error::to_string)
-            .and_then(|text| self.parse(name, text, variables.clone()).map_err(|error| error.to_string()));
+            .map_err(Error::duplicate)
+            .and_then(|text| self.parse(name, text, variables.clone()));
         let salvaged = parsed.unwrap_or_else(|error| {
             self.found.push(Finding::new(Kind::UnreadableFile, &error, (name, 1, 1)));
             Vec::new()
@@ -128,22 +131,23 @@ impl Rehearsal {
             (sources.next_number(), sources.salvage(name, &substitute(text, &variables)?)?);
         drop(sources);
         for (name, (line, column)) in unset {
-            let text = format!(
-                "${{{name}}} has no value; pass --var {name}=VALUE, or write $${{{name}}} to keep it"
-            );
-            self.say(Kind::UnknownName, &text, Some(Position { text: number, line, column }));
+            let error = ErrorCode::UnsetVariable
+                .error(format!("${{{name}}} has no value"))
+                .about(name)
+                .with_remedy(format!("pass --var {name}=VALUE, or write $${{{name}}} to keep it"));
+            self.say(Kind::UnknownName, &error, Some(Position { text: number, line, column }));
         }
         Ok(salvaged)
     }
 
     /// Notes a finding. Without a place, it is at the current statement.
-    pub(super) fn say(&mut self, kind: Kind, text: &str, place: Option<Position>) {
+    pub(super) fn say(&mut self, kind: Kind, error: &Error, place: Option<Position>) {
         let Some(place) = place.or(Position::at(self.here)) else { return };
         let sources = lock(&self.session.catalogs.sources);
         let (file, content) = sources.text(place.text).unwrap_or_default();
         let lines = self.lines.entry(place.text).or_insert_with(|| excerpts::lines(content));
-        let (mut text, mut line) =
-            (text, lines.get(place.line.saturating_sub(1)).cloned().unwrap_or_default());
+        let (mut error, mut line) =
+            (error.duplicate(), lines.get(place.line.saturating_sub(1)).cloned().unwrap_or_default());
         if kind == Kind::SyntaxError {
             let marked = |line: &str| line.chars().nth(place.column.saturating_sub(1));
             // A variable without a value has been reported.
@@ -152,25 +156,22 @@ impl Rehearsal {
             }
             line = excerpts::hide_rest(&line);
             if marked(&line) == Some('*') {
-                text = text
-                    .split(", found ")
-                    .next()
-                    .filter(|rest| rest.starts_with("expected"))
-                    .unwrap_or("unexpected text");
+                let text = error
+                    .label("expected")
+                    .map_or("unexpected text".into(), |what| format!("expected {what}"));
+                error = ErrorCode::SyntaxError.error(text);
             }
         }
         let excerpt = Some(place.excerpt(&line));
-        self.found.push(Finding { excerpt, ..Finding::new(kind, text, (file, place.line, place.column)) });
+        self.found.push(Finding { excerpt, ..Finding::new(kind, &error, (file, place.line, place.column)) });
     }
 
     pub(super) fn obstacle(&mut self, error: &Error, otherwise: Kind) {
-        let text = error.to_string();
-        let function = ["unknown function '", "unknown table function '"]
-            .iter()
-            .find_map(|start| text.strip_prefix(start));
-        let function = function.and_then(|rest| rest.split('\'').next()?.rsplit('.').next());
+        let is_of_function =
+            matches!(error.code(), ErrorCode::UnknownFunction | ErrorCode::UnknownTableFunction);
+        let function = error.subject().filter(|_| is_of_function).and_then(|name| name.rsplit('.').next());
         if !function.is_some_and(|name| self.lost_functions.contains(&name.to_lowercase())) {
-            self.say(Kind::of(error, otherwise), &text, Position::of(error));
+            self.say(Kind::of(error, otherwise), error, Position::of(error));
         }
     }
 
@@ -206,7 +207,7 @@ impl Rehearsal {
             _ => self.manage(&command, &settings),
         }
         let heard = self.session.heard.as_ref().map(|heard| std::mem::take(&mut *lock(heard)));
-        heard.iter().flatten().for_each(|text| self.say(Kind::of_warning(text), text, None));
+        heard.iter().flatten().for_each(|one| self.say(Kind::of(one, Kind::Caution), one, None));
         let complaints = std::mem::take(&mut lock(&self.log).complaints);
         let hinted =
             BTreeMap::from_iter(if complaints.is_empty() { Vec::new() } else { command.option_keys() });
@@ -221,12 +222,17 @@ impl Rehearsal {
     }
 
     fn complain(&mut self, Complaint { table, key, error }: &Complaint, in_hint: Option<Span>, kind: Kind) {
-        let (origin, text) = (self.origins.get(table), error.to_string());
+        let origin = self.origins.get(table);
         let of_key = in_hint.or_else(|| origin?.keys.get(key.as_ref()?).copied()).and_then(Position::at);
-        let is_of_use = text.starts_with("the connector '") && key.is_none() || text.contains("lookup");
+        // No option could make the connector do what the statement asks for.
+        let is_unable = error.kind() != ErrorKind::Configuration
+            && key.is_none()
+            && matches!(error.code(), ErrorCode::WrongDirection | ErrorCode::Unsupported);
+        let is_of_use = is_unable || error.code() == ErrorCode::InvalidLookup;
         let place = of_key.or(origin.filter(|_| !is_of_use).and_then(|origin| origin.name));
         // An option that a table has from LIKE is one obstacle, however many tables have it.
-        self.say(kind, &if of_key.is_some() { text } else { format!("table '{table}': {text}") }, place);
+        let of_table = error.duplicate().at(format!("table '{table}'"));
+        self.say(kind, if of_key.is_some() { error } else { &of_table }, place);
     }
 
     /// Warnings for the bad options of tables that no statement reads or writes. A run never looks at those.
@@ -302,7 +308,7 @@ impl Rehearsal {
                 let plan = bind()?.plan()?;
                 warnings = plan.placed_warnings();
                 if has_next == Some(true) && !plan.is_bounded() && !self.session.is_detached {
-                    warnings.push((None, WAITS.into()));
+                    warnings.push((None, ErrorCode::Caution.error(WAITS)));
                 }
             }
             Ok(())
@@ -314,18 +320,15 @@ impl Rehearsal {
         if let Err(error) = planned {
             self.obstacle(&error, Kind::InvalidStatement);
         }
-        for (place, text) in warnings {
-            self.say(Kind::of_warning(&text), &text, place.and_then(Position::at));
+        for (place, warning) in warnings {
+            self.say(Kind::of(&warning, Kind::Caution), &warning, place.and_then(Position::at));
         }
         for path in unknown {
             let is_remote = catalogs::remote_type(&self.session.catalogs, &path.database.catalog)
                 .is_some_and(|kind| kind != UNKNOWN);
             if is_remote && self.noted_tables.insert(path.clone()) {
-                self.say(
-                    Kind::NotChecked,
-                    &format!("only its server knows the table {path}, so its columns are not checked"),
-                    None,
-                );
+                let text = format!("only its server knows the table {path}, so its columns are not checked");
+                self.say(Kind::NotChecked, &ErrorCode::Caution.error(text), None);
             }
         }
         for write in writes.iter().filter(|_| has_next.is_some()) {

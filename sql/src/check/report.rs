@@ -47,7 +47,7 @@ impl Report {
 
     pub fn text(&self) -> String {
         let mut text = String::new();
-        for Finding { file, line, column, kind, message, remedy, excerpt } in &self.findings {
+        for Finding { file, line, column, kind, message, remedy, excerpt, .. } in &self.findings {
             let severity = match kind.severity() {
                 Severity::Obstacle => "error",
                 Severity::Warning => "warning",

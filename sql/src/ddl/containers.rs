@@ -1,6 +1,6 @@
 //! Creates, changes, describes and drops catalogs and databases.
 
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::Management;
 
 use crate::catalog::{Database, Properties, quoted};
@@ -21,9 +21,10 @@ fn changed(mut properties: Properties, change: &Management) -> Result<Properties
 fn exists(what: &str, name: impl std::fmt::Display, if_not_exists: bool) -> Result<()> {
     match if_not_exists {
         true => Ok(()),
-        false => {
-            Err(Error::user(format!("the {what} {name} already exists: DROP it first, or add IF NOT EXISTS")))
-        }
+        false => Err(ErrorCode::AlreadyExists
+            .error(format!("the {what} {name} already exists"))
+            .about(name)
+            .with_remedy_after_colon("DROP it first, or add IF NOT EXISTS")),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flott_schema::Result;
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::{ObjectName, Spanned};
 use flott_syntax::{Creation, Existing, Lifetime, Merge, NewObject, ObjectKind, located};
 
@@ -96,8 +96,12 @@ impl Catalogs {
             (_, lifetime) => self.target(kind, name, lifetime)?,
         };
         let store = self.store_of(&target).map_err(|error| located(name.span(), error))?;
-        let refuse =
-            |advice| Err(refusal(name, format!("{name} already exists: DROP it first, or {advice}")));
+        let refuse = |advice| {
+            Err(refusal(name, format!("{name} already exists"))
+                .with_code(ErrorCode::AlreadyExists)
+                .about(name)
+                .with_remedy_after_colon(format!("DROP it first, or {advice}")))
+        };
         match (store.kind_of(Space::of(kind), &target.path)?, creation.existing) {
             (None, Existing::Alter { if_exists: true }) => Ok(None),
             (None, Existing::Alter { .. }) => Err(self.absent(kind, name, &target.path)),
@@ -170,14 +174,14 @@ impl Session {
                     return Err(refusal(
                         name,
                         "USING is not supported for a function in Python: SET 'python.files'".into(),
-                    ));
+                    )
+                    .with_code(ErrorCode::Unsupported));
                 }
                 None | Some("JAVA" | "SCALA" | "PYTHON") => Definition::Function(class),
                 Some(other) => {
-                    return Err(refusal(
-                        name,
-                        format!("LANGUAGE {other} is not supported: write JAVA, SCALA or PYTHON"),
-                    ));
+                    return Err(refusal(name, format!("LANGUAGE {other} is not supported"))
+                        .with_code(ErrorCode::Unsupported)
+                        .with_remedy_after_colon("write JAVA, SCALA or PYTHON"));
                 }
             },
         };
@@ -275,7 +279,10 @@ impl Session {
                 let advice = "to move a table, use CREATE TABLE ... LIKE and DROP";
                 Err(refusal(to, format!("{name} needs a name in {}; {advice}", entry.path.database)))
             } else if store.kind_of(Space::Relations, &path)?.is_some() {
-                Err(refusal(to, format!("{to} already exists: DROP it first, or choose another name")))
+                Err(refusal(to, format!("{to} already exists"))
+                    .with_code(ErrorCode::AlreadyExists)
+                    .about(to)
+                    .with_remedy_after_colon("DROP it first, or choose another name"))
             } else {
                 Ok(entry.moved(path))
             }

@@ -21,7 +21,8 @@ use flott::internal::coordinator::rest::endpoint::{Call, Endpoint, Refusal, Repl
 type Answer<T = Reply> = Result<T, Refusal>;
 
 fn refusal(error: flott_schema::Error) -> Refusal {
-    Refusal(if error.kind() == flott_schema::ErrorKind::Internal { 500 } else { 400 }, error.to_string())
+    let status = if error.kind() == flott_schema::ErrorKind::Internal { 500 } else { 400 };
+    Refusal(status, error.to_string(), error.labels())
 }
 
 fn json_reply(text: impl ToString) -> Reply {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use flott::internal::JobControl;
 use flott_dataflow::columnar::ChangeBatch;
-use flott_schema::Result;
+use flott_schema::{Error, ErrorCode, Result};
 use serde::Serialize;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
@@ -70,10 +70,10 @@ impl State {
                 .detached
                 .iter()
                 .map(|job| format!("\njob {job} was submitted before, and goes on"));
-            return Err(Refusal(failure.0, failure.1.clone() + &String::from_iter(jobs)));
+            return Err(Refusal(failure.0, failure.1.clone() + &String::from_iter(jobs), failure.2.clone()));
         }
         if token != self.next_token {
-            return Err(Refusal(400, format!("the next token is {}, not {token}", self.next_token)));
+            return Err(Refusal::new(400, format!("the next token is {}, not {token}", self.next_token)));
         }
         self.about.job = self.control.job().filter(|_| self.about.is_last_job);
         let Some(heading) = &self.heading else { return Ok(pages::not_ready(&self.about, &uri(token))) };
@@ -198,7 +198,9 @@ impl Operation {
             state.control.cancel();
             (state.rows, state.bytes, state.last_page) = Default::default();
             if state.failure.is_none() {
-                (state.status, state.failure) = (status, Some(Refusal(400, why.into())));
+                let code =
+                    if matches!(status, Status::Timeout) { ErrorCode::Timeout } else { ErrorCode::Cancelled };
+                (state.status, state.failure) = (status, Some(refusal(code.error(why))));
             }
         });
     }

@@ -43,8 +43,9 @@ impl RowFormat {
         let found = [Self::Json, Self::PlainText, Self::Arrow]
             .into_iter()
             .find(|one| one.name().eq_ignore_ascii_case(name));
-        found
-            .ok_or_else(|| Refusal(400, format!("rowFormat must be JSON, PLAIN_TEXT or ARROW, not '{name}'")))
+        found.ok_or_else(|| {
+            Refusal::new(400, format!("rowFormat must be JSON, PLAIN_TEXT or ARROW, not '{name}'"))
+        })
     }
 }
 

@@ -35,11 +35,11 @@ struct Completion {
 fn body<T: DeserializeOwned>(call: &Call) -> Answer<T> {
     let text = if call.body.is_empty() { b"{}" } else { &call.body[..] };
     serde_json::from_slice(text)
-        .map_err(|error| Refusal(400, format!("the request's body is not valid: {error}")))
+        .map_err(|error| Refusal::new(400, format!("the request's body is not valid: {error}")))
 }
 
 fn not_found(call: &Call) -> Refusal {
-    Refusal(
+    Refusal::new(
         404,
         format!(
             "the SQL gateway has no {} {}; docs/book/sql-gateway.md lists its requests",
@@ -68,7 +68,7 @@ impl Endpoint for Sessions {
                 ("GET", ["sessions", session, "operations", operation, "result", token]) => {
                     let token = token
                         .parse()
-                        .map_err(|_| Refusal(400, format!("the token '{token}' is no number")))?;
+                        .map_err(|_| Refusal::new(400, format!("the token '{token}' is no number")))?;
                     let format = RowFormat::in_query(&call.query)?;
                     let query = if version == "v1" && call.query.is_empty() {
                         String::new()

@@ -68,7 +68,7 @@ fn guarded<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
 }
 
 pub fn busy() -> Refusal {
-    Refusal(503, "the session is busy with earlier statements; wait for them, or cancel them".into())
+    Refusal::new(503, "the session is busy with earlier statements; wait for them, or cancel them".into())
 }
 
 async fn received<T>(answer: oneshot::Receiver<Result<T>>) -> Answer<T> {
@@ -88,7 +88,7 @@ impl Mailbox {
             }
             Err(error) => drop(opened.send(Err(error))),
         });
-        spawned.map_err(|error| Refusal(503, format!("cannot start the session's thread: {error}")))?;
+        spawned.map_err(|error| Refusal::new(503, format!("cannot start the session's thread: {error}")))?;
         received(answer).await.map(|()| mailbox)
     }
 
@@ -219,7 +219,10 @@ impl Runner {
         let commands = self.session.parse("<sql>", statement).map_err(|error| {
             match is_complete(&format!("{statement}\n;")) {
                 true => error,
-                false => Error::user(format!("{}\n{INCOMPLETE}", self.session.annotate(error))),
+                false => {
+                    let error = self.session.annotate(error);
+                    error.reworded(format!("{error}\n{INCOMPLETE}"))
+                }
             }
         })?;
         if let Some(query) = commands.iter().rev().skip(1).rfind(|command| is_query(command)) {
@@ -249,7 +252,11 @@ impl Runner {
             let warnings = self.session.heard.iter().flat_map(|heard| std::mem::take(&mut *lock(heard)));
             // Only the shell ignores this key.
             operation.describe(|about| {
-                about.warnings.extend(warnings.filter(|warning| !warning.starts_with(DML_SYNC)))
+                about.warnings.extend(
+                    warnings
+                        .filter(|warning| warning.subject() != Some(DML_SYNC))
+                        .map(|warning| warning.to_string()),
+                )
             });
             let Some(job) = prepared?.filter(|job| operation.adopt(&job.control)) else { continue };
             operation

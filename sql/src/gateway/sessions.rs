@@ -53,7 +53,10 @@ impl OpenSession {
     pub fn operation(&self, handle: &str) -> Answer<Arc<Operation>> {
         let found = lock(&self.operations).iter().find(|one| one.handle == handle).cloned();
         found.ok_or_else(|| {
-            Refusal(404, format!("the operation '{handle}' does not exist: it was closed, or has expired"))
+            Refusal::new(
+                404,
+                format!("the operation '{handle}' does not exist: it was closed, or has expired"),
+            )
         })
     }
 
@@ -99,7 +102,7 @@ impl Sessions {
     pub async fn open(&self, owner: &str, properties: Pairs) -> Answer<String> {
         let _place = self.free_sessions.clone().try_acquire_owned().map_err(|_| {
             let key = options::SQL_GATEWAY_SESSIONS_MAX.key();
-            Refusal(
+            Refusal::new(
                 429,
                 format!("the gateway has {} open sessions; close one, or raise {key}", self.limits.sessions),
             )
@@ -121,7 +124,7 @@ impl Sessions {
     pub fn get(&self, handle: &str, caller: &str) -> Answer<Arc<OpenSession>> {
         let found = lock(&self.open).get(handle).filter(|session| session.owner == caller).cloned();
         found.inspect(|session| *lock(&session.last_request) = Instant::now()).ok_or_else(|| {
-            Refusal(404, format!("the session '{handle}' does not exist: it was closed, or has expired"))
+            Refusal::new(404, format!("the session '{handle}' does not exist: it was closed, or has expired"))
         })
     }
 
@@ -132,14 +135,14 @@ impl Sessions {
     pub fn submit(&self, session: &OpenSession, request: Request) -> Answer<Arc<Operation>> {
         let mut operations = lock(&session.operations);
         if operations.iter().filter(|one| one.is_active()).count() >= ACTIVE_MAX {
-            return Err(Refusal(
+            return Err(Refusal::new(
                 429,
                 format!("{ACTIVE_MAX} statements of this session run or have unread rows; close one"),
             ));
         }
         let place = self.free_statements.clone().try_acquire_owned().map_err(|_| {
             let key = options::SQL_GATEWAY_STATEMENTS_MAX.key();
-            Refusal(
+            Refusal::new(
                 429,
                 format!(
                     "{} statements run or have unread rows; try again later, or raise {key}",

@@ -1,6 +1,6 @@
 //! Which code runs which statement.
 
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::Spanned;
 use flott_syntax::{Action, Command, ObjectKind, StatementKind, TableChange, located};
 
@@ -68,18 +68,17 @@ impl Session {
                 self.explain_restore(path, (inner, &command.text), settings, output)
             }
             Action::Create(creation) => {
-                self.warn(creation.notes.is_distributed.then(|| NO_BUCKETS.into()));
+                self.warn_of(creation.notes.is_distributed.then(|| ErrorCode::NoEffect.error(NO_BUCKETS)));
                 self.create(creation, &settings)
             }
             Action::AlterTable { name, change: TableChange::Distribution, if_exists } => {
-                self.warn([NO_BUCKETS.into()]);
+                self.warn_of([ErrorCode::NoEffect.error(NO_BUCKETS)]);
                 self.alter_table(name, &TableChange::Set(Default::default()), *if_exists, &settings)
             }
             Action::Analyze(name) => {
                 self.catalogs.named_of_kind(ObjectKind::Table, name)?;
-                self.warn([
-                    "ANALYZE TABLE has no effect: a batch query asks its tables for their sizes".into()
-                ]);
+                self.warn_of([ErrorCode::NoEffect
+                    .error("ANALYZE TABLE has no effect: a batch query asks its tables for their sizes")]);
                 Ok(())
             }
             Action::DescribeFunction(name) => show::function(&self.catalogs, name, output),
@@ -102,15 +101,15 @@ impl Session {
             }
             Action::Call(name, arguments) => self.call(name, arguments, output),
             Action::AddJar(path) => {
-                self.jars.add(path, &self.catalogs.connectors).map(|warning| self.warn(warning))
+                self.jars.add(path, &self.catalogs.connectors).map(|warning| self.warn_of(warning))
             }
             Action::RemoveJar(path) => {
                 let warning = self.jars.remove(path);
-                self.warn(warning);
+                self.warn_of(warning);
                 Ok(())
             }
             Action::ShowJars => show::names("jars", self.jars.shown(), output),
-            Action::LoadModule(name) => self.jars.load(name).map(|warning| self.warn(warning)),
+            Action::LoadModule(name) => self.jars.load(name).map(|warning| self.warn_of(warning)),
             Action::UnloadModule(name) => self.jars.unload(name),
             Action::UseModules(names) => self.jars.select(names),
             Action::ShowModules { is_full } => show::modules(&self.jars.modules, *is_full, output),
@@ -127,7 +126,7 @@ impl Session {
         match statement {
             StatementKind::Set(Some((key, value))) => {
                 self.settings.set(key, value)?;
-                self.warn(settings::warning(key, value));
+                self.warn_of(settings::warning(key, value));
                 Ok(())
             }
             StatementKind::Set(None) => show::settings(self.settings.pairs()?, output),

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use flott::internal::ProcessRole;
 use flott_dataflow::notices::printable;
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_syntax::{Action, Command, StatementKind, located};
 use flott_types::connector::TableConnector;
 
@@ -24,7 +24,7 @@ pub struct Session {
     pub(crate) is_shell: bool,
     pub(crate) is_detached: bool,
     /// Set for `--check` and the gateway, which collect warnings.
-    pub(crate) heard: Option<Mutex<Vec<String>>>,
+    pub(crate) heard: Option<Mutex<Vec<Error>>>,
 }
 
 impl Default for Session {
@@ -141,10 +141,15 @@ impl Session {
     }
 
     pub(crate) fn warn(&self, warnings: impl IntoIterator<Item = String>) {
+        self.warn_of(warnings.into_iter().map(|text| ErrorCode::Caution.error(text)));
+    }
+
+    /// For warnings that have a specific code.
+    pub(crate) fn warn_of(&self, warnings: impl IntoIterator<Item = Error>) {
         if let Some(heard) = &self.heard {
             lock(heard).extend(warnings);
         } else if self.is_shell {
-            warnings.into_iter().for_each(|warning| eprintln!("warning: {}", printable(&warning)));
+            warnings.into_iter().for_each(|warning| eprintln!("warning: {}", printable(warning.message())));
         }
     }
 }

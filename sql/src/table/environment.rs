@@ -9,7 +9,7 @@ use flott::internal::ProcessRole;
 use flott_dataflow::api::StreamEnv;
 use flott_hosts::Hosts;
 use flott_schema::config::{ConfigValue, Configuration, options};
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_syntax::{Action, Command, Lifetime, Management, NewObject, StatementKind, Write};
 
 use super::expr::Expr;
@@ -191,9 +191,9 @@ impl TableEnvironment {
             Action::Plain(StatementKind::Reset(key))
                 if !key.as_ref().is_some_and(|key| key.starts_with("table.")) =>
             {
-                return Err(Error::user(
-                    "RESET is supported only for a key that begins with 'table.'; SET the value",
-                ));
+                return Err(ErrorCode::Unsupported
+                    .error("RESET is supported only for a key that begins with 'table.'")
+                    .with_remedy("SET the value"));
             }
             _ => _ = session.run_all(std::slice::from_ref(command), &(collector.clone() as SharedOutput))?,
         }

@@ -9,7 +9,7 @@ use flott_dataflow::program::RuntimeMode;
 use flott_hosts::Hosts;
 use flott_planner::{Bound, Plan};
 use flott_schema::config::options;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{Action, Write};
 use flott_types::connector::Changelog;
 
@@ -52,10 +52,8 @@ impl Job {
                 .try_for_each(|hosts| hosts.program_with_files().map(|copy| copies.extend(copy)))?;
         }
         if copies.len() > 1 {
-            return Err(Error::user(
-                "execute_sql between two queries of a job that both call Python or Java is not supported on a \
-                 cluster; run such statements first",
-            ));
+            return Err(ErrorCode::Unsupported.error("execute_sql between two queries of a job that both call Python or Java is not supported on a \
+                 cluster").with_remedy("run such statements first"));
         }
         let result = job.uploading(copies.first().map(|copy| copy.to_path_buf())).run_reading(launch, reader);
         self.hosts.iter().for_each(|hosts| hosts.stop());

@@ -5,7 +5,7 @@ use std::fmt;
 use std::rc::Rc;
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::Column;
 
 use super::environment::TableEnvironment;
@@ -177,10 +177,8 @@ impl Table {
 
 pub(super) fn position(names: &[String], name: &str) -> Result<usize> {
     names.iter().position(|other| other == name).ok_or_else(|| {
-        let hint = match nearest(name, names.iter().map(String::as_str)) {
-            Some(near) => format!("did you mean '{near}'?"),
-            None => format!("there are: {}", names.join(", ")),
-        };
-        Error::user(format!("unknown column '{name}'; {hint}"))
+        let near = nearest(name, names.iter().map(String::as_str));
+        let error = ErrorCode::UnknownColumn.error(format!("unknown column '{name}'")).about(name);
+        error.suggesting(near, format!("there are: {}", names.join(", ")))
     })
 }

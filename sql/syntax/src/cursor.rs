@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use flott_schema::Error;
+use flott_schema::{Error, ErrorCode};
 use sqlparser::ast::{Expr, Ident, ObjectName};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
@@ -14,6 +14,20 @@ pub(crate) type Parsed<T> = Result<T, ParserError>;
 
 pub(crate) fn fail<T>(span: Span, message: impl Display) -> Parsed<T> {
     Err(ParserError::ParserError(format!("{message}{}", span.start)))
+}
+
+/// Fails with a specific code. `sqlparser` passes on only text, so each label precedes it as `NUL name NUL value NUL`.
+pub(crate) fn fail_with<T>(span: Span, error: Error) -> Parsed<T> {
+    let labels = error.labels().into_iter().filter(|(_, value)| !value.contains('\0'));
+    fail(
+        span,
+        String::from_iter(labels.map(|(name, value)| format!("\0{name}\0{value}\0"))) + error.message(),
+    )
+}
+
+/// Fails because something else than `what` is at `span`.
+fn expecting<T>(span: Span, what: &str) -> Parsed<T> {
+    fail(span, format!("Expected: {what}"))
 }
 
 /// `sqlparser` keeps an error's position only at the end of its text.
@@ -30,7 +44,16 @@ pub(crate) fn split_error(error: &ParserError) -> (&str, Option<Location>) {
 }
 
 pub(crate) fn to_error(error: ParserError) -> Error {
-    let (message, at) = split_error(&error);
+    let (mut message, at) = split_error(&error);
+    let mut labels = BTreeMap::new();
+    while let ["", name, value, rest] = Vec::from_iter(message.splitn(4, '\0'))[..] {
+        labels.insert(name.into(), value.into());
+        message = rest;
+    }
+    // These are `sqlparser`'s words.
+    let expected = message.strip_prefix("Expected: ").and_then(|rest| rest.split(", found: ").next());
+    let is_missing = expected.is_none() && labels.is_empty() && message.contains("not supported");
+    let code = if is_missing { ErrorCode::Unsupported } else { ErrorCode::SyntaxError };
     let message = match message.split_once(", found: ") {
         // It may be a password.
         Some((wanted, found)) if found.starts_with('\'') => format!("{wanted}, found a string"),
@@ -38,8 +61,11 @@ pub(crate) fn to_error(error: ParserError) -> Error {
         Some((wanted, found)) => format!("{wanted}, found {found}"),
         None => message.into(),
     };
-    let error = Error::user(message.replacen("Expected:", "expected", 1));
-    located(at.map_or(Span::empty(), |at| Span::new(at, at)), error)
+    let error = code.error(message.replacen("Expected:", "expected", 1));
+    located(
+        at.map_or(Span::empty(), |at| Span::new(at, at)),
+        error.with_label("expected", expected).with_labels(labels),
+    )
 }
 
 /// Whether the token is one of these words, without quotes.
@@ -100,7 +126,7 @@ impl Cursor for Parser<'_> {
         let token = self.next_token();
         match token.token {
             Token::SingleQuotedString(text) => Ok(text),
-            _ => fail(token.span, "expected a string in single quotes"),
+            _ => expecting(token.span, "a string in single quotes"),
         }
     }
 
@@ -118,7 +144,7 @@ impl Cursor for Parser<'_> {
             _ if sign.is_empty() && is_word(&token, &["TRUE", "FALSE"]) => {
                 Ok(Some(token.to_string().to_lowercase()))
             }
-            _ => fail(token.span, "expected a constant, such as 'text' or 1"),
+            _ => expecting(token.span, "a constant, such as 'text' or 1"),
         }
     }
 

@@ -5,6 +5,7 @@ mod json;
 use std::any::TypeId;
 use std::cell::Cell;
 
+use flott_schema::ErrorCode;
 use sqlparser::ast::{
     BinaryOperator, CaseWhen, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
     FunctionArgumentList, FunctionArguments, Ident, ObjectName, TypedString, UnaryOperator, Value,
@@ -14,7 +15,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::cursor::{Cursor, Parsed, fail, is_word};
+use crate::cursor::{Cursor, Parsed, fail, fail_with, is_word};
 use crate::{Span, types};
 
 /// The deepest recursion of the parser.
@@ -84,7 +85,12 @@ impl Dialect for Flink {
             [0, 1, 2].map(|at| &p.peek_nth_token_ref(at).token)
             && word.value.eq_ignore_ascii_case("UESCAPE")
         {
-            return Some(fail(p.here(), "UESCAPE is not supported: escape with a backslash"));
+            return Some(fail_with(
+                p.here(),
+                ErrorCode::Unsupported
+                    .error("UESCAPE is not supported")
+                    .with_remedy_after_colon("escape with a backslash"),
+            ));
         }
         let Token::Word(word) = &p.peek_token_ref().token else {
             return days_after_date(p).or_else(|| difference(p));
@@ -122,9 +128,11 @@ impl Dialect for Flink {
                 ("JSON_OBJECTAGG", Token::LParen) => |p, span| json::aggregate(p, span, true),
                 ("JSON_ARRAYAGG", Token::LParen) => |p, span| json::aggregate(p, span, false),
                 ("MULTISET", Token::LBracket) => |_, span| {
-                    fail(
+                    fail_with(
                         span,
-                        "MULTISET[..] is not supported: use COLLECT, or a MAP of values to their counts",
+                        ErrorCode::Unsupported
+                            .error("MULTISET[..] is not supported")
+                            .with_remedy_after_colon("use COLLECT, or a MAP of values to their counts"),
                     )
                 },
                 ("ARRAY", Token::LBracket) => |p, _| {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flott_schema::ErrorCode;
 use flott_schema::nearest::nearest;
 use sqlparser::ast::Select;
 use sqlparser::keywords::RESERVED_FOR_TABLE_ALIAS;
@@ -9,7 +10,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Whitespace};
 
 use crate::Span;
-use crate::cursor::{Cursor, Parsed, fail, is_word};
+use crate::cursor::{Cursor, Parsed, fail, fail_with, is_word};
 use crate::dialect::with_parser;
 use crate::tokens::tokenize;
 
@@ -153,9 +154,13 @@ fn read(comment: &str, span: Span) -> Parsed<Hints> {
                 "LOOKUP" => hints.lookups.push(p.options()?),
                 "STATE_TTL" => hints.state_ttls.push(p.list(table_and_value)?.into_iter().collect()),
                 other if let Some(near) = nearest(other, KNOWN) => {
-                    return fail(
+                    return fail_with(
                         name.span,
-                        format!("the hint {name} is not supported; did you mean {near}?"),
+                        ErrorCode::Unsupported
+                            .error(format!("the hint {name} is not supported"))
+                            .about(&name)
+                            .with_label("suggestion", Some(near))
+                            .with_remedy(format!("did you mean {near}?")),
                     );
                 }
                 _ if p.peek_token_ref().token != Token::LParen => {}

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use flott_schema::ErrorCode;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
-use crate::cursor::{Cursor, Parsed, fail};
+use crate::cursor::{Cursor, Parsed, fail_with};
 
 type Options = BTreeMap<String, String>;
 
@@ -29,9 +30,11 @@ pub(crate) fn external() -> (String, String) {
 pub(crate) fn storage(p: &mut Parser) -> Parsed<Options> {
     let mut options = Options::new();
     if p.sees("CLUSTERED BY") || p.sees("SKEWED BY") || p.sees("STORED BY") {
-        return fail(
+        return fail_with(
             p.here(),
-            "bucketed and skewed tables, and storage handlers, are not supported: remove the clause",
+            ErrorCode::Unsupported
+                .error("bucketed and skewed tables, and storage handlers, are not supported")
+                .with_remedy_after_colon("remove the clause"),
         );
     }
     if p.eat("ROW FORMAT") {

@@ -1,9 +1,10 @@
 //! Names the statements and clauses of Flink that Flott lacks, before the parser takes them for mistakes.
 
+use flott_schema::ErrorCode;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::cursor::{Cursor, Parsed, fail, is_word};
+use crate::cursor::{Cursor, Parsed, fail_with, is_word};
 
 const REWRITE: &str = "INSERT the wanted rows into another table, or use INSERT OVERWRITE";
 const AS_JOB: &str = "use CREATE TABLE ... AS SELECT, and run it as a job";
@@ -50,7 +51,13 @@ fn starts_with(tokens: &[TokenWithSpan], words: &str) -> bool {
 }
 
 fn refuse(at: &TokenWithSpan, what: &str, remedy: &str) -> Parsed<()> {
-    fail(at.span, format!("{what} is not supported: {remedy}"))
+    fail_with(
+        at.span,
+        ErrorCode::Unsupported
+            .error(format!("{what} is not supported"))
+            .about(what)
+            .with_remedy_after_colon(remedy),
+    )
 }
 
 /// `tokens` are those of a statement, with its semicolon.

@@ -2,14 +2,14 @@
 
 use std::ops::Range;
 
-use flott_schema::Result;
 use flott_schema::nearest::edit_distance;
+use flott_schema::{ErrorCode, Result};
 use sqlparser::ast::Expr;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
-use crate::cursor::{Cursor, Parsed, fail, is_word, split_error, to_error};
+use crate::cursor::{Cursor, Parsed, fail, fail_with, is_word, split_error, to_error};
 use crate::dialect::with_parser;
 use crate::script::{Piece, pieces};
 use crate::tokens::{ON_CONFLICT, tokenize};
@@ -188,7 +188,8 @@ fn attempt(tokens: &[TokenWithSpan]) -> Parsed<Action> {
 
 /// Blames a word at or just before the error, if a similar keyword in its place lets the parser continue.
 fn advise(tokens: &[TokenWithSpan], error: ParserError) -> Parsed<Action> {
-    let (message, Some(at)) = split_error(&error) else { return Err(error) };
+    let (_, Some(at)) = split_error(&error) else { return Err(error) };
+    let is_advised = to_error(error.clone()).suggestion().is_some();
     if tokens.len() > MAX_TOKENS_FOR_ADVICE {
         return Err(error);
     }
@@ -207,15 +208,20 @@ fn advise(tokens: &[TokenWithSpan], error: ParserError) -> Parsed<Action> {
                 changed[index].token = Token::make_keyword(keyword);
                 let stop = attempt(&changed).err().map(|error| split_error(&error).1);
                 let goal = tokens.get(failed + 3).map(|token| token.span.start);
-                if stop.is_none_or(|stop| goal.is_some() && stop >= goal && !message.contains("did you mean"))
-                {
+                if stop.is_none_or(|stop| goal.is_some() && stop >= goal && !is_advised) {
                     candidates.push((stop.is_some(), distance, index, keyword));
                 }
             }
         }
     }
     let Some((.., index, keyword)) = candidates.into_iter().min() else { return Err(error) };
-    fail(tokens[index].span, format!("unexpected {}; did you mean {keyword}?", tokens[index]))
+    fail_with(
+        tokens[index].span,
+        ErrorCode::SyntaxError
+            .error(format!("unexpected {}", tokens[index]))
+            .with_label("suggestion", Some(keyword))
+            .with_remedy(format!("did you mean {keyword}?")),
+    )
 }
 
 fn statement(p: &mut Parser) -> Parsed<Action> {

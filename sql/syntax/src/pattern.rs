@@ -2,9 +2,10 @@
 //!
 //! `WITHIN` and `SUBSET` become definitions, and a subquery as the input becomes the argument of a table function.
 
+use flott_schema::ErrorCode;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::cursor::{Parsed, fail, is_word};
+use crate::cursor::{Parsed, fail, fail_with, is_word};
 
 /// The name of the definition that holds the interval of `WITHIN`.
 pub const WITHIN: &str = "$WITHIN";
@@ -117,9 +118,11 @@ fn definitions(mut rest: &[TokenWithSpan]) -> Parsed<Vec<TokenWithSpan>> {
                 (rest, is_first) = (&others[end + 1..], false);
             }
             _ => {
-                return fail(
+                return fail_with(
                     joint.span,
-                    format!("expected WITHIN, SUBSET name = (A, B) or DEFINE, found {joint}"),
+                    ErrorCode::SyntaxError
+                        .error(format!("expected WITHIN, SUBSET name = (A, B) or DEFINE, found {joint}"))
+                        .with_label("expected", Some("WITHIN, SUBSET name = (A, B) or DEFINE")),
                 );
             }
         }

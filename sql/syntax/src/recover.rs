@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use flott_schema::Error;
+use flott_schema::{Error, ErrorCode};
 use sqlparser::ast::ObjectName;
 use sqlparser::tokenizer::Location;
 
@@ -94,7 +94,7 @@ fn statement(mut text: &str, mut at: Location, found: &mut Vec<Salvaged>) {
     let message = format!(
         "after {ERRORS_PER_STATEMENT_MAX} missing semicolons, nothing is checked up to the next one; end each statement with one"
     );
-    found.push(Salvaged::Error(located(Span::new(at, at), Error::user(message))));
+    found.push(Salvaged::Error(located(Span::new(at, at), ErrorCode::SyntaxError.error(message))));
 }
 
 /// Where a later line begins with `CREATE`, which no statement has in its middle.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use flott_schema::config::is_secret_entry;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 
 /// The largest script, after variables are filled in.
 pub const MAX_SCRIPT_BYTES: usize = 16 << 20;
@@ -23,15 +23,18 @@ pub fn decode(bytes: &[u8]) -> Result<String> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks::<2>();
         let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>()).ok();
-        text.filter(|text| rest.is_empty() && !text.contains('\0'))
-            .ok_or_else(|| Error::bad_input("the script is neither UTF-8 nor UTF-16: save it as UTF-8"))
+        text.filter(|text| rest.is_empty() && !text.contains('\0')).ok_or_else(|| {
+            Error::bad_input("the script is neither UTF-8 nor UTF-16")
+                .with_remedy_after_colon("save it as UTF-8")
+        })
     };
     let text = match bytes {
         [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
         [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes)?,
         _ => str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
             let line = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n').count();
-            Error::bad_input(format!("line {line} is not UTF-8: save the script as UTF-8"))
+            Error::bad_input(format!("line {line} is not UTF-8"))
+                .with_remedy_after_colon("save the script as UTF-8")
         })?,
     };
     let line_end = if text.contains('\n') { "\r\n" } else { "\r" };
@@ -154,10 +157,13 @@ pub fn substitute(text: &str, variables: &BTreeMap<String, String>) -> Result<St
         filled.push_str(&text[copied..range.start]);
         if let Some(name) = name {
             filled += variables.get(name).ok_or_else(|| {
-                Error::user(format!(
-                    "line {}: ${{{name}}} has no value: pass --var {name}=VALUE, or write $${{{name}}} to keep it",
-                    text[..range.start].split('\n').count()
-                ))
+                let line = text[..range.start].split('\n').count();
+                ErrorCode::UnsetVariable
+                    .error(format!("line {line}: ${{{name}}} has no value"))
+                    .about(name)
+                    .with_remedy_after_colon(format!(
+                        "pass --var {name}=VALUE, or write $${{{name}}} to keep it"
+                    ))
             })?;
         }
         check_size(filled.len())?;

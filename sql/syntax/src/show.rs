@@ -1,11 +1,12 @@
 //! Parses `SHOW` and `DESCRIBE`.
 
+use flott_schema::ErrorCode;
 use sqlparser::ast::ObjectName;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use crate::catalogs::managed;
-use crate::cursor::{Cursor, Parsed, fail};
+use crate::cursor::{Cursor, Parsed, fail_with};
 use crate::{Action, Listing, Management, NameFilter, ObjectKind, StatementKind, partitions};
 
 pub(crate) fn describe(p: &mut Parser) -> Parsed<Action> {
@@ -21,7 +22,12 @@ pub(crate) fn describe(p: &mut Parser) -> Parsed<Action> {
     }
     if matches!(p.peek_nth_token_ref(1).token, Token::Word(_) | Token::SingleQuotedString(_)) {
         if p.sees("JOB") {
-            return fail(p.here(), "DESCRIBE JOB is not supported: use the command `flott info`");
+            return fail_with(
+                p.here(),
+                ErrorCode::Unsupported
+                    .error("DESCRIBE JOB is not supported")
+                    .with_remedy_after_colon("use the command `flott info`"),
+            );
         } else if p.eat("FUNCTION") {
             let _ = *p.peek_nth_token_ref(1) != Token::SemiColon && p.eat("EXTENDED");
             return p.object().map(Action::DescribeFunction);

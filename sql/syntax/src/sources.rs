@@ -35,7 +35,9 @@ pub fn located(span: Span, error: Error) -> Error {
     if span.start.line == 0 || position(&error).is_some() {
         return error;
     }
-    Error::from(Located { at: span.start, message: error.to_string() }).with_kind(error.kind())
+    Error::from(Located { at: span.start, message: error.to_string() })
+        .with_kind(error.kind())
+        .with_labels(error.labels())
 }
 
 /// A place in one of the texts of [`Sources`]. Lines and columns count characters from 1.
@@ -117,7 +119,7 @@ impl Sources {
 
     /// Like [`Sources::annotate`], hiding the options whose key and value `is_secret` accepts.
     pub fn annotate_masking(&self, error: Error, is_secret: fn(&str, &str) -> bool) -> Error {
-        self.describe(&error, is_secret).map(|text| Error::new(error.kind(), text)).unwrap_or(error)
+        self.describe(&error, is_secret).map(|text| error.reworded(text)).unwrap_or(error)
     }
 
     fn describe(&self, error: &Error, is_secret: fn(&str, &str) -> bool) -> Option<String> {

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::{Column, Type};
 use sqlparser::ast::DataType;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
-use crate::cursor::{Cursor, Parsed, fail};
+use crate::cursor::{Cursor, Parsed, fail, fail_with};
 
 /// The names of types, separated by spaces.
 pub const TYPE_NAMES: &str = "ARRAY BIGINT BINARY BITMAP BOOLEAN BYTES CHAR DATE DECIMAL DOUBLE FLOAT INT INTEGER \
@@ -128,7 +128,12 @@ fn named(p: &mut Parser, depth: usize, required: &mut Paths) -> Parsed<Type> {
         "TIMESTAMP" => {
             let precision = size(p, 6, 0..=9)? as u8;
             if p.sees("WITH TIME ZONE") {
-                return fail(span, "TIMESTAMP WITH TIME ZONE is not supported: use TIMESTAMP_LTZ");
+                return fail_with(
+                    span,
+                    ErrorCode::Unsupported
+                        .error("TIMESTAMP WITH TIME ZONE is not supported")
+                        .with_remedy_after_colon("use TIMESTAMP_LTZ"),
+                );
             }
             match !p.eat("WITHOUT TIME ZONE") && p.eat("WITH LOCAL TIME ZONE") {
                 true => Type::TimestampLtz(precision),
@@ -168,9 +173,21 @@ fn named(p: &mut Parser, depth: usize, required: &mut Paths) -> Parsed<Type> {
         }
         "VARIANT" => Type::variant(),
         "BITMAP" => Type::bitmap(),
-        "RAW" => return fail(span, "the type RAW is not supported, since it holds Java objects: use BYTES"),
+        "RAW" => {
+            return fail_with(
+                span,
+                ErrorCode::Unsupported
+                    .error("the type RAW is not supported, since it holds Java objects")
+                    .with_remedy_after_colon("use BYTES"),
+            );
+        }
         "DESCRIPTOR" | "SYMBOL" | "NULL" => {
-            return fail(span, format!("the type {name} is not supported: no column can have it"));
+            return fail_with(
+                span,
+                ErrorCode::Unsupported
+                    .error(format!("the type {name} is not supported"))
+                    .with_remedy_after_colon("no column can have it"),
+            );
         }
         other => {
             let near = match other {
@@ -181,8 +198,9 @@ fn named(p: &mut Parser, depth: usize, required: &mut Paths) -> Parsed<Type> {
                 "STRUCT" => Some("ROW"),
                 _ => nearest(other, TYPE_NAMES.split(' ')),
             };
-            let advice = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-            return fail(span, format!("unknown type {word}{advice}"));
+            let advice = near.map(|near| format!("did you mean {near}?")).unwrap_or_default();
+            let error = ErrorCode::UnknownName.error(format!("unknown type {word}")).about(&word);
+            return fail_with(span, error.with_label("suggestion", near).with_remedy(advice));
         }
     })
 }

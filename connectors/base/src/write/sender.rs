@@ -2,7 +2,7 @@
 
 use flott_connectors::bad_record::{BadRecords, Place, Undecodable, excerpt};
 use flott_dataflow::columnar::{ChangeBatch, key_hashes};
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_types::Column;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -126,10 +126,13 @@ pub fn reject(
     Json::new(JsonSettings::default()).encode(&mut Cells::of_columns(columns, row.columns())?, 0, &mut text);
     if bad_rows.fails() {
         return Err(Error::bad_input(format!(
-            "{origin} refuses the row {}: {}; correct the row or the table, or set 'sink.dead-letter.path'",
+            "{origin} refuses the row {}: {}",
             excerpt(text.as_bytes()),
             error.message()
-        )));
+        ))
+        .with_code(ErrorCode::RefusedRow)
+        .about(origin)
+        .with_remedy("correct the row or the table, or set 'sink.dead-letter.path'"));
     }
     let place = Place { origin, line: None, offset: None };
     bad_rows.reject(place, &Undecodable(error.message().into()), text.as_bytes())

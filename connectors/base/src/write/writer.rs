@@ -98,7 +98,7 @@ impl Writer {
     fn state(&self) -> Result<MutexGuard<'_, State>> {
         let state = self.shared.state();
         match &state.error {
-            Some(error) => Err(Error::new(error.kind(), error.message())),
+            Some(error) => Err(error.reworded(error.message())),
             None => Ok(state),
         }
     }

@@ -1,7 +1,7 @@
 //! What an error of the server means.
 
 use flott_connectors::bad_record::excerpt;
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 
 use crate::sql;
 
@@ -60,9 +60,9 @@ impl Fault {
         let (kind, remedy) = match (self.code, self.status) {
             // A proxy may repeat the credentials.
             (192..=194 | 516, _) | (0, 401) => {
-                return Error::configuration(format!(
-                    "{what}: the login is refused; check 'username' and 'password'"
-                ));
+                return Error::configuration(format!("{what}: the login is refused"))
+                    .with_code(ErrorCode::AccessDenied)
+                    .with_remedy("check 'username' and 'password'");
             }
             (252, _) if self.is_overload() => (
                 Io,
@@ -93,7 +93,12 @@ impl Fault {
             _ => (Configuration, "check the table's definition and options"),
         };
         let status = if self.code == 0 { format!(" (status {})", self.status) } else { String::new() };
-        Error::new(kind, format!("{what}: {}{status}; {remedy}", self.text))
+        let specific = match self.code {
+            164 | 195 | 291 | 497 => ErrorCode::AccessDenied,
+            60 | 81 => ErrorCode::NotFound,
+            _ => kind.code(),
+        };
+        Error::new(kind, format!("{what}: {}{status}", self.text)).with_code(specific).with_remedy(remedy)
     }
 }
 

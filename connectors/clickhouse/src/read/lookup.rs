@@ -8,7 +8,7 @@ use flott_connector_base::columns::{Cells, picked, to_decode};
 use flott_connector_base::options::Options;
 use flott_connectors::bad_record::BadRecords;
 use flott_dataflow::columnar::ChangeBatch;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::TableInfo;
 use flott_types::lookup::{Found, KeyLookup, LookupClient};
 use flott_types::{Column, Type};
@@ -106,12 +106,11 @@ impl Client {
             let (at, kind) = self.source.table.bind(&column, &self.source.what)?;
             if is_lossy(&kind, &column.ty) {
                 return Err(Error::configuration(format!(
-                    "{} cannot find rows by '{}' as {}; declare it as {}, or set 'lookup.cache' = 'FULL'",
-                    self.source.what,
-                    column.name,
-                    column.ty,
-                    kind.natural()
-                )));
+                    "{} cannot find rows by '{}' as {}",
+                    self.source.what, column.name, column.ty
+                ))
+                .with_code(ErrorCode::InvalidLookup)
+                .with_remedy(format!("declare it as {}, or set 'lookup.cache' = 'FULL'", kind.natural())));
             }
             names.push(self.source.operand(at));
             kinds.push(kind);

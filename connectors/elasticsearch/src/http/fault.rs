@@ -1,7 +1,7 @@
 //! What an error of a request or of one of its items means.
 
 use flott_connectors::bad_record::excerpt;
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 use serde_json::Value;
 
 const REASON_CHARS_MAX: usize = 600;
@@ -47,7 +47,14 @@ impl Fault {
     pub fn error(&self, what: &str) -> Error {
         let (kind, remedy) =
             self.meaning().unwrap_or((ErrorKind::Configuration, "check the table's options"));
-        Error::new(kind, format!("{what}: {} (status {}); {remedy}", self.text, self.status))
+        let specific = match self.status {
+            401 | 403 if kind == ErrorKind::Configuration => ErrorCode::AccessDenied,
+            404 => ErrorCode::NotFound,
+            _ => kind.code(),
+        };
+        Error::new(kind, format!("{what}: {} (status {})", self.text, self.status))
+            .with_code(specific)
+            .with_remedy(remedy)
     }
 
     /// The error of one document.

@@ -88,9 +88,8 @@ pub struct Kerberos {
 impl Settings {
     fn new(site: &Site) -> Result<Self> {
         if site.is_true("hbase.client.netty.tls.enabled")? {
-            return Err(Error::configuration(
-                "HBase's TLS (hbase.client.netty.tls.enabled) is not supported; use Kerberos with hbase.rpc.protection = privacy",
-            ));
+            return Err(Error::unsupported("HBase's TLS (hbase.client.netty.tls.enabled) is not supported")
+                .with_remedy("use Kerberos with hbase.rpc.protection = privacy"));
         }
         let Some(hosts) = first(site, &["hbase.client.zookeeper.quorum", QUORUM])? else {
             return Err(Error::configuration(

@@ -9,7 +9,7 @@ use flott_connector_base::retry::Retry;
 use flott_connectors::OnBadRecord;
 use flott_connectors::bad_record::BadRecords;
 use flott_dataflow::columnar::ChangeBatch;
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_types::Column;
 use flott_types::connector::TableInfo;
 use flott_types::lookup::{Found, KeyLookup, LookupClient};
@@ -43,9 +43,11 @@ impl RowLookup {
         let (layout, on_bad_row) = (Arc::new(Layout::new(table, options)?), options.on_bad_row("scan")?);
         if key != [layout.key] {
             return Err(Error::configuration(format!(
-                "HBase finds rows only by the row key '{}'; join on it with a value of its type, or set 'lookup.cache' = 'FULL'",
+                "HBase finds rows only by the row key '{}'",
                 table.columns[layout.key].name
-            )));
+            ))
+            .with_code(ErrorCode::InvalidLookup)
+            .with_remedy("join on it with a value of its type, or set 'lookup.cache' = 'FULL'"));
         }
         let columns = to_decode(&table.columns, needed, &on_bad_row);
         Ok(RowLookup { table: Arc::new(Table::new(options)?), layout, columns, on_bad_row })

@@ -8,7 +8,7 @@ use flott_connector_base::columns::Cells;
 use flott_connector_base::options::{Options, check_metadata};
 use flott_connector_base::write::is_delete;
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::TableInfo;
 use flott_types::text::{to_instant, units_per_second};
 use flott_types::{Column, Type, ZoneId};
@@ -43,9 +43,10 @@ impl Mapping {
                 ("ttl", _) => "BIGINT",
                 _ => "TIMESTAMP_LTZ(3)",
             };
-            return Err(Error::configuration(format!(
-                "the metadata '{name}' cannot be {ty}; declare it as {usual}"
-            )));
+            return Err(Error::configuration(format!("the metadata '{name}' cannot be {ty}"))
+                .with_code(ErrorCode::MetadataType)
+                .about(name)
+                .with_remedy(format!("declare it as {usual}")));
         }
         let position =
             |key| Some(table.columns.len() + table.metadata.iter().position(|column| column.name == key)?);

@@ -41,9 +41,8 @@ impl Delimited {
         };
         let only = |key: &str, allowed: &[&str]| match properties.get(key) {
             Some(value) if !allowed.iter().any(|one| one.eq_ignore_ascii_case(value)) => {
-                Err(Error::configuration(format!(
-                    "the property '{key}' = {value:?} is not supported; copy the table in Hive to one without it"
-                )))
+                Err(Error::unsupported(format!("the property '{key}' = {value:?} is not supported"))
+                    .with_remedy("copy the table in Hive to one without it"))
             }
             _ => Ok(()),
         };

@@ -136,9 +136,9 @@ fn kind_of(options: &Options<'_>) -> Result<Kind> {
     let named = options.choice("catalog-type", &KINDS.map(|(name, _, kind)| (name, kind)));
     let Some(class) = options.text("catalog-impl") else { return Ok(named?.unwrap_or(Kind::Hive)) };
     let Some((name, _, kind)) = KINDS.into_iter().find(|kind| kind.1 == class) else {
-        return Err(Error::configuration(format!(
-            "the catalog {class} is not supported; set 'catalog-type' to 'hive' or 'hadoop', or to 'rest' with the 'uri' of its REST service"
-        )));
+        return Err(Error::unsupported(format!("the catalog {class} is not supported")).with_remedy(
+            "set 'catalog-type' to 'hive' or 'hadoop', or to 'rest' with the 'uri' of its REST service",
+        ));
     };
     if options.given("catalog-type").is_some() && named? != Some(kind) {
         return Err(options.invalid("catalog-type", &format!("'{name}', as 'catalog-impl' says")));
@@ -155,9 +155,8 @@ pub(super) fn backend(given: &Properties) -> Result<Arc<dyn Backend>> {
     if given.get("rest.sigv4-enabled").is_some()
         || given.get("rest.auth.type").is_some_and(|kind| kind == "sigv4")
     {
-        return Err(Error::configuration(
-            "SigV4 is not supported for REST catalogs; use 'token' or 'credential'",
-        ));
+        return Err(Error::unsupported("SigV4 is not supported for REST catalogs")
+            .with_remedy("use 'token' or 'credential'"));
     }
     let options = Options::declared(given, vec![OF_CATALOG, http::OPTIONS])?;
     let levels = options.text("base-namespace").into_iter().flat_map(|levels| levels.split('.'));

@@ -166,7 +166,7 @@ impl Table {
     pub fn manifests(&self, snapshot: &Snapshot) -> Result<Vec<ManifestFile>> {
         if snapshot.manifest_list.is_empty() || snapshot.unknown.get("key-id").is_some_and(|id| !id.is_null())
         {
-            return Err(Error::configuration(format!(
+            return Err(Error::unsupported(format!(
                 "snapshot {} of {self} is encrypted or has no manifest list, which is not supported",
                 snapshot.id
             )));

@@ -61,7 +61,7 @@ pub fn read(
     let at = |error: Error| error.at(file.path.clone());
     match &*file.format.to_ascii_uppercase() {
         _ if file.key_metadata.is_some() => {
-            Err(at(Error::configuration("it is encrypted, which is not supported")))
+            Err(at(Error::unsupported("it is encrypted, which is not supported")))
         }
         "PARQUET" => read_parquet(table, file, wanted, selection, take),
         "ORC" => orc::read(table, file, wanted, selection, take),

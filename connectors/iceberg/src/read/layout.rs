@@ -237,7 +237,7 @@ pub fn initial_default(field: &Field) -> Result<Origin> {
         _ if field.kind.is_nested() => None,
         _ => array_of(&Datum::String(text), &ty).ok(),
     };
-    let refusal = || Error::configuration(format!("the default {json} of '{}' is not supported", field.name));
+    let refusal = || Error::unsupported(format!("the default {json} of '{}' is not supported", field.name));
     value.map(Origin::Constant).ok_or_else(refusal)
 }
 

@@ -281,7 +281,7 @@ impl TableMetadata {
             )));
         }
         match self.property("encryption.key-id") {
-            Some(_) => Err(Error::configuration("the table is encrypted, which is not supported")),
+            Some(_) => Err(Error::unsupported("the table is encrypted, which is not supported")),
             None => Ok(()),
         }
     }

@@ -160,9 +160,8 @@ impl Kind {
             Kind::List(element) => Type::Array(element.kind.sql()?.into()),
             Kind::Map(key, value) => Type::Map(key.kind.sql()?.into(), value.kind.sql()?.into()),
             Kind::Other(name) => {
-                return Err(Error::configuration(format!(
-                    "Iceberg's type {name} is not supported; declare the table by hand, without that column"
-                )));
+                return Err(Error::unsupported(format!("Iceberg's type {name} is not supported"))
+                    .with_remedy("declare the table by hand, without that column"));
             }
         })
     }

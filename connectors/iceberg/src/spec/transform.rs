@@ -71,7 +71,7 @@ impl Transform {
             Transform::Unknown(_) => None,
         };
         let unknown =
-            || Error::configuration(format!("the partition transform {self} of {source} is not supported"));
+            || Error::unsupported(format!("the partition transform {self} of {source} is not supported"));
         result.map(Some).ok_or_else(unknown)
     }
 }

@@ -9,7 +9,7 @@ use flott_connector_base::options::{Node, OptionSpec, Options, check_metadata};
 use flott_connector_base::scan::in_time;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::columnar::KeyColumn;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::catalog::ExternalCatalog;
 use flott_types::connector::{Changelog, Lookup, Scan, ScanRequest, TableConnector, TableInfo, Write};
 use flott_types::pushdown::Pushdown;
@@ -43,7 +43,9 @@ impl Iceberg {
     fn checked<'a>(&self, table: &'a TableInfo) -> Result<Options<'a>> {
         check_metadata(table, &[])?;
         if let Some((key, remedy)) = MISTAKES.iter().find(|(key, _)| table.options.contains_key(*key)) {
-            return Err(Error::configuration(format!("the option '{key}' is not supported; use {remedy}")));
+            return Err(Error::unsupported(format!("the option '{key}' is not supported"))
+                .about(key)
+                .with_remedy(format!("use {remedy}")));
         }
         Options::declared(&table.options, self.options())
     }
@@ -81,7 +83,9 @@ impl TableConnector for Iceberg {
     fn lookup(&self, table: &TableInfo) -> Result<Arc<dyn Lookup>> {
         let scan = self.table_scan(table)?;
         if !scan.is_bounded() {
-            return Err(Error::configuration("a lookup loads the whole table; remove 'streaming'"));
+            return Err(Error::configuration("a lookup loads the whole table")
+                .with_code(ErrorCode::InvalidLookup)
+                .with_remedy("remove 'streaming'"));
         }
         Ok(Arc::new(TableSource(scan.reading.into())))
     }

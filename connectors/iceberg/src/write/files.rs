@@ -140,7 +140,7 @@ impl Partitioner {
             Some((path, source)) if part.transform.accepts(&source.kind) => {
                 Ok(Some((part.transform.clone(), path, source.kind.clone())))
             }
-            _ => Err(Error::configuration(format!(
+            _ => Err(Error::unsupported(format!(
                 "its partition '{}' by {} is not supported",
                 part.name, part.transform
             ))),

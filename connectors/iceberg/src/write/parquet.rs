@@ -112,10 +112,8 @@ fn compression(table: &TableMetadata, overrides: &Overrides) -> Result<Compressi
         "snappy" => Ok(Compression::SNAPPY),
         "lz4" | "lz4_raw" => Ok(Compression::LZ4_RAW),
         "uncompressed" | "none" => Ok(Compression::UNCOMPRESSED),
-        other => Err(Error::configuration(format!(
-            "the codec '{other}' is not supported; set 'compression-codec' to one of {}",
-            CODECS.join(", ")
-        ))),
+        other => Err(Error::unsupported(format!("the codec '{other}' is not supported"))
+            .with_remedy(format!("set 'compression-codec' to one of {}", CODECS.join(", ")))),
     }
 }
 

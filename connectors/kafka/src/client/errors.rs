@@ -1,6 +1,6 @@
 //! What a client's errors mean, and what to do about them.
 
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 use kafka_protocol::ResponseError as Response;
 
 /// The cause of an error.
@@ -41,10 +41,21 @@ pub(super) fn explain_as(doing: Doing, what: &str, said: &str, code: Code, detai
     if !detail.is_empty() && !said.contains(detail) {
         text += &format!(" ({detail})");
     }
-    if let Some(remedy) = remedy(doing, code) {
-        text += &format!("; {remedy}");
-    }
-    Error::new(if is_lasting(code) { ErrorKind::Configuration } else { ErrorKind::Io }, text)
+    let kind = if is_lasting(code) { ErrorKind::Configuration } else { ErrorKind::Io };
+    let specific = match code {
+        Code::Transport => ErrorCode::ConnectionFailed,
+        Code::Tls => ErrorCode::TlsFailed,
+        Code::UnknownPartition | Code::Broker(Response::UnknownTopicOrPartition) => ErrorCode::NotFound,
+        Code::Broker(
+            Response::SaslAuthenticationFailed
+            | Response::TopicAuthorizationFailed
+            | Response::GroupAuthorizationFailed
+            | Response::ClusterAuthorizationFailed
+            | Response::TransactionalIdAuthorizationFailed,
+        ) => ErrorCode::AccessDenied,
+        _ => kind.code(),
+    };
+    Error::new(kind, text).with_code(specific).with_remedy(remedy(doing, code).unwrap_or_default())
 }
 
 fn words(code: Code) -> String {

@@ -47,7 +47,7 @@ impl Setback {
                 if !self.is_lasting() && !text.contains(remedy) {
                     text += &format!("; {remedy}");
                 }
-                Error::new(error.kind(), text)
+                error.reworded(text)
             }
         }
     }

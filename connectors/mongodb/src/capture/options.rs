@@ -72,9 +72,8 @@ pub struct Settings {
 impl Settings {
     pub fn new(options: &Options<'_>) -> Result<Self> {
         if options.given("initial.snapshotting.pipeline").is_some_and(|stages| !stages.trim().is_empty()) {
-            return Err(Error::configuration(
-                "a pipeline for the snapshot is not supported; filter the rows with WHERE",
-            ));
+            return Err(Error::unsupported("a pipeline for the snapshot is not supported")
+                .with_remedy("filter the rows with WHERE"));
         }
         let start = "scan.startup.timestamp-millis";
         let start_ms = match options.required("scan.startup.mode")?.eq_ignore_ascii_case("timestamp") {

@@ -1,6 +1,6 @@
 //! The server's errors, by who can cure them.
 
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 
 use super::Reader;
 
@@ -12,8 +12,13 @@ pub fn read(server: &str, packet: &[u8]) -> (u16, Error) {
         if reader.0.starts_with(b"#") { reader.take(6).map_or(&[][..], |state| &state[1..]) } else { &[] };
     let (kind, remedy) = judge(code, state);
     let said = String::from_utf8_lossy(reader.0);
-    let separator = if remedy.is_empty() { "" } else { "; " };
-    (code, Error::new(kind, format!("{server} says: {} (error {code}){separator}{remedy}", said.trim_end())))
+    let specific = match code {
+        1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 1698 => ErrorCode::AccessDenied,
+        1049 | 1054 | 1146 => ErrorCode::NotFound,
+        _ => kind.code(),
+    };
+    let error = Error::new(kind, format!("{server} says: {} (error {code})", said.trim_end()));
+    (code, error.with_code(specific).about(server).with_remedy(remedy))
 }
 
 fn judge(code: u16, state: &[u8]) -> (ErrorKind, &'static str) {

@@ -136,10 +136,11 @@ impl Login<'_> {
             AuthPlugin::MysqlClearPassword => {
                 Err(Error::configuration("the server asks for the password in clear; turn on TLS"))
             }
-            _ => Err(Error::configuration(format!(
-                "the authentication plugin '{}' is not supported; give the user caching_sha2_password or mysql_native_password",
+            _ => Err(Error::unsupported(format!(
+                "the authentication plugin '{}' is not supported",
                 String::from_utf8_lossy(self.plugin.as_bytes())
-            ))),
+            ))
+            .with_remedy("give the user caching_sha2_password or mysql_native_password")),
         }
     }
 
@@ -160,9 +161,8 @@ impl Login<'_> {
             {
                 self.encrypted(key)
             }
-            ([2, ..], _) => Err(Error::configuration(
-                "multifactor authentication is not supported; use an account with one password",
-            )),
+            ([2, ..], _) => Err(Error::unsupported("multifactor authentication is not supported")
+                .with_remedy("use an account with one password")),
             _ => Err(transient("the server sent an unexpected packet during the login")),
         };
         answer.map(Some)

@@ -52,9 +52,8 @@ pub fn settings(url: &Url) -> Result<Settings> {
     if let Some(key) =
         UNSUPPORTED.iter().find(|key| url.parameter(key).is_some_and(|value| !value.is_empty()))
     {
-        return Err(Error::configuration(format!(
-            "the URL's parameter '{key}' is not supported; remove it, and connect by TCP with a password"
-        )));
+        return Err(Error::unsupported(format!("the URL's parameter '{key}' is not supported"))
+            .with_remedy("remove it, and connect by TCP with a password"));
     }
     let usual = Settings::new("", PORT, "", "");
     let variables = url.parameter("sessionVariables").filter(|list| !list.is_empty());

@@ -1,6 +1,6 @@
 //! The server's errors: who can cure them, and how.
 
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 
 use super::Bytes;
 
@@ -61,12 +61,17 @@ impl ServerError {
     pub fn to_error(&self, server: &str) -> Error {
         let (kind, remedy) = self.kind_and_remedy();
         let mut text = format!("{server} says: {} (SQLSTATE {})", shortened(&self.message), self.code);
-        for more in [&*self.detail, if remedy.is_empty() { &self.hint } else { remedy }] {
-            if !more.is_empty() {
-                text = format!("{text}; {}", shortened(more.trim_end_matches('.')));
-            }
+        let clause = |text: &str| shortened(text.trim_end_matches('.'));
+        if !self.detail.is_empty() {
+            text = format!("{text}; {}", clause(&self.detail));
         }
-        Error::new(kind, text)
+        let remedy = clause(if remedy.is_empty() { &self.hint } else { remedy });
+        let specific = match &*self.code {
+            "28000" | "28P01" | "42501" => ErrorCode::AccessDenied,
+            "3D000" | "3F000" | "42P01" | "42703" => ErrorCode::NotFound,
+            _ => kind.code(),
+        };
+        Error::new(kind, text).with_code(specific).about(server).with_remedy(remedy)
     }
 }
 

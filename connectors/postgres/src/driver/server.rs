@@ -8,7 +8,7 @@ use flott_connector_base::columns::Cells;
 use flott_connector_base::net::{Tls, TlsMode};
 use flott_connector_base::retry::transient;
 use flott_jdbc::{Driver, Field, Server, Url};
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_types::connector::TableConnector;
 use flott_types::{Type, ZoneId};
 
@@ -46,7 +46,12 @@ impl Driver for Postgres {
     }
 
     fn server(&self, url: &Url, zone: ZoneId) -> Result<Arc<dyn Server>> {
-        let missing = || Error::configuration("the option 'username' is missing; add it to WITH");
+        let missing = || {
+            Error::configuration("the option 'username' is missing")
+                .with_code(ErrorCode::MissingOption)
+                .about("username")
+                .with_remedy("add it to WITH")
+        };
         let (user, usual) = (url.user.clone().ok_or_else(missing)?, Settings::default());
         let seconds = |key: &str, usual: Duration| match url.parameter(key).map(str::parse::<u32>) {
             None | Some(Ok(0)) => Ok(usual),

@@ -1,7 +1,7 @@
 //! Gives each failure its kind and its remedy.
 
 use flott_connector_base::retry::transient;
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 use redis::{RedisError, ServerError};
 
 use super::server::Address;
@@ -16,7 +16,13 @@ pub fn refused(from: &Address, error: &ServerError) -> Error {
     let (kind, remedy) = judge(code, details);
     // The message for a bad row names the server already.
     let server = if kind == ErrorKind::BadInput { "the server".into() } else { format!("Redis at {from}") };
-    Error::new(kind, format!("{server} answers '{code} {details:.300}'; {remedy}"))
+    let specific = match code {
+        "NOAUTH" | "WRONGPASS" | "NOPERM" => ErrorCode::AccessDenied,
+        _ => kind.code(),
+    };
+    Error::new(kind, format!("{server} answers '{code} {details:.300}'"))
+        .with_code(specific)
+        .with_remedy(remedy)
 }
 
 fn judge(code: &str, details: &str) -> (ErrorKind, &'static str) {

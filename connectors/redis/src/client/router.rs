@@ -145,7 +145,7 @@ impl Client {
                     }
                     _ => String::new(),
                 };
-                node.fail(Error::new(error.kind(), format!("{}{hint}", error.message())));
+                node.fail(error.reworded(format!("{}{hint}", error.message())));
             }
             node.unsent.clear();
         }
@@ -292,5 +292,5 @@ impl Node {
 }
 
 fn copy(error: &Error) -> Error {
-    Error::new(error.kind(), error.message())
+    error.reworded(error.message())
 }

@@ -9,7 +9,7 @@ use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::source::{Boundedness, Source};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::{Scan, ScanRequest, TableInfo};
 use flott_types::{Column, Type, ZoneId};
 
@@ -46,9 +46,7 @@ impl StreamScan {
         if options.given("stream").is_none()
             || Layout::new(table, options, Use::Read)?.command.holds != Holds::Stream
         {
-            return Err(Error::configuration(
-                "only streams can be scanned; set 'stream' and no other 'command', or read the keys with a lookup join (FOR SYSTEM_TIME AS OF)",
-            ));
+            return Err(Error::configuration("only streams can be scanned").with_code(ErrorCode::InvalidLookup).with_remedy("set 'stream' and no other 'command', or read the keys with a lookup join (FOR SYSTEM_TIME AS OF)"));
         }
         let mut streams =
             Vec::from_iter(options.required("stream")?.split(';').map(|name| name.trim().to_string()));
@@ -108,10 +106,10 @@ fn check_type(column: &Column) -> Result<()> {
         ("timestamp", _) => "TIMESTAMP_LTZ(3), TIMESTAMP(3) or BIGINT",
         _ => "STRING",
     };
-    Err(Error::configuration(format!(
-        "the metadata '{}' is no {}; declare it as {wanted}",
-        column.name, column.ty
-    )))
+    Err(Error::configuration(format!("the metadata '{}' is no {}", column.name, column.ty))
+        .with_code(ErrorCode::MetadataType)
+        .about(&column.name)
+        .with_remedy(format!("declare it as {wanted}")))
 }
 
 impl Scan for StreamScan {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 
 /// Initial and maximum retry backoff.
 const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
@@ -92,7 +92,14 @@ impl Answer {
             422 => (ErrorKind::Configuration, "it rejects the schema as invalid; correct it"),
             _ => (ErrorKind::Io, "its log may say more"),
         };
-        Error::new(kind, format!("schema registry {url}: {what}: {reason}; {remedy}"))
+        let specific = match self.status {
+            401 | 403 => ErrorCode::AccessDenied,
+            404 => ErrorCode::NotFound,
+            _ => kind.code(),
+        };
+        Error::new(kind, format!("schema registry {url}: {what}: {reason}"))
+            .with_code(specific)
+            .with_remedy(remedy)
     }
 }
 

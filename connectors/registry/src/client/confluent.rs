@@ -109,7 +109,7 @@ fn post<T: DeserializeOwned>(
 fn complete(http: &mut Http, what: &str, id: Option<u64>, stored: Stored) -> Result<Registered> {
     let Some(kind) = Kind::from_word(stored.kind.as_deref()) else {
         let kind = stored.kind.unwrap_or_default();
-        return Err(Error::configuration(format!(
+        return Err(Error::unsupported(format!(
             "schema registry {}: {what}: it is of the type {kind}, which is not supported",
             http.url()
         )));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flott_connectors::OnBadRecord;
 use flott_kafka::sink::DeliveryGuarantee;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::{Changelog, Scan, TableConnector, TableInfo, Write};
 use flott_types::{Column, Type, ZoneId};
 
@@ -247,9 +247,10 @@ impl Metadata {
         };
         match fits {
             true => Ok(Some(metadata)),
-            false => Err(Error::configuration(format!(
-                "the metadata '{name}' cannot be {ty}; declare it as {usual}"
-            ))),
+            false => Err(Error::configuration(format!("the metadata '{name}' cannot be {ty}"))
+                .with_code(ErrorCode::MetadataType)
+                .about(name)
+                .with_remedy(format!("declare it as {usual}"))),
         }
     }
 }

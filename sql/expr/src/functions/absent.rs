@@ -1,5 +1,7 @@
 //! The names that are no scalar functions here, each with its reason or replacement.
 
+use flott_schema::{Error, ErrorCode};
+
 /// What Flink has: names, separated by spaces, and why a call cannot run.
 const FLINKS: &[(&str, &str)] = &[
     ("ML_PREDICT ML_EVALUATE VECTOR_SEARCH", "there are no models; call yours from a user's function"),
@@ -90,13 +92,23 @@ const FOREIGN: &[(&str, &str)] = &[
 ];
 
 /// The error for a name that is no slip of the pen.
-pub(super) fn explain(name: &str) -> Option<String> {
+pub(super) fn explain(name: &str) -> Option<Error> {
     let upper = name.to_uppercase();
     let find = |table: &[(&str, &'static str)]| {
         table.iter().find(|(names, _)| names.split(' ').any(|one| one == upper)).map(|(_, text)| *text)
     };
-    let flinks = find(FLINKS).map(|reason| format!("{upper} is not supported here: {reason}"));
+    let flinks = find(FLINKS).map(|reason| {
+        ErrorCode::Unsupported
+            .error(format!("{upper} is not supported here"))
+            .about(&upper)
+            .with_remedy_after_colon(reason)
+    });
     flinks.or_else(|| {
-        find(FOREIGN).map(|other| format!("unknown function '{name}': Flink has none either; use {other}"))
+        find(FOREIGN).map(|other| {
+            ErrorCode::UnknownFunction
+                .error(format!("unknown function '{name}': Flink has none either"))
+                .about(name)
+                .with_remedy(format!("use {other}"))
+        })
     })
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, new_null_array};
-use flott_schema::{Error, Result};
+use flott_schema::{ErrorCode, Result};
 use flott_types::Type;
 use flott_types::text::*;
 
@@ -52,13 +52,13 @@ fn is_possible(from: &Type, to: &Type) -> bool {
 pub(crate) fn check(from: &Type, to: &Type) -> Result<()> {
     let remedy = match to {
         _ if is_possible(from, to) => return Ok(()),
-        _ if from.is_numeric() && is_timestamp(to) => "; use TO_TIMESTAMP_LTZ(number, precision)",
-        _ if to.is_variant() => "; use PARSE_JSON(text)",
-        _ if is_timestamp(from) && to.is_numeric() => "; use UNIX_TIMESTAMP(CAST(value AS STRING))",
+        _ if from.is_numeric() && is_timestamp(to) => "use TO_TIMESTAMP_LTZ(number, precision)",
+        _ if to.is_variant() => "use PARSE_JSON(text)",
+        _ if is_timestamp(from) && to.is_numeric() => "use UNIX_TIMESTAMP(CAST(value AS STRING))",
 
         _ => "",
     };
-    Err(Error::user(format!("cannot cast {from} to {to}{remedy}")))
+    Err(ErrorCode::TypeMismatch.error(format!("cannot cast {from} to {to}")).with_remedy(remedy))
 }
 
 fn can_fail(from: &Type, to: &Type) -> bool {

@@ -3,6 +3,7 @@
 use super::{Function, function};
 use crate::Expr;
 use crate::kernel::{Call, Output, Pattern};
+use flott_schema::{Error, ErrorCode};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     function("ENCODE", "STRING, STRING -> BYTES", encode).pattern::<Charset>(),
@@ -19,7 +20,7 @@ enum Charset {
 }
 
 impl Pattern for Charset {
-    fn compile(name: &str, _: &[Expr]) -> Result<Self, String> {
+    fn compile(name: &str, _: &[Expr]) -> Result<Self, Error> {
         Ok(match name.to_uppercase().replace(['-', '_'], "").as_str() {
             "UTF8" => Charset::Utf8,
             "USASCII" | "ASCII" => Charset::Single(0x7f),
@@ -28,7 +29,9 @@ impl Pattern for Charset {
             "UTF16BE" => Charset::Utf16(Some(false)),
             "UTF16LE" => Charset::Utf16(Some(true)),
             _ => {
-                return Err("this character set is not supported; use UTF-8, UTF-16, UTF-16BE, UTF-16LE, ISO-8859-1 or US-ASCII".into());
+                return Err(ErrorCode::Unsupported
+                    .error("this character set is not supported")
+                    .with_remedy("use UTF-8, UTF-16, UTF-16BE, UTF-16LE, ISO-8859-1 or US-ASCII"));
             }
         })
     }

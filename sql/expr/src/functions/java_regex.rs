@@ -5,6 +5,7 @@
 use std::ops::Range;
 use std::sync::LazyLock;
 
+use flott_schema::Error;
 use memchr::memmem::Finder;
 use regex::{CaptureLocations, Regex};
 
@@ -31,7 +32,7 @@ pub(super) struct Groups {
 }
 
 impl Pattern for JavaRegex {
-    fn compile(text: &str, _: &[Expr]) -> Result<Self, String> {
+    fn compile(text: &str, _: &[Expr]) -> Result<Self, Error> {
         let (plain, is_possessive) = translate(text, "$");
         let (exact, _) = translate(text, r"(?=(?:\r\n|(?<!\r)\n|[\r\x{85}\x{2028}\x{2029}])?\z)");
         let linear = Regex::new(&plain).ok().filter(|_| !is_possessive);
@@ -39,7 +40,7 @@ impl Pattern for JavaRegex {
         let backtracking = (linear.is_none() || exact != plain)
             .then(build)
             .transpose()
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| Error::user(error.to_string()))?;
         let key_value = linear.as_ref().and_then(|linear| KeyValue::of(text, linear.captures_len() - 1));
         Ok(JavaRegex { linear, backtracking, key_value })
     }

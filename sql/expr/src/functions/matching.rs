@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use flott_schema::{Error, ErrorCode};
 use flott_types::Type;
 use memchr::memmem::Finder;
 use regex::Regex;
@@ -56,11 +57,13 @@ fn may_give_up(args: &[Expr], _: &Type) -> bool {
 }
 
 /// Each character, and whether it is one of the special ones and not escaped.
-fn unescape(pattern: &str, args: &[Expr], special: &str) -> Result<Vec<(char, bool)>, String> {
+fn unescape(pattern: &str, args: &[Expr], special: &str) -> Result<Vec<(char, bool)>, Error> {
     let escape = args
         .get(2)
         .map(|arg| {
-            arg.as_str().and_then(|text| text.parse::<char>().ok()).ok_or("ESCAPE takes one character")
+            arg.as_str()
+                .and_then(|text| text.parse::<char>().ok())
+                .ok_or_else(|| ErrorCode::InvalidArguments.error("ESCAPE takes one character"))
         })
         .transpose()?;
     let (mut chars, mut out) = (pattern.chars(), Vec::new());
@@ -68,7 +71,11 @@ fn unescape(pattern: &str, args: &[Expr], special: &str) -> Result<Vec<(char, bo
         out.push(match Some(one) == escape {
             true => match chars.next() {
                 Some(next) if next == one || special.contains(next) => (next, false),
-                _ => return Err(format!("'{one}' must be followed by itself or by one of {special}")),
+                _ => {
+                    return Err(Error::user(format!(
+                        "'{one}' must be followed by itself or by one of {special}"
+                    )));
+                }
             },
             false => (one, special.contains(one)),
         });
@@ -76,7 +83,7 @@ fn unescape(pattern: &str, args: &[Expr], special: &str) -> Result<Vec<(char, bo
     Ok(out)
 }
 
-fn to_regex(pattern: &[(char, bool)]) -> Result<Regex, String> {
+fn to_regex(pattern: &[(char, bool)]) -> Result<Regex, Error> {
     let (mut regex, mut is_in_class) = (String::new(), false);
     for &(one, is_special) in pattern {
         match one {
@@ -89,7 +96,7 @@ fn to_regex(pattern: &[(char, bool)]) -> Result<Regex, String> {
             }
         }
     }
-    Regex::new(&format!("^(?s:{regex})$")).map_err(|error| error.to_string())
+    Regex::new(&format!("^(?s:{regex})$")).map_err(|error| Error::user(error.to_string()))
 }
 
 enum Like {
@@ -100,7 +107,7 @@ enum Like {
 }
 
 impl Pattern for Like {
-    fn compile(text: &str, args: &[Expr]) -> Result<Self, String> {
+    fn compile(text: &str, args: &[Expr]) -> Result<Self, Error> {
         let pattern = unescape(text, args, "%_")?;
         if pattern.contains(&('_', true)) {
             return to_regex(&pattern).map(Like::General);
@@ -145,7 +152,7 @@ impl Like {
 struct Similar(Regex);
 
 impl Pattern for Similar {
-    fn compile(text: &str, args: &[Expr]) -> Result<Self, String> {
+    fn compile(text: &str, args: &[Expr]) -> Result<Self, Error> {
         const CLASSES: [(&str, &str); 7] = [
             ("ALPHA", "a-zA-Z"),
             ("UPPER", "A-Z"),
@@ -162,7 +169,8 @@ impl Pattern for Similar {
             let class = CLASSES
                 .iter()
                 .find(|class| class.0.eq_ignore_ascii_case(name) && plain.rfind('[') > plain.rfind(']'));
-            plain += class.ok_or("write a named class within brackets, as in [[:ALPHA:]]")?.1;
+            plain +=
+                class.ok_or_else(|| Error::user("write a named class within brackets, as in [[:ALPHA:]]"))?.1;
             rest = after;
         }
         // Unlike the standard, Flink lets a period match any character.
@@ -241,11 +249,12 @@ struct Separators([JavaRegex; 2]);
 
 fn prepare_separators(args: &[Expr]) -> flott_schema::Result<Prepared> {
     let compile = |at: usize, default| {
-        let text =
-            args.get(at).map_or(Some(default), Expr::as_str).ok_or("they must be constants".to_string());
-        text.and_then(|text| JavaRegex::compile(text, &[])).map_err(|why| {
-            flott_schema::Error::user(format!("cannot use the separators of STR_TO_MAP: {why}"))
-        })
+        let text = args
+            .get(at)
+            .map_or(Some(default), Expr::as_str)
+            .ok_or_else(|| Error::user("they must be constants"));
+        text.and_then(|text| JavaRegex::compile(text, &[]))
+            .map_err(|why| Error::user(format!("cannot use the separators of STR_TO_MAP: {why}")))
     };
     Ok(Some(Arc::new(Separators([compile(1, ",")?, compile(2, "=")?]))))
 }

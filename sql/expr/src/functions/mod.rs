@@ -28,7 +28,7 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::Type;
 
 use crate::Expr;
@@ -175,9 +175,9 @@ pub(crate) fn find(name: &str) -> Option<&'static Function> {
 pub(crate) fn unknown(name: &str, others: &[&'static str]) -> Error {
     let upper = name.to_uppercase();
     if !others.contains(&upper.as_str())
-        && let Some(message) = absent::explain(name)
+        && let Some(error) = absent::explain(name)
     {
-        return Error::user(message);
+        return error;
     }
     let letters = |name: &str| {
         let mut letters = name.as_bytes().to_vec();
@@ -187,11 +187,15 @@ pub(crate) fn unknown(name: &str, others: &[&'static str]) -> Error {
     let names = || function_names().into_iter().chain(others.iter().copied());
     // Swapped letters are a likelier slip than wrong ones.
     let swapped = names().filter(|name| letters(name) == letters(&upper)).min_by_key(|name| *name != upper);
-    Error::user(match swapped.or_else(|| nearest(&upper, names())) {
-        Some(same) if same == upper => format!("{same} is not a scalar function and cannot be used here"),
-        Some(near) => format!("unknown function '{name}'; did you mean '{near}'?"),
-        None => format!("unknown function '{name}'; SHOW FUNCTIONS lists the known ones"),
-    })
+    match swapped.or_else(|| nearest(&upper, names())) {
+        Some(same) if same == upper => {
+            Error::user(format!("{same} is not a scalar function and cannot be used here"))
+        }
+        near => ErrorCode::UnknownFunction
+            .error(format!("unknown function '{name}'"))
+            .about(name)
+            .suggesting(near, "SHOW FUNCTIONS lists the known ones"),
+    }
 }
 
 /// The scalar functions, sorted.

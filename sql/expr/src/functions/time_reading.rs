@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use flott_schema::Error;
 use flott_types::text::{days_in_month, join_date, split_date};
 use flott_types::time_pattern::zone_names::Mention;
 use flott_types::time_pattern::{DAYS, MONTHS, Piece, TimePattern, weekday};
@@ -17,8 +18,8 @@ const DIGITS_MAX: usize = 9;
 impl<const IS_LEGACY: bool> Pattern for TimePattern<IS_LEGACY> {
     const DEFAULT: &'static str = "yyyy-MM-dd HH:mm:ss";
 
-    fn compile(text: &str, _: &[Expr]) -> Result<Self, String> {
-        Self::parse(text)
+    fn compile(text: &str, _: &[Expr]) -> Result<Self, Error> {
+        Self::new(text)
     }
 }
 
@@ -87,16 +88,15 @@ pub(super) struct Readable<const IS_LEGACY: bool> {
 impl<const IS_LEGACY: bool> Pattern for Readable<IS_LEGACY> {
     const DEFAULT: &'static str = TimePattern::<IS_LEGACY>::DEFAULT;
 
-    fn compile(text: &str, args: &[Expr]) -> Result<Self, String> {
+    fn compile(text: &str, args: &[Expr]) -> Result<Self, Error> {
         let pattern = TimePattern::<IS_LEGACY>::compile(text, args)?;
         let has = |letters| pattern.0.iter().any(|piece| piece.has(letters));
         // These are mostly slips, for which Java gives another day without a word.
         if has("YwWFQq") || has("D") && has("ML") {
-            return Err(
+            return Err(Error::user(
                 "Y, w, W, F and Q cannot be read, nor D beside a month; the year is yyyy and the day of \
-                        the month is dd"
-                    .into(),
-            );
+                        the month is dd",
+            ));
         }
         let century = if IS_LEGACY {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -105,7 +105,7 @@ impl<const IS_LEGACY: bool> Pattern for Readable<IS_LEGACY> {
         } else {
             (2000, 1, 1)
         };
-        Ok(Readable { steps: Self::steps(&pattern.0)?, pattern, century })
+        Ok(Readable { steps: Self::steps(&pattern.0).map_err(Error::user)?, pattern, century })
     }
 }
 

@@ -1,6 +1,6 @@
 //! The clock, fields of times, and arithmetic on them.
 
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::text::*;
 use flott_types::time_pattern::{day_of_year, weekday};
 use flott_types::{Type, ZoneId};
@@ -198,9 +198,9 @@ fn check_field(args: &[Expr]) -> Result<Prepared> {
     };
     match fields.split(", ").any(|name| args[0].as_str() == Some(name)) {
         true => Ok(None),
-        false => {
-            Err(Error::user(format!("{} has no field {}; it has {fields}", args[1].ty, args[0].show(&[]))))
-        }
+        false => Err(ErrorCode::TypeMismatch
+            .error(format!("{} has no field {}", args[1].ty, args[0].show(&[])))
+            .with_remedy(format!("it has {fields}"))),
     }
 }
 

@@ -10,7 +10,7 @@ use arrow_schema::DataType;
 use hashbrown::DefaultHashBuilder;
 
 use flott_dataflow::state::prefetch;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
@@ -46,13 +46,17 @@ pub fn integers(column: &dyn Array) -> ScalarBuffer<i64> {
     buffer(column)
 }
 
-const BAD_TIME: &str =
-    "an event time is NULL or out of range; filter such rows out, or give the column a default with COALESCE";
+#[cold]
+fn bad_time(what: &str) -> Error {
+    Error::bad_input(format!("{what} is NULL or out of range"))
+        .with_code(ErrorCode::BadEventTime)
+        .with_remedy("filter such rows out, or give the column a default with COALESCE")
+}
 
 /// If the error is of a bad event time, adds where such times come from.
 pub fn with_time_origin(error: Error, origin: &str) -> Error {
-    match error.message() == BAD_TIME && !origin.is_empty() {
-        true => Error::bad_input(BAD_TIME.replacen(" is ", &format!(" from {origin} is "), 1)),
+    match error.code() == ErrorCode::BadEventTime && error.subject().is_none() && !origin.is_empty() {
+        true => bad_time(&format!("an event time from {origin}")).about(origin),
         false => error,
     }
 }
@@ -62,7 +66,7 @@ pub fn times(column: &dyn Array) -> Result<ScalarBuffer<i64>> {
     let times = integers(column);
     if column.null_count() > 0 || times.iter().fold(0, |bits, time| bits | time.unsigned_abs()) >= TIME_MAX_MS
     {
-        return Err(Error::bad_input(BAD_TIME));
+        return Err(bad_time("an event time"));
     }
     Ok(times)
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{Span, ast, located};
 use flott_types::connector::TableConnector;
 
@@ -82,7 +82,19 @@ impl<'a> Binder<'a> {
 }
 
 pub fn error(span: Span, message: impl Into<String>) -> Error {
-    located(span, Error::user(message))
+    located(span, ErrorCode::InvalidStatement.error(message))
+}
+
+pub fn mistyped(span: Span, message: impl Into<String>) -> Error {
+    located(span, ErrorCode::TypeMismatch.error(message))
+}
+
+pub fn miscalled(span: Span, message: impl Into<String>) -> Error {
+    located(span, ErrorCode::InvalidArguments.error(message))
+}
+
+pub fn not_supported(span: Span, message: impl Into<String>) -> Error {
+    located(span, ErrorCode::Unsupported.error(message))
 }
 
 pub fn unsupported(span: Span, what: impl Display) -> Error {
@@ -98,7 +110,9 @@ pub fn unsupported_pattern(span: Span, what: impl Display) -> Error {
 }
 
 fn refusal(span: Span, what: impl Display, page: &str) -> Error {
-    error(span, format!("{what} is not supported; docs/book/{page}.md lists what is"))
+    not_supported(span, format!("{what} is not supported"))
+        .about(what)
+        .with_remedy(format!("docs/book/{page}.md lists what is"))
 }
 
 impl Planner<'_> {
@@ -112,16 +126,22 @@ pub fn unknown<'a>(span: Span, what: &str, name: &str, known: impl Iterator<Item
     let known: Vec<&str> = known.filter(|other| !other.is_empty()).collect();
     let same = known.iter().copied().find(|other| other.eq_ignore_ascii_case(name));
     if let Some(refusal) = missing::connector(name).filter(|_| what == "connector" && same.is_none()) {
-        return error(span, refusal);
+        return located(span, refusal);
     }
-    if what == "table function" && same.is_none() && nearest(name, known.iter().copied()).is_none() {
-        let remedy = "define it with CREATE FUNCTION; a process table function cannot run here";
-        return error(span, format!("unknown {what} '{name}'; {remedy}"));
-    }
-    let hint = match same.or_else(|| nearest(name, known.iter().copied())) {
-        Some(near) => format!("; did you mean '{near}'?"),
-        None if known.is_empty() || known.len() > 20 => String::new(),
-        None => format!("; there are: {}", known.join(", ")),
+    let code = match what {
+        "column" => ErrorCode::UnknownColumn,
+        "table" => ErrorCode::UnknownAlias,
+        "table function" => ErrorCode::UnknownTableFunction,
+        "connector" => ErrorCode::UnknownConnector,
+        _ => ErrorCode::UnknownName,
     };
-    error(span, format!("unknown {what} '{name}'{hint}"))
+    let otherwise = match known.len() {
+        _ if code == ErrorCode::UnknownTableFunction => {
+            "define it with CREATE FUNCTION; a process table function cannot run here".into()
+        }
+        1..=20 => format!("there are: {}", known.join(", ")),
+        _ => String::new(),
+    };
+    let near = same.or_else(|| nearest(name, known.iter().copied()));
+    located(span, code.error(format!("unknown {what} '{name}'")).about(name).suggesting(near, otherwise))
 }

@@ -7,7 +7,7 @@ use flott_syntax::ast::{self, FunctionArg, Spanned};
 use flott_table::changelog::{KIND_NAMES, Recode};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unknown};
+use super::binder::{Binder, error, miscalled, mistyped, not_supported, unknown};
 use super::calls::{by_parameter, inside};
 use super::names::Names;
 use super::scope::Clause;
@@ -48,10 +48,8 @@ fn from_changelog(rel: Rel, column: &ast::Ident, mapping: Mapping, span: Span) -
     }
     let [_, before, after, _] = &codes;
     if code.ty != Type::String {
-        return Err(error(
-            column.span,
-            format!("the codes in '{}' are {}; cast them to STRING", column.value, code.ty),
-        ));
+        return Err(mistyped(column.span, format!("the codes in '{}' are {}", column.value, code.ty))
+            .with_remedy("cast them to STRING"));
     } else if rel.updates {
         return Err(error(
             span,
@@ -69,17 +67,19 @@ impl Binder<'_> {
     pub(super) fn changelog(&mut self, name: &str, arguments: &[FunctionArg], span: Span) -> Result<Rel> {
         let usage = || {
             let optional = "op => DESCRIPTOR(column) and op_mapping => MAP['from', 'to', ..]";
-            error(span, format!("expected {name}(TABLE t), optionally with {optional}"))
+            miscalled(span, format!("expected {name}(TABLE t), optionally with {optional}"))
         };
         let ordered = by_parameter(arguments, &["INPUT", "OP", "OP_MAPPING", "UID"]).unwrap_or_default();
         let [Some(table), column, mapping, _] = ordered[..] else { return Err(usage()) };
         let (rel, _) = self.table_argument(table)?.filter(|(_, keys)| keys.is_empty()).ok_or_else(usage)?;
         if rel.is_batch {
             let remedy = "SET 'execution.runtime-mode' = 'streaming'";
-            return Err(error(
+            return Err(not_supported(
                 span,
-                format!("{name} is not supported in batch mode, nor is it in Flink; {remedy}"),
-            ));
+                format!("{name} is not supported in batch mode, nor is it in Flink"),
+            )
+            .about(name)
+            .with_remedy(remedy));
         }
         let column = match column.map(|column| inside(column, "DESCRIPTOR").unwrap_or_default()).as_deref() {
             None => ast::Ident::with_span(span, "op"),
@@ -100,7 +100,10 @@ impl Binder<'_> {
     fn mapping(&mut self, entries: &[&ast::Expr]) -> Result<Mapping> {
         let mut text = |syntax: &ast::Expr| {
             let text = Clause::new(self, &Names::default()).scalar(syntax)?.as_str().map(String::from);
-            text.ok_or_else(|| error(syntax.span(), "op_mapping takes constant strings; write one in quotes"))
+            text.ok_or_else(|| {
+                miscalled(syntax.span(), "op_mapping takes constant strings")
+                    .with_remedy("write one in quotes")
+            })
         };
         let mut mapping = Mapping::new();
         for [keys, value] in entries.as_chunks().0 {

@@ -10,7 +10,7 @@ use flott_syntax::ast::{self, Spanned};
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
-use super::binder::{NODES_MAX, error, unsupported};
+use super::binder::{NODES_MAX, mistyped, unsupported};
 use super::scope::{AGGREGATE, Clause, Deferred, OUTER};
 use super::select::{Item, Selected};
 use super::stage::Stage;
@@ -271,10 +271,11 @@ impl Clause<'_, '_> {
         }
         let pair = |(value, column): (Expr, Expr)| match flott_expr::common_type(&value.ty, &column.ty) {
             Some(ty) => Ok((value.cast(&ty)?, column.cast(&ty)?)),
-            None => Err(error(
+            None => Err(mistyped(
                 syntax.span(),
-                format!("cannot compare {} with the subquery's {}; cast one of them", value.ty, column.ty),
-            )),
+                format!("cannot compare {} with the subquery's {}", value.ty, column.ty),
+            )
+            .with_remedy("cast one of them")),
         };
         let pairs: Vec<_> =
             values.into_iter().zip(selected.rel.columns()).map(pair).collect::<Result<_>>()?;

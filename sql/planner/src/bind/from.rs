@@ -11,7 +11,7 @@ use flott_syntax::ast::{self, JoinConstraint, JoinOperator, Spanned, TableFactor
 use flott_syntax::located;
 
 use self::lateral::Call;
-use super::binder::{Binder, error, unsupported};
+use super::binder::{Binder, error, not_supported, unsupported};
 use super::calls::last_name;
 use super::names::{Name, Names};
 use super::scope::{AGGREGATE, Clause, DEFERRED, Deferred, boolean};
@@ -182,7 +182,7 @@ impl Binder<'_> {
         let (right, others) = match factor {
             TableFactor::Table { version: Some(ast::TableVersion::ForSystemTimeAsOf(time)), .. } => {
                 if outer[1] {
-                    return Err(error(
+                    return Err(not_supported(
                         time.span(),
                         "FOR SYSTEM_TIME is supported only in inner and left joins",
                     ));
@@ -193,7 +193,7 @@ impl Binder<'_> {
             }
             TableFactor::Derived { lateral: true, subquery, alias, sample: None } => {
                 if outer[1] || self.planner.settings.is_former {
-                    return Err(error(span, "LATERAL is supported only in inner and left joins"));
+                    return Err(not_supported(span, "LATERAL is supported only in inner and left joins"));
                 }
                 let (rel, apply) = self.correlated(subquery, &names)?;
                 lateral = Some(apply).filter(|apply| !apply.values.is_empty());

@@ -8,7 +8,7 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unsupported_aggregate};
+use super::binder::{Binder, error, miscalled, unsupported_aggregate};
 use super::calls::{as_function, members, positional};
 use super::former::refusal;
 use super::scope::{Clause, DEFERRED};
@@ -131,7 +131,7 @@ impl Clause<'_, '_> {
     pub fn group_id(&mut self, call: &ast::Function) -> Result<Expr> {
         let sets = &self.grouping.sets;
         if !super::calls::arguments(call).is_empty() || sets.is_empty() {
-            return Err(error(call.name.span(), "GROUP_ID takes no arguments, and needs GROUP BY"));
+            return Err(miscalled(call.name.span(), "GROUP_ID takes no arguments, and needs GROUP BY"));
         }
         let sets = Vec::from_iter(sets.iter().map(std::collections::BTreeSet::from_iter));
         let mut branches = Vec::new();
@@ -153,7 +153,7 @@ impl Clause<'_, '_> {
         let positions: Option<Vec<usize>> = arguments.iter().map(position).collect();
         let positions =
             positions.filter(|all| (1..=ARGUMENTS_MAX).contains(&all.len())).ok_or_else(|| {
-                error(
+                miscalled(
                     call.name.span(),
                     format!("{} takes 1 to {ARGUMENTS_MAX} of the keys of GROUP BY", call.name),
                 )

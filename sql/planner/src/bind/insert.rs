@@ -5,7 +5,7 @@ mod steps;
 
 use arrow_array::ArrayRef;
 use flott_expr::{Expr, ExprKind, is_assignable};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::{self, Spanned};
 use flott_syntax::{ColumnKind, Insert};
 use flott_types::Column;
@@ -100,7 +100,9 @@ impl Binder<'_> {
                     wanted.len(),
                     wanted.join(", ")
                 ),
-            ));
+            )
+            .with_code(ErrorCode::SinkColumnCount)
+            .about(name));
         }
         let fixed =
             insert.partition.iter().map(|(_, value)| Clause::new(self, &Names::default()).scalar(value));
@@ -115,10 +117,13 @@ impl Binder<'_> {
                 Some(at) => Err(error(
                     span,
                     format!(
-                        "column '{column}' of table '{name}' is {ty}, but the query gives {}; add a CAST",
+                        "column '{column}' of table '{name}' is {ty}, but the query gives {}",
                         values[at].ty
                     ),
-                )),
+                )
+                .with_code(ErrorCode::SinkColumnType)
+                .about(column)
+                .with_remedy("add a CAST")),
             });
         rel = rel.project(project.collect::<Result<_>>()?);
         let not_null: Vec<usize> = (0..targets.len())
@@ -161,7 +166,9 @@ fn partition_columns(info: &TableInfo) -> impl Iterator<Item = &Column> {
 
 fn no_partition_column(insert: &Insert, info: &TableInfo, name: &ast::Ident) -> Error {
     match info.partitioned_by.is_empty() {
-        true => error(name.span, format!("table '{}' has no partitions; remove PARTITION", insert.table)),
+        true => error(name.span, format!("table '{}' has no partitions", insert.table))
+            .with_label("table", Some(&info.name))
+            .with_remedy("remove PARTITION"),
         false => {
             unknown(name.span, "partition column", &name.value, partition_columns(info).map(|one| &*one.name))
         }

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 
 use flott_expr::{Expr, ExprKind};
-use flott_schema::Result;
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::Ident;
 use flott_types::Type;
 
-use super::binder::{OPAQUE, error, unknown};
+use super::binder::{OPAQUE, error, mistyped, unknown};
 use crate::exprs::ExprExt;
 use crate::logical::Rel;
 
@@ -156,10 +156,10 @@ impl Names {
                     [] => return Err(unknown(*span, "column", value, visible.map(|name| &*name.column))),
                     [(_, field)] => field.clone(),
                     [(one, _), (other, _), ..] => {
-                        return Err(error(
-                            *span,
-                            format!("column '{value}' is ambiguous; write {one} or {other}"),
-                        ));
+                        return Err(error(*span, format!("column '{value}' is ambiguous"))
+                            .with_code(ErrorCode::AmbiguousColumn)
+                            .about(value)
+                            .with_remedy(format!("write {one} or {other}")));
                     }
                 }
             }
@@ -170,15 +170,17 @@ impl Names {
                     true => "give the columns or their tables different aliases".into(),
                     false => format!("write {}.{value} or {}.{value}", one.table, other.table),
                 };
-                return Err(error(*span, format!("column '{value}' is ambiguous; {remedy}")));
+                return Err(error(*span, format!("column '{value}' is ambiguous"))
+                    .with_code(ErrorCode::AmbiguousColumn)
+                    .about(value)
+                    .with_remedy(remedy));
             }
         };
         path[1..].iter().try_fold(column, |row, Ident { value, span, .. }| {
             let Type::Row(fields) = &row.ty else {
-                return Err(error(
-                    *span,
-                    format!("a {} has no field '{value}'; only a ROW has fields", row.ty),
-                ));
+                return Err(mistyped(*span, format!("a {} has no field '{value}'", row.ty))
+                    .about(value)
+                    .with_remedy("only a ROW has fields"));
             };
             let at = fields.iter().position(|field| field.name == *value);
             let at =

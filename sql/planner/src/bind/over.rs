@@ -10,7 +10,7 @@ use flott_table::over::{Extent, Offset, Pick, Unit};
 use flott_types::Type;
 
 use self::window::Window;
-use super::binder::{error, unsupported_aggregate};
+use super::binder::{error, miscalled, mistyped, unsupported_aggregate};
 use super::calls::{arguments, positional};
 use super::names::Names;
 use super::scope::{Clause, DEFERRED, Deferred, boolean};
@@ -112,7 +112,9 @@ impl Clause<'_, '_> {
         if let Some((_, form)) = UNFRAMED.iter().find(|(other, _)| *other == name && !is_users) {
             // LAG and LEAD ignore a frame.
             if spec.window_frame.is_some() && !matches!(name, "ROW_NUMBER" | "LAG" | "LEAD") {
-                return Err(error(span, format!("{name} takes no frame; remove ROWS or RANGE")));
+                return Err(miscalled(span, format!("{name} takes no frame"))
+                    .about(&name)
+                    .with_remedy("remove ROWS or RANGE"));
             }
             if skips_nulls(name, call)? == Some(true) || call.filter.is_some() {
                 return Err(unsupported_aggregate(span, format!("{name} with IGNORE NULLS or FILTER")));
@@ -186,7 +188,7 @@ impl Clause<'_, '_> {
                 (Pick::Nth(whole_number("a position of NTH_VALUE", n, 1, span)?), value.clone())
             }
             ("NTH_VALUE", _) => return Err(error(span, "NTH_VALUE is called as NTH_VALUE(column, 2)")),
-            _ => return Err(error(span, format!("{name} with OVER takes one argument"))),
+            _ => return Err(miscalled(span, format!("{name} with OVER takes one argument")).about(&name)),
         };
         let filter = call.filter.as_ref().map(|one| boolean(self.inside_window(one)?, one)).transpose()?;
         let skips_nulls = skips_nulls(name, call)?.unwrap_or(name != "NTH_VALUE");
@@ -247,9 +249,11 @@ impl Clause<'_, '_> {
                     return Ok(Some(found));
                 };
                 let Some(common) = common_type(&value.ty, &default.ty) else {
-                    let message =
-                        format!("the default of {name} is {}, not {}; cast it", default.ty, value.ty);
-                    return Err(error(span, message));
+                    return Err(mistyped(
+                        span,
+                        format!("the default of {name} is {}, not {}", default.ty, value.ty),
+                    )
+                    .with_remedy("cast it"));
                 };
                 let ty = if value.ty == Type::Null { &common } else { &value.ty };
                 let exists = binary("=", &of(extent, Analytic::rows()), one)?;

@@ -11,7 +11,7 @@ use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, Spanned, TableFactor
 use flott_syntax::{Span, pattern};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unsupported_pattern};
+use super::binder::{Binder, error, miscalled, not_supported, unsupported_pattern};
 use super::calls::last_name;
 use super::event_time::with_event_time;
 use super::names::Names;
@@ -49,10 +49,8 @@ impl Binder<'_> {
             match clause.scalar(key)? {
                 column if column.as_column().is_some() => _ = intern(&mut partition, column),
                 _ => {
-                    return Err(error(
-                        key.span(),
-                        "PARTITION BY takes columns here; compute the key in an inner SELECT",
-                    ));
+                    return Err(miscalled(key.span(), "PARTITION BY takes columns here")
+                        .with_remedy("compute the key in an inner SELECT"));
                 }
             }
         }
@@ -136,9 +134,11 @@ fn ordered(mut input: Rel, mut order: Vec<Order>, span: Span) -> Result<(Rel, Or
     };
     input = with_event_time(input.clone(), &first.expr, span).unwrap_or(input);
     if input.updates {
-        let message = "MATCH_RECOGNIZE over an updating table is not supported; match its inserts, or SET \
-                       'execution.runtime-mode' = 'batch'";
-        return Err(error(span, message));
+        return Err(not_supported(span, "MATCH_RECOGNIZE over an updating table is not supported")
+            .with_remedy(
+                "match its inserts, or SET \
+                       'execution.runtime-mode' = 'batch'",
+            ));
     }
     let (role, ty) = (input.role_of(&first.expr), first.expr.ty.clone());
     let is_processing_time = role == Role::ProcessingTime && !first.descending;

@@ -8,7 +8,7 @@ use flott_table::aggregate::Function;
 use flott_table::unnest::Collection;
 use flott_types::Type;
 
-use super::binder::{Binder, error, unsupported};
+use super::binder::{Binder, error, miscalled, mistyped, not_supported, unsupported};
 use super::former::{Correlation, refusal};
 use super::from::rename;
 use super::names::Names;
@@ -32,7 +32,8 @@ fn unify(rows: &mut [Vec<Expr>], span: Span) -> Result<()> {
         let ty = rows.iter().try_fold(rows[0][at].ty.clone(), |ty, row| {
             let other = &row[at].ty;
             common_type(&ty, other).ok_or_else(|| {
-                error(span, format!("column {} is both {ty} and {other}; cast one of them", at + 1))
+                mistyped(span, format!("column {} is both {ty} and {other}", at + 1))
+                    .with_remedy("cast one of them")
             })
         })?;
         rows.iter_mut().try_for_each(|row| row[at].clone().cast(&ty).map(|cast| row[at] = cast))?;
@@ -112,7 +113,7 @@ impl Binder<'_> {
         let mut number = |syntax: &ast::Expr| {
             let value = Clause::new(self, &Names::default()).scalar(syntax)?;
             let number = value.as_i64().filter(|number| *number >= 0 && value.ty.is_integer());
-            number.ok_or_else(|| error(syntax.span(), "expected a number of rows, such as 10"))
+            number.ok_or_else(|| miscalled(syntax.span(), "expected a number of rows, such as 10"))
         };
         let (mut limit, offset) = match &query.limit_clause {
             None => (None, 0),
@@ -186,9 +187,9 @@ impl Binder<'_> {
                     _ => compare_counts(both, *op == SetOperator::Intersect, is_all, right.span()),
                 }
             }
-            SetExpr::Table(_) => {
-                Err(error(body.span(), "TABLE is not supported: write SELECT * FROM the table"))
-            }
+            SetExpr::Table(_) => Err(not_supported(body.span(), "TABLE is not supported")
+                .about("TABLE")
+                .with_remedy_after_colon("write SELECT * FROM the table")),
             other => Err(unsupported(other.span(), "this kind of query")),
         }
     }

@@ -7,7 +7,7 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unsupported};
+use super::binder::{Binder, error, miscalled, mistyped, unsupported};
 use super::calls::{RELATIONAL, as_function, as_path, positional};
 use super::former::Joined;
 use super::grouping::Grouping;
@@ -129,7 +129,7 @@ impl<'a, 'b> Clause<'a, 'b> {
                     Some((grouped, arguments, bounds)) if grouped == kind && *arguments == own => {
                         Ok(Some(bounds[at].clone()))
                     }
-                    _ => Err(error(
+                    _ => Err(miscalled(
                         span,
                         format!("{name} needs a GROUP BY {kind}(..) with the same arguments"),
                     )),
@@ -188,10 +188,8 @@ impl Scope for Clause<'_, '_> {
 pub fn boolean(expr: Expr, syntax: &ast::Expr) -> Result<Expr> {
     match &expr.ty {
         Type::Boolean | Type::Null => expr.cast(&Type::Boolean),
-        other => Err(error(
-            syntax.span(),
-            format!("a condition must be BOOLEAN, but this is {other}; compare it with a value"),
-        )),
+        other => Err(mistyped(syntax.span(), format!("a condition must be BOOLEAN, but this is {other}"))
+            .with_remedy("compare it with a value")),
     }
 }
 

@@ -3,12 +3,12 @@
 use std::mem::take;
 
 use flott_expr::{Expr, ExprKind, bind};
-use flott_schema::Result;
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::Span;
 use flott_syntax::ast::{self, SelectItem, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unknown, unsupported};
+use super::binder::{Binder, error, not_supported, unknown, unsupported};
 use super::calls::{as_path, last_name, qualifiers};
 use super::former::Correlation;
 use super::names::Names;
@@ -91,7 +91,10 @@ impl Clause<'_, '_> {
                         continue;
                     }
                     if self.names.has_table(table) && !self.names.is_in(&qualifiers(name), table) {
-                        return Err(error(item.span(), format!("unknown table '{name}'; write {table}.*")));
+                        return Err(error(item.span(), format!("unknown table '{name}'"))
+                            .with_code(ErrorCode::UnknownAlias)
+                            .about(name)
+                            .with_remedy(format!("write {table}.*")));
                     }
                     Some(table)
                 }
@@ -129,10 +132,10 @@ pub fn output_column<'a>(
         },
         ast::Expr::Identifier(wanted) => {
             match names.enumerate().filter(|(_, name)| **name == wanted.value).collect::<Vec<_>>()[..] {
-                [_, _, ..] => Err(error(
-                    wanted.span,
-                    format!("column '{}' is ambiguous; order by its position", wanted.value),
-                )),
+                [_, _, ..] => Err(error(wanted.span, format!("column '{}' is ambiguous", wanted.value))
+                    .with_code(ErrorCode::AmbiguousColumn)
+                    .about(&wanted.value)
+                    .with_remedy("order by its position")),
                 ref found => Ok(found.first().map(|(at, _)| *at)),
             }
         }
@@ -212,7 +215,8 @@ impl Binder<'_> {
         rel = stage.apply(rel, deferred.drain(..before_items).collect(), &having)?;
         if let Some((span, what)) = needs_end.filter(|_| !rel.is_bounded && !self.only_describes) {
             let remedy = "end the frame at the current row, or use a window table function";
-            return Err(error(span, format!("{what} is not supported on an endless stream; {remedy}")));
+            return Err(not_supported(span, format!("{what} is not supported on an endless stream"))
+                .with_remedy(remedy));
         }
         rel = stage.apply(rel, deferred, &qualify)?;
         let project =

@@ -6,7 +6,7 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, BinaryOperator, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unsupported};
+use super::binder::{Binder, error, mistyped, unsupported};
 use super::names::Names;
 use super::scope::{Clause, Deferred};
 use crate::exprs::intern;
@@ -112,10 +112,10 @@ impl Clause<'_, '_> {
         let (rel, mut apply) = self.binder.correlated(query, self.names)?;
         check_width(query, rel.width(), Some(values.len()))?;
         let compared = |(value, column): (Expr, Expr)| {
-            let message =
-                format!("cannot compare {} with the subquery's {}; cast one of them", value.ty, column.ty);
+            let message = format!("cannot compare {} with the subquery's {}", value.ty, column.ty);
             let value = parameter(apply.scope, intern(&mut apply.values, value.clone()), value.ty);
-            Expr::call(name, vec![value, column]).map_err(|_| error(syntax.span(), message))
+            Expr::call(name, vec![value, column])
+                .map_err(|_| mistyped(syntax.span(), message).with_remedy("cast one of them"))
         };
         let comparisons = values.into_iter().zip(rel.columns()).map(compared).collect::<Result<_>>()?;
         Ok(self.test(rel, apply, Test::Any(comparisons), query.span()))

@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use flott_expr::Expr;
-use flott_schema::Result;
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::{self, Spanned};
 use flott_syntax::{ColumnKind, Span, TableDefinition, ViewDefinition, located};
 use flott_types::connector::{Changelog, TableConnector, TableInfo};
 use flott_types::descriptors::modernized;
 use flott_types::{Column, Type};
 
-use super::binder::{Binder, error, unknown};
+use super::binder::{Binder, error, mistyped, not_supported, unknown};
 use super::calls::{last_name, qualifiers};
 use super::from::rename;
 use super::names::Names;
@@ -90,9 +90,12 @@ impl Binder<'_> {
                 rel.op = Op::Lookup(Rc::new(LookupTable { info, connector, hint, span }));
             }
             _ => {
-                let message = "a join by processing time is not supported with a view that does more than select and \
-                               filter one table; use FOR SYSTEM_TIME AS OF an event time, or a regular join";
-                return Err(error(span, message));
+                return Err(not_supported(
+                    span,
+                    "a join by processing time is not supported with a view that does more than select and \
+                               filter one table",
+                )
+                .with_remedy("use FOR SYSTEM_TIME AS OF an event time, or a regular join"));
             }
         }
         Ok(Rel { updates: false, is_bounded: true, ..rel })
@@ -164,10 +167,11 @@ impl Binder<'_> {
     pub(super) fn connector(&self, info: &TableInfo, span: Span) -> Result<Arc<dyn TableConnector>> {
         let all = self.planner.connectors.iter();
         let missing = || {
-            error(
-                span,
-                format!("table '{}' has no connector; declare it WITH ('connector' = '..')", info.name),
-            )
+            error(span, format!("table '{}' has no connector", info.name))
+                .with_code(ErrorCode::MissingOption)
+                .about("connector")
+                .with_label("table", Some(&info.name))
+                .with_remedy("declare it WITH ('connector' = '..')")
         };
         let name = info.options.get("connector").ok_or_else(missing)?;
         all.clone()
@@ -213,22 +217,21 @@ impl Binder<'_> {
                 (Type::Timestamp(4..) | Type::TimestampLtz(4..), _) => {
                     let is_local = matches!(time.ty, Type::Timestamp(_));
                     let wanted = if is_local { Type::Timestamp(3) } else { Type::TimestampLtz(3) };
-                    return Err(error(
+                    return Err(mistyped(
                         name.span,
-                        format!(
-                            "event time is {}, but must be {wanted}; declare it so, or write \
-                             t AS CAST({name} AS {wanted}), WATERMARK FOR t AS t",
-                            time.ty
-                        ),
-                    ));
+                        format!("event time is {}, but must be {wanted}", time.ty),
+                    )
+                    .with_remedy(format!(
+                        "declare it so, or write \
+                             t AS CAST({name} AS {wanted}), WATERMARK FOR t AS t"
+                    )));
                 }
                 (of_time, of_expr) => {
-                    return Err(error(
+                    return Err(mistyped(
                         name.span,
-                        format!(
-                            "event time is {of_time} and its watermark {of_expr}; make both TIMESTAMP(3) or both TIMESTAMP_LTZ(3)"
-                        ),
-                    ));
+                        format!("event time is {of_time} and its watermark {of_expr}"),
+                    )
+                    .with_remedy("make both TIMESTAMP(3) or both TIMESTAMP_LTZ(3)"));
                 }
             };
             rel.fields[time.as_column().unwrap_or_default()].role = Role::RowTime;
@@ -281,13 +284,7 @@ impl Binder<'_> {
                 ));
             }
             if is_batch && !is_bounded && !self.only_describes {
-                return Err(error(
-                    span,
-                    format!(
-                        "table '{}' is endless; set its 'scan.bounded.mode' or 'number-of-rows', or SET 'execution.runtime-mode' = 'streaming'",
-                        source.info.name
-                    ),
-                ));
+                return Err(error(span, format!("table '{}' is endless", source.info.name)).with_label("table", Some(&info.name)).with_remedy("set its 'scan.bounded.mode' or 'number-of-rows', or SET 'execution.runtime-mode' = 'streaming'"));
             }
             Rel { is_bounded, updates, ..Rel::leaf(Op::Scan(source), scanned, is_batch) }
         };

@@ -1,13 +1,13 @@
 //! Calls of users' functions, and of the built-in ones that ask the task or the session.
 
 use flott_expr::{Expr, bind};
-use flott_schema::Result;
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned};
 use flott_syntax::located;
 use flott_types::Type;
 use flott_udf::{Declared, Function, Kind, Outline};
 
-use super::binder::{Binder, error, unknown, unsupported};
+use super::binder::{Binder, error, miscalled, unknown, unsupported};
 use super::calls::{arguments, positional};
 use super::scope::Clause;
 
@@ -31,9 +31,11 @@ impl<'a> Binder<'a> {
         name: &ast::ObjectName,
         args: Vec<Expr>,
     ) -> Result<(Function, Vec<Expr>)> {
-        let (declared, _) = self
-            .declaration(name)?
-            .ok_or_else(|| error(name.span(), format!("unknown function '{name}'")))?;
+        let (declared, _) = self.declaration(name)?.ok_or_else(|| {
+            error(name.span(), format!("unknown function '{name}'"))
+                .with_code(ErrorCode::UnknownFunction)
+                .about(name)
+        })?;
         let resolved =
             declared.resolve(&Vec::from_iter(args.iter().map(|arg| arg.ty.clone()))).and_then(|function| {
                 let typed = args.into_iter().zip(&function.definition().parameters);
@@ -68,7 +70,7 @@ fn in_order<'a>(
             FunctionArg::Unnamed(FunctionArgExpr::Wildcard) => {
                 return Err(unsupported(name.span(), format!("* as the argument of {name}")));
             }
-            _ => return Err(error(name.span(), format!("name all arguments of {name}, or none"))),
+            _ => return Err(miscalled(name.span(), format!("name all arguments of {name}, or none"))),
         };
         let at = parameters.iter().position(|one| *one == label.value);
         let at = at.ok_or_else(|| {
@@ -76,7 +78,7 @@ fn in_order<'a>(
         })?;
         ordered.resize(parameters.len(), None);
         if ordered[at].replace(value).is_some() {
-            return Err(error(label.span, format!("the argument '{}' is given twice", label.value)));
+            return Err(miscalled(label.span, format!("the argument '{}' is given twice", label.value)));
         }
     }
     Ok(ordered)
@@ -112,7 +114,7 @@ impl Clause<'_, '_> {
                 format!("{name} is a table function; write FROM t, LATERAL TABLE({name}(..))"),
             )),
             Kind::Scalar if is_plain => self.user_call(name, arguments(call), &outline).map(Some),
-            Kind::Scalar => Err(error(
+            Kind::Scalar => Err(miscalled(
                 name.span(),
                 format!("{name} is a scalar function and takes no DISTINCT, FILTER or OVER"),
             )),
@@ -145,7 +147,7 @@ impl Clause<'_, '_> {
     fn current_watermark(&mut self, call: &ast::Function) -> Result<Expr> {
         let span = call.name.span();
         let [time] = positional(call)?[..] else {
-            return Err(error(span, "CURRENT_WATERMARK takes one argument: the column of event time"));
+            return Err(miscalled(span, "CURRENT_WATERMARK takes one argument: the column of event time"));
         };
         let time = bind(time, self)?;
         let is_column = matches!(time.kind, flott_expr::ExprKind::Column(_))
@@ -154,7 +156,7 @@ impl Clause<'_, '_> {
             Type::Timestamp(0..=3) | Type::TimestampLtz(0..=3) if is_column => {
                 Ok(Expr::current_watermark(time))
             }
-            _ => Err(error(span, "the argument of CURRENT_WATERMARK must be a column with a WATERMARK")),
+            _ => Err(miscalled(span, "the argument of CURRENT_WATERMARK must be a column with a WATERMARK")),
         }
     }
 }

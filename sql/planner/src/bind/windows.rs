@@ -7,7 +7,7 @@ use flott_syntax::ast::{self, FunctionArg};
 use flott_table::window::{Grid, Shift};
 use flott_types::Type;
 
-use super::binder::{Binder, error, unknown, unsupported_aggregate};
+use super::binder::{Binder, error, miscalled, unknown, unsupported_aggregate};
 use super::calls::{as_path, by_parameter, inside, members};
 use super::names::Names;
 use super::scope::Clause;
@@ -37,7 +37,11 @@ impl Binder<'_> {
     ) -> Result<Rel> {
         let parameters = parameters(name, span)?;
         let usage = || {
-            error(span, format!("expected {name}(TABLE t, DESCRIPTOR(time), {})", parameters[2..].join(", ")))
+            miscalled(
+                span,
+                format!("expected {name}(TABLE t, DESCRIPTOR(time), {})", parameters[2..].join(", ")),
+            )
+            .about(name)
         };
         let ordered = by_parameter(arguments, parameters).ok_or_else(usage)?;
         let ordered: Vec<&ast::Expr> =
@@ -85,12 +89,9 @@ impl Binder<'_> {
     ) -> Result<Rel> {
         let expected = parameters(name, span)?[2..].join(", ").replace(", OFFSET", " and optionally OFFSET");
         let usage = || {
-            error(
-                span,
-                format!(
+            miscalled(span, format!(
                     "{name} takes a time column and {expected}: positive intervals from milliseconds to 1000 years of days, such as INTERVAL '10' SECOND"
-                ),
-            )
+                )).about(name)
         };
         let (time, intervals) = arguments.split_first().ok_or_else(usage)?;
         let millis = |value: &Expr| {

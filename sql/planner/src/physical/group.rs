@@ -1,7 +1,7 @@
 //! Aggregates and windows.
 
 use flott_expr::Expr;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::located;
 use flott_table::aggregate::{Call, Group};
 use flott_table::state::Emit;
@@ -86,8 +86,7 @@ impl Lowering<'_> {
             }
             Windowing::Aligned(grid) => Step::Assign(Assign { grid, time, shift }),
             Windowing::Session { .. } if window.is_processing_time => {
-                let message = "SESSION by processing time is not supported without GROUP BY its partition, window_start and window_end";
-                return Err(located(rel.span, Error::user(message)));
+                return Err(located(rel.span, ErrorCode::Unsupported.error("SESSION by processing time is not supported without GROUP BY its partition, window_start and window_end")));
             }
             Windowing::Session { gap_ms, .. } => Step::Stateful {
                 spec: Operator::Sessions(Sessions {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flott_expr::Expr;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::located;
 use flott_table::over::{self as spec, Extent, Frame, Offset, Pace, Pick, Unit};
 use flott_table::stateful::Spec;
@@ -110,7 +110,12 @@ fn is_by_arrival(rel: &Rel, over: &Over, pace: Pace) -> Result<bool> {
         _ if has_range => "a RANGE of processing time beside rows that follow",
         _ => return Ok(true),
     };
-    Err(located(rel.span, Error::user(format!("{what} is not supported; order by a column of the table"))))
+    Err(located(
+        rel.span,
+        ErrorCode::Unsupported
+            .error(format!("{what} is not supported"))
+            .with_remedy("order by a column of the table"),
+    ))
 }
 
 fn state_of(spec: &spec::Over) -> State {

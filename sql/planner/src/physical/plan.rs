@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use flott_dataflow::api::ChangeStream;
 use flott_expr::Expr;
-use flott_schema::Result;
 use flott_schema::config::format_duration;
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::Span;
 use flott_table::stateful::Inherited;
 use flott_types::Column;
@@ -152,7 +152,7 @@ impl Plan {
 
     /// What the user should know before the job starts.
     pub fn warnings(&self) -> Vec<String> {
-        self.placed_warnings().into_iter().map(|(_, text)| text).collect()
+        self.placed_warnings().into_iter().map(|(_, warning)| warning.to_string()).collect()
     }
 
     /// Where the query asks for a node. A helper of an operator has the place of its reader.
@@ -162,13 +162,14 @@ impl Plan {
     }
 
     /// The warnings, each with the part of the query that causes it.
-    pub fn placed_warnings(&self) -> Vec<(Option<Span>, String)> {
+    pub fn placed_warnings(&self) -> Vec<(Option<Span>, Error)> {
         let remedy = match self.settings.state_ttl.is_zero() {
             true => "SET 'table.exec.state.ttl', or see docs/book/sql.md for the queries whose state expires",
             false => {
                 "'table.exec.state.ttl' does not apply to all state, such as the keys of IN and EXISTS: see docs/book/sql-state.md"
             }
         };
+        let caution = |text: String| ErrorCode::Caution.error(text);
         let warnings = |(at, (node, _)): (usize, &(Node, _))| {
             let is_endless = !node.is_bounded && self.lifetimes(at).contains(&None);
             let grows = node.state().filter(|state| state.bound == Bound::Input && is_endless).map(|state| {
@@ -178,18 +179,22 @@ impl Plan {
                     remedy
                 };
                 let part = if self.lifetimes(at).iter().any(Option::is_some) { "a part of " } else { "" };
-                format!(
-                    "{}({}) keeps {part}{} forever, so its state can grow without end; {remedy}",
-                    node.kind, node.detail, state.contents
-                )
+                ErrorCode::UnboundedState
+                    .error(format!(
+                        "{}({}) keeps {part}{} forever, so its state can grow without end",
+                        node.kind, node.detail, state.contents
+                    ))
+                    .about(node.kind)
+                    .with_remedy(remedy)
             });
             let drifts = node.retests.then(|| format!(
                 "the condition of {}({}) is not deterministic, so its retractions may not match the rows that they retract; move that part to WHERE",
                 node.kind, node.detail
             ));
-            grows.into_iter().chain(drifts).map(move |text| (self.place(at), text))
+            grows.into_iter().chain(drifts.map(caution)).map(move |warning| (self.place(at), warning))
         };
-        let stale = self.stale_rows().into_iter().chain(self.unordered_journals()).map(|text| (None, text));
+        let stale =
+            self.stale_rows().into_iter().chain(self.unordered_journals()).map(|text| (None, caution(text)));
         self.nodes.iter().enumerate().flat_map(warnings).chain(stale).collect()
     }
 

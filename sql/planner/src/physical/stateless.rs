@@ -9,7 +9,7 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::element::Signal;
 use flott_dataflow::stage::Flow;
 use flott_expr::{Expr, Program};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_table::join::Condition;
 use flott_table::recall::Evaluate;
 use flott_table::repair::Gaps;
@@ -78,9 +78,12 @@ impl ColumnarOperator for NotNull {
             })
         };
         match self.0.iter().find(|(at, _)| has_null(&batch.columns()[*at])) {
-            Some((_, name)) => Err(Error::bad_input(format!(
-                "column {name} is NOT NULL, but the query gives NULL; filter such rows out, or SET 'table.exec.sink.not-null-enforcer' = 'DROP'"
-            ))),
+            Some((_, name)) => {
+                Err(Error::bad_input(format!("column {name} is NOT NULL, but the query gives NULL"))
+                    .with_code(ErrorCode::NullValue)
+                    .about(name)
+                    .with_remedy("filter such rows out, or SET 'table.exec.sink.not-null-enforcer' = 'DROP'"))
+            }
             None => out.push(batch),
         }
     }
@@ -106,9 +109,9 @@ impl ColumnarOperator for NoGaps {
 /// Only a [`Calc`] follows watermarks.
 fn without_watermark<'a>(exprs: impl IntoIterator<Item = &'a Expr>, place: &str) -> Result<()> {
     match exprs.into_iter().any(Expr::reads_watermark) {
-        true => Err(Error::user(format!(
-            "CURRENT_WATERMARK {place} is not supported; compute it in an inner SELECT over inserts"
-        ))),
+        true => Err(ErrorCode::Unsupported
+            .error(format!("CURRENT_WATERMARK {place} is not supported"))
+            .with_remedy("compute it in an inner SELECT over inserts")),
         false => Ok(()),
     }
 }

@@ -56,11 +56,14 @@ impl Security {
         }
         let mechanism = get("sasl.mechanisms").to_ascii_uppercase();
         if !["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"].contains(&mechanism.as_str()) {
-            return Err(Error::configuration(format!(
-                "`{}` is {mechanism}, which is not supported yet; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or use a \
-                 certificate",
+            return Err(Error::unsupported(format!(
+                "`{}` is {mechanism}, which is not supported yet",
                 config.name_of("sasl.mechanisms")
-            )));
+            ))
+            .with_remedy(
+                "use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or use a \
+                 certificate",
+            ));
         }
         let login =
             Login { mechanism, user: get("sasl.username").into(), password: get("sasl.password").into() };

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use kafka_protocol::ResponseError;
 
-use flott_schema::{Error, ErrorKind, Result};
+use flott_schema::{Error, Result};
 
 use super::super::failures::{Refused, overdue, refused};
 use super::super::markers::Position;
@@ -114,7 +114,7 @@ pub struct State {
     rooms: Vec<Vec<u8>>,
     looked: Option<Instant>,
     /// The fatal error, if any.
-    failure: Option<(ErrorKind, String)>,
+    failure: Option<Error>,
     /// The last error, cleared by an acknowledgement.
     trouble: Option<String>,
 }
@@ -542,7 +542,7 @@ impl State {
 
     /// Fails the producer permanently. The first error wins.
     pub fn fail(&mut self, error: &Error) {
-        self.failure.get_or_insert_with(|| (error.kind(), error.to_string()));
+        self.failure.get_or_insert_with(|| error.duplicate());
         self.is_called = true;
     }
 
@@ -554,10 +554,7 @@ impl State {
                 self.fail(&failure);
             }
         }
-        match &self.failure {
-            None => Ok(()),
-            Some((kind, text)) => Err(Error::new(*kind, text.clone())),
-        }
+        self.failure.as_ref().map_or(Ok(()), |error| Err(error.duplicate()))
     }
 
     fn overdue(&self, now: Instant) -> Option<Error> {

@@ -81,9 +81,10 @@ impl Decoder {
                 )));
             };
             if stored[at].is_compressed() {
-                return Err(Error::configuration(format!(
-                    "the column '{name}' of {origin} is COMPRESSED, which is not supported; leave it out of the query"
-                )));
+                return Err(Error::unsupported(format!(
+                    "the column '{name}' of {origin} is COMPRESSED, which is not supported"
+                ))
+                .with_remedy("leave it out of the query"));
             }
             needed.push((at, name.to_string()));
             Ok(Form::new(

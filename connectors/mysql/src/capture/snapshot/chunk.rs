@@ -84,7 +84,7 @@ impl Readers {
                 }
                 Ok(connection)
             };
-            let copy = |error: &Error| Error::new(error.kind(), error.message());
+            let copy = |error: &Error| error.reworded(error.message());
             let work = move || {
                 let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
                 let mut opened: Option<Result<Connection>> = None;

@@ -7,7 +7,7 @@ use arrow_array::{Array, ArrayRef, BinaryViewArray, StringViewArray};
 use arrow_buffer::{BooleanBuffer, NullBuffer, ScalarBuffer};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::text::{
     write_date, write_decimal, write_double, write_integer, write_time, write_timestamp,
 };
@@ -69,9 +69,9 @@ fn embed_one(value: &mut Expr) -> Result<()> {
     }
     match is_convertible(&value.ty) {
         true => Ok(()),
-        false => {
-            Err(Error::user(format!("{} has no JSON form; CAST it, and give maps STRING keys", value.ty)))
-        }
+        false => Err(ErrorCode::TypeMismatch
+            .error(format!("{} has no JSON form", value.ty))
+            .with_remedy("CAST it, and give maps STRING keys")),
     }
 }
 

@@ -4,6 +4,7 @@ use super::document::Value;
 use super::filter::Filter;
 use crate::Expr;
 use crate::kernel::Pattern;
+use flott_schema::Error;
 
 const STEPS_MAX: usize = 100;
 /// The values that a path may visit in one document. Each `..` multiplies them.
@@ -47,7 +48,7 @@ pub(super) enum Miss {
 }
 
 impl Pattern for Path {
-    fn compile(text: &str, _: &[Expr]) -> Result<Self, String> {
+    fn compile(text: &str, _: &[Expr]) -> Result<Self, Error> {
         let text = text.trim();
         let mode = |name: &str| {
             let rest = text.get(name.len()..).filter(|_| text[..name.len()].eq_ignore_ascii_case(name))?;
@@ -56,10 +57,8 @@ impl Pattern for Path {
         let spec = mode("lax").or(mode("strict")).unwrap_or(text);
         let spec = spec.strip_prefix(['$', '@']).map_or_else(|| format!(".{spec}"), String::from);
         let mut rest = spec.as_str();
-        let steps = read_steps(&mut rest, false).filter(|_| rest.is_empty()).ok_or(
-            "a JSON path is $ followed by .name, ['name'], [index], [from:to], [*], ..name, [?(@.name > 1)] or \
-             .length(), in up to 100 steps; other functions and operators are not supported",
-        )?;
+        let steps = read_steps(&mut rest, false).filter(|_| rest.is_empty()).ok_or_else(|| Error::user("a JSON path is $ followed by .name, ['name'], [index], [from:to], [*], ..name, [?(@.name > 1)] or \
+             .length(), in up to 100 steps; other functions and operators are not supported"))?;
         let is_single = |step: &Step| matches!(step, Step::Member(_) | Step::Item(_));
         let (last, before) =
             steps.split_last().map_or((None, &[][..]), |(last, before)| (Some(last), before));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flott_schema::Error;
+use flott_schema::{Error, ErrorCode};
 
 const VIA_KAFKA: &str = "pass its rows through Kafka or files";
 
@@ -52,39 +52,35 @@ fn is_among(name: &str, patterns: &str) -> bool {
 }
 
 /// The refusal of a connector that exists for Flink.
-pub fn connector(name: &str) -> Option<String> {
+pub fn connector(name: &str) -> Option<Error> {
     let (_, remedy) = CONNECTORS.iter().find(|(names, _)| is_among(name, names))?;
-    Some(format!("the connector '{name}' is not supported: {remedy}"))
+    Some(
+        ErrorCode::Unsupported
+            .error(format!("the connector '{name}' is not supported"))
+            .about(name)
+            .with_remedy_after_colon(remedy),
+    )
 }
 
 /// A connector's error, or a better one if it refuses a format or option of Flink.
 pub fn reworded(options: &BTreeMap<String, String>, error: Error) -> Error {
-    let text = error.to_string();
-    let key = text.split('\'').nth(1).unwrap_or_default();
+    let key = error.subject().unwrap_or_default();
     let value = options.get(key).map_or("", String::as_str);
     let bare = key.strip_prefix("key.").or(key.strip_prefix("value.")).unwrap_or(key);
     let formats = ["format", "key.format", "value.format"].map(|key| options.get(key));
     // An option of another format than the table's is a mistake in Flink too.
     let (family, _) = bare.split_once('.').unwrap_or_default();
     let is_foreign = is_among(family, FORMATS) && formats.iter().flatten().all(|format| *format != family);
-    let message = match text.split_once("but must be ") {
-        Some((_, others)) if bare == "format" && is_among(value, FORMATS) => {
-            format!("the format '{value}' is not supported for '{key}' of this connector: use {others}")
-        }
-        _ if text.starts_with("unknown option")
-            && !is_foreign
-            && is_among(bare, OPTIONS)
-            && !is_typo(&text) =>
-        {
-            format!("the option '{key}' is not supported here: remove it")
+    let is_typo = error.suggestion().is_some_and(|near| flott_schema::nearest::edit_distance(key, near) <= 2);
+    let (message, remedy) = match (error.code(), error.label("expected")) {
+        (ErrorCode::InvalidOption, Some(others)) if bare == "format" && is_among(value, FORMATS) => (
+            format!("the format '{value}' is not supported for '{key}' of this connector"),
+            format!("use {others}"),
+        ),
+        (ErrorCode::UnknownOption, _) if !is_foreign && is_among(bare, OPTIONS) && !is_typo => {
+            (format!("the option '{key}' is not supported here"), "remove it".into())
         }
         _ => return error,
     };
-    Error::new(error.kind(), message)
-}
-
-/// Whether the option that an error suggests is one slip away.
-fn is_typo(text: &str) -> bool {
-    let names: Vec<_> = text.split('\'').collect();
-    matches!(names[..], [_, written, _, near, "?"] if flott_schema::nearest::edit_distance(written, near) <= 2)
+    Error::unsupported(message).about(key).with_remedy_after_colon(remedy)
 }

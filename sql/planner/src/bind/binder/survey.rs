@@ -4,7 +4,7 @@
 //! column [`OPAQUE`]. Either is a *doubt*. An error that may follow from a doubt is not listed.
 
 use flott_expr::{Expr, bind};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::{
     self, FunctionArg, FunctionArgExpr, JoinConstraint, JoinOperator, Spanned, TableFactor,
 };
@@ -44,16 +44,17 @@ impl Survey {
     }
 
     fn record(&mut self, error: Error, is_doubtful: bool) {
-        let message = error.to_string();
-        let is_of_column = message.starts_with("unknown column") || message.starts_with("unknown table '");
-        let is_of_insert = message.starts_with("the query has") || message.contains("but the query gives");
-        let stands = match () {
-            _ if is_of_column => !self.is_blind,
-            _ if message.starts_with("unknown ") || message.starts_with("table '") => true,
-            _ if self.is_blind => {
-                message.split(' ').nth(1) == Some("is") && message.contains("not supported")
+        let stands = match error.code() {
+            ErrorCode::UnknownColumn | ErrorCode::UnknownAlias => !self.is_blind,
+            code if code.is_unknown_name() || error.label("table").is_some() => true,
+            // A missing function or keyword does not depend on the hidden columns, but a whole expression may.
+            ErrorCode::Unsupported if self.is_blind => {
+                error.subject().is_some_and(|what| !what.contains(' '))
             }
-            _ => !is_doubtful || message.contains("is ambiguous") || is_of_insert && !self.has_opaque,
+            _ if self.is_blind => false,
+            ErrorCode::AmbiguousColumn => true,
+            ErrorCode::SinkColumnCount | ErrorCode::SinkColumnType if !self.has_opaque => true,
+            _ => !is_doubtful,
         };
         self.doubts += 1;
         self.errors.extend(stands.then_some(error));
@@ -61,7 +62,7 @@ impl Survey {
 
     /// Whether a misspelled column has probably given its name to a column that should be called `name`.
     fn has_suggested(&self, name: &str) -> bool {
-        self.errors.iter().any(|error| error.to_string().ends_with(&format!("did you mean '{name}'?")))
+        self.errors.iter().any(|error| error.suggestion() == Some(name))
     }
 }
 

@@ -7,7 +7,7 @@ use flott_table::unnest::Collection;
 use flott_types::Type;
 
 use super::aliased;
-use crate::bind::binder::{Binder, error, unsupported};
+use crate::bind::binder::{Binder, mistyped, unsupported};
 use crate::bind::calls::{arguments, last_name};
 use crate::bind::names::Names;
 use crate::bind::scope::Clause;
@@ -99,7 +99,7 @@ impl Binder<'_> {
         };
         let named = alias.map_or(0, |alias| alias.columns.len().saturating_sub(with_ordinality.into()));
         let collection = collection(&value, named).ok_or_else(|| {
-            error(span, format!("UNNEST takes an ARRAY, a MAP or a MULTISET, but this is {}", value.ty))
+            mistyped(span, format!("UNNEST takes an ARRAY, a MAP or a MULTISET, but this is {}", value.ty))
         })?;
         let unnest = Unnest { with_ordinality, ..Unnest::new(value, collection) };
         let fields = unnest.fields(alias.map_or("EXPR$0", |alias| &alias.name.value));

@@ -10,7 +10,7 @@ use flott_table::pattern::Row;
 use flott_types::Type;
 
 use super::sequence::Parsed;
-use crate::bind::binder::{Binder, error, unknown, unsupported_pattern};
+use crate::bind::binder::{Binder, error, miscalled, unknown, unsupported_pattern};
 use crate::bind::calls::{RELATIONAL, as_function, as_path, last_name, positional};
 use crate::bind::names::{Name, Names};
 use crate::bind::scope::Clause;
@@ -122,7 +122,7 @@ impl<'a, 'b> Navigation<'a, 'b> {
                     .and_then(|count| count.as_i64()),
             ),
             _ => {
-                return Err(error(
+                return Err(miscalled(
                     span,
                     format!("{name} takes a value and perhaps an offset, as in {name}(A.price, 1)"),
                 ));
@@ -169,9 +169,10 @@ impl<'a, 'b> Navigation<'a, 'b> {
                 (Type::Timestamp(_), Type::Timestamp(_)) | (Type::TimestampLtz(_), Type::TimestampLtz(_)) => {
                     Ok(self.read(Read::Time, ty))
                 }
-                _ => Err(error(span, "the argument of MATCH_ROWTIME must be the column of event time")),
+                _ => Err(miscalled(span, "the argument of MATCH_ROWTIME must be the column of event time")),
             },
-            _ => Err(error(span, format!("{name} has too many arguments; write {name}()"))),
+            _ => Err(miscalled(span, format!("{name} has too many arguments"))
+                .with_remedy(format!("write {name}()"))),
         }
     }
 

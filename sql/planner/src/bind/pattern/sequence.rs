@@ -10,7 +10,7 @@ use flott_syntax::ast::{
 use flott_syntax::pattern::{SUBSET, WITHIN};
 use flott_types::Type;
 
-use crate::bind::binder::{Binder, error, unknown, unsupported_pattern};
+use crate::bind::binder::{Binder, error, miscalled, not_supported, unknown, unsupported_pattern};
 use crate::bind::names::Names;
 use crate::bind::scope::Clause;
 use crate::logical::pattern::{Sequence, Variable};
@@ -94,13 +94,16 @@ fn variables(pattern: &MatchRecognizePattern, span: Span) -> Result<Vec<Variable
     flatten(pattern, span, &mut all)?;
     match all.last() {
         Some((_, span)) if all.iter().all(|(variable, _)| variable.min == 0) => {
-            Err(error(*span, "a PATTERN that allows an empty match is not supported; require one variable"))
+            Err(not_supported(*span, "a PATTERN that allows an empty match is not supported")
+                .with_remedy("require one variable"))
         }
-        Some((last, span)) if last.is_greedy => Err(error(
-            *span,
-            "a greedy quantifier on the last variable is not supported; make it reluctant, or add a variable for the \
+        Some((last, span)) if last.is_greedy => {
+            Err(not_supported(*span, "a greedy quantifier on the last variable is not supported")
+                .with_remedy(
+                    "make it reluctant, or add a variable for the \
              row that ends it",
-        )),
+                ))
+        }
         _ => Ok(all.into_iter().map(|(variable, _)| variable).collect()),
     }
 }
@@ -108,7 +111,10 @@ fn variables(pattern: &MatchRecognizePattern, span: Span) -> Result<Vec<Variable
 fn within_ms(binder: &mut Binder, syntax: &ast::Expr, span: Span) -> Result<i64> {
     let interval = Clause::new(binder, &Names::default()).scalar(syntax)?;
     interval.as_i64().filter(|ms| *ms > 0 && interval.ty == Type::IntervalDayTime).ok_or_else(|| {
-        error(span, "WITHIN takes a positive, constant interval of days or less, such as INTERVAL '5' MINUTE")
+        miscalled(
+            span,
+            "WITHIN takes a positive, constant interval of days or less, such as INTERVAL '5' MINUTE",
+        )
     })
 }
 
