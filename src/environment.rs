@@ -29,6 +29,10 @@ pub fn process_configuration() -> Result<Configuration> {
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let configuration = Configuration::from_environment(variables)?;
     let Ok(pairs) = std::env::var(variables::DYNAMIC_PROPERTIES) else { return Ok(configuration) };
+    let pairs = match pairs.strip_prefix('@') {
+        Some(path) => std::fs::read_to_string(path).map_err(|error| Error::io(path, error))?,
+        None => pairs,
+    };
     let pairs: Vec<String> = serde_json::from_str(&pairs).map_err(|error| {
         Error::configuration(format!(
             "{} is not a JSON list of strings: {error}",

@@ -8,6 +8,7 @@ use crate::machine::JobRecord;
 pub const DESCRIPTION_KEY: &str = "pipeline.global-job-parameters.sql-description";
 
 /// The job parameter from which executors build a SQL job. The word `secret` masks its value.
+/// The plans of a Table API job have keys that begin with it.
 pub const SQL_KEY: &str = "pipeline.global-job-parameters.sql-with-secrets";
 
 /// Coordinators store it with the job, so fields are added with defaults, and never renamed.

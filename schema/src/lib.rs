@@ -27,6 +27,8 @@ pub mod security;
 pub mod snapshot;
 pub mod stable_hash;
 pub mod stats;
+#[doc(hidden)]
+pub mod stored_plans;
 pub mod uids;
 pub mod variables;
 pub mod wire;

@@ -20,7 +20,7 @@ pub const RESTORE_PLAN: &str = "FLOTT_RESTORE_PLAN";
 
 /// Settings that override all others: a JSON list of `key=value`. They are not separate variables, because
 /// keys with a variable part have no variable name, and because they must override all variables under any
-/// alias.
+/// alias. A list that is too long for a variable is in a file, and the value is `@` and its path.
 pub const DYNAMIC_PROPERTIES: &str = "FLOTT_DYNAMIC_PROPERTIES";
 
 /// `json`: the summary of each job goes to the standard output as well, as one line of JSON.

@@ -103,9 +103,16 @@ impl ClusterState {
     }
 
     pub(super) fn forget_oldest(&mut self) {
-        while self.ended.len() > self.limits.ended_jobs_max {
+        /// Configurations hold SQL plans. A thousand jobs of 128 KiB each stay below it.
+        const CONFIGURATION_BYTES_MAX: usize = 128 << 20;
+        let bytes_of = |job: &JobRecord| -> usize {
+            let pairs = job.spec().program.iter().flat_map(|program| &program.configuration);
+            pairs.map(|(_, value)| value.len()).sum()
+        };
+        let mut bytes: usize = self.ended.iter().filter_map(|job| self.jobs.get(job)).map(bytes_of).sum();
+        while self.ended.len() > self.limits.ended_jobs_max || bytes > CONFIGURATION_BYTES_MAX {
             let oldest = self.ended.pop_front().expect("it is not empty");
-            self.jobs.remove(&oldest);
+            bytes -= self.jobs.remove(&oldest).as_ref().map_or(0, bytes_of);
         }
     }
 

@@ -100,7 +100,8 @@ impl JobState {
     /// The state of a split enumerator in a snapshot.
     pub fn enumerator(&self, from: &RestoreFrom, operator: OperatorId) -> Result<Option<Vec<u8>>> {
         let manifest = self.service.manifest(from)?;
-        Ok(flott_state::enumerator_state(&manifest, operator).map(<[u8]>::to_vec))
+        let state = flott_state::enumerator_state(&manifest, operator);
+        state.map(|state| Ok(flott_schema::stored_plans::split(state)?.0.to_vec())).transpose()
     }
 
     /// State of one task, to be fetched.

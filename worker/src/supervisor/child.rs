@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use flott_schema::job::ProgramRef;
 use flott_schema::variables;
+use tempfile::TempPath;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -28,6 +29,8 @@ const BUSY_TRIES: u32 = 50;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 /// OOM score adjustment, so that the kernel kills an executor rather than the worker.
 const OUT_OF_MEMORY_SCORE: &str = "500";
+/// What Linux allows for one environment variable, with its name, `=` and a final zero.
+const VARIABLE_BYTES_MAX: usize = 128 << 10;
 
 /// A process that is running or not yet reaped.
 pub struct Running {
@@ -35,6 +38,8 @@ pub struct Running {
     outputs: [oneshot::Receiver<()>; 2],
     tail: Tail,
     process: Rc<Process>,
+    /// Deleted when the process has ended.
+    _configuration: Option<TempPath>,
 }
 
 /// A handle for killing a process; harmless once it is gone.
@@ -70,6 +75,8 @@ pub struct Start<'a> {
     pub program: &'a ProgramRef,
     /// Environment variables that select the role: executor or client.
     pub variables: &'a [(&'a str, &'a str)],
+    /// A private folder, for a large configuration.
+    pub folder: &'a Path,
     /// Its memory limit.
     pub limit: &'a ExecutorLimit,
     /// Name of its log files without `.out` and `.log`.
@@ -88,9 +95,7 @@ pub async fn spawn(start: Start<'_>) -> Result<Running> {
             command.env_remove(name);
         }
     }
-    let pairs: Vec<String> =
-        start.program.configuration.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    command.env(variables::DYNAMIC_PROPERTIES, serde_json::to_string(&pairs)?);
+    let configuration = configure(&mut command, &start)?;
     command.envs(start.variables.iter().copied());
     let (name, value) = TAKE_NO_MEMORY_AHEAD;
     if start.limit.data_bytes().is_some() && std::env::var_os(name).is_none() {
@@ -138,13 +143,28 @@ pub async fn spawn(start: Start<'_>) -> Result<Running> {
         Ok([out, log])
     });
     match watched {
-        Ok(outputs) => Ok(Running { child, outputs, tail, process }),
+        Ok(outputs) => Ok(Running { child, outputs, tail, process, _configuration: configuration }),
         Err(error) => {
             process.kill();
             let _ = child.wait();
             Err(error)
         }
     }
+}
+
+/// Passes the job's configuration: in the variable, where programs of every release read it, or else in a file that
+/// only this user can read.
+fn configure(command: &mut Command, start: &Start<'_>) -> Result<Option<TempPath>> {
+    let pairs = start.program.configuration.iter().map(|(key, value)| format!("{key}={value}"));
+    let (name, list) = (variables::DYNAMIC_PROPERTIES, serde_json::to_string(&Vec::from_iter(pairs))?);
+    if name.len() + list.len() + 2 <= VARIABLE_BYTES_MAX {
+        command.env(name, list);
+        return Ok(None);
+    }
+    let mut file = tempfile::Builder::new().prefix("configuration-").tempfile_in(start.folder)?;
+    file.write_all(list.as_bytes())?;
+    command.env(name, format!("@{}", file.path().display()));
+    Ok(Some(file.into_temp_path()))
 }
 
 /// The folder from which the job was submitted, so that relative paths resolve the same. Fails with its name

@@ -115,6 +115,7 @@ impl Clients {
             path: held.path(),
             program,
             variables: &given,
+            folder: &self.folder,
             limit: &ExecutorLimit::none(),
             log: &log,
             rotation: self.rotation,

@@ -443,6 +443,7 @@ impl SupervisorShared {
                 (VARIABLE, &environment.to_variable()?),
                 (crate::executor::SLOT_STATE_VARIABLE, &state_bytes),
             ],
+            folder: &self.sockets,
             limit: &limit,
             log: &log,
             rotation: self.options.rotation,

@@ -135,7 +135,7 @@ pub(in crate::rest) fn job_config(job: &JobRecord) -> Body {
     let parallelism = spec.graph.vertices.iter().map(|vertex| vertex.parallelism).max();
     let configuration = spec.program.iter().flat_map(|program| &program.configuration);
     // These are not the user's settings; `sql` shows what they hold.
-    let configuration = configuration.filter(|(key, _)| key != SQL_KEY && key != DESCRIPTION_KEY);
+    let configuration = configuration.filter(|(key, _)| !key.starts_with(SQL_KEY) && key != DESCRIPTION_KEY);
     let masked = |key: &str, value: &str| flott_schema::config::masked_value(key, value).into_owned();
     let set = configuration.clone().map(|(key, value)| (key.clone(), masked(key, value)));
     // As in Flink, show job parameters under their own names. Unparsable values are shown verbatim.

@@ -68,6 +68,11 @@ impl<T: Record> DataStream<T> {
 impl ChangeStream {
     operator_settings!();
 
+    #[doc(hidden)]
+    pub fn upstreams(&self) -> &[crate::program::Upstream] {
+        self.batches.upstreams()
+    }
+
     fn of(stream: DataStream<ChangeBatch>, sides: Sides) -> Self {
         let stream = stream.set("changes", |node| over_batches(node, sides));
         ChangeStream { batches: stream, keeps_order: false }.keep_order(false)
