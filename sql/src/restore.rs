@@ -89,11 +89,10 @@ impl Restore {
         };
         let (snapshot, manifest) = open().at(|| format!("starting from '{path}'"))?;
         let now = PlannerSettings { has_snapshots: true, ..settings.planner.clone() };
-        let former = PlannerSettings { is_former: true, ..now.clone() };
         let mut ways = match &snapshot.plan {
             None => vec![
                 (
-                    former,
+                    now.former(),
                     "the snapshot holds no plan, so the statement is planned as the releases did that stored none",
                 ),
                 (
@@ -110,11 +109,12 @@ impl Restore {
                     return Restore { plan, is_changed: false, origin, verdicts }
                         .completed(&snapshot, &manifest, settings);
                 }
+                let as_written = PlannerSettings { without_rewrites: true, ..alike.clone() };
                 let earlier = "the statement has changed, so it is planned anew, with the rules that keep the most state";
                 vec![
                     (now, "the statement has changed, so it is planned anew"),
                     (alike, earlier),
-                    (former, earlier),
+                    (as_written, earlier),
                 ]
             }
         };

@@ -37,21 +37,8 @@ impl Statement<'_> {
         Ok(self.bind(settings)?.plan()?.of_statement(&self.digest()))
     }
 
-    /// Of its text and of the definitions that binding it has used, without options and comments.
     pub fn digest(&self) -> String {
-        let mut texts = Vec::new();
-        for found in self.resolver.found() {
-            let mut entry = found.written.clone();
-            (entry.notes.comment, entry.notes.column_comments, entry.notes.constraint) = Default::default();
-            if let Definition::Table(table) = &mut entry.definition {
-                table.options.clear();
-            }
-            let home = entry.home().map(|home| format!("{}.{}", home.catalog, home.name)).unwrap_or_default();
-            texts.push(format!("{} {home} {}", entry.path.quoted(), canonical(&entry.short_text())));
-        }
-        texts.sort();
-        texts.push(canonical(self.text));
-        format!("{:016x}", stable_hash(&texts.join("\n")))
+        digest(self.text, self.resolver)
     }
 
     /// The name that Flink gives its job.
@@ -67,6 +54,23 @@ impl Statement<'_> {
             .collect();
         format!("insert-into_{}", printable(&tables.join(",")))
     }
+}
+
+/// Of a statement's text and of the definitions that binding it has used, without options and comments.
+pub fn digest(text: &str, resolver: &Resolver<'_>) -> String {
+    let mut texts = Vec::new();
+    for found in resolver.found() {
+        let mut entry = found.written.clone();
+        (entry.notes.comment, entry.notes.column_comments, entry.notes.constraint) = Default::default();
+        if let Definition::Table(table) = &mut entry.definition {
+            table.options.clear();
+        }
+        let home = entry.home().map(|home| format!("{}.{}", home.catalog, home.name)).unwrap_or_default();
+        texts.push(format!("{} {home} {}", entry.path.quoted(), canonical(&entry.short_text())));
+    }
+    texts.sort();
+    texts.push(canonical(text));
+    format!("{:016x}", stable_hash(&texts.join("\n")))
 }
 
 /// The operators of a plan. The rows of a query go to `result`.

@@ -28,6 +28,7 @@ mod methods;
 mod operations;
 mod order;
 mod output;
+mod plans;
 mod records;
 mod schema;
 mod step;

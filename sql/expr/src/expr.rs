@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, ArrayRef, BooleanArray, StringViewArray, new_null_array};
+use arrow_array::types::StringViewType;
+use arrow_array::{Array, ArrayRef, BooleanArray, new_null_array};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::{Error, Result};
 use flott_types::{Type, ZoneId};
@@ -11,7 +12,7 @@ use flott_types::{Type, ZoneId};
 use crate::columns::Number;
 use crate::functions::{self, Depends, cast};
 use crate::user::WATERMARK;
-use crate::{Program, signature};
+use crate::{Program, signature, views};
 
 /// BETWEEN and the like copy an operand, so nesting them grows a tree exponentially.
 pub(crate) const NODES_MAX: usize = 100_000;
@@ -71,7 +72,7 @@ impl Expr {
     }
 
     pub fn string(value: &str) -> Expr {
-        Expr::literal(Arc::new(StringViewArray::from(vec![value])), Type::String)
+        Expr::literal(views::single::<StringViewType>(value), Type::String)
     }
 
     pub(crate) fn number<T: Number>(value: T, ty: Type) -> Expr {

@@ -1,17 +1,15 @@
 //! The values and types of literals.
 
-use std::sync::Arc;
-
-use arrow_array::BinaryViewArray;
+use arrow_array::types::BinaryViewType;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{ast, to_type};
 use flott_types::Type;
 use flott_types::text::{parse_date, parse_decimal, parse_time, parse_timestamp};
 
-use crate::Expr;
 use crate::functions::encodings::read_hex;
 use crate::functions::times::{Unit, unit_name};
 use crate::typing::DIGITS_MAX;
+use crate::{Expr, views};
 
 pub(crate) fn value(value: &ast::Value) -> Result<Expr> {
     use ast::Value::*;
@@ -27,7 +25,7 @@ pub(crate) fn value(value: &ast::Value) -> Result<Expr> {
             let mut bytes = Vec::new();
             read_hex(text.as_bytes(), &mut bytes)
                 .ok_or_else(|| Error::user(format!("{value} needs two hexadecimal digits for each byte")))?;
-            Ok(Expr::literal(Arc::new(BinaryViewArray::from(vec![&bytes[..]])), Type::Bytes))
+            Ok(Expr::literal(views::single::<BinaryViewType>(&bytes), Type::Bytes))
         }
         _ => Err(ErrorCode::Unsupported
             .error(format!("the literal {value} is not supported"))

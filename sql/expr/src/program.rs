@@ -68,8 +68,14 @@ impl Compiler {
                 "an expression is nested more than {DEPTH_MAX} deep; simplify it"
             )));
         }
-        let inputs =
-            expr.operands().iter().map(|one| self.add(one, depth + 1)).collect::<Result<Vec<_>>>()?;
+        let operands = match &expr.kind {
+            // The list is prepared as a set, so a batch costs the same whatever its length.
+            ExprKind::Call("IN", args) if args.iter().skip(1).all(|item| item.value().is_some()) => {
+                args.get(..1).unwrap_or_default()
+            }
+            _ => expr.operands(),
+        };
+        let inputs = operands.iter().map(|one| self.add(one, depth + 1)).collect::<Result<Vec<_>>>()?;
         let (function, user) = (expr.function(), expr.as_user_call().map(|(one, _)| one.definition()));
         let (label, is_path) = match &expr.kind {
             ExprKind::Call(name, _) if function.is_none() && user.is_none() && *name != WATERMARK => {

@@ -10,6 +10,7 @@ mod bind;
 mod bound;
 mod catalog;
 mod exprs;
+mod former;
 mod logical;
 mod lookup;
 mod physical;

@@ -221,10 +221,10 @@ impl LookupTable {
                 Ok(Caching::None)
             }
             _ => {
-                let is_former = self.info.options.contains_key("lookup.cache.max-rows");
+                let has_old_key = self.info.options.contains_key("lookup.cache.max-rows");
                 Ok(Caching::Partial(CacheLimits {
                     rows: rows.map_or(usize::MAX, |rows| rows as usize),
-                    after_write_ms: after_write.unwrap_or(if is_former {
+                    after_write_ms: after_write.unwrap_or(if has_old_key {
                         FORMER_LIFETIME_MS
                     } else {
                         i64::MAX

@@ -8,6 +8,8 @@ use flott_schema::{Error, ErrorCode, Result};
 use flott_types::ZoneId;
 use serde::{Deserialize, Serialize};
 
+use crate::former::{Feature, Generation};
+
 /// For suggestions. The batch size is a setting of the session.
 const KEYS: [&str; 16] = [
     "table.exec.pattern.max-partial-matches",
@@ -58,8 +60,11 @@ pub struct PlannerSettings {
     pub without_chaining: bool,
     /// Off by default: its state differs from that of a chain of joins.
     pub uses_multi_join: bool,
-    /// Plans as the releases did whose snapshots hold no plan.
-    pub is_former: bool,
+    #[serde(rename = "is_former")]
+    pub generation: Generation,
+    /// Leaves the logical tree as written, where rules would take an edited statement away from its state.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub without_rewrites: bool,
     /// Whether a batch job takes checkpoints or restores a snapshot, which only the streaming operators can.
     pub has_snapshots: bool,
     /// Zero for state that never expires.
@@ -86,11 +91,11 @@ fn is_misspelled(key: &str) -> bool {
 impl PlannerSettings {
     /// Whether the plan may use the operators of `flott_table::batch`.
     pub fn uses_batch_operators(&self) -> bool {
-        self.is_batch && !self.is_former && !self.has_snapshots && !self.without_rules
+        self.is_batch && !self.has_snapshots && self.has(Feature::Optimizer)
     }
 
     pub(crate) fn slices_all_windows(&self) -> bool {
-        !self.is_former && !self.has_former_windows && !self.without_rules
+        !self.has_former_windows && self.has(Feature::Optimizer)
     }
 
     /// Whether a plan that was made with these settings gives the rows that the others ask for.
@@ -110,8 +115,22 @@ impl PlannerSettings {
 
     /// These settings with the other's choice of rules.
     pub fn planning_as(&self, other: &Self) -> Self {
-        let &PlannerSettings { without_rules, uses_multi_join, is_former, has_former_windows, .. } = other;
-        PlannerSettings { without_rules, uses_multi_join, is_former, has_former_windows, ..self.clone() }
+        let &PlannerSettings {
+            without_rules,
+            without_rewrites,
+            uses_multi_join,
+            generation,
+            has_former_windows,
+            ..
+        } = other;
+        PlannerSettings {
+            without_rules,
+            without_rewrites,
+            uses_multi_join,
+            generation,
+            has_former_windows,
+            ..self.clone()
+        }
     }
 
     pub fn set(&mut self, key: &str, value: &str) -> Result<()> {
@@ -145,7 +164,7 @@ impl PlannerSettings {
             "table.exec.sink.conflict-timeout" => self.conflict_timeout = Some(duration()?),
             "table.exec.source.cdc-whole-rows" => self.trusts_whole_rows = either("false", "true")?,
             "table.exec.state.ttl" => self.state_ttl = duration()?,
-            "table.optimizer.former-planner" => self.is_former = either("false", "true")?,
+            "table.optimizer.former-planner" => self.generation = Generation::new(either("false", "true")?),
             "table.optimizer.former-windows" => self.has_former_windows = either("false", "true")?,
             "table.optimizer.multi-join.enabled" => self.uses_multi_join = either("false", "true")?,
             "table.optimizer.rules-enabled" => self.without_rules = !either("false", "true")?,

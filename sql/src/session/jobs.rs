@@ -75,7 +75,7 @@ impl Session {
     fn plan(&self, statement: &Statement<'_>, settings: &mut Resolved) -> Result<Plan> {
         let path = settings.engine.get(&options::RECOVERY_PATH)?;
         settings.planner.has_snapshots |= path.is_some();
-        let (plan, mut warnings) = match path {
+        let (plan, warnings) = match path {
             Some(path) if restore::is_readable(&path) => {
                 Restore::of(statement, &path, settings)?.accepted(&path, settings)?
             }
@@ -87,16 +87,19 @@ impl Session {
                 );
                 (statement.plan(&settings.planner)?, vec![warning])
             }
+            None if settings.planner == settings.planner.former() => {
+                let warning = "'table.optimizer.former-planner' is deprecated for a job that starts without a snapshot; RESET it to use the optimizer";
+                (statement.plan(&settings.planner)?, vec![warning.into()])
+            }
             // If there is a path, the engine says what is wrong with it.
             _ => (statement.plan(&settings.planner)?, Vec::new()),
         };
         if let Some(hosts) = self.catalogs.functions.used_hosts() {
             settings.for_planning.push((flott_hosts::Settings::JARS.into(), hosts.jars().join(";")));
         }
-        let plan = match is_client()? {
-            true => shipment::pack(statement, plan, &self.catalogs.current, settings, &mut warnings)?,
-            false => plan,
-        };
+        if is_client()? {
+            shipment::pack(statement, &plan, &self.catalogs.current, settings)?;
+        }
         self.warn(warnings);
         Ok(plan)
     }

@@ -15,24 +15,24 @@ const TABLES: &str = "CREATE TABLE t (a BIGINT, b STRING) WITH ('connector' = 'd
 struct Shipped {
     text: String,
     explained: String,
-    warnings: Vec<String>,
 }
 
 /// Ships a statement, and compares the job of the client with that of an executor.
 fn shipped(session: &Session, sql: &str) -> Result<Shipped> {
     let command = session.parse("job", sql)?.remove(0);
     let (mut settings, resolver) = (session.settings.resolve()?, &Resolver::new(&session.catalogs));
-    let (statement, mut warnings) = (Statement { action: &command.action, text: sql, resolver }, Vec::new());
+    let statement = Statement { action: &command.action, text: sql, resolver };
     let plan = statement.plan(&settings.planner)?;
-    let plan = pack(&statement, plan, &session.catalogs.current, &mut settings, &mut warnings)?;
-    assert!(serde_json::to_string(&settings.engine.flattened())?.len() <= MAX_BYTES);
+    pack(&statement, &plan, &session.catalogs.current, &mut settings)?;
+    let bytes_max = if sql.len() < VARIABLE_BYTES { VARIABLE_BYTES } else { MAX_BYTES + VARIABLE_BYTES };
+    assert!(serde_json::to_string(&settings.engine.flattened())?.len() <= bytes_max);
     let text = settings.engine.text(SQL_KEY).unwrap().to_owned();
     let (built, name, _) = open(&text).unwrap();
     let graph = |plan| operators(plan, &settings, RemoteSink).unwrap().compile("job").unwrap().graph;
     assert_eq!(name, statement.name(&session.catalogs.current));
     assert_eq!(built.explain(), plan.explain(), "{sql}");
     assert_eq!(graph(&built), graph(&plan), "{sql}");
-    Ok(Shipped { text, explained: plan.explain(), warnings })
+    Ok(Shipped { text, explained: plan.explain() })
 }
 
 fn after(setup: &str, sql: &str) -> Result<Shipped> {
@@ -109,19 +109,21 @@ fn a_shipped_plan_holds_no_sql_and_a_shipped_text_gets_the_former_rules() {
 }
 
 #[test]
-fn a_job_whose_plan_is_too_large_travels_as_text() {
+fn a_large_plan_keeps_the_optimizer_up_to_the_limit() {
     // Hardly compressible, and a plan has each value twice.
     let query = |values: u64| {
         let letter = |at: u64| char::from(b'(' + (flott_dataflow::key::stable_hash(&at) % 52) as u8);
         let value =
             |value: u64| format!("'{}'", (0..200).map(|at| letter(value * 200 + at)).collect::<String>());
-        format!("SELECT a FROM t WHERE b IN ({})", Vec::from_iter((0..values).map(value)).join(","))
+        format!(
+            "SELECT x.a FROM t x LEFT JOIN t y ON x.a = y.a WHERE y.b IN ({})",
+            Vec::from_iter((0..values).map(value)).join(",")
+        )
     };
-    let near = after(TABLES, &query(590)).unwrap();
-    assert_eq!(
-        near.text.contains("SELECT a FROM"),
-        near.warnings.iter().any(|one| one.contains("too large"))
-    );
-    let error = after(TABLES, &query(900)).err().unwrap().to_string();
-    assert!(error.contains("a cluster accepts 120 KiB"), "{error}");
+    let large = after(TABLES, &query(900)).unwrap();
+    assert!(large.text.len() > VARIABLE_BYTES && !large.text.contains("SELECT"));
+    let join = large.explained.lines().find(|line| line.contains("Join(")).unwrap();
+    assert!(join.to_lowercase().contains("inner"), "{join}");
+    let error = after(TABLES, &query(13_000)).err().unwrap().to_string();
+    assert!(error.contains("a cluster accepts 2400 KiB; move long lists into tables"), "{error}");
 }

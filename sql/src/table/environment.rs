@@ -177,7 +177,9 @@ impl TableEnvironment {
                 Action::Plain(StatementKind::Query(_)) => {
                     self.sql_query(&command.text)?.execute()?.collect()?
                 }
-                Action::Writes(writes) => self.write(NAME, writes, true).map(|_| Outcome::default())?,
+                Action::Writes(writes) => {
+                    self.write(NAME, (writes, &command.text), true).map(|_| Outcome::default())?
+                }
                 _ => self.work(NAME, |session, _| self.command(session, &command))?,
             };
         }

@@ -7,7 +7,7 @@ use flott::internal::{Launch, PreparedJob, ProcessRole, ResultReader};
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::program::RuntimeMode;
 use flott_hosts::Hosts;
-use flott_planner::{Bound, Plan};
+use flott_planner::{Plan, Planner};
 use flott_schema::config::options;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{Action, Write};
@@ -16,6 +16,7 @@ use flott_types::connector::Changelog;
 use super::environment::TableEnvironment;
 use super::input::CONNECTOR;
 use super::operations::Table;
+use super::plans::{self, planned};
 use crate::catalog::Resolver;
 use crate::ddl::{self, NewTables};
 use crate::output::{Collector, Heading, Outcome, ResultSink, SharedOutput, lock};
@@ -24,14 +25,6 @@ use crate::remote::{self, RemoteSink};
 use crate::session::Session;
 use crate::settings::Resolved;
 use crate::statement::Statement;
-
-/// On a cluster every executor plans again, and must get the client's plan whatever has become of the files.
-pub(super) fn planned(bound: Bound) -> Result<Plan> {
-    if !ProcessRole::of_this_process()?.is_alone() {
-        bound.ignore_statistics();
-    }
-    bound.plan()
-}
 
 /// An environment with its operators, and the hosts of their functions.
 struct Job {
@@ -63,13 +56,12 @@ impl Job {
 
 impl TableEnvironment {
     /// Adds a plan to the DataStream job.
-    pub(super) fn attach(&self, session: &Session, plan: Plan, name: &str) -> Result<Option<ChangeStream>> {
+    pub(super) fn attach(&self, session: &Session, plan: Plan) -> Result<Option<ChangeStream>> {
         let (streams, mut known) = (self.0.streams.borrow().clone(), self.0.hosts.borrow_mut());
         let used = session.catalogs.functions.used_hosts();
         let used = used.filter(|hosts| !known.iter().any(|other| Arc::ptr_eq(other, hosts)));
         known.extend(used);
-        let plan =
-            plan.as_part(name, Box::new(move |table, request| Some(streams.get(&table.name)?(request))));
+        let plan = plan.reading(Box::new(move |table, request| Some(streams.get(&table.name)?(request))));
         plan.build(self.env())
     }
 
@@ -78,15 +70,9 @@ impl TableEnvironment {
     }
 
     /// A plan that reads no stream is a job as in `flott sql`, and leaves the DataStream environment as it is.
-    fn job(
-        &self,
-        session: &Session,
-        settings: &Resolved,
-        plan: Plan,
-        name: &str,
-    ) -> Result<(Job, Option<ChangeStream>)> {
+    fn job(&self, session: &Session, settings: &Resolved, plan: Plan) -> Result<(Job, Option<ChangeStream>)> {
         if plan.reads_from(CONNECTOR) {
-            let rows = self.attach(session, plan, name)?;
+            let rows = self.attach(session, plan)?;
             return Ok((self.stream_job(), rows));
         }
         let (env, rows) =
@@ -108,19 +94,25 @@ impl TableEnvironment {
     }
 
     /// Runs writes, or else only attaches them.
-    pub(super) fn write(&self, operation: &str, writes: &[Write], runs: bool) -> Result<Option<JobResult>> {
+    pub(super) fn write(
+        &self,
+        operation: &str,
+        (writes, text): (&[Write], &str),
+        runs: bool,
+    ) -> Result<Option<JobResult>> {
         let ready = self.work(operation, |session, settings| {
             let resolver = &Resolver::new(&session.catalogs);
             let new_tables = NewTables::prepare(writes, &session.catalogs, resolver, &settings, true)?;
-            let plan = planned(ddl::bind(writes, &resolver.planner(&settings))?)?;
-            let part = plan.sink_names().min().unwrap_or_default().to_string();
+            let bind = |planner: &Planner<'_>| ddl::bind(writes, planner);
+            let is_part = |plan: &Plan| !runs || plan.reads_from(CONNECTOR);
+            let plan = plans::to_run(self.env(), (session, &settings, resolver), text, bind, is_part)?;
             if !runs {
-                self.attach(session, plan, &part)?;
+                self.attach(session, plan)?;
                 return new_tables.keep().map(|()| None);
             }
             let action = &Action::Writes(writes.to_vec());
             let name = Statement { action, text: "", resolver }.name(&session.catalogs.current);
-            let (job, _) = self.job(session, &settings, plan, &part)?;
+            let (job, _) = self.job(session, &settings, plan)?;
             let prepared = job.prepare(&name)?;
             new_tables.keep().map(|()| Some((job, prepared)))
         })?;
@@ -129,7 +121,7 @@ impl TableEnvironment {
 
     /// Inserts that run as one job, which reads each table once.
     pub fn create_statement_set(&self) -> StatementSet {
-        StatementSet { tables: self.clone(), writes: Vec::new() }
+        StatementSet { tables: self.clone(), writes: Vec::new(), text: String::new() }
     }
 }
 
@@ -138,6 +130,8 @@ impl TableEnvironment {
 pub struct StatementSet {
     tables: TableEnvironment,
     writes: Vec<Write>,
+    /// Tells whether they have changed since a snapshot.
+    text: String,
 }
 
 impl StatementSet {
@@ -161,6 +155,7 @@ impl StatementSet {
             ddl::bind(&writes, &Resolver::new(&session.catalogs).planner(&settings)).map(|_| writes)
         })?;
         self.writes.extend(writes);
+        self.text += &format!("{model} {}\n;", table.step.sql());
         Ok(self)
     }
 
@@ -171,6 +166,7 @@ impl StatementSet {
             ddl::bind(&writes, &Resolver::new(&session.catalogs).planner(&settings)).map(|_| writes)
         })?;
         self.writes.extend(writes);
+        self.text += &format!("{sql}\n;");
         Ok(self)
     }
 
@@ -190,12 +186,14 @@ impl StatementSet {
 
     /// Runs the job to its end. If it reads a DataStream, all else on the DataStream environment runs with it.
     pub fn execute(self) -> Result<JobResult> {
-        self.tables.write("execute", self.writes()?, true)?.ok_or_else(|| Error::internal("no job has run"))
+        self.tables
+            .write("execute", (self.writes()?, &self.text), true)?
+            .ok_or_else(|| Error::internal("no job has run"))
     }
 
     /// Adds the inserts to the DataStream job, which [`TableEnvironment::execute`] runs.
     pub fn attach_as_data_stream(self) -> Result<()> {
-        self.tables.write("attach_as_data_stream", self.writes()?, false).map(drop)
+        self.tables.write("attach_as_data_stream", (self.writes()?, &self.text), false).map(drop)
     }
 }
 
@@ -253,7 +251,11 @@ impl TableResult {
     fn run(self, output: SharedOutput) -> Result<()> {
         let (table, is_alone) = (self.0, ProcessRole::of_this_process()?.is_alone());
         let (job, prepared, heading) = table.tables.work("execute", |session, settings| {
-            let plan = table.plan(session, &settings)?;
+            let (query, resolver) = (table.step.query(session)?, &Resolver::new(&session.catalogs));
+            let (env, text) = (table.tables.env(), table.step.sql());
+            let bind = |planner: &Planner<'_>| planner.bind_query(&query);
+            let is_part = |plan: &Plan| plan.reads_from(CONNECTOR);
+            let plan = plans::to_run(env, (session, &settings, resolver), &text, bind, is_part)?;
             let heading = Heading {
                 columns: plan.columns().to_vec(),
                 zone: settings.planner.zone,
@@ -262,7 +264,7 @@ impl TableResult {
                 shows_changes: true,
                 is_document: false,
             };
-            let (job, rows) = table.tables.job(session, &settings, plan, "result")?;
+            let (job, rows) = table.tables.job(session, &settings, plan)?;
             let rows = rows.ok_or_else(|| Error::internal("a query has no rows"))?.global();
             let sink = match is_alone {
                 true => rows.sink_to(ResultSink::new(heading.clone(), output.clone()), "Result"),

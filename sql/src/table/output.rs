@@ -10,14 +10,14 @@ use flott_dataflow::batch::{Batch, NO_TIMESTAMP, Record, Timestamps};
 use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput, Kinds};
 use flott_dataflow::element::{MAX_WATERMARK, Signal};
 use flott_dataflow::stage::Flow;
-use flott_planner::Outlet;
+use flott_planner::{Outlet, Planner};
 use flott_schema::{Error, Result};
 use flott_types::connector::{Changelog, Write};
 
-use super::jobs::planned;
 use super::operations::{Table, position};
+use super::plans;
 use super::records::{ChangeRow, Converter, Direction, Fields};
-use crate::catalog::Resolver;
+use crate::catalog::{Resolver, quoted};
 
 /// Hands the rows of the sink back.
 struct Tap(Changelog, Rc<RefCell<Option<(ChangeStream, String)>>>);
@@ -117,15 +117,19 @@ impl Table {
             let columns = self.matched::<T>(&fields)?;
             let read = Vec::from_iter(columns.iter().map(|at| schema[*at].clone()));
             let names = Vec::from_iter(read.iter().map(|column| column.name.clone()));
-            let key = key.iter().map(|name| position(&names, name)).collect::<Result<_>>()?;
+            let key: Vec<usize> = key.iter().map(|name| position(&names, name)).collect::<Result<_>>()?;
             let converter = Converter::new::<T>(fields, &read, Direction::ToRecords, settings.planner.zone)?;
             let name = self.uid.clone().unwrap_or_else(|| format!("output-{}", shared.outputs.get() + 1));
-            let outlet =
-                Outlet { name: name.clone(), columns, key, write: Box::new(Tap(changelog, Rc::clone(&tap))) };
-            let (query, resolver) = (self.step.query(session)?, Resolver::new(&session.catalogs));
-            let plan = planned(resolver.planner(&settings).bind_outlet(&query, outlet)?)?;
+            let (query, resolver) = (self.step.query(session)?, &Resolver::new(&session.catalogs));
+            let bind = |planner: &Planner<'_>| {
+                let (name, columns, key) = (name.clone(), columns.clone(), key.clone());
+                let write = Box::new(Tap(changelog, Rc::clone(&tap)));
+                planner.bind_outlet(&query, Outlet { name, columns, key, write })
+            };
+            let text = format!("{operation} {} {columns:?} {key:?} {}", quoted(&name), self.step.sql());
+            let plan = plans::to_run(&shared.env, (session, &settings, resolver), &text, bind, |_| true)?;
             let sorts_at_end = plan.sorts_at_end();
-            self.tables.attach(session, plan, &name)?;
+            self.tables.attach(session, plan)?;
             shared.outputs.set(shared.outputs.get() + usize::from(self.uid.is_none()));
             Ok((converter, sorts_at_end))
         })?;

@@ -11,6 +11,7 @@ use super::binder::{error, unsupported_aggregate};
 use super::calls::{OF_OVER, arguments, positional};
 use super::scope::{AGGREGATE, Clause, DEFERRED, boolean};
 use crate::exprs::{columns, intern};
+use crate::former::Feature;
 use crate::logical::{Aggregate, has_parameter};
 
 /// The one argument that a function has for the operators.
@@ -77,7 +78,7 @@ fn typed(
 impl Clause<'_, '_> {
     /// An argument of an aggregate, or its filter.
     fn argument(&mut self, syntax: &ast::Expr) -> Result<Expr> {
-        if self.binder.planner.settings.is_former {
+        if !self.binder.planner.settings.has(Feature::DependentJoins) {
             return self.scalar(syntax);
         }
         let others = std::mem::replace(&mut self.deferred, std::mem::take(&mut self.in_aggregates));

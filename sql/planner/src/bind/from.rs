@@ -17,6 +17,7 @@ use super::names::{Name, Names};
 use super::scope::{AGGREGATE, Clause, DEFERRED, Deferred, boolean};
 use super::stage::{Stage, refuse_row_numbers};
 use crate::exprs::{ExprExt, columns, conjuncts};
+use crate::former::Feature;
 use crate::logical::{Apply, Dependent, Op, Rel, Role, Unnest};
 
 pub fn rename<'a>(rel: Rel, names: impl ExactSizeIterator<Item = &'a ast::Ident> + Clone) -> Result<Rel> {
@@ -192,7 +193,7 @@ impl Binder<'_> {
                 as_of.table
             }
             TableFactor::Derived { lateral: true, subquery, alias, sample: None } => {
-                if outer[1] || self.planner.settings.is_former {
+                if outer[1] || !self.planner.settings.has(Feature::DependentJoins) {
                     return Err(not_supported(span, "LATERAL is supported only in inner and left joins"));
                 }
                 let (rel, apply) = self.correlated(subquery, &names)?;
@@ -262,10 +263,9 @@ impl Binder<'_> {
             (on, deferred) = self.on(condition, &names)?;
         }
         let is_dependent = lateral.is_some() || elements.is_some() || versions.is_some();
-        let is_former = self.planner.settings.is_former;
+        let joins_by_clock = self.planner.settings.has(Feature::ProcessingTimeJoins);
         let join = |mut inputs: [Rel; 2], on| {
-            // The former planner had no interval join by processing time.
-            if is_former && !is_lookup {
+            if !joins_by_clock && !is_lookup {
                 let fields = inputs[1].fields.iter_mut().filter(|field| field.role == Role::ProcessingTime);
                 fields.for_each(|field| field.role = Role::Plain);
             }
@@ -309,8 +309,8 @@ impl Binder<'_> {
     /// The conjuncts of a join's condition, and their subqueries.
     fn on(&mut self, condition: &ast::Expr, names: &Names) -> Result<(Vec<Expr>, Vec<Deferred>)> {
         let mut clause = Clause::new(self, names);
-        let is_former = clause.binder.planner.settings.is_former;
-        let expr = if is_former { clause.scalar(condition)? } else { bind(condition, &mut clause)? };
+        let takes_subqueries = clause.binder.planner.settings.has(Feature::DependentJoins);
+        let expr = if takes_subqueries { bind(condition, &mut clause)? } else { clause.scalar(condition)? };
         if !clause.aggregates.is_empty() {
             return Err(error(
                 condition.span(),

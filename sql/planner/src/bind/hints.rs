@@ -10,6 +10,7 @@ use flott_syntax::{ast, located, lookup_hints, state_ttl_hints};
 use super::binder::{Binder, error};
 use super::calls::last_name;
 use super::names::Names;
+use crate::former::Feature;
 use crate::logical::Rel;
 use crate::lookup::Hint;
 
@@ -30,7 +31,7 @@ impl Binder<'_> {
         let hints = hints.collect::<Result<_>>().map_err(|error| located(span, error))?;
         let mut ttls = BTreeMap::new();
         // The releases of the former planner ran a statement whatever these hints said.
-        let is_strict = !self.planner.settings.is_former;
+        let is_strict = self.planner.settings.has(Feature::StrictHints);
         // A hint would split their multi-joins, whose state could then not be restored.
         let applies =
             |text: &str| is_strict || !self.planner.settings.uses_multi_join && parse_duration(text).is_ok();

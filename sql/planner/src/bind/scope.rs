@@ -13,6 +13,7 @@ use super::former::Joined;
 use super::grouping::Grouping;
 use super::names::Names;
 use crate::exprs::{ExprExt, columns, conjuncts};
+use crate::former::Feature;
 use crate::logical::{Aggregate, Apply, Order, Over, Rel};
 
 /// Column numbers from here on are columns of the enclosing query, in the former planner.
@@ -106,7 +107,7 @@ impl<'a, 'b> Clause<'a, 'b> {
             }
             // Here unknown and false are the same, which saves two joins.
             Some(ast::Expr::InSubquery { expr, subquery, negated: false })
-                if self.binder.planner.settings.is_former =>
+                if !self.binder.planner.settings.has(Feature::DependentJoins) =>
             {
                 Ok(vec![self.is_in(expr, subquery, false)?])
             }
@@ -157,7 +158,9 @@ impl Scope for Clause<'_, '_> {
         let Some(path) = as_path(syntax) else {
             return match as_function(syntax) {
                 Some((name, call)) => self.function_call(&name, call),
-                None if self.binder.planner.settings.is_former => self.former_subquery(syntax),
+                None if !self.binder.planner.settings.has(Feature::DependentJoins) => {
+                    self.former_subquery(syntax)
+                }
                 None => self.dependent(syntax),
             };
         };

@@ -15,6 +15,7 @@ use super::names::Names;
 use super::scope::{Clause, order};
 use super::stage::{Stage, refuse_row_numbers};
 use crate::exprs::{intern, unique_name};
+use crate::former::Feature;
 use crate::logical::{Order, Rel};
 
 const COLUMNS_MAX: usize = 10_000;
@@ -159,7 +160,7 @@ impl Binder<'_> {
         };
         let (rel, names, ttl_ms) = self.hinted_from(select)?;
         let mut stage = Stage::new(&rel, span);
-        stage.keeps_ranks = self.planner.settings.is_former || !self.enclosing.is_empty();
+        stage.keeps_ranks = !self.planner.settings.has(Feature::DependentJoins) || !self.enclosing.is_empty();
         let mut clause = Clause { outer, windows: select.named_window.clone(), ..Clause::new(self, &names) };
 
         let mut conditions = clause.conditions(select.selection.as_ref())?;

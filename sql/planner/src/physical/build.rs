@@ -26,6 +26,7 @@ use super::scan::Scans;
 use super::stateless::{Assigning, Calc, NotNull};
 use super::stored::novelty;
 use crate::exprs::all_of;
+use crate::former::Feature;
 use crate::table::wall_clock_ms;
 
 const LINEAGE_BYTES_MAX: usize = 600;
@@ -135,7 +136,7 @@ impl Plan {
             // Each input of a union keeps its own choice.
             streams.push(if matches!(node.step, Step::Union) { rows } else { rows.keep_order(has_changes) });
         }
-        self.hold_in(env);
+        self.hold_in(env, &streams);
         Ok(streams.pop().filter(|_| !self.columns().is_empty()))
     }
 
@@ -160,7 +161,8 @@ impl Plan {
             });
             match &node.step {
                 Step::Stateful { spec, .. } => {
-                    let form = if self.settings.is_former { String::new() } else { novelty(spec) };
+                    let form =
+                        if self.settings.has(Feature::StateForms) { novelty(spec) } else { String::new() };
                     // Only a client that reads the stored plan knows to filter them.
                     let stale =
                         if self.guards.contains_key(&at) { " with rows older than its filter" } else { "" };

@@ -6,6 +6,7 @@ use flott_table::aggregate::{Combining, Local};
 use super::node::Step;
 use super::operator::Operator;
 use super::plan::Plan;
+use crate::former::Feature;
 
 impl Plan {
     /// The input of a stateful node, combined if that is an aggregate. It changes neither results nor state, so it is
@@ -13,7 +14,7 @@ impl Plan {
     pub(super) fn combined(&self, at: usize, rows: &ChangeStream) -> ChangeStream {
         let ((node, inputs), settings) = (&self.nodes[at], &self.settings);
         let local = match (&node.step, &self.nodes[inputs[0]].0.step) {
-            _ if settings.is_former || settings.without_rules || settings.without_chaining => None,
+            _ if !settings.has(Feature::Optimizer) || settings.without_chaining => None,
             // It could not be chained to a union, or to a scan with a parallelism of its own.
             (_, Step::Union | Step::Values(_)) => None,
             (_, Step::Scan(source))

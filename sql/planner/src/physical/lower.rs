@@ -13,6 +13,7 @@ use super::keys::Key;
 use super::node::{Node, State, Step, shorten};
 use super::operator::Operator;
 use crate::exprs::{ExprExt, columns, intern};
+use crate::former::Feature;
 use crate::logical::{Chain, Op, Rel};
 use crate::settings::PlannerSettings;
 use crate::table::Source;
@@ -69,7 +70,7 @@ impl Lowering<'_> {
     fn lower(&self, rel: &Rel, needed: &[usize], with_before: bool) -> Result<Node> {
         let mut node = self.operator(rel, needed, with_before)?;
         node.place = node.place.or(Some(rel.span).filter(|span| span.start.line > 0));
-        if self.settings.is_batch && !self.settings.is_former {
+        if self.settings.is_batch && self.settings.has(Feature::RowEstimates) {
             node.estimate(rel.rows());
         }
         Ok(node)

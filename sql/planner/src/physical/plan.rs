@@ -17,6 +17,7 @@ use super::lower::Lowering;
 use super::node::{Bound, Node, Step};
 use super::stored::Tables;
 use crate::exprs::{all_of, unique_name};
+use crate::former::Feature;
 use crate::logical::Rel;
 use crate::settings::PlannerSettings;
 use crate::table::Sink;
@@ -75,7 +76,11 @@ impl Plan {
     fn new(roots: Vec<Node>, settings: &PlannerSettings) -> Self {
         let mut plan = Plan { settings: settings.clone(), ..Plan::default() };
         let roots = roots.into_iter().map(|root| rewritten(root, settings)).collect();
-        plan.roots = if settings.is_former { plan.add_all_despite_hints(roots) } else { plan.add_all(roots) };
+        plan.roots = if settings.has(Feature::StrictHints) {
+            plan.add_all(roots)
+        } else {
+            plan.add_all_despite_hints(roots)
+        };
         plan.push_down();
         Plan { uids: plan.own_uids(), ..plan }
     }
@@ -86,15 +91,21 @@ impl Plan {
         Plan { statement: digest.into(), ..self }
     }
 
-    /// Makes the plan a part of a job that has other operators. `name` begins the uids that no sink's name does.
+    /// Makes the plan a part of a job that has other operators. Each uid then begins with the name of a sink.
     #[must_use]
-    pub fn as_part(mut self, name: &str, streams: Streams) -> Self {
+    pub fn as_part(mut self) -> Self {
+        let name = self.sink_names().min().unwrap_or("result").to_string();
         let sinks = Vec::from_iter(self.sink_names().map(|sink| format!("{sink}/")));
         for ((node, _), uid) in self.nodes.iter().zip(&mut self.uids) {
             if matches!(node.step, Step::Scan(_)) || !sinks.iter().any(|sink| uid.starts_with(sink)) {
                 *uid = format!("{name}/{uid}");
             }
         }
+        self
+    }
+
+    #[must_use]
+    pub fn reading(self, streams: Streams) -> Self {
         Plan { streams: Some(streams), ..self }
     }
 

@@ -17,6 +17,7 @@ use super::node::{Step, shorten};
 use super::operator::Operator;
 use super::plan::Plan;
 use crate::exprs::{ExprExt, cast_back, is_constant, widened_column};
+use crate::former::Feature;
 use crate::table::Source;
 
 const SHOWN_BYTES_MAX: usize = 400;
@@ -72,6 +73,13 @@ impl Translator<'_> {
 
     /// A constant as a value of a column's type, if that holds it exactly.
     fn value(&self, constant: &Expr, ty: &Type) -> Option<ArrayRef> {
+        // The ids of a long list need no program each.
+        if let ExprKind::Literal(literal) = &constant.kind
+            && constant.ty == *ty
+            && (*ty == Type::String || ty.is_integer())
+        {
+            return (!constant.is_null()).then(|| literal.array().clone());
+        }
         let value = cast_back(constant, ty);
         let restored = cast_back(&value, &constant.ty);
         let is_same = Expr { kind: ExprKind::Call("=", vec![restored, constant.clone()]), ty: Type::Boolean };
@@ -210,7 +218,8 @@ impl Plan {
         // Other rows advance the watermark, without which an endless job's last windows stay open.
         let needs_all = source.watermark.is_some() && !source.scan.is_bounded();
         // Files give the rows of earlier releases. On a stream, the rows that are left out could make others late.
-        let is_as_before = self.settings.is_former || source.watermark.is_some() && !self.settings.is_batch;
+        let is_as_before = !self.settings.has(Feature::FilePushdown)
+            || source.watermark.is_some() && !self.settings.is_batch;
         let needs_all = needs_all || is_as_before && source.scan.is_rereadable();
         if needs_all || source.scan.changelog() != Changelog::Append || self.settings.without_rules {
             return None;
@@ -232,7 +241,7 @@ impl Plan {
 
     pub(super) fn push_down(&mut self) {
         let settings = &self.settings;
-        let takes_any_order = settings.is_batch && !settings.is_former && !settings.without_rules;
+        let takes_any_order = settings.is_batch && settings.has(Feature::Optimizer);
         for (at, is_ordered) in self.ordered().into_iter().enumerate() {
             // A limit that any rows meet lets tasks share a file whose order a stream would keep.
             if let Step::Scan(source) = &self.nodes[at].0.step

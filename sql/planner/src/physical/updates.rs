@@ -5,6 +5,7 @@ use flott_types::connector::Delivery;
 
 use super::node::{Node, Step};
 use super::operator::Operator;
+use crate::former::Feature;
 use crate::settings::PlannerSettings;
 
 fn join_of(step: &mut Step) -> Option<&mut StreamingJoin> {
@@ -24,7 +25,7 @@ fn repeat_changes(node: &mut Node) {
 }
 
 pub fn rewrite(mut node: Node, settings: &PlannerSettings) -> Node {
-    if settings.is_former || settings.without_rules {
+    if !settings.has(Feature::Optimizer) {
         return node;
     }
     if let Some(join) = join_of(&mut node.step) {

@@ -12,6 +12,7 @@ use super::{
     anti_joins, constants, disjunctions, filters, join_order, outer_joins, restrict, subqueries, unused,
 };
 use crate::exprs::ExprExt;
+use crate::former::Feature;
 use crate::logical::{Op, Rel};
 use crate::settings::PlannerSettings;
 
@@ -91,7 +92,7 @@ fn is_typed(rel: &Rel) -> bool {
 
 pub fn optimize(rel: Rel, settings: &PlannerSettings) -> Result<Rel> {
     let mut rel = subqueries::remove(rel, settings)?;
-    if settings.is_former || settings.without_rules {
+    if !settings.has(Feature::Optimizer) || settings.without_rewrites {
         return Ok(rel);
     }
     for (name, applies, rewrite) in RULES {

@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 const VERSION: u64 = 1;
 const JSON_BYTES_MAX: u64 = 256 << 20;
 const LEVEL: i32 = 9;
+/// A plan repeats a long list megabytes later. Every decoder accepts this window.
+const WINDOW_LOG: u32 = 27;
 const DEEP: &str = "$deep";
 /// The levels of one piece of JSON, and of all together.
 const PIECE_DEPTH_MAX: usize = 100;
@@ -50,6 +52,8 @@ fn join(value: &mut Value, depth: usize, deep: &mut [Value]) -> Result<()> {
 pub fn compress(json: &[u8]) -> Result<Vec<u8>> {
     let write = || {
         let mut encoder = zstd::Encoder::new(Vec::new(), LEVEL)?;
+        encoder.window_log(WINDOW_LOG)?;
+        encoder.long_distance_matching(true)?;
         encoder.include_checksum(true)?;
         encoder.set_pledged_src_size(Some(json.len() as u64))?;
         encoder.write_all(json)?;

@@ -30,8 +30,13 @@ pub struct StoredPlan {
 }
 
 impl StoredPlan {
-    pub(super) fn read(bytes: &[u8]) -> Result<Self> {
+    pub fn read(bytes: &[u8]) -> Result<Self> {
         decode::<Self>(bytes).and_then(|plan| plan.check().map(|()| plan))
+    }
+
+    /// Whether it is the plan of the statement with this digest.
+    pub fn is_of(&self, digest: &str) -> bool {
+        self.statement == digest
     }
 
     /// The settings with which it was planned.

@@ -1,12 +1,8 @@
-//! Puts the plan into each snapshot, after the state of the first source's split enumerator.
-//!
-//! No other state is written once per job and outlives its task, and the job graph stays as it is. The plan is
-//! followed by its length in four bytes, little-endian, and by [`MARK`].
+//! Puts the plan into each snapshot, after the state of its first source's split enumerator. The job graph stays as it is.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use flott_dataflow::api::StreamEnv;
+use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::batch::BatchDecoder;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::program::{Built, NodeFactory, NodeOutputs};
@@ -15,43 +11,25 @@ use flott_dataflow::source::{
 };
 use flott_dataflow::stage::StageBox;
 use flott_dataflow::task::Task;
-use flott_schema::Result;
 use flott_schema::snapshot::Manifest;
+use flott_schema::{Result, stored_plans};
 
-use super::bytes::{damaged, encode};
+use super::bytes::encode;
 use super::form::StoredPlan;
-use crate::physical::node::Step;
 use crate::physical::plan::Plan;
-
-const MARK: &[u8] = b"\xffFlott SQL plan\xff";
-
-/// An enumerator's own state, and the plan.
-fn split(state: &[u8]) -> Result<(&[u8], Option<&[u8]>)> {
-    let Some(marked) = state.strip_suffix(MARK) else { return Ok((state, None)) };
-    let parts = marked.split_last_chunk().and_then(|(both, bytes)| {
-        both.split_at_checked(both.len().checked_sub(u32::from_le_bytes(*bytes) as usize)?)
-    });
-    parts.map(|(own, plan)| (own, Some(plan))).ok_or_else(|| damaged("its length is wrong"))
-}
 
 impl StoredPlan {
     /// `None` for the snapshots of releases that stored no plan.
     pub fn of_snapshot(manifest: &Manifest) -> Result<Option<Self>> {
-        for state in manifest.tasks.iter().flat_map(|task| &task.operators) {
-            if let (_, Some(plan)) = split(state.enumerator.as_deref().unwrap_or_default())? {
-                return Self::read(plan).map(Some);
-            }
-        }
-        Ok(None)
+        stored_plans::all(manifest)?.first().copied().map(Self::read).transpose()
     }
 }
 
 /// Encoded at the first snapshot, which most batch jobs never take.
 struct Held(StoredPlan, OnceLock<Vec<u8>>);
 
-/// A source or its enumerator. Each drops a plan from the state that it restores, since an edit may change which
-/// source is the first.
-struct Holding<T>(T, Option<Arc<Held>>);
+/// A source or its enumerator.
+struct Holding<T>(T, Arc<Held>);
 
 #[warn(clippy::missing_trait_methods)]
 impl NodeFactory for Holding<Arc<dyn NodeFactory>> {
@@ -91,17 +69,16 @@ impl NodeFactory for Holding<Arc<dyn NodeFactory>> {
 #[warn(clippy::missing_trait_methods)]
 impl ErasedEnumerator for Holding<Box<dyn ErasedEnumerator>> {
     fn snapshot(&self) -> Result<Vec<u8>> {
-        let own = self.0.snapshot()?;
-        let Some(Held(plan, encoded)) = self.1.as_deref() else { return Ok(own) };
+        let Held(plan, encoded) = &*self.1;
         if encoded.get().is_none() {
             _ = encoded.set(encode(plan)?);
         }
         let plan = encoded.get().map_or(&[][..], Vec::as_slice);
-        Ok([&own, plan, &(plan.len() as u32).to_le_bytes(), MARK].concat())
+        Ok(stored_plans::append(&self.0.snapshot()?, plan))
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<()> {
-        self.0.restore(split(state)?.0)
+        self.0.restore(state)
     }
 
     fn next_split(&mut self, subtask: u32) -> Result<Assignment<Vec<u8>>> {
@@ -130,31 +107,18 @@ impl ErasedEnumerator for Holding<Box<dyn ErasedEnumerator>> {
 }
 
 impl Plan {
-    /// Makes the job's snapshots hold the plan. `env` has this plan's operators, and had none before.
-    /// A part of a job is not held: the sources may be the program's.
-    pub(in crate::physical) fn hold_in(&self, env: &StreamEnv) {
-        if self.streams.is_some() {
-            return;
-        }
-        let (mut sources, mut groups) = (0, BTreeSet::new());
-        for (node, inputs) in &self.nodes {
-            let shared = if let Step::Scan(source) = &node.step { source.scan.shared() } else { None };
-            sources +=
-                usize::from(inputs.is_empty() && shared.is_none_or(|shared| groups.insert(shared.group)));
-        }
-        let (mut held, mut at) = (Some(Arc::new(Held(self.stored().0, OnceLock::new()))), 0);
-        while sources > 0 {
-            // A change of the watermarks' node also reaches its source. Only the first call is for the node itself.
-            let mut is_source = None;
+    /// Makes the job's snapshots hold the plan. The source of its first stream may be the program's, and hold others too.
+    pub(in crate::physical) fn hold_in(&self, env: &StreamEnv, streams: &[ChangeStream]) {
+        let mut next = streams.first().and_then(|rows| rows.upstreams().first()).map(|input| input.node);
+        while let Some(at) = next.take() {
+            // For the node of a source's watermarks, a second call has the source, and ends the walk.
             env.with_node(at, |node| {
-                if is_source.is_none() && node.inputs.is_empty() {
-                    node.factory = Arc::new(Holding(node.factory.clone(), held.take()));
+                next = node.inputs.first().map(|input| input.node);
+                if next.is_none() {
+                    let held = Arc::new(Held(self.stored().0, OnceLock::new()));
+                    node.factory = Arc::new(Holding(node.factory.clone(), held));
                 }
-                is_source.get_or_insert(node.inputs.is_empty());
             });
-            // Without such a node the environment has noted an error.
-            let Some(is_source) = is_source else { return };
-            (sources, at) = (sources - usize::from(is_source), at + 1);
         }
     }
 }

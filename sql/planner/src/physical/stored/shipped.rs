@@ -110,6 +110,17 @@ impl ShippedSink {
     }
 }
 
+impl StoredPlan {
+    /// The plan as text, for executors that connect its tables themselves.
+    pub fn pack(&self) -> Result<String> {
+        Ok(STANDARD.encode(encode(self)?))
+    }
+
+    pub fn unpack(text: &str) -> Result<Self> {
+        Self::read(&STANDARD.decode(text).map_err(damaged)?)
+    }
+}
+
 impl Plan {
     /// The plan as text for executors. It holds the secrets of its tables.
     pub fn pack(&self) -> Result<String> {

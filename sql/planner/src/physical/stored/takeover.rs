@@ -195,11 +195,6 @@ impl Snapshot {
 }
 
 impl Plan {
-    /// Whether its operators would take the same state as the other's, without being told which.
-    pub fn has_state_of(&self, other: &Plan) -> bool {
-        self.uids == other.uids && self.signatures() == other.signatures() && other.guards.is_empty()
-    }
-
     /// Takes the state of a snapshot that holds this very plan.
     pub fn resume(&mut self, snapshot: &Snapshot) -> Vec<Verdict> {
         let heir = |(at, uid): (usize, &String)| Heir {
