@@ -173,7 +173,11 @@ impl PreparedJob {
 
 impl Execute for StreamEnv {
     fn execute(&self, name: &str) -> Result<JobResult> {
-        PreparedJob::new(self, name)?.run(Launch::default())
+        let result = PreparedJob::new(self, name).and_then(|job| job.run(Launch::default()));
+        if let (Err(error), true) = (&result, wants_json_summary()) {
+            crate::error_json::report_as_json(error);
+        }
+        result
     }
 
     fn execute_with(&self, name: &str, options: EmbeddedOptions) -> Result<JobResult> {

@@ -80,12 +80,15 @@ pub fn lacks_century(text: &[u8]) -> bool {
     matches!(text, [_, b'-', ..] | [_, _, b'-', ..]) && has_short_parts(text)
 }
 
+/// The start of the refusal. Serde passes on only text, in which [`century_error`] finds it again.
+const THE_DATE: &str = "the date";
+
 /// Refuses a date without a century for chrono's types, which would read a year of the first one. Serde tells
 /// them from other types only by what they say they expect.
 #[inline]
 pub(crate) fn check_century(text: &str, visitor: &dyn Expected) -> Result<(), String> {
     match lacks_century(text.as_bytes()) && visitor.to_string().contains(" formatted date ") {
-        true => Err(format!("the date {} has no century; {NO_CENTURY}", excerpt(text.as_bytes()))),
+        true => Err(format!("{THE_DATE} {} has no century; {NO_CENTURY}", excerpt(text.as_bytes()))),
         false => Ok(()),
     }
 }
@@ -93,7 +96,7 @@ pub(crate) fn check_century(text: &str, visitor: &dyn Expected) -> Result<(), St
 /// The refusal of [`check_century`], if it caused this error.
 pub(crate) fn century_error(error: &dyn Display) -> Option<String> {
     let text = error.to_string();
-    text.get(text.find("the date ")?..text.find(NO_CENTURY)? + NO_CENTURY.len()).map(String::from)
+    text.get(text.find(THE_DATE)?..text.find(NO_CENTURY)? + NO_CENTURY.len()).map(String::from)
 }
 
 /// The order that a date implies.

@@ -50,7 +50,8 @@ class Connection:
                 self._gateway.command("list")
             except Error as error:
                 self.close()
-                raise Error(f"{error}\nconnect takes the REST address of a coordinator, and token= if the cluster has tokens") from None
+                error.args = (f"{error}\nconnect takes the REST address of a coordinator, and token= if the cluster has tokens",)
+                raise
 
     def __enter__(self) -> Connection:
         return self

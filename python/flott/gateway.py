@@ -29,7 +29,7 @@ def executable() -> str:
     places = [folder / "bin/flott" for folder in (package.parent, package.parent.parent.parent.parent)]
     found = os.environ.get("FLOTT_BIN") or next((str(place) for place in places if place.is_file()), None) or shutil.which("flott")
     if not found:
-        raise Error("the flott executable is missing; install the wheel, or set FLOTT_BIN")
+        raise Error("the flott executable is missing; install the wheel, or set FLOTT_BIN", {"code": "not-found"})
     return found
 
 
@@ -76,7 +76,8 @@ class Gateway:
         file, deadline = self.folder / "address", time.monotonic() + START_SECONDS
         while not file.exists():
             if self.process.poll() is not None or time.monotonic() > deadline:
-                raise Error("flott did not start; check the address and the settings, and see its message on standard error")
+                message = "flott did not start; check the address and the settings, and see its message on standard error"
+                raise Error(message, {"code": "configuration"})
             time.sleep(0.002)
         return file.read_text().strip().removeprefix("http://")
 
@@ -91,10 +92,11 @@ class Gateway:
             yield
         except (OSError, ValueError, http.client.HTTPException) as error:
             self.close()
-            raise Error(f"the flott process has ended (status {self.process.returncode}), and the session's tables are gone") from error
+            message = f"the flott process has ended (status {self.process.returncode}), and the session's tables are gone"
+            raise Error(message, {"code": "io"}) from error
 
     def send(self, method: str, path: str, body: object = None) -> http.client.HTTPConnection:
-        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
+        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json", "Flott-Error-Details": "true"}
         link = http.client.HTTPConnection(self.address, timeout=REQUEST_SECONDS)
         with self._talking():
             link.request(method, path, None if body is None else json.dumps(body).encode(), headers)
@@ -108,7 +110,8 @@ class Gateway:
             page = Page(head, response.read())
         if response.status != 200:
             message = page.head["errors"][0].removesuffix('\nEncountered "<EOF>"')
-            raise (Cancelled if message.endswith(" was cancelled") else Error)(message)
+            labels = page.head.get("error", {})
+            raise (Cancelled if labels.get("code") == Cancelled.code else Error)(message, labels)
         return page
 
     def run(self, *words: str) -> str:
@@ -117,7 +120,10 @@ class Gateway:
             raise Error("this call needs a cluster; use flott.connect(address)")
         done = subprocess.run([executable(), *words], env=self.environment, capture_output=True, text=True)
         if done.returncode:
-            raise Error(done.stderr.strip().removeprefix("flott: "))
+            # With --json, the last line has the error as data.
+            message, start, rest = done.stderr.rpartition('\n{"error":')
+            labels = json.loads(start + rest)["error"] if start else None
+            raise Error((message or rest).strip().removeprefix("flott: "), labels)
         return done.stdout
 
     def command(self, name: str, *words: str) -> Any:

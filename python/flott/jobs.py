@@ -54,7 +54,8 @@ class Job:
             # Raises its failure, or gives its warnings.
             next(self._embedded.pages("JSON"))
         elif status == "FAILED":
-            raise Error(f"job {self.id} has failed:\n{self._gateway.run('info', self.id)}")
+            labels = self._gateway.command("info", self.id).get("error")
+            raise Error(f"job {self.id} has failed:\n{self._gateway.run('info', self.id)}", labels)
 
     def cancel(self) -> None:
         """Waits until it has ended."""

@@ -9,7 +9,7 @@ use arrow_array::{ArrayRef, UInt32Array, new_null_array};
 use flott_avro::{AvroFiles, Value, avro_files};
 use flott_columnar::{ArrowRows, OrcColumns, ParquetColumns, Sieve, TableColumn};
 use flott_connectors::OnBadRecord;
-use flott_connectors::files::{Compression, FileReader, FileSplit, Files, LineDecoder, LineFormat};
+use flott_connectors::files::{Compression, FileReader, FileSplit, Files, LineDecoder, LineFormat, advice};
 use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_dataflow::context::{OperatorContext, Settings, TaskContext};
@@ -31,17 +31,17 @@ const LOAD_ROWS: usize = 4096;
 
 /// The advice of the file sources, and the same for SQL.
 const ADVICE: [(&str, &str); 6] = [
-    ("use compression(Compression::Gzip)", "set 'compression' = 'gzip'"),
-    ("use compression(Compression::Zstd)", "set 'compression' = 'zstd'"),
-    ("read it with a source for Parquet", "set 'format' = 'parquet'"),
-    ("read it with a source for Avro", "set 'format' = 'avro'"),
-    ("raise max_line_bytes if that is intended", "write one record per line"),
-    (" If not, raise max_line_bytes", ""),
+    (advice::GZIP, "compressed with gzip; give it the extension .gz, or set 'compression' = 'gzip'"),
+    (advice::ZSTD, "compressed with zstd; give it the extension .zst, or set 'compression' = 'zstd'"),
+    (advice::PARQUET, "a Parquet file; write it as CSV or JSON lines, or set 'format' = 'parquet'"),
+    (advice::AVRO, "an Avro file; write it as CSV or JSON lines, or set 'format' = 'avro'"),
+    (advice::LONG_LINE, "write one record per line"),
+    (advice::LONG_RECORD, "is a quote missing?"),
 ];
 
 pub fn for_sql(error: Error) -> Error {
     match ADVICE.iter().find(|(rust, _)| error.message().contains(rust)) {
-        Some((rust, sql)) => Error::new(error.kind(), error.to_string().replace(rust, sql)),
+        Some((rust, sql)) => error.reworded(error.to_string().replace(rust, sql)),
         None => error,
     }
 }

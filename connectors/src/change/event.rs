@@ -185,11 +185,14 @@ pub fn time(raw: Option<&str>) -> Option<i64> {
     raw?.trim_matches('"').parse().ok().filter(|time| *time > 0)
 }
 
+/// The start of the error for a message that is no change at all.
+pub const NO_FIELD: &str = "there is no field";
+
 /// The error for an unexpected field value.
 #[cold]
 pub fn unknown(field: &str, word: &str, tool: &str) -> Undecodable {
     Undecodable(match word {
-        "" => format!("there is no field '{field}'; is this a change as {tool} writes it?"),
+        "" => format!("{NO_FIELD} '{field}'; is this a change as {tool} writes it?"),
         _ => format!("field '{field}': {word:?} is not a change that {tool} writes"),
     })
 }

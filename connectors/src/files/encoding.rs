@@ -36,17 +36,11 @@ pub fn no_text(head: &[u8]) -> Option<&'static str> {
     const KINDS: [(&[u8], &str); 15] = [
         (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "an Excel workbook (.xls); open it and save the sheet as CSV"),
         (b"%PDF-", "a PDF document; export the table from where it was made, as CSV"),
-        (b"PAR1", "a Parquet file; write it as CSV or JSON lines, or read it with a source for Parquet"),
-        (b"Obj\x01", "an Avro file; write it as CSV or JSON lines, or read it with a source for Avro"),
+        (b"PAR1", super::advice::PARQUET),
+        (b"Obj\x01", super::advice::AVRO),
         (b"SQLite format 3\0", "an SQLite database; export the table as CSV"),
-        (
-            b"\x1f\x8b",
-            "compressed with gzip; give it the extension .gz, or use compression(Compression::Gzip)",
-        ),
-        (
-            b"\x28\xb5\x2f\xfd",
-            "compressed with zstd; give it the extension .zst, or use compression(Compression::Zstd)",
-        ),
+        (b"\x1f\x8b", super::advice::GZIP),
+        (b"\x28\xb5\x2f\xfd", super::advice::ZSTD),
         (b"BZh91AY&SY", "compressed with bzip2; unpack it"),
         (b"\xfd7zXZ\0", "compressed with xz; unpack it"),
         (b"7z\xbc\xaf\x27\x1c", "a 7z archive; unpack it"),

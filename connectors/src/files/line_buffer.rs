@@ -66,10 +66,7 @@ pub struct LineTooLong {
 impl fmt::Display for LineTooLong {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let LineTooLong { offset, max_bytes } = self;
-        write!(
-            f,
-            "the line at byte {offset} is longer than {max_bytes} bytes; raise max_line_bytes if that is intended"
-        )
+        write!(f, "the line at byte {offset} is longer than {max_bytes} bytes; {}", super::advice::LONG_LINE)
     }
 }
 

@@ -9,6 +9,8 @@
 //! Not allowed here: knowledge of a format, a system call per line, a line lost or read twice at a
 //! split boundary.
 
+#[doc(hidden)]
+pub mod advice;
 mod blocks;
 mod compression;
 mod encoding;

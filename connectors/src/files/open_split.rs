@@ -295,8 +295,9 @@ impl OpenSplit {
     #[cold]
     fn record_too_long(&self) -> Error {
         self.place().error(&format!(
-            "the record is longer than {} bytes; is a quote missing? If not, raise max_line_bytes",
-            self.max_record_bytes
+            "the record is longer than {} bytes; {}",
+            self.max_record_bytes,
+            super::advice::LONG_RECORD
         ))
     }
 }

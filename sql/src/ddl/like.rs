@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 
-use flott_schema::Result;
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::{ColumnKind, Like, Merge, Notes, TableDefinition};
 
 use crate::catalog::{Definition, Entry, refusal};
@@ -92,7 +92,8 @@ pub fn resolve(
     }
     for (key, value) in own.options {
         if table.options.insert(key.clone(), value).is_some() && like.options == Merge::Including {
-            return conflict(&format!("the option '{key}'"), "add (OVERWRITING OPTIONS)");
+            return conflict(&format!("the option '{key}'"), "add (OVERWRITING OPTIONS)")
+                .map_err(|error| error.with_code(ErrorCode::InvalidOption).about(key));
         }
     }
     Ok(*table)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flott_planner::{Bound, Planner};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::{Ident, Query};
 use flott_syntax::{
     ColumnDefinition, ColumnKind, Creation, Insert, NewObject, ObjectKind, TableDefinition, Write, located,
@@ -183,8 +183,9 @@ fn columns(table: &TableDefinition, order: &[Ident], selected: &[Column]) -> Res
         columns.push(match table.columns.iter().find(|declared| declared.name.value == column.name) {
             Some(declared) => declared.clone(),
             None if column.ty == Type::Null => {
-                let message = format!("`{}` has no type: write CAST(NULL AS type)", column.name);
-                return Err(refusal(&table.name, message));
+                return Err(refusal(&table.name, format!("`{}` has no type", column.name))
+                    .with_code(ErrorCode::TypeMismatch)
+                    .with_remedy_after_colon("write CAST(NULL AS type)"));
             }
             None => ColumnDefinition {
                 name: Ident::with_quote('`', &column.name),

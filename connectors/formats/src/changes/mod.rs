@@ -9,7 +9,7 @@ mod values;
 use flott_connectors::bad_record::Undecodable;
 use flott_connectors::change::Operation;
 pub use flott_connectors::change::untyped::Tool;
-use flott_connectors::change::untyped::{Columns, Events, Kind, Row, missing, nested};
+use flott_connectors::change::untyped::{Columns, Events, Kind, NO_FIELD, Row, missing, nested};
 use flott_connectors::json::Parser;
 use flott_dataflow::columnar::RowKind;
 use flott_schema::{Error, Result};
@@ -176,7 +176,7 @@ fn add_binary_decimals(key: String, ty: &Type, columns: &mut Columns) {
 fn explained(why: Undecodable, message: &str) -> String {
     match Parser::new(message).skip(&mut String::new()) {
         Err(syntax) => syntax,
-        Ok(_) if why.0.starts_with("there is no field") => why.0 + " For plain rows, use the format 'json'",
+        Ok(_) if why.0.starts_with(NO_FIELD) => why.0 + " For plain rows, use the format 'json'",
         Ok(_) => why.0,
     }
 }

@@ -10,12 +10,16 @@ use super::{login, names};
 
 type Settings = BTreeMap<String, String>;
 
+const NOT_YET: &str = "it is not supported yet; leave it out";
+
 /// The client's settings, and the problems with rejected ones.
 #[derive(Default)]
 pub(super) struct Translated {
     /// Each with the name that the user typed, and its value.
     pub settings: BTreeMap<String, (String, String)>,
     pub problems: Vec<String>,
+    /// Whether one of them is a missing feature.
+    pub is_unsupported: bool,
 }
 
 impl Translated {
@@ -125,7 +129,7 @@ const FATES: &[(&str, Translation)] = &[
     ("ssl.trustmanager.algorithm", Unused),
     ("ssl.secure.random.implementation", Unused),
     ("flink.partition-discovery.interval-millis", Refused("write `partition.discovery.interval.ms`")),
-    ("scan.topic-integrity-check.enabled", Refused("it is not supported yet; leave it out")),
+    ("scan.topic-integrity-check.enabled", Refused(NOT_YET)),
     ("key.deserializer", Refused(FORMATS)),
     ("value.deserializer", Refused(FORMATS)),
     ("key.serializer", Refused(FORMATS)),
@@ -196,6 +200,7 @@ pub(super) fn translate(given: &Settings) -> Translated {
             all.set(name, typed, &value);
         } else if let Some((_, Refused(instead))) = FATES.iter().find(|(known, _)| known == typed) {
             all.problems.push(format!("`{typed}` cannot be used: {instead}"));
+            all.is_unsupported |= *instead == NOT_YET;
         }
     }
     match given.get("sasl.jaas.config").map(|text| login::parse(text)) {

@@ -21,7 +21,7 @@ pub(super) fn usable() -> impl Iterator<Item = &'static str> {
 
 const MAX: i32 = i32::MAX;
 const C_ONLY: &str = "only C programs can set it; leave it out";
-const OAUTH: &str = "OAuth is not supported; use PLAIN, SCRAM or a certificate";
+pub(super) const OAUTH: &str = "OAuth is not supported; use PLAIN, SCRAM or a certificate";
 
 const ACKS: Value = Such(
     |text| text.eq_ignore_ascii_case("all") || is_within(text, -1, 1000),

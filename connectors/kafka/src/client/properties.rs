@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 
 use super::known::KnownBrokers;
 use super::{ClientConfig, java_names, java_values, names};
@@ -58,9 +58,10 @@ impl Properties {
 
     /// Rejects settings that the client would not accept, before the job runs.
     pub fn check(&self) -> Result<()> {
-        let problems = java_names::translate(&self.0).problems;
+        let java_names::Translated { problems, is_unsupported, .. } = java_names::translate(&self.0);
         if !problems.is_empty() {
-            return Err(Error::configuration(problems.join("; ")));
+            let code = if is_unsupported { ErrorCode::Unsupported } else { ErrorCode::InvalidOption };
+            return Err(Error::configuration(problems.join("; ")).with_code(code));
         }
         // A typo comes first: it may be why another setting seems to be missing.
         self.0.iter().try_for_each(|(key, value)| check(key, value))?;
@@ -113,10 +114,12 @@ fn check(key: &str, value: &str) -> Result<()> {
 }
 
 fn invalid(key: &str, value: &str, why: &str) -> Error {
-    Error::configuration(match is_secret(key) {
-        true => format!("the value of `{key}` is not valid"),
-        false => format!("`{key}` is '{value}', which is not valid: {why}"),
-    })
+    if is_secret(key) {
+        return Error::configuration(format!("the value of `{key}` is not valid"))
+            .with_code(ErrorCode::InvalidOption);
+    }
+    let code = if why == names::OAUTH { ErrorCode::Unsupported } else { ErrorCode::InvalidOption };
+    Error::configuration(format!("`{key}` is '{value}', which is not valid: {why}")).with_code(code)
 }
 
 fn is_secret(key: &str) -> bool {

@@ -1,6 +1,6 @@
 //! What the driver's errors mean, and their remedies.
 
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 use mongodb::error::ErrorKind as Driver;
 
 /// The topology in the driver's messages is longer.
@@ -42,7 +42,17 @@ pub fn malformed(error: mongodb::bson::error::Error) -> Error {
 impl Fault {
     /// `place` is like `collection 'shop.orders' at db:27017`.
     pub fn of(error: &mongodb::error::Error, place: &str) -> Self {
-        let fault = |kind, what: String| Fault::from(Error::new(kind, format!("{place}: {what}")));
+        let fault = |kind: ErrorKind, what: String| {
+            let code = match *error.kind {
+                Driver::Authentication { .. } => ErrorCode::AccessDenied,
+                Driver::ServerSelection { .. } if kind == ErrorKind::Configuration => ErrorCode::TlsFailed,
+                Driver::ServerSelection { .. } | Driver::Io(_) | Driver::DnsResolve { .. } => {
+                    ErrorCode::ConnectionFailed
+                }
+                _ => kind.code(),
+            };
+            Fault::from(Error::new(kind, format!("{place}: {what}")).with_code(code))
+        };
         match &*error.kind {
             Driver::Command(command) => {
                 let fault = Fault::of_code(command.code, &command.message, place);
@@ -78,20 +88,19 @@ impl Fault {
 
     pub fn of_code(code: i32, message: &str, place: &str) -> Self {
         let remedy = match code {
-            13 => "; log in as a user with the role 'read' to read or capture, or 'readWrite' to write",
-            79 | 100 => "; correct 'w' in the connection string",
+            13 => "log in as a user with the role 'read' to read or capture, or 'readWrite' to write",
+            79 | 100 => "correct 'w' in the connection string",
             136 | 260 | 280 | 286 => {
-                "; the oplog no longer holds the job's position, so changes are lost: empty the job's sinks and start it \
+                "the oplog no longer holds the job's position, so changes are lost: empty the job's sinks and start it \
                  without its state, and keep the oplog longer with 'minRetentionHours'"
             }
-            10334 => "; a change exceeds 16 MB: upgrade to MongoDB 7.0, which splits it",
-            40573 => {
-                "; change streams need a replica set: start mongod with --replSet, and run rs.initiate()"
-            }
+            10334 => "a change exceeds 16 MB: upgrade to MongoDB 7.0, which splits it",
+            40573 => "change streams need a replica set: start mongod with --replSet, and run rs.initiate()",
             _ => "",
         };
         let kind = if is_transient(code) { ErrorKind::Io } else { ErrorKind::Configuration };
-        let text = format!("{place}: {message:.MESSAGE_CHARS_MAX$} (code {code}){remedy}");
-        Fault { code, error: Error::new(kind, text) }
+        let text = format!("{place}: {message:.MESSAGE_CHARS_MAX$} (code {code})");
+        let specific = if code == 13 { ErrorCode::AccessDenied } else { kind.code() };
+        Fault { code, error: Error::new(kind, text).with_code(specific).with_remedy(remedy) }
     }
 }

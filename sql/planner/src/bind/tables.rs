@@ -284,7 +284,9 @@ impl Binder<'_> {
                 ));
             }
             if is_batch && !is_bounded && !self.only_describes {
-                return Err(error(span, format!("table '{}' is endless", source.info.name)).with_label("table", Some(&info.name)).with_remedy("set its 'scan.bounded.mode' or 'number-of-rows', or SET 'execution.runtime-mode' = 'streaming'"));
+                let remedy = "set its 'scan.bounded.mode' or 'number-of-rows', or SET 'execution.runtime-mode' = 'streaming'";
+                let endless = error(span, format!("table '{}' is endless", source.info.name));
+                return Err(endless.with_label("table", Some(&source.info.name)).with_remedy(remedy));
             }
             Rel { is_bounded, updates, ..Rel::leaf(Op::Scan(source), scanned, is_batch) }
         };
