@@ -7,7 +7,7 @@ use flott_syntax::{Span, located};
 use flott_table::aggregate::{Empty, Function, Packed, UserAggregate, Written};
 use flott_types::Type;
 
-use super::binder::{error, unsupported_aggregate};
+use super::binder::{error, miscalled, mistyped, unsupported_aggregate};
 use super::calls::{OF_OVER, arguments, positional};
 use super::scope::{AGGREGATE, Clause, DEFERRED, boolean};
 use crate::exprs::{columns, intern};
@@ -67,11 +67,12 @@ fn typed(
         packed.map(|packed| computed(&packed, values)).transpose().map_err(|error| located(span, error))?;
     let typed = argument.and_then(|argument| function.result(&argument.ty).map(|ty| (argument, ty)));
     typed.ok_or_else(|| match (function.definition().usage, values) {
-        ("", [one]) => {
-            error(span, format!("{name} does not accept {}; cast the argument to a number", one.ty))
-        }
-        ("", _) => error(span, format!("{name} takes one argument, as in {name}(column)")),
-        (usage, _) => error(span, format!("{name} does not accept these arguments; write {name}{usage}")),
+        ("", [one]) => mistyped(span, format!("{name} does not accept {}", one.ty))
+            .about(name)
+            .with_remedy("cast the argument to a number"),
+        ("", _) => miscalled(span, format!("{name} takes one argument, as in {name}(column)")),
+        (usage, _) => miscalled(span, format!("{name} does not accept these arguments"))
+            .with_remedy(format!("write {name}{usage}")),
     })
 }
 
@@ -125,7 +126,7 @@ impl Clause<'_, '_> {
                 (None, Type::BigInt)
             }
             [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)] => {
-                return Err(error(span, format!("{name} takes one argument, as in {name}(column)")));
+                return Err(miscalled(span, format!("{name} takes one argument, as in {name}(column)")));
             }
             _ => {
                 let (ignores_nulls, values) = (modifiers(function, name, call)?.1, self.values(call)?);
@@ -142,7 +143,7 @@ impl Clause<'_, '_> {
             Some((grouped, arguments, _)) if grouped == kind && *arguments == own => {
                 Expr::call("PROCTIME", Vec::new())
             }
-            _ => Err(error(
+            _ => Err(miscalled(
                 call.name.span(),
                 format!("{kind}_PROCTIME needs a GROUP BY {kind}(..) with the same arguments"),
             )),

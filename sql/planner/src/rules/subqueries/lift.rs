@@ -2,7 +2,7 @@
 
 use arrow_array::{make_array, new_null_array};
 use flott_expr::Expr;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::located;
 use flott_table::aggregate::{Empty, Function};
 
@@ -33,10 +33,12 @@ pub fn or_of_no_rows(results: Vec<Expr>, calls: &[Aggregate]) -> Result<Vec<Expr
             }
             // Only its code knows that result.
             Empty::Null if matches!(call.function, Function::User(_)) => {
-                return Err(Error::user(format!(
-                    "the user's aggregate '{}' in a correlated subquery is not supported; join a GROUP BY instead",
-                    call.function.name()
-                )));
+                return Err(ErrorCode::Unsupported
+                    .error(format!(
+                        "the user's aggregate '{}' in a correlated subquery is not supported",
+                        call.function.name()
+                    ))
+                    .with_remedy("join a GROUP BY instead"));
             }
             Empty::Null => return Ok(result),
         };
@@ -76,8 +78,7 @@ impl Outer<'_> {
             Op::Over(over) => self.over(rel, input(0)?, over),
             Op::Unnest(unnest) => self.unnest(input(0)?, unnest),
             Op::Temporal(_) | Op::Match(_) | Op::Recode(_) => {
-                let message = "a temporal join, changelog function or MATCH_RECOGNIZE that uses columns of an outer query is not supported; filter after it";
-                Err(located(self.span, Error::user(message)))
+                Err(located(self.span, ErrorCode::Unsupported.error("a temporal join, changelog function or MATCH_RECOGNIZE that uses columns of an outer query is not supported").with_remedy("filter after it")))
             }
             _ => {
                 let message = "a window over a deduplication cannot use columns of an outer query; filter after the window";
