@@ -1,6 +1,6 @@
 //! Checks the documentation: links resolve, and keys and commands exist.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use flott::schema::config::{Configuration, is_known_key, options};
@@ -15,7 +15,10 @@ fn documents() -> BTreeMap<PathBuf, String> {
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy();
-            if path.is_dir() && !name.starts_with('.') && !["target", "node_modules"].contains(&&*name) {
+            if path.is_dir()
+                && !name.starts_with('.')
+                && !["target", "node_modules", "dist"].contains(&&*name)
+            {
                 folders.push(path);
             } else if name.ends_with(".md") {
                 documents.insert(path.clone(), std::fs::read_to_string(&path).unwrap());
@@ -110,13 +113,68 @@ fn the_job_of_the_readme_has_twenty_lines() {
 }
 
 #[test]
-fn the_sql_of_the_readme_gives_the_output_that_it_shows() {
+fn the_sql_of_the_readme_and_the_book_gives_the_output_that_it_shows() {
     let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
-    let block = |language: &str| {
-        readme.split(&format!("```{language}\n")).nth(1).unwrap().split("```").next().unwrap()
-    };
-    let example = std::fs::read_to_string(root().join("examples/best_sellers.sql")).unwrap();
-    assert!(example.ends_with(block("sql")), "{example}");
-    let shown = run(flott(&["sql", "--output", "table", "-e", block("sql")]).current_dir(root())).succeeded();
-    assert!(shown.starts_with(block("text")), "{shown}");
+    let first = readme.split("```sql\n").nth(1).unwrap().split("```").next().unwrap();
+    let example = std::fs::read_to_string(root().join("examples/live_sales.sql")).unwrap();
+    assert!(example.ends_with(first), "{example}");
+
+    let documents = documents();
+    let examples: BTreeSet<_> = documents.values().flat_map(|text| sql_with_output(text)).collect();
+    assert!(examples.len() >= 3 && examples.iter().any(|(sql, _)| *sql == first), "{examples:?}");
+    for (sql, output) in examples {
+        let shown = run(flott(&["sql", "--output", "table", "-e", sql]).current_dir(root())).succeeded();
+        assert!(shown.starts_with(output), "{sql}\n{shown}");
+    }
+}
+
+/// Each block of SQL that is directly followed by a table of results, with that table.
+fn sql_with_output(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    text.split("```sql\n").skip(1).filter_map(|rest| {
+        let (sql, rest) = rest.split_once("```")?;
+        let (output, _) = rest.strip_prefix("\n\n```text\n")?.split_once("```")?;
+        output.starts_with("+-").then_some((sql, output))
+    })
+}
+
+#[test]
+fn the_example_of_the_archive_gives_the_best_sellers() {
+    let shown = run(flott(&["sql", "-f", "examples/best_sellers.sql"]).current_dir(root())).succeeded();
+    assert_eq!(
+        shown,
+        "product\torders\trevenue\nchair\t134\t47311.22\nbook\t128\t41747.80\ndesk\t117\t36201.65\n"
+    );
+}
+
+/// The archive has only this folder, and mdBook builds only the listed pages. `scripts/book.sh` checks the built ones.
+#[test]
+fn the_book_lists_all_its_pages_and_links_to_no_other_file() {
+    let (book, documents) = (root().join("docs/book"), documents());
+    let contents = &documents[&book.join("SUMMARY.md")];
+    for (path, text) in &documents {
+        let Ok(page) = path.strip_prefix(&book) else { continue };
+        let page = page.to_str().unwrap();
+        assert!(page == "SUMMARY.md" || contents.contains(&format!("]({page})")), "SUMMARY.md lacks {page}");
+        assert!(!text.contains("](../") && !text.contains("](/"), "{page} has a link that leaves the book");
+    }
+}
+
+#[test]
+fn the_manual_and_the_files_for_deployment_name_this_version() {
+    for (file, before) in [
+        ("deploy/Dockerfile", "ARG VERSION="),
+        ("deploy/kubernetes/chart/Chart.yaml", "appVersion: "),
+        ("deploy/kubernetes/chart/values.yaml", "image: flott:"),
+        ("deploy/kubernetes/session.yaml", "image: flott:"),
+        ("tests/kubernetes/scenario.sh", "load_image flott:"),
+        ("docs/book/install.md", "tar -xzf flott-"),
+        ("docs/book/kubernetes.md", "REGISTRY/flott:"),
+        ("docs/book/releases.md", "\n| "),
+    ] {
+        let wanted = format!("{before}{}", env!("CARGO_PKG_VERSION"));
+        assert!(
+            std::fs::read_to_string(root().join(file)).unwrap().contains(&wanted),
+            "{file} lacks {wanted}"
+        );
+    }
 }

@@ -1,7 +1,7 @@
 //! The names of client settings, and the values that each accepts.
 //!
 //! They are librdkafka's, so that settings written for its many clients work here. Most have no effect; the
-//! README lists those that do. A test compares the tables with the library.
+//! manual lists those that do. A test compares the tables with the library.
 
 use super::values::Value::{self, Fraction, Never, OneOf, Patterns, SomeOf, Such, Switch, Text, Whole};
 use super::values::is_within;
