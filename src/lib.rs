@@ -228,4 +228,6 @@ mod documents {
     struct Checkpoints;
     #[doc = include_str!("../docs/book/configuration.md")]
     struct Configuration;
+    #[doc = include_str!("../docs/book/errors.md")]
+    struct Errors;
 }

@@ -39,6 +39,24 @@ fn the_summary_is_also_to_be_had_as_json() {
 }
 
 #[test]
+fn with_json_a_failure_has_its_code() {
+    let error = |flags: &[&str], code| {
+        let ended = run(&mut run_job(flags, &["panic"]));
+        assert_eq!((ended.code, &*ended.stdout), (Some(code), ""));
+        let line = ended.stderr.lines().find(|line| line.starts_with('{')).expect(&ended.stderr);
+        serde_json::from_str::<Value>(line).unwrap()["error"].take()
+    };
+    let panic = error(&["--json"], 1);
+    assert_eq!(panic["code"], "panic");
+    assert!(panic["message"].as_str().unwrap().ends_with("no rule for 500"));
+    let typo = error(&["--json", "-Dparalelism.default=1"], 2);
+    assert_eq!(
+        [&typo["code"], &typo["subject"], &typo["suggestion"]],
+        ["unknown-option", "paralelism.default", "parallelism.default"]
+    );
+}
+
+#[test]
 fn a_panic_fails_the_job_with_vertex_subtask_message_and_backtrace() {
     let stderr = run(&mut run_job(&["-p", "2"], &["panic"])).failed_with(1);
     let first = stderr.lines().next().unwrap();

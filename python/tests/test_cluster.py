@@ -25,3 +25,11 @@ def test_a_job_is_submitted_saved_rescaled_resumed_and_cancelled(ticks, tmp_path
         con.udf("BIGINT", columns=None, name="twice")(lambda n: 2 * n)
         assert con.sql("SELECT twice(n) FROM frame", frame={"n": [21]}).rows() == [(42,)]
         assert con.jobs() == []
+
+
+def test_errors_have_codes(check_failures):
+    with flott.connect(os.environ["TEST_CLUSTER"], settings={"parallelism.default": 1}) as con:
+        check_failures(con)
+        with pytest.raises(flott.Error, match="^there is no job [^{]*$") as raised:
+            con.job("nobody")
+        assert (raised.value.code, raised.value.subject) == ("unknown-job", "nobody")

@@ -159,3 +159,13 @@ def test_a_running_job_keeps_its_working_directory(con, ticks, tmp_path, monkeyp
         con.sql("SHOW TABLES")
     changes.close()
     assert len(con.sql(f"SELECT * FROM '{tmp_path.name}/orders.csv'").rows()) == 3
+
+
+def test_errors_have_codes(con, check_failures):
+    check_failures(con)
+    with pytest.raises(flott.Error) as raised:
+        con.sql("SELECT (1")
+    assert raised.value.code == "syntax-error"
+    with pytest.raises(flott.Error) as raised:
+        con.sql("SELECT cty FROM 'orders.csv'")
+    assert (raised.value.code, raised.value.subject, raised.value.suggestion) == ("unknown-column", "cty", "city")

@@ -156,3 +156,20 @@ fn a_session_needs_the_role_to_operate_and_belongs_to_its_user() {
         assert_eq!(gateway.call("GET", &session, Value::Null).0, status);
     }
 }
+
+#[test]
+fn an_error_has_its_code_for_a_client_that_asks() {
+    let gateway = Gateway::start(&[]);
+    let operation = gateway.execute(&gateway.open(), "SELECT * FROM nowhere");
+    let plain = gateway.pages(&operation).next().unwrap();
+    assert_eq!(Vec::from_iter(plain.as_object().unwrap().keys()), ["errors"]);
+    let detailed =
+        |path: &str| gateway.call_with("GET", path, ("Flott-Error-Details", "true"), json!(null)).1;
+    let error =
+        json!({"code": "unknown-table", "subject": "nowhere", "remedy": "define it with CREATE TABLE"});
+    assert_eq!(
+        detailed(&format!("{operation}/result/0")),
+        json!({"errors": plain["errors"], "error": error})
+    );
+    assert_eq!(detailed("/v2/sessions/none")["error"], json!({"code": "not-found"}));
+}

@@ -175,7 +175,13 @@ fn strategy(
             "alignment.max-drift" => drift = Some(duration()?),
             "alignment.update-interval" => interval = duration()?,
             _ => {
-                return Err(ErrorCode::UnknownOption.error(format!("unknown option '{key}'")).about(key).with_remedy(format!("after {WATERMARK_OPTIONS} use idle-timeout, emit.strategy, alignment.group, alignment.max-drift or alignment.update-interval")));
+                return Err(ErrorCode::UnknownOption
+                    .error(format!("unknown option '{key}'"))
+                    .about(key)
+                    .with_remedy(format!(
+                        "after {WATERMARK_OPTIONS} use idle-timeout, emit.strategy, alignment.group, \
+                     alignment.max-drift or alignment.update-interval"
+                    )));
             }
         }
     }

@@ -45,8 +45,13 @@ impl Job {
                 .try_for_each(|hosts| hosts.program_with_files().map(|copy| copies.extend(copy)))?;
         }
         if copies.len() > 1 {
-            return Err(ErrorCode::Unsupported.error("execute_sql between two queries of a job that both call Python or Java is not supported on a \
-                 cluster").with_remedy("run such statements first"));
+            return Err(ErrorCode::Unsupported
+                .error(
+                    "execute_sql between two queries of a job that both \
+                     call Python or Java is not supported on a \
+                 cluster",
+                )
+                .with_remedy("run such statements first"));
         }
         let result = job.uploading(copies.first().map(|copy| copy.to_path_buf())).run_reading(launch, reader);
         self.hosts.iter().for_each(|hosts| hosts.stop());

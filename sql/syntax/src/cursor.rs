@@ -52,8 +52,6 @@ pub(crate) fn to_error(error: ParserError) -> Error {
     }
     // These are `sqlparser`'s words.
     let expected = message.strip_prefix("Expected: ").and_then(|rest| rest.split(", found: ").next());
-    let is_missing = expected.is_none() && labels.is_empty() && message.contains("not supported");
-    let code = if is_missing { ErrorCode::Unsupported } else { ErrorCode::SyntaxError };
     let message = match message.split_once(", found: ") {
         // It may be a password.
         Some((wanted, found)) if found.starts_with('\'') => format!("{wanted}, found a string"),
@@ -61,7 +59,7 @@ pub(crate) fn to_error(error: ParserError) -> Error {
         Some((wanted, found)) => format!("{wanted}, found {found}"),
         None => message.into(),
     };
-    let error = code.error(message.replacen("Expected:", "expected", 1));
+    let error = ErrorCode::SyntaxError.error(message.replacen("Expected:", "expected", 1));
     located(
         at.map_or(Span::empty(), |at| Span::new(at, at)),
         error.with_label("expected", expected).with_labels(labels),

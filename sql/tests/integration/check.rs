@@ -338,3 +338,43 @@ fn what_it_accepts_runs() {
     let output = flott(&std::env::temp_dir(), &[], script.as_bytes());
     assert!(String::from_utf8_lossy(&output.stdout).contains("Oslo\tOslo\t59\t59\ta';b"), "{output:?}");
 }
+
+#[test]
+fn a_check_and_a_run_give_the_same_code_subject_and_remedy() {
+    let folder = tempfile::tempdir().unwrap();
+    let read = |options: &str| format!("CREATE TABLE t (a INT) WITH ({options}); SELECT * FROM t");
+    for (script, code, subject) in [
+        ("SELECT amout FROM orders", "unknown-column", "amout"),
+        ("SELECT * FROM order5", "unknown-table", "order5"),
+        ("SELECT frob(1)", "unknown-function", "frob"),
+        ("USE CATALOG far", "unknown-catalog", "far"),
+        ("CREATE TABLE t (a STRNG)", "unknown-name", "STRNG"),
+        ("SELECT id FROM orders a, orders b", "ambiguous-column", "id"),
+        ("SELECT SQRT(ts) FROM orders", "type-mismatch", "SQRT"),
+        ("INSERT INTO sink SELECT id, buyer FROM orders", "sink-column-type", "n"),
+        ("CREATE TABLE sink (a INT)", "already-exists", "sink"),
+        ("DELETE FROM orders", "unsupported", "DELETE"),
+        (&read("'connector' = 'kafak'"), "unknown-connector", "kafak"),
+        (&read("'connector' = 'filesystem', 'format' = 'csv'"), "missing-option", "path"),
+        (&read("'connector' = 'datagen', 'number-of-row' = '1'"), "unknown-option", "number-of-row"),
+    ] {
+        let found = report(script)["obstacles"][0].take();
+        let stderr = flott(folder.path(), &["-o", "json", "-e", TABLES, "-e", script], b"").stderr;
+        let ran: Value =
+            serde_json::from_str(str::from_utf8(&stderr).unwrap().lines().last().unwrap()).unwrap();
+        for error in [&found, &ran["error"]] {
+            assert_eq!([&error["code"], &error["subject"]], [code, subject], "{error}");
+        }
+        assert_eq!(found["remedy"], ran["error"]["remedy"], "{script}");
+    }
+}
+
+#[test]
+fn the_users_own_words_decide_no_kind() {
+    expect("SELECT `not supported` FROM orders", "obstacles", &["unknown-name@`not"]);
+    expect(
+        "SELECT forecast FROM (SELECT id, amount AS forecast FROM orders) GROUP BY id",
+        "obstacles",
+        &["invalid-statement@forecast"],
+    );
+}

@@ -46,7 +46,12 @@ impl StreamScan {
         if options.given("stream").is_none()
             || Layout::new(table, options, Use::Read)?.command.holds != Holds::Stream
         {
-            return Err(Error::configuration("only streams can be scanned").with_code(ErrorCode::InvalidLookup).with_remedy("set 'stream' and no other 'command', or read the keys with a lookup join (FOR SYSTEM_TIME AS OF)"));
+            return Err(Error::configuration("only streams can be scanned")
+                .with_code(ErrorCode::InvalidLookup)
+                .with_remedy(
+                    "set 'stream' and no other 'command', or read the keys with \
+                     a lookup join (FOR SYSTEM_TIME AS OF)",
+                ));
         }
         let mut streams =
             Vec::from_iter(options.required("stream")?.split(';').map(|name| name.trim().to_string()));

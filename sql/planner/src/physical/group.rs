@@ -86,7 +86,13 @@ impl Lowering<'_> {
             }
             Windowing::Aligned(grid) => Step::Assign(Assign { grid, time, shift }),
             Windowing::Session { .. } if window.is_processing_time => {
-                return Err(located(rel.span, ErrorCode::Unsupported.error("SESSION by processing time is not supported without GROUP BY its partition, window_start and window_end")));
+                return Err(located(
+                    rel.span,
+                    ErrorCode::Unsupported.error(
+                        "SESSION by processing time is not supported without GROUP BY its partition, \
+                     window_start and window_end",
+                    ),
+                ));
             }
             Windowing::Session { gap_ms, .. } => Step::Stateful {
                 spec: Operator::Sessions(Sessions {

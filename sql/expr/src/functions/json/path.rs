@@ -57,8 +57,13 @@ impl Pattern for Path {
         let spec = mode("lax").or(mode("strict")).unwrap_or(text);
         let spec = spec.strip_prefix(['$', '@']).map_or_else(|| format!(".{spec}"), String::from);
         let mut rest = spec.as_str();
-        let steps = read_steps(&mut rest, false).filter(|_| rest.is_empty()).ok_or_else(|| Error::user("a JSON path is $ followed by .name, ['name'], [index], [from:to], [*], ..name, [?(@.name > 1)] or \
-             .length(), in up to 100 steps; other functions and operators are not supported"))?;
+        let steps = read_steps(&mut rest, false).filter(|_| rest.is_empty()).ok_or_else(|| {
+            Error::user(
+                "a JSON path is $ followed by .name, ['name'], [index], [from:to], \
+                     [*], ..name, [?(@.name > 1)] or \
+             .length(), in up to 100 steps; other functions and operators are not supported",
+            )
+        })?;
         let is_single = |step: &Step| matches!(step, Step::Member(_) | Step::Item(_));
         let (last, before) =
             steps.split_last().map_or((None, &[][..]), |(last, before)| (Some(last), before));

@@ -77,9 +77,15 @@ impl Outer<'_> {
             Op::SemiJoin { kind, on } => self.semi_join(rel, [input(0)?, input(1)?], *kind, on),
             Op::Over(over) => self.over(rel, input(0)?, over),
             Op::Unnest(unnest) => self.unnest(input(0)?, unnest),
-            Op::Temporal(_) | Op::Match(_) | Op::Recode(_) => {
-                Err(located(self.span, ErrorCode::Unsupported.error("a temporal join, changelog function or MATCH_RECOGNIZE that uses columns of an outer query is not supported").with_remedy("filter after it")))
-            }
+            Op::Temporal(_) | Op::Match(_) | Op::Recode(_) => Err(located(
+                self.span,
+                ErrorCode::Unsupported
+                    .error(
+                        "a temporal join, changelog function or MATCH_RECOGNIZE that uses \
+                     columns of an outer query is not supported",
+                    )
+                    .with_remedy("filter after it"),
+            )),
             _ => {
                 let message = "a window over a deduplication cannot use columns of an outer query; filter after the window";
                 Err(located(self.span, Error::user(message)))
