@@ -21,15 +21,20 @@ pub struct Options<'a> {
     given: &'a BTreeMap<String, String>,
     known: RefCell<BTreeSet<String>>,
     declared: Vec<&'static [OptionSpec]>,
+    /// Whether a declared option is accepted even if nobody asks for it.
+    takes_unread: bool,
 }
 
 impl<'a> Options<'a> {
     pub fn of(table: &'a TableInfo) -> Self {
-        Options {
-            given: &table.options,
-            known: RefCell::new(["connector".to_string()].into()),
-            declared: Vec::new(),
-        }
+        Self::dependent(table, Vec::new())
+    }
+
+    /// For a table whose options depend on its format or its columns. Getters know the declared defaults. Ask for all
+    /// options that apply, then call `finish`.
+    pub fn dependent(table: &'a TableInfo, declared: Vec<&'static [OptionSpec]>) -> Self {
+        let known = RefCell::new(["connector".to_string()].into());
+        Options { given: &table.options, known, declared, takes_unread: false }
     }
 
     /// Refuses what is not declared. Getters then know former names and defaults, and `finish` is not needed.
@@ -39,7 +44,7 @@ impl<'a> Options<'a> {
     ) -> Result<Self> {
         let keys = declared.iter().flat_map(|group| group.iter()).map(|spec| spec.key);
         let known = RefCell::new(keys.chain(["connector"]).map(String::from).collect());
-        let options = Options { given, known, declared };
+        let options = Options { given, known, declared, takes_unread: true };
         options.check().map(|()| options)
     }
 
@@ -61,14 +66,16 @@ impl<'a> Options<'a> {
         find(&self.declared, key)
     }
 
+    fn is_known(&self, key: &str) -> bool {
+        self.known.borrow().contains(key) || self.takes_unread && self.spec(key).is_some()
+    }
+
     pub fn required(&self, key: &str) -> Result<&'a str> {
         self.text(key).ok_or_else(|| self.missing(key))
     }
 
     pub fn missing(&self, key: &str) -> Error {
-        let known = self.known.borrow();
-        let is_unknown = |other: &&str| !known.contains(*other) && self.spec(other).is_none();
-        let others = self.given.keys().map(String::as_str).filter(is_unknown);
+        let others = self.given.keys().map(String::as_str).filter(|other| !self.is_known(other));
         let typo = nearest(key, others);
         let remedy = typo.map_or("add it to WITH".into(), |typo| format!("is '{typo}' misspelled?"));
         let error = Error::configuration(format!("the option '{key}' is missing"))
@@ -170,9 +177,7 @@ impl<'a> Options<'a> {
     fn check(&self) -> Result<()> {
         let known = self.known.borrow();
         let is_unknown = |key: &&String| {
-            !known.contains(*key)
-                && self.spec(key).is_none()
-                && ![TableInfo::NOT_NULL, TableInfo::ZONE].contains(&key.as_str())
+            !self.is_known(key) && ![TableInfo::NOT_NULL, TableInfo::ZONE].contains(&key.as_str())
         };
         let Some(key) = self.given.keys().find(is_unknown) else { return Ok(()) };
         let names: Vec<&str> = known.iter().map(String::as_str).collect();

@@ -62,6 +62,10 @@ impl TableConnector for Connector {
         Ok(lookup.map(|lookup| Arc::new(lookup) as _))
     }
 
+    fn catalog_options(&self) -> Vec<&'static [OptionSpec]> {
+        [&[crate::options::CATALOG][..], &GROUPS[..]].concat()
+    }
+
     fn catalog(&self, options: &BTreeMap<String, String>) -> Option<Result<Arc<dyn ExternalCatalog>>> {
         Some(Catalog::new(options).map(|catalog| Arc::new(catalog) as _))
     }
@@ -79,12 +83,6 @@ mod tests {
             options: options.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect(),
             ..TableInfo::default()
         }
-    }
-
-    #[test]
-    fn the_readme_has_the_options() {
-        let manual = flott_types::options::manual(&GROUPS);
-        assert!(include_str!("../README.md").contains(&manual), "README.md must contain:\n{manual}");
     }
 
     #[test]

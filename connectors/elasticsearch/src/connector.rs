@@ -101,12 +101,6 @@ pub mod tests {
     }
 
     #[test]
-    fn the_readme_has_the_options() {
-        let manual = flott_types::options::manual(&GROUPS);
-        assert!(include_str!("../README.md").contains(&manual), "README.md must contain:\n{manual}");
-    }
-
-    #[test]
     fn options_of_all_versions_of_flink_are_taken() {
         let options = [
             ("hosts", "http://a:9200; https://b:9243/"),

@@ -188,6 +188,10 @@ impl TableConnector for Hive {
         planned.files(None)?.write(&options, &path(planned.table.storage.location.as_deref())?, format)
     }
 
+    fn catalog_options(&self) -> Vec<&'static [OptionSpec]> {
+        vec![options::CATALOG]
+    }
+
     fn catalog(&self, options: &BTreeMap<String, String>) -> Option<Result<Arc<dyn ExternalCatalog>>> {
         Some(Catalog::new(options).map(|catalog| Arc::new(catalog) as _))
     }

@@ -126,15 +126,3 @@ pub fn check_spelling(given: &Given) -> Result<()> {
     });
     Options::declared(&ours, of_table()).map(drop)
 }
-
-#[cfg(test)]
-mod tests {
-    use flott_types::options::manual;
-
-    #[test]
-    fn the_readme_lists_the_options() {
-        for text in [manual(&[super::CATALOG]), manual(&super::of_table())] {
-            assert!(include_str!("../README.md").contains(&text), "README.md must have:\n{text}");
-        }
-    }
-}

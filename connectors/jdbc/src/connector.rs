@@ -87,6 +87,10 @@ impl TableConnector for Jdbc {
         Ok(Some(Arc::new(TableLookup::new(table, &options, key, needed)?)))
     }
 
+    fn catalog_options(&self) -> Vec<&'static [OptionSpec]> {
+        options::of_catalog()
+    }
+
     fn catalog(&self, options: &BTreeMap<String, String>) -> Option<Result<Arc<dyn ExternalCatalog>>> {
         Some(Catalog::new(self, options).map(|catalog| Arc::new(catalog) as _))
     }

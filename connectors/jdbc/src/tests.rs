@@ -1,10 +1,9 @@
-//! URLs, names and the manual. What needs a server is in tests/databases.
+//! URLs and names. What needs a server is in tests/databases.
 
-use flott_types::options::manual;
 use proptest::prelude::*;
 
+use crate::Url;
 use crate::table::split_name;
-use crate::{Url, options};
 
 /// Compares bytes with their line in samples/states.txt, and returns that.
 #[track_caller]
@@ -14,12 +13,6 @@ pub fn assert_frozen(name: &str, bytes: &[u8]) -> Vec<u8> {
         (line.unwrap_or_default().trim(), String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))));
     assert_eq!(frozen, written, "{name}");
     (0..frozen.len()).step_by(2).map(|at| u8::from_str_radix(&frozen[at..at + 2], 16).unwrap()).collect()
-}
-
-#[test]
-fn the_readme_has_the_options() {
-    let manual = manual(&options::of_table());
-    assert!(include_str!("../README.md").contains(&manual), "{manual}");
 }
 
 #[test]

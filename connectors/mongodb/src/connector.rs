@@ -79,14 +79,6 @@ mod tests {
     }
 
     #[test]
-    fn the_readme_has_the_options() {
-        let manuals =
-            Vec::from_iter(connectors().iter().map(|it| flott_types::options::manual(&it.options())));
-        let is_there = manuals.iter().all(|manual| include_str!("../README.md").contains(manual));
-        assert!(is_there, "README.md must contain:\n{}", manuals.join("\n"));
-    }
-
-    #[test]
     fn the_options_of_flink_and_of_its_driver_are_taken() {
         let options = [
             (

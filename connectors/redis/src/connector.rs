@@ -94,12 +94,6 @@ pub mod tests {
     }
 
     #[test]
-    fn the_readme_has_the_options() {
-        let manual = flott_types::options::manual(&GROUPS);
-        assert!(include_str!("../README.md").contains(&manual), "README.md must contain:\n{manual}");
-    }
-
-    #[test]
     fn the_tables_of_other_connectors_are_taken() {
         for (columns, options) in [
             (2, "redis-mode=single port=30079 password=secret command=SET ttl=7200 database=0"),

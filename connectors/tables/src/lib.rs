@@ -12,6 +12,8 @@ mod kafka;
 mod nexmark;
 mod opaque;
 mod print;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 

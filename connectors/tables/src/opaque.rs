@@ -69,6 +69,10 @@ impl TableConnector for Guarded {
         self.for_table(table)?.key_lookup(table, key, needed)
     }
 
+    fn catalog_options(&self) -> Vec<&'static [OptionSpec]> {
+        self.0.catalog_options()
+    }
+
     fn catalog(&self, options: &BTreeMap<String, String>) -> Option<Result<Arc<dyn ExternalCatalog>>> {
         self.0.catalog(options)
     }

@@ -93,6 +93,11 @@ pub trait TableConnector: Send + Sync {
         Vec::new()
     }
 
+    /// The options of its catalog, if it has one.
+    fn catalog_options(&self) -> Vec<&'static [OptionSpec]> {
+        Vec::new()
+    }
+
     /// Whether its tables get [`TableInfo::not_null`].
     fn wants_not_null(&self) -> bool {
         false

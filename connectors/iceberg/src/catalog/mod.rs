@@ -14,5 +14,6 @@ mod rest;
 mod table;
 
 pub use external::open;
+pub(crate) use options::OF_CATALOG;
 pub use options::OPTIONS;
 pub use table::{Table, TableAddress};

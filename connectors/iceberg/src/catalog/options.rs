@@ -15,7 +15,7 @@ use super::hive::Hive;
 use super::rest::Rest;
 
 /// What a catalog takes, beside [`http::OPTIONS`]. Its tables inherit them.
-pub(super) const OF_CATALOG: &[OptionSpec] = &[
+pub(crate) const OF_CATALOG: &[OptionSpec] = &[
     OptionSpec::new("catalog-type", "`hive`, `hadoop` or `rest`.").default("hive"),
     OptionSpec::new("catalog-impl", "Instead, the Java class of one of these."),
     OptionSpec::new("uri", "`thrift://HOST:PORT` of the metastore, or the URL of the REST catalog."),

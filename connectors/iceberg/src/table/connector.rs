@@ -104,6 +104,10 @@ impl TableConnector for Iceberg {
         Ok(Box::new(TableWrite { node, writing, key, partitioned_by, must_upsert }))
     }
 
+    fn catalog_options(&self) -> Vec<&'static [OptionSpec]> {
+        vec![catalog::OF_CATALOG, flott_connector_base::http::OPTIONS]
+    }
+
     fn catalog(&self, options: &BTreeMap<String, String>) -> Option<Result<Arc<dyn ExternalCatalog>>> {
         Some(catalog::open(options))
     }
@@ -181,14 +185,5 @@ impl Write for TableWrite {
         // Tasks that end at different checkpoints could not share one commit.
         (write.node.parallelism, write.key) = (Some(1), Vec::new());
         Ok(Box::new(write))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_readme_has_the_options() {
-        let manual = flott_types::options::manual(&super::iceberg().options());
-        assert!(include_str!("../../README.md").contains(&manual), "{manual}");
     }
 }

@@ -175,12 +175,3 @@ fn start(options: &Options<'_>) -> Result<Start> {
     }
     Ok(start)
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_manual_lists_the_options() {
-        let table = flott_types::options::manual(&super::cdc().options());
-        assert!(include_str!("../../README.md").contains(&table), "README.md lacks:\n{table}");
-    }
-}

@@ -152,12 +152,3 @@ fn login(options: &Options<'_>) -> Result<client::Settings> {
         ..client::Settings::default()
     })
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_manual_lists_the_options() {
-        let table = flott_types::options::manual(&super::cdc().options());
-        assert!(include_str!("../../README.md").contains(&table), "README.md lacks:\n{table}");
-    }
-}

@@ -4,7 +4,9 @@ use flott_dataflow::api::ChangeStream;
 use flott_schema::Result;
 use flott_types::connector::{Changelog, TableConnector, TableInfo, Write};
 
-use crate::options::{Node, Options, check_metadata};
+use crate::options::{Node, OptionSpec, Options, check_metadata};
+
+const OPTIONS: &[OptionSpec] = &[OptionSpec::new("sink.parallelism", "Tasks that drop rows.")];
 
 pub struct Blackhole;
 
@@ -15,11 +17,14 @@ impl TableConnector for Blackhole {
         "blackhole"
     }
 
+    fn options(&self) -> Vec<&'static [OptionSpec]> {
+        vec![OPTIONS]
+    }
+
     fn write(&self, table: &TableInfo) -> Result<Box<dyn Write>> {
         check_metadata(table, &[])?;
-        let options = Options::of(table);
+        let options = Options::declared(&table.options, self.options())?;
         let node = Node::new(table, &options, "sink")?;
-        options.finish()?;
         Ok(Box::new(Table(node)))
     }
 }

@@ -15,8 +15,31 @@ use flott_types::connector::{Scan, ScanRequest, TableConnector, TableInfo};
 use self::field::Field;
 use crate::draw::Draw;
 use crate::generated::{Fill, Generated, now_ms};
-use crate::options::{Node, Options, check_metadata};
+use crate::options::{Node, OptionSpec, Options, check_metadata};
 use flott_formats::columns::{BATCH_BYTES, Builder};
+
+/// Also those of `faker`.
+pub const ROWS: &[OptionSpec] = &[
+    OptionSpec::new("rows-per-second", "The rate of all tasks together.").default("10000"),
+    OptionSpec::new("number-of-rows", "The table ends after this many rows."),
+    OptionSpec::new("seed", "Gives the same random values in each run. Flott's own."),
+    OptionSpec::new("scan.parallelism", "Tasks that generate."),
+    OptionSpec::new("fields.#.null-rate", "The share of NULL values, from 0 to 1."),
+];
+
+const FIELDS: &[OptionSpec] = &[
+    OptionSpec::new(
+        "fields.#.kind",
+        "`random` (the default) or `sequence`. The table ends with its shortest sequence.",
+    ),
+    OptionSpec::new("fields.#.start", "The first number of a sequence."),
+    OptionSpec::new("fields.#.end", "The last number of a sequence."),
+    OptionSpec::new("fields.#.min", "The smallest random number."),
+    OptionSpec::new("fields.#.max", "The largest random number."),
+    OptionSpec::new("fields.#.length", "Of a string or bytes, 100 by default. Of an array or map, 3."),
+    OptionSpec::new("fields.#.var-len", "With `true`, strings and bytes may be shorter."),
+    OptionSpec::new("fields.#.max-past", "A timestamp is up to this long before the current time."),
+];
 
 pub struct Datagen;
 
@@ -27,11 +50,15 @@ impl TableConnector for Datagen {
         "datagen"
     }
 
+    fn options(&self) -> Vec<&'static [OptionSpec]> {
+        vec![ROWS, FIELDS]
+    }
+
     fn scan(&self, table: &TableInfo) -> Result<Box<dyn Scan>> {
         check_metadata(table, &[])?;
-        let options = Options::of(table);
+        let options = Options::dependent(table, self.options());
         let node = Node::new(table, &options, "scan")?;
-        let rate = options.number("rows-per-second", 1, i64::MAX)?.unwrap_or(10_000);
+        let rate = options.number("rows-per-second", 1, i64::MAX)?.unwrap_or_default();
         let seed = options.number("seed", i64::MIN, i64::MAX)?;
         let mut rows = options.number("number-of-rows", 0, i64::MAX as u64)?;
         let fields = Field::all(&options, "fields", &table.columns, &mut rows)?;

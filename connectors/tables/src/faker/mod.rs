@@ -20,13 +20,18 @@ use flott_types::connector::{Scan, TableConnector, TableInfo};
 use flott_types::lookup::{Found, KeyLookup, LookupClient};
 
 use self::field::Field;
-use crate::datagen::Table;
+use crate::datagen::{ROWS, Table};
 use crate::draw::Draw;
 use crate::generated::{Fill, Generated, now_ms};
-use crate::options::{Node, Options, check_metadata};
+use crate::options::{Node, OptionSpec, Options, check_metadata};
 
 /// So many rows are made while planning, so that an expression of the wrong type fails before the job starts.
 const TRIAL_ROWS: u64 = 16;
+
+const FIELDS: &[OptionSpec] = &[
+    OptionSpec::new("fields.#.expression", "The column's values, such as `#{Address.city}`. Required."),
+    OptionSpec::new("fields.#.length", "Items of an array or map, 1 by default."),
+];
 
 pub struct Faker;
 
@@ -42,9 +47,9 @@ struct Rows {
 impl Rows {
     fn of(table: &TableInfo) -> Result<(Rows, Node, Pace, Option<u64>)> {
         check_metadata(table, &[])?;
-        let options = Options::of(table);
+        let options = Options::dependent(table, Faker.options());
         let node = Node::new(table, &options, "scan")?;
-        let rate = options.number("rows-per-second", 1, i64::MAX)?.unwrap_or(10_000);
+        let rate = options.number("rows-per-second", 1, i64::MAX)?.unwrap_or_default();
         let seed = options.number("seed", i64::MIN, i64::MAX)?;
         let count =
             options.number("number-of-rows", -1, i64::MAX)?.and_then(|count| u64::try_from(count).ok());
@@ -90,6 +95,10 @@ impl Rows {
 impl TableConnector for Faker {
     fn name(&self) -> &'static str {
         "faker"
+    }
+
+    fn options(&self) -> Vec<&'static [OptionSpec]> {
+        vec![ROWS, FIELDS]
     }
 
     fn scan(&self, table: &TableInfo) -> Result<Box<dyn Scan>> {

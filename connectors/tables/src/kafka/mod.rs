@@ -1,6 +1,7 @@
 //! `kafka` and `upsert-kafka`: topics whose keys and values each have a format.
 
 mod offsets;
+mod options;
 mod sink;
 mod source;
 
@@ -13,7 +14,7 @@ use flott_types::connector::{Changelog, Scan, TableConnector, TableInfo, Write};
 use flott_types::{Column, Type, ZoneId};
 
 use self::offsets::Offsets;
-use crate::options::{Node, Options};
+use crate::options::{Node, OptionSpec, Options};
 use flott_formats::columns::picked;
 use flott_formats::{Declared, Format};
 
@@ -63,6 +64,7 @@ struct Table {
     skips_bad_keys: bool,
     sink: Node,
     guarantee: DeliveryGuarantee,
+    accepts_lost_transactions: bool,
     has_fixed_partitions: bool,
     transaction_prefix: String,
 }
@@ -74,6 +76,10 @@ impl TableConnector for Kafka {
 
     fn wants_not_null(&self) -> bool {
         true
+    }
+
+    fn options(&self) -> Vec<&'static [OptionSpec]> {
+        Vec::from(if self.is_upsert { options::UPSERT_KAFKA } else { options::KAFKA })
     }
 
     fn scan(&self, table: &TableInfo) -> Result<Box<dyn Scan>> {
@@ -88,7 +94,7 @@ impl TableConnector for Kafka {
 impl Kafka {
     /// A table has the options of both directions, whichever is used.
     fn parse(&self, table: &TableInfo) -> Result<Table> {
-        let (options, mut info) = (Options::of(table), table.clone());
+        let (options, mut info) = (Options::dependent(table, self.options()), table.clone());
         let (in_key, in_value) = self.fields(&mut info, &options)?;
         let (mut key, mut skips_bad_keys) = (None, false);
         if !in_key.is_empty() {
@@ -129,7 +135,8 @@ impl Kafka {
             options.number("sink.buffer-flush.max-rows", 0, u32::MAX)?;
             options.duration("sink.buffer-flush.interval")?;
         }
-        sink::transaction_options(&options)?;
+        // Ids always come from a pool. Consumers see no difference.
+        options.choice("sink.transaction-naming-strategy", &[("INCREMENTING", ()), ("POOLING", ())])?;
         let guarantees = [
             ("at-least-once", DeliveryGuarantee::AtLeastOnce),
             ("exactly-once", DeliveryGuarantee::ExactlyOnce),
@@ -150,10 +157,11 @@ impl Kafka {
             discovery: options.duration("scan.topic-partition-discovery.interval")?,
             on_bad_record: declared.on_bad_record()?,
             sink: Node::new(table, &options, "sink")?,
-            guarantee: options
-                .choice("sink.delivery-guarantee", &guarantees)?
-                .or(semantic)
+            guarantee: semantic
+                .filter(|_| options.given("sink.delivery-guarantee").is_none())
+                .or(options.choice("sink.delivery-guarantee", &guarantees)?)
                 .unwrap_or_default(),
+            accepts_lost_transactions: options.flag("sink.accept-lost-transactions")?,
             has_fixed_partitions: is_fixed == Some(true),
             transaction_prefix: options
                 .text("sink.transactional-id-prefix")

@@ -19,7 +19,7 @@ use flott_types::text::{to_instant, units_per_second};
 use regex::Regex;
 
 use super::{Metadata, Part, Table};
-use crate::options::{Node, Options, check_metadata};
+use crate::options::{Node, check_metadata};
 use flott_formats::Encoder;
 use flott_formats::columns::{Cells, picked};
 
@@ -33,13 +33,6 @@ pub(super) struct Writing {
     /// The key that spreads changes over writers with their own parallelism.
     exchange: Vec<KeyColumn>,
     sink: KafkaSink<Serializer>,
-}
-
-/// Checks the options of transactions, and returns whether lost ones are accepted.
-pub(super) fn transaction_options(options: &Options<'_>) -> Result<bool> {
-    // Ids always come from a pool. Consumers see no difference.
-    options.choice("sink.transaction-naming-strategy", &[("INCREMENTING", ()), ("POOLING", ())])?;
-    options.flag("sink.accept-lost-transactions")
 }
 
 fn exchange(table: &Table) -> Result<Vec<KeyColumn>> {
@@ -68,7 +61,7 @@ impl Writing {
             .properties(table.properties.clone())
             .delivery_guarantee(table.guarantee)
             .fixed_partitions(table.has_fixed_partitions)
-            .accept_lost_transactions(transaction_options(&Options::of(&table.info))?)
+            .accept_lost_transactions(table.accepts_lost_transactions)
             .transactional_id_prefix(&table.transaction_prefix);
         Ok(Writing {
             node: table.sink.clone(),

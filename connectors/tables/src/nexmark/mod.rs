@@ -13,8 +13,34 @@ use flott_types::text::parse_timestamp;
 use flott_types::{Column, Type};
 
 use crate::generated::{Fill, Generated};
-use crate::options::{Node, Options, check_metadata};
+use crate::options::{Node, OptionSpec, Options, check_metadata};
 use flott_formats::columns::pruned;
+
+const OPTIONS: &[OptionSpec] = &[
+    OptionSpec::new("events.num", "The table ends after this many events. 0 is no end.").default("0"),
+    OptionSpec::new("first-event.rate", "Events per second of event time.").default("10000"),
+    OptionSpec::new("next-event.rate", "Must equal `first-event.rate`."),
+    OptionSpec::new("rate.limited", "Whether events are emitted no faster than that rate.").default("false"),
+    OptionSpec::new("max-emit-speed", "`false` limits the rate too.").default("true"),
+    OptionSpec::new("keep-alive", "Only `false`."),
+    OptionSpec::new("person.proportion", "The weight of persons among the events.").default("1"),
+    OptionSpec::new("auction.proportion", "The weight of auctions.").default("3"),
+    OptionSpec::new("bid.proportion", "The weight of bids.").default("46"),
+    OptionSpec::new("person.avg-size", "The average bytes of a person.").default("200"),
+    OptionSpec::new("auction.avg-size", "The average bytes of an auction.").default("500"),
+    OptionSpec::new("bid.avg-size", "The average bytes of a bid.").default("100"),
+    OptionSpec::new("bid.hot-ratio.auctions", "All but one in N bids are for a hot auction.").default("2"),
+    OptionSpec::new("bid.hot-ratio.bidders", "All but one in N bids have a hot bidder.").default("4"),
+    OptionSpec::new("auction.hot-ratio.sellers", "All but one in N auctions have a hot seller.").default("4"),
+    OptionSpec::new("seed", "The seed of the random values. Flott's own.").default("0"),
+    OptionSpec::new(
+        "base-time",
+        "The first event's time, as epoch milliseconds or a timestamp. By default, when the scan first \
+         starts. Flott's own.",
+    ),
+    OptionSpec::new("scan.push-down", "`false` generates unread fields too. Flott's own.").default("true"),
+    OptionSpec::new("scan.parallelism", "Tasks that generate."),
+];
 
 pub struct Nexmark;
 
@@ -32,10 +58,14 @@ impl TableConnector for Nexmark {
         "nexmark"
     }
 
+    fn options(&self) -> Vec<&'static [OptionSpec]> {
+        vec![OPTIONS]
+    }
+
     fn scan(&self, table: &TableInfo) -> Result<Box<dyn Scan>> {
         check_metadata(table, &[])?;
         check_columns(&table.columns)?;
-        let options = Options::of(table);
+        let options = Options::declared(&table.options, self.options())?;
         let time = |text: &str| text.parse().ok().or_else(|| parse_timestamp(text, 3));
         let base_time_ms = options.parsed("base-time", "epoch milliseconds or a timestamp", time)?;
         let table = Table {
@@ -44,9 +74,8 @@ impl TableConnector for Nexmark {
             config: NexmarkConfig { base_time_ms: base_time_ms.unwrap_or(0), ..config(&options)? },
             base_time_ms,
             is_paced: options.flag("rate.limited")? | (options.boolean("max-emit-speed")? == Some(false)),
-            skips_fields: options.boolean("scan.push-down")?.unwrap_or(true),
+            skips_fields: options.flag("scan.push-down")?,
         };
-        options.finish()?;
         table.config.validate().map_err(|error| Error::from(error).with_kind(ErrorKind::Configuration))?;
         Ok(Box::new(table))
     }

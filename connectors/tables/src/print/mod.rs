@@ -8,8 +8,14 @@ use flott_types::connector::{Changelog, TableConnector, TableInfo, Write};
 use flott_types::text::write_integer;
 use flott_types::{Column, Type};
 
-use crate::options::{Node, Options, check_metadata};
+use crate::options::{Node, OptionSpec, Options, check_metadata};
 use flott_formats::columns::Cells;
+
+const OPTIONS: &[OptionSpec] = &[
+    OptionSpec::new("print-identifier", "Precedes each line."),
+    OptionSpec::new("standard-error", "Whether lines go to standard error.").default("false"),
+    OptionSpec::new("sink.parallelism", "Tasks that print."),
+];
 
 pub struct Print;
 
@@ -24,14 +30,17 @@ impl TableConnector for Print {
         "print"
     }
 
+    fn options(&self) -> Vec<&'static [OptionSpec]> {
+        vec![OPTIONS]
+    }
+
     fn write(&self, table: &TableInfo) -> Result<Box<dyn Write>> {
         check_metadata(table, &[])?;
-        let options = Options::of(table);
+        let options = Options::declared(&table.options, self.options())?;
         let node = Node::new(table, &options, "sink")?;
         let sink =
             flott_connectors::print::Print::display().prefix(options.text("print-identifier").unwrap_or(""));
         let sink = if options.flag("standard-error")? { sink.to_stderr() } else { sink };
-        options.finish()?;
         Ok(Box::new(Table { node, columns: table.columns.clone(), sink }))
     }
 }
