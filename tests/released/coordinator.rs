@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{FIRST, SECOND, copy, files, sample};
+use super::{FIRST, SECOND, THIRD, copy, files, sample, unpack};
 use crate::cluster_support::http_get;
 use crate::process::{Started, example, flott, flott_path, run};
 
@@ -33,7 +33,10 @@ impl Cluster {
     /// Starts the coordinator, on a copy of a version's sample.
     pub fn start(version: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        copy(&sample(version, "coordinator"), &folder.path().join("data"));
+        match version {
+            THIRD => unpack(&sample(version, "coordinator.tar.gz"), folder.path()),
+            _ => copy(&sample(version, "coordinator"), &folder.path().join("data")),
+        }
         let control_port = flott_ports::port();
         let mut cluster =
             Cluster { folder, control_port, address: String::new(), worker: None, coordinator: None };
@@ -56,11 +59,16 @@ impl Cluster {
         command
     }
 
-    fn start_worker(&mut self) {
+    fn start_worker(&mut self, version: &str) {
         let mut command = flott(&["worker", "-D", "worker.slots=2", "-D", "io.tmp.dirs=."]);
         command.args(["-D", &format!("coordinator.port={}", self.control_port)]);
         command.env("RELEASED_JOB", example("released_job")).current_dir(self.folder.path());
         command.env("RELEASED_SQL", flott_path().with_file_name("flott-sql"));
+        if version == THIRD {
+            let program = self.folder.path().join("program");
+            write_program_with_files(&program);
+            command.env("RELEASED_SQL", program).env("XDG_CACHE_HOME", self.folder.path());
+        }
         self.worker = Some(Started::new(&mut command));
     }
 
@@ -80,6 +88,19 @@ impl Cluster {
         stream.read_to_string(&mut answer).unwrap();
         answer
     }
+}
+
+/// Today's executable with the frozen files. Their offsets count from the start of the executable.
+fn write_program_with_files(path: &Path) {
+    let frozen = std::fs::read(sample(THIRD, "program-files.bin")).unwrap();
+    let (rest, mark) = frozen.split_last_chunk::<8>().unwrap();
+    let (rest, length) = rest.split_last_chunk().unwrap();
+    let (module, index) = rest.split_at(rest.len() - u64::from_le_bytes(*length) as usize);
+    let mut index: Value = serde_json::from_slice(index).unwrap();
+    index["lib"]["files"][0][1] = std::fs::copy(flott_path(), path).unwrap().into();
+    let index = index.to_string();
+    let tail = [module, index.as_bytes(), &(index.len() as u64).to_le_bytes(), mark].concat();
+    std::fs::File::options().append(true).open(path).unwrap().write_all(&tail).unwrap();
 }
 
 /// Waits until a server has written its address to the file `address` of a folder.
@@ -126,8 +147,15 @@ fn a_coordinator_takes_over_the_sql_jobs_of_the_second_version() {
     takes_over(SECOND, "division by zero");
 }
 
+#[test]
+fn a_job_of_the_third_version_goes_on_with_its_plan_its_files_and_its_checkpoint() {
+    let cluster = takes_over(THIRD, "division by zero");
+    let checkpoints = cluster.ask("GET", &format!("/jobs/{RUNNING}/checkpoints"));
+    assert!(checkpoints.contains("\"restored\":{"), "{checkpoints}");
+}
+
 /// `failure` is a part of what the second job has failed with.
-fn takes_over(version: &str, failure: &str) {
+fn takes_over(version: &str, failure: &str) -> Cluster {
     let mut cluster = Cluster::start(version);
     let before = jobs(&std::fs::read_to_string(sample(version, "jobs.json")).unwrap());
     let known = cluster.jobs();
@@ -146,7 +174,7 @@ fn takes_over(version: &str, failure: &str) {
     let has_completed = checkpoints.contains("\"completed\"") && !checkpoints.contains("\"completed\":0");
     assert!(has_completed, "{checkpoints}");
 
-    cluster.start_worker();
+    cluster.start_worker(version);
     let began = Instant::now();
     while cluster.jobs()[3]["state"] != "FINISHED" {
         assert!(began.elapsed() < DEADLINE, "{:?}", cluster.jobs());
@@ -154,6 +182,7 @@ fn takes_over(version: &str, failure: &str) {
     }
     let expected = [0, 1, 2].map(|third| (third, (1..=3000).filter(|n| n % 3 == third).sum::<u64>()));
     assert_eq!(sums(&cluster.folder.path().join("numbers")), expected);
+    cluster
 }
 
 #[test]

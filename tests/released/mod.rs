@@ -1,8 +1,9 @@
 //! What was promised with each release, under test: programs written against it compile, people's commands and requests are understood,
-//! and what was stored opens. `v1` and `v2` hold what those versions were like; nothing in them is ever changed.
+//! and what was stored opens. `v1`, `v2` and `v3` hold what those versions were like; nothing in them is ever changed.
 
 #[path = "v1/api/mod.rs"]
 mod api;
+mod capture;
 mod coordinator;
 mod messages;
 mod snapshots;
@@ -15,10 +16,16 @@ use std::path::{Path, PathBuf};
 
 const FIRST: &str = "v1";
 const SECOND: &str = "v2";
+const THIRD: &str = "v3";
 
 /// A file or folder of a version.
 fn sample(version: &str, name: &str) -> PathBuf {
     crate::process::root().join("tests/released").join(version).join(name)
+}
+
+fn unpack(archive: &Path, into: &Path) {
+    crate::process::run(std::process::Command::new("tar").arg("-xzf").arg(archive).current_dir(into))
+        .succeeded();
 }
 
 /// Copies a file, or a folder with all there is in it.

@@ -15,9 +15,9 @@ use crate::process::{Started, flott, run};
 /// How a job goes on. All snapshots were taken with RocksDB at parallelism 2.
 #[derive(Clone, Copy, Debug)]
 pub struct Way {
-    form: &'static str,
-    backend: &'static str,
-    parallelism: &'static str,
+    pub form: &'static str,
+    pub backend: &'static str,
+    pub parallelism: &'static str,
 }
 
 pub const WAYS: [Way; 3] = [
