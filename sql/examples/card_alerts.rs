@@ -1,7 +1,7 @@
 //! From SQL to a process function and back: a tiny payment followed by a large one is an alert, and alerts are
 //! counted for each hour.
 //!
-//! `cargo run -p flott-sql --example card_alerts`
+//! `cargo run -p flott-sql --example card_alerts [PAYMENTS_PER_SECOND]`
 
 use flott::prelude::*;
 use flott_sql::table::{Schema, TableEnvironment, Window, col, count_all};
@@ -15,7 +15,7 @@ const TABLES: &str = "
       paid AS TO_TIMESTAMP_LTZ(id * 1000, 3),
       WATERMARK FOR paid AS paid - INTERVAL '5' SECOND
     ) WITH (
-      'connector' = 'datagen', 'scan.parallelism' = '1', 'rows-per-second' = '1000000',
+      'connector' = 'datagen', 'scan.parallelism' = '1', 'rows-per-second' = 'RATE',
       'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '9999'
     );
     CREATE TEMPORARY TABLE report (hour_start TIMESTAMP(3), alerts BIGINT, cents BIGINT) WITH ('connector' = 'print')";
@@ -50,12 +50,12 @@ impl KeyedProcessFunction<i64, Payment, Payment> for Probing {
 
 #[cfg(not(test))]
 fn main() -> flott::Result<()> {
-    run(&flott::env()?).map(drop)
+    run(&flott::env()?, &std::env::args().nth(1).unwrap_or("1000000".into())).map(drop)
 }
 
-pub fn run(env: &StreamEnv) -> flott::Result<JobResult> {
+pub fn run(env: &StreamEnv, rate: &str) -> flott::Result<JobResult> {
     let tables = TableEnvironment::new(env)?;
-    tables.execute_sql(TABLES)?;
+    tables.execute_sql(&TABLES.replace("RATE", rate))?;
     // The column `paid` becomes the timestamp of each record.
     let payments =
         tables.sql_query("SELECT card, cents, paid FROM payments WHERE cents > 0 ORDER BY paid")?;

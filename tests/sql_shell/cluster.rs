@@ -92,6 +92,52 @@ fn a_job_keeps_its_state_through_a_kill_a_rescale_and_a_savepoint() {
 }
 
 #[test]
+fn a_list_of_50_000_ids_is_optimized_and_outlasts_a_failover_and_a_savepoint() {
+    let (cluster, folder) = (Cluster::start(1), tempfile::tempdir().unwrap());
+    let ids = format!("{} SELECT MD5(CAST(2 * n AS STRING)) FROM numbers", numbers(50_000));
+    let ids = run(&mut sql(&["-Dexecution.runtime-mode=batch", "--output", "csv", "-e", &ids])).succeeded();
+    let ids = Vec::from_iter(ids.lines().skip(1));
+    assert_eq!((ids.len(), ids[0].len()), (50_000, 32));
+    // Files take no updates, so the job runs only if the optimizer makes this an inner join.
+    let (tables, _) = JOB.split_once("INSERT INTO").unwrap();
+    let script = format!(
+        "{tables} INSERT INTO firsts SELECT n FROM (VALUES (0), (1), (2)) AS thirds (third)
+         LEFT JOIN (SELECT n, MOD(n, 3) AS rest, MD5(CAST(n AS STRING)) AS id FROM numbers) AS hashed ON third = rest
+         WHERE id IN ('{}')",
+        ids.join("', '")
+    );
+    fs::write(folder.path().join("job.sql"), script).unwrap();
+    let submit = |flags: &[&str]| {
+        let mut command =
+            sql(&["-m", &cluster.address, "-f", "job.sql", "-Dexecution.checkpointing.dir=checkpoints"]);
+        run(command.args(flags).current_dir(&folder)).succeeded();
+    };
+    let written = || contents(&folder.path().join("out"));
+    let advance = || {
+        let before = written().len();
+        cluster.until("no more rows are committed", |_| written().len() > before);
+    };
+    submit(&["-d", "-p", "1", "--var", "RATE=200"]);
+    advance();
+    let (job, executor) = (running(&cluster), cluster.executors()[0]);
+    kill(executor);
+    cluster.until("no new executor", |cluster| cluster.executors().iter().any(|other| *other != executor));
+    // The first rows may be those of the restored checkpoint.
+    advance();
+    advance();
+    let stopped = run(cluster.flott(&["stop", &job, "-p", "savepoints", "--json"]).current_dir(&folder));
+    let stopped: Value = serde_json::from_str(&stopped.succeeded()).unwrap();
+    submit(&["-p", "2", "--var", "RATE=1000000", "-s", stopped["savepoint"].as_str().unwrap()]);
+
+    let mut found = Vec::from_iter(written().lines().map(|line| line.parse::<u32>().unwrap()));
+    found.sort_unstable();
+    assert!(found.iter().copied().eq((2..50_000).step_by(2)), "{} rows", found.len());
+    let programs = http_get(&cluster.address, "/jars");
+    assert_eq!(programs.matches("\"uploaded\"").count(), 1, "{programs}");
+    cluster.stop();
+}
+
+#[test]
 fn the_prompt_submits_one_job_after_another() {
     let (cluster, folder) = (Cluster::start(1), tempfile::tempdir().unwrap());
     let out = folder.path().join("out");
@@ -111,8 +157,10 @@ fn the_prompt_submits_one_job_after_another() {
     let numbers = std::iter::successors(Some(1u64), |n| Some(n.wrapping_mul(6364136223846793005)));
     let noise = numbers.map(|n| char::from(b'(' + ((n >> 33) % 87) as u8)).filter(|one| *one != '\\');
     let long =
-        format!("CREATE TABLE t {options} AS SELECT '{}' AS s", String::from_iter(noise.take(125_000)));
-    assert!(run(&mut sql(&["-m", &cluster.address, "-e", &long])).failed_with(1).contains("accepts 120 KiB"));
+        format!("CREATE TABLE t {options} AS SELECT '{}' AS s", String::from_iter(noise.take(2_500_000)));
+    fs::write(folder.path().join("long.sql"), long).unwrap();
+    let refusal = run(sql(&["-m", &cluster.address, "-f", "long.sql"]).current_dir(&folder)).failed_with(1);
+    assert!(refusal.contains("accepts 2400 KiB"));
     cluster.stop();
 }
 

@@ -199,6 +199,7 @@ fn mistakes_are_refused_at_once_with_their_operation() {
 #[test]
 fn the_sorted_rows_of_the_example_are_not_late() {
     let result =
-        card_alerts::run(flott::env().unwrap().set_parallelism(1).set_auto_watermark_interval(1)).unwrap();
+        card_alerts::run(flott::env().unwrap().set_parallelism(1).set_auto_watermark_interval(1), "1000000")
+            .unwrap();
     assert!(result.vertices.iter().all(|vertex| vertex.late_records_dropped == 0));
 }

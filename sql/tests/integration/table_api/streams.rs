@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use flott::prelude::*;
 use flott::{Error, Result};
 use flott_sql::table::{ChangeRow, ChangelogMode, Schema, TableEnvironment, Window, col, count_all};
-use flott_sql::{RowKind, Type};
+use flott_sql::{RowKind, Type, functions};
 use serde::{Deserialize, Serialize};
 
 use super::{MINUTE, environment, numbers, rows, sorted};
@@ -213,6 +213,54 @@ fn a_job_goes_to_functions_and_back_in_batch_and_across_a_restore_with_more_task
     };
     assert_eq!(round_trips(&second, 1_000_000, count)?, wanted);
     assert!(seen.load(order) < ROWS);
+    Ok(())
+}
+
+/// A multi-way join is off by default, and its state fits no other plan.
+#[test]
+fn an_unchanged_query_restores_with_its_stored_plan_and_an_edited_one_does_not() -> Result<()> {
+    const QUERY: &str = "SELECT COUNT(*) AS pairs FROM t a JOIN t b ON a.n = b.n JOIN t c ON a.n = c.n
+        WHERE 1 / alive(a.n + b.n + c.n) = 1";
+    const PAIRS: &str = "CREATE TABLE o (pairs BIGINT) WITH ('connector' = 'blackhole')";
+    for way in ["stream", "collect", "insert"] {
+        let run = |tables: &TableEnvironment, rate, query: &str| -> Result<()> {
+            _ = numbers(tables, 2000, rate);
+            tables.execute_sql(PAIRS)?;
+            let table = tables.sql_query(query)?;
+            match way {
+                "stream" => {
+                    let changes = table.to_changelog_stream::<i64>()?.execute_and_collect("pairs")?;
+                    assert_eq!(changes.last().unwrap().row, 2000);
+                }
+                "collect" => {
+                    assert_eq!(table.execute()?.collect()?.rows.pop().unwrap().1, [Some("2000".to_string())])
+                }
+                _ => drop(table.execute_insert("o")?),
+            }
+            Ok(())
+        };
+        let (folder, first) = (tempfile::tempdir().unwrap(), environment("streaming", 1));
+        first.execute_sql(&format!(
+            "SET 'execution.checkpointing.interval' = '50 ms'; SET 'execution.checkpointing.dir' = '{}';
+             SET 'execution.checkpointing.externalized-checkpoint-retention' = 'RETAIN_ON_CANCELLATION';
+             SET 'restart-strategy.type' = 'none'; SET 'table.optimizer.multi-join.enabled' = 'true'",
+            folder.path().display()
+        ))?;
+        let path = folder.path().to_owned();
+        let alive = move |_: i32| i32::from(last_checkpoint(&path).is_none_or(|(last, _)| last < 4));
+        first.create_temporary_system_function("alive", functions::scalar(alive))?;
+        let error = run(&first, 20, QUERY).unwrap_err().to_string();
+        assert!(error.contains("division by zero"), "{error}");
+        let restore = |query: &str| {
+            let (tables, path) = (environment("streaming", 2), last_checkpoint(folder.path()).unwrap().1);
+            tables.set("execution.state-recovery.path", path.to_str().unwrap())?;
+            tables.create_temporary_system_function("alive", functions::scalar(|_: i32| 1_i32))?;
+            run(&tables, 1_000_000, query)
+        };
+        let error = restore(&QUERY.replace("= 1", "> 0")).unwrap_err().to_string();
+        assert!(error.contains("Join"), "{way}: {error}");
+        restore(QUERY).map_err(|error| error.at(way))?;
+    }
     Ok(())
 }
 
