@@ -62,6 +62,8 @@ way_archive() {
   # shellcheck disable=SC2064  # expand them now
   trap "bare scripts/stop-cluster.sh >/dev/null; '$hadoop' stop '$work/hadoop'" EXIT
 
+  python3 "$FLOTT_ROOT/scripts/lib/links.py" docs/manual
+  grep -q '^librocksdb-sys ' THIRD-PARTY-NOTICES.txt || fail "the archive lacks the notices"
   expect "$BEST_SELLER" bare bin/flott sql -f examples/best_sellers.sql
   expect "$BEST_SELLER" bare bin/flott-sql -f examples/best_sellers.sql
   expect "REST API at" bare scripts/start-cluster.sh -D "rest.port=$port" -D "coordinator.port=$((port + 1))" -D "coordinator.data-dir=$work/data"
@@ -97,7 +99,7 @@ way_package() {
   git clone --quiet "$repository" "$work/clone"
   cd "$work/clone"
   CARGO_TARGET_DIR=$work/target cargo package --quiet --locked --workspace --no-verify \
-    --exclude flott-benches --exclude flott-tests --exclude flott-connector-kit --exclude flott-ports --exclude flott-testing
+    --exclude=flott-{benches,tests,connector-kit,ports,testing,fuzz,simulation}
   mkdir "$work/packages"
   for archive in "$work"/target/package/*.crate; do tar -xzf "$archive" -C "$work/packages"; done
   for archive in "$work"/packages/*; do
