@@ -25,5 +25,5 @@ class Executable(BuildHookInterface):  # type: ignore[misc]
         build_data["shared_scripts"][executable] = "flott"
         build_data["extra_metadata"][str(root / "LICENSE")] = "LICENSE"
         notices = Path(self.folder.name) / "THIRD-PARTY-NOTICES.txt"
-        notices.write_bytes(subprocess.check_output([sys.executable, root / "scripts/lib/notices.py"]))
+        notices.write_bytes(subprocess.check_output([sys.executable, root / "scripts/lib/release/notices.py"]))
         build_data["extra_metadata"][str(notices)] = notices.name

@@ -18,5 +18,5 @@ if ! warnings=$(MDBOOK_LOG=warn "$mdbook" build --dest-dir "$manual" "$root/docs
   printf 'flott: mdBook cannot build the manual:\n%s\n' "$warnings" >&2
   exit 1
 fi
-python3 "$root/scripts/lib/links.py" "$manual"
+python3 "$root/scripts/lib/release/links.py" "$manual"
 echo "$manual/index.html"

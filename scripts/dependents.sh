@@ -62,7 +62,7 @@ way_archive() {
   # shellcheck disable=SC2064  # expand them now
   trap "bare scripts/stop-cluster.sh >/dev/null; '$hadoop' stop '$work/hadoop'" EXIT
 
-  python3 "$FLOTT_ROOT/scripts/lib/links.py" docs/manual
+  python3 "$FLOTT_ROOT/scripts/lib/release/links.py" docs/manual
   grep -q '^librocksdb-sys ' THIRD-PARTY-NOTICES.txt || fail "the archive lacks the notices"
   expect "$BEST_SELLER" bare bin/flott sql -f examples/best_sellers.sql
   expect "$BEST_SELLER" bare bin/flott-sql -f examples/best_sellers.sql

@@ -30,7 +30,7 @@ if [ -z "$only" ]; then
   say "the manual and the notices"
   command -v python3 >/dev/null || apt_install python3 || fail "python3 is missing; install it"
   scripts/book.sh "$top/docs" >/dev/null
-  python3 scripts/lib/notices.py >"$top/THIRD-PARTY-NOTICES.txt"
+  python3 scripts/lib/release/notices.py >"$top/THIRD-PARTY-NOTICES.txt"
 fi
 
 say "building (slow the first time; kept in $CARGO_TARGET_DIR)"

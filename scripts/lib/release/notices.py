@@ -9,7 +9,7 @@ from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 NOTICE = re.compile(r"(?i)((un)?licen[cs]e|copying|copyright|notice)(?!.*\.rs$)")
 # Parts of crates that are not compiled in, and the GPL of libraries that also offer a permissive licence.
 UNUSED = re.compile(r"(^|/)(assets|contrib|examples|programs|snappy|tests)/|GPL|^(rocksdb|zstd)/COPYING$")
