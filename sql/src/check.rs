@@ -1,22 +1,22 @@
 //! `flott sql --check`: all that would stop some scripts, found without running them.
 //!
-//! A [`Rehearsal`] is a session whose catalogs and connectors touch nothing outside. It plans each job instead of running
+//! A [`DryRun`] is a session whose catalogs and connectors touch nothing outside. It plans each job instead of running
 //! it, and puts a stand-in in the place of each object that has an error.
 
 mod catalogs;
 mod connectors;
 mod definitions;
+mod dry_run;
 mod excerpts;
 mod finding;
-mod rehearsal;
 mod report;
 
 use std::collections::BTreeMap;
 
 use flott_schema::{ErrorCode, Result};
 
+use self::dry_run::DryRun;
 use self::finding::{Finding, Kind};
-use self::rehearsal::Rehearsal;
 pub use self::report::Report;
 use crate::session::Session;
 
@@ -41,14 +41,14 @@ fn unknown_names(findings: &[Finding]) -> usize {
 }
 
 impl Check<'_> {
-    fn start(&self) -> Result<(Rehearsal, Vec<Finding>, usize)> {
-        let mut rehearsal = Rehearsal::new((self.session)()?);
+    fn start(&self) -> Result<(DryRun, Vec<Finding>, usize)> {
+        let mut dry_run = DryRun::new((self.session)()?);
         let (mut findings, mut statements) = (Vec::new(), 0);
         for script in self.common {
-            statements += rehearsal.script(script, self.variables, false);
-            findings.extend(rehearsal.findings());
+            statements += dry_run.script(script, self.variables, false);
+            findings.extend(dry_run.findings());
         }
-        Ok((rehearsal, findings, statements))
+        Ok((dry_run, findings, statements))
     }
 
     pub fn run(&self) -> Result<Report> {
@@ -56,17 +56,17 @@ impl Check<'_> {
         if self.files.is_empty() {
             findings.extend(together.unused_tables());
         }
-        let mut rehearsed = 0;
+        let mut replayed = 0;
         for (at, file) in self.files.iter().enumerate() {
             let mut alone = self.start()?.0;
             statements += alone.script(file, self.variables, true);
             let mut own = alone.findings();
             if at > 0 && unknown_names(&own) > 0 {
-                for earlier in &self.files[rehearsed..=at] {
+                for earlier in &self.files[replayed..=at] {
                     together.findings();
                     together.script(earlier, self.variables, true);
                 }
-                rehearsed = at + 1;
+                replayed = at + 1;
                 let continued = together.findings();
                 if unknown_names(&continued) < unknown_names(&own) {
                     let text = "this file was checked as a sequel to those before it; run it with -i or -f for those";

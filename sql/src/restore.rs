@@ -8,7 +8,7 @@ use flott::internal::state::{self, RestorePlan};
 use flott::internal::storage::{Storage, lists, manifest};
 use flott_dataflow::declared::{DeclaredOperator, states_of};
 use flott_planner::{
-    Fate, Plan, PlannerSettings, SIGNATURE_LIST, Saved, Signature, Snapshot, StoredPlan, Verdict,
+    Plan, PlannerSettings, RestoreOutcome, SIGNATURE_LIST, Saved, Signature, Snapshot, StoredPlan, Verdict,
 };
 use flott_schema::config::options::RECOVERY_IGNORE_UNCLAIMED;
 use flott_schema::snapshot::{MANIFEST_FILE, Manifest};
@@ -58,23 +58,25 @@ fn read(folder: &Storage, manifest: &Manifest, may_drop: bool) -> Result<Snapsho
 fn judge(declared: &DeclaredOperator, snapshot: &Snapshot) -> Option<Verdict> {
     let (uid, saved) = (&declared.operator.uid, snapshot.operators.get(&declared.operator.uid));
     let layout = declared.lists.iter().find(|list| list.name == SIGNATURE_LIST).map(|list| &list.item_type);
-    let (fate, reason) = match (saved.and_then(|saved| saved.signature.as_ref()), layout) {
+    let (outcome, reason) = match (saved.and_then(|saved| saved.signature.as_ref()), layout) {
         (Some((stored, _)), Some(layout)) if stored != layout => {
             let remedy = match uid.ends_with("/repair") {
                 true => "SET 'table.exec.source.cdc-whole-rows' = 'true' and drop the state",
                 false => "start without the snapshot",
             };
             let change = format!("its state is of {stored}, but the query needs {layout}");
-            (Fate::Refused, format!("{change}; run the original query, or {remedy}"))
+            (RestoreOutcome::Refused, format!("{change}; run the original query, or {remedy}"))
         }
         _ if uid.ends_with(" watermarks") => return None,
-        _ if saved.is_some_and(|saved| saved.has_state) => (Fate::Kept, String::new()),
+        _ if saved.is_some_and(|saved| saved.has_state) => (RestoreOutcome::Kept, String::new()),
         _ if saved.is_some() => return None,
-        _ if declared.has_enumerator => (Fate::Empty, "it is read from where its options say".into()),
-        _ if !declared.tables.is_empty() => (Fate::Empty, String::new()),
+        _ if declared.has_enumerator => {
+            (RestoreOutcome::Empty, "it is read from where its options say".into())
+        }
+        _ if !declared.tables.is_empty() => (RestoreOutcome::Empty, String::new()),
         _ => return None,
     };
-    Some(Verdict { uid: uid.clone(), operator: declared.operator.name.clone(), fate, reason })
+    Some(Verdict { uid: uid.clone(), operator: declared.operator.name.clone(), outcome, reason })
 }
 
 impl Restore {
@@ -138,9 +140,10 @@ impl Restore {
 
     /// Less is better.
     fn losses(&self) -> [usize; 3] {
-        let count = |fate| self.verdicts.iter().filter(|one| one.fate == fate).count();
-        let mixed = self.verdicts.iter().filter(|one| one.fate == Fate::Kept && !one.reason.is_empty());
-        [count(Fate::Refused), count(Fate::Dropped), mixed.count()]
+        let count = |outcome| self.verdicts.iter().filter(|one| one.outcome == outcome).count();
+        let mixed =
+            self.verdicts.iter().filter(|one| one.outcome == RestoreOutcome::Kept && !one.reason.is_empty());
+        [count(RestoreOutcome::Refused), count(RestoreOutcome::Dropped), mixed.count()]
     }
 
     /// Adds what only the job's operators tell, and what the engine will refuse.
@@ -152,28 +155,30 @@ impl Restore {
                 verdicts.extend(judge(operator, snapshot));
             }
         }
-        self.is_changed = verdicts.iter().any(|one| one.fate == Fate::Refused);
+        self.is_changed = verdicts.iter().any(|one| one.outcome == RestoreOutcome::Refused);
         uids::adopt(&mut manifest, program.operators());
         let checked = RestorePlan::of(&manifest, &program.graph, &declared, snapshot.may_drop);
         for state::OperatorPlan { uid, name, states, .. } in checked.operators {
             let known = verdicts.iter().position(|one| one.uid == uid);
             // Lists have a size, and operators read them without declaring them.
-            let dropped = states.iter().find(|one| one.fate == state::Fate::Dropped && one.bytes.is_none());
-            let refused = states.iter().find(|one| one.fate == state::Fate::Refused);
+            let dropped = states
+                .iter()
+                .find(|one| one.outcome == state::RestoreOutcome::Dropped && one.bytes.is_none());
+            let refused = states.iter().find(|one| one.outcome == state::RestoreOutcome::Refused);
             if declared.iter().all(|one| one.operator.uid != uid) {
                 verdicts.extend(known.is_none().then(|| Verdict::unclaimed(&uid, name, snapshot.may_drop)));
             } else if let Some(lost) = refused.or(dropped)
-                && known.is_none_or(|at| verdicts[at].fate != Fate::Refused)
+                && known.is_none_or(|at| verdicts[at].outcome != RestoreOutcome::Refused)
             {
                 let operator = known.map_or(name, |at| verdicts.remove(at).operator);
-                let (fate, why) = match refused {
-                    Some(refused) => (Fate::Refused, refused.details.join("; ")),
-                    None => (Fate::Dropped, "the operator has no such state any more".into()),
+                let (outcome, why) = match refused {
+                    Some(refused) => (RestoreOutcome::Refused, refused.details.join("; ")),
+                    None => (RestoreOutcome::Dropped, "the operator has no such state any more".into()),
                 };
                 verdicts.push(Verdict {
                     uid,
                     operator,
-                    fate,
+                    outcome,
                     reason: format!("state '{}': {why}", lost.name),
                 });
             }
@@ -181,7 +186,7 @@ impl Restore {
         let obstacle = |reason| Verdict {
             uid: String::new(),
             operator: "the snapshot".into(),
-            fate: Fate::Refused,
+            outcome: RestoreOutcome::Refused,
             reason,
         };
         verdicts.extend(checked.obstacles.into_iter().map(obstacle));
@@ -190,7 +195,7 @@ impl Restore {
 
     /// The plan and what the user should know, unless the job cannot start.
     pub fn accepted(self, path: &str, settings: &mut Resolved) -> Result<(Plan, Vec<String>)> {
-        let refused = self.verdicts.iter().filter(|one| one.fate == Fate::Refused);
+        let refused = self.verdicts.iter().filter(|one| one.outcome == RestoreOutcome::Refused);
         let refused: Vec<_> =
             refused.take(REFUSALS_MAX).map(|one| format!("{}: {}", one.operator, one.reason)).collect();
         if !refused.is_empty() {
@@ -204,20 +209,20 @@ impl Restore {
                 refused.join(". ")
             )).with_code(ErrorCode::IncompatibleState));
         }
-        if self.verdicts.iter().any(|one| one.fate == Fate::Dropped) {
+        if self.verdicts.iter().any(|one| one.outcome == RestoreOutcome::Dropped) {
             // Each state that this lets the engine drop has been judged.
             settings.engine.set_option(&RECOVERY_IGNORE_UNCLAIMED, true)?;
         }
         let notable = self.verdicts.iter().filter(|one| !one.reason.is_empty());
         let warnings =
-            notable.map(|one| format!("{}: {}: {}", word(one.fate), one.operator, one.reason)).collect();
+            notable.map(|one| format!("{}: {}: {}", word(one.outcome), one.operator, one.reason)).collect();
         Ok((self.plan, warnings))
     }
 
     pub fn explain(&self) -> String {
         let mut text = format!("plan: {}\n", self.origin);
-        for Verdict { uid, operator, fate, reason } in &self.verdicts {
-            _ = write!(text, "{:<13} {operator}", word(*fate));
+        for Verdict { uid, operator, outcome, reason } in &self.verdicts {
+            _ = write!(text, "{:<13} {operator}", word(*outcome));
             if !uid.is_empty() {
                 _ = write!(text, " uid=[{uid}]");
             }
@@ -231,11 +236,11 @@ impl Restore {
     }
 }
 
-fn word(fate: Fate) -> &'static str {
-    match fate {
-        Fate::Kept => "kept",
-        Fate::Empty => "starts empty",
-        Fate::Dropped => "dropped",
-        Fate::Refused => "refused",
+fn word(outcome: RestoreOutcome) -> &'static str {
+    match outcome {
+        RestoreOutcome::Kept => "kept",
+        RestoreOutcome::Empty => "starts empty",
+        RestoreOutcome::Dropped => "dropped",
+        RestoreOutcome::Refused => "refused",
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::table::{Table, bytes};
-use crate::internal::state::{Fate, OperatorPlan, RestorePlan};
+use crate::internal::state::{OperatorPlan, RestoreOutcome, RestorePlan};
 use crate::{Error, PlannedRestore, Result};
 
 /// Prints the plans that a program recorded as one JSON line per job. Returns true if any job would be
@@ -78,7 +78,7 @@ fn of_operator(operator: &OperatorPlan) -> String {
         let more = types.into_iter().skip(1);
         more.for_each(|line| table.row([String::new(), String::new(), String::new(), line, String::new()]));
         // The full reasons are printed below the operator table.
-        if state.fate != Fate::Refused {
+        if state.fate != RestoreOutcome::Refused {
             let details = state.details.iter().cloned();
             details.for_each(|line| {
                 table.row([String::new(), String::new(), String::new(), line, String::new()])

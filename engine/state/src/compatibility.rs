@@ -23,7 +23,7 @@ use crate::evolution;
 /// The outcome of restoring a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Fate {
+pub enum RestoreOutcome {
     /// Restored unchanged.
     Kept,
     /// Restored, with values converted to another type.
@@ -38,16 +38,16 @@ pub enum Fate {
     Undecided,
 }
 
-impl Fate {
+impl RestoreOutcome {
     /// The display name.
     pub fn word(self) -> &'static str {
         match self {
-            Fate::Kept => "kept",
-            Fate::Migrated => "migrated",
-            Fate::Dropped => "dropped",
-            Fate::New => "new",
-            Fate::Refused => "refused",
-            Fate::Undecided => "undecided",
+            RestoreOutcome::Kept => "kept",
+            RestoreOutcome::Migrated => "migrated",
+            RestoreOutcome::Dropped => "dropped",
+            RestoreOutcome::New => "new",
+            RestoreOutcome::Refused => "refused",
+            RestoreOutcome::Undecided => "undecided",
         }
     }
 }
@@ -67,7 +67,7 @@ pub struct StatePlan {
     pub type_now: Option<String>,
     /// Size in the snapshot, if tracked per state; table rows are counted per operator.
     pub bytes: Option<u64>,
-    pub fate: Fate,
+    pub fate: RestoreOutcome,
     /// The changes with their paths in the type, or why the state is refused or undecided.
     pub details: Vec<String>,
 }
@@ -140,7 +140,7 @@ impl RestorePlan {
     /// Why the job cannot restore the snapshot, each reason with its location; empty if it can.
     pub fn refusals(&self) -> Vec<String> {
         let of_states = self.operators.iter().flat_map(|operator| {
-            let refused = operator.states.iter().filter(|state| state.fate == Fate::Refused);
+            let refused = operator.states.iter().filter(|state| state.fate == RestoreOutcome::Refused);
             refused.map(|state| {
                 let OperatorPlan { uid, name, .. } = operator;
                 format!(
@@ -193,8 +193,8 @@ impl<'m> Stored<'m> {
         self.states.iter().find_map(|state| state.enumerator.as_ref()).map(|bytes| bytes.len() as u64)
     }
 
-    /// Assigns the same fate to all of the operator's states.
-    fn all(&self, fate: Fate, details: &[String]) -> Vec<StatePlan> {
+    /// Assigns the same outcome to all of the operator's states.
+    fn all(&self, fate: RestoreOutcome, details: &[String]) -> Vec<StatePlan> {
         let plan = |name: &str, kind: String, stored_type: Option<String>, bytes| StatePlan {
             name: name.into(),
             kind,
@@ -251,7 +251,7 @@ fn list_kind(mode: ListMode) -> &'static str {
 fn of_nobody(stored: &Stored<'_>, known: &[&str], ignore_unclaimed: bool) -> OperatorPlan {
     let ManifestOperator { uid, name, .. } = stored.operator;
     let states = match ignore_unclaimed {
-        true => stored.all(Fate::Dropped, &[]),
+        true => stored.all(RestoreOutcome::Dropped, &[]),
         false => {
             let hint = nearest(uid, known.iter().copied());
             let hint = hint.map_or_else(String::new, |near| format!(", the nearest is '{near}'"));
@@ -259,7 +259,7 @@ fn of_nobody(stored: &Stored<'_>, known: &[&str], ignore_unclaimed: bool) -> Ope
                 "the job has no operator with this uid{hint}; give its successor the uid '{uid}', or drop the state with \
                  --allow-non-restored-state"
             );
-            stored.all(Fate::Refused, &[reason])
+            stored.all(RestoreOutcome::Refused, &[reason])
         }
     };
     OperatorPlan { uid: uid.clone(), name: name.clone(), keyed_bytes: stored.keyed_bytes(), states }
@@ -297,7 +297,7 @@ fn of_operator(
             "keyed state is divided into {saved} key groups, and the job has {now} there; set the max parallelism to {saved}"
         );
         for state in states.iter_mut().filter(|state| tables.contains_key(state.name.as_str())) {
-            state.fate = Fate::Refused;
+            state.fate = RestoreOutcome::Refused;
             state.details.insert(0, reason.clone());
         }
     }
@@ -328,7 +328,7 @@ fn of_operator(
         stored_type: None,
         type_now: known(&own.item_type),
         bytes: None,
-        fate: Fate::New,
+        fate: RestoreOutcome::New,
         details: Vec::new(),
     }));
     if let Some(bytes) = stored.as_ref().and_then(Stored::enumerator_bytes) {
@@ -338,7 +338,7 @@ fn of_operator(
             stored_type: None,
             type_now: None,
             bytes: Some(bytes),
-            fate: if declared.has_enumerator { Fate::Kept } else { Fate::Dropped },
+            fate: if declared.has_enumerator { RestoreOutcome::Kept } else { RestoreOutcome::Dropped },
             details: Vec::new(),
         });
     }
@@ -350,35 +350,38 @@ fn of_operator(
     }
 }
 
-/// Decides the fate of states that an operator has not registered.
+/// Decides the outcome of states that an operator has not registered.
 struct Unclaimed<'a> {
     declared: &'a DeclaredOperator,
     ignore_unclaimed: bool,
 }
 
 impl Unclaimed<'_> {
-    fn undecided(&self) -> Option<(Fate, Vec<String>)> {
+    fn undecided(&self) -> Option<(RestoreOutcome, Vec<String>)> {
         let reason = self.declared.unknown.as_ref()?;
-        Some((Fate::Undecided, vec![format!("decided when the task opens; here it does not: {reason}")]))
+        Some((
+            RestoreOutcome::Undecided,
+            vec![format!("decided when the task opens; here it does not: {reason}")],
+        ))
     }
 
-    fn table(&self, name: &str) -> (Fate, Vec<String>) {
+    fn table(&self, name: &str) -> (RestoreOutcome, Vec<String>) {
         self.undecided().unwrap_or_else(|| {
             if self.ignore_unclaimed {
-                return (Fate::Dropped, Vec::new());
+                return (RestoreOutcome::Dropped, Vec::new());
             }
             let known = nearest(name, self.declared.tables.iter().map(|table| table.name.as_str()));
             let hint = known.map_or_else(String::new, |name| format!(" (it has a '{name}')"));
             let reason = format!(
                 "the operator registers no state of that name{hint}; register it, or drop it with --allow-non-restored-state"
             );
-            (Fate::Refused, vec![reason])
+            (RestoreOutcome::Refused, vec![reason])
         })
     }
 
     /// An unclaimed list is dropped silently, as in Flink.
-    fn list(&self) -> (Fate, Vec<String>) {
-        self.undecided().unwrap_or((Fate::Dropped, Vec::new()))
+    fn list(&self) -> (RestoreOutcome, Vec<String>) {
+        self.undecided().unwrap_or((RestoreOutcome::Dropped, Vec::new()))
     }
 }
 
@@ -392,18 +395,18 @@ fn of_table(own: &TableSpec, stored: Option<&TableSnapshot>) -> StatePlan {
         fate,
         details,
     };
-    let Some(stored) = stored else { return plan(Fate::New, Vec::new()) };
+    let Some(stored) = stored else { return plan(RestoreOutcome::New, Vec::new()) };
     let keys = compared(&stored.key_type, &own.key_type);
     match keys.0 {
-        Fate::Kept => {}
+        RestoreOutcome::Kept => {}
         // The key encoding may be the same, if only names or widths differ.
-        Fate::Migrated if is_same(&stored.key_type, &own.key_type) => {}
+        RestoreOutcome::Migrated if is_same(&stored.key_type, &own.key_type) => {}
         _ => {
             let reason = format!(
                 "keys were of type {}, and the type of keys cannot change: give the state another name",
                 stored.key_type
             );
-            return plan(Fate::Refused, vec![reason]);
+            return plan(RestoreOutcome::Refused, vec![reason]);
         }
     }
     let (fate, details) = compared(&stored.value_type, &own.value_type);
@@ -415,15 +418,15 @@ fn is_same(stored: &str, now: &str) -> bool {
     evolution::plan(stored, now).is_ok_and(|plan| plan.is_none())
 }
 
-fn compared(stored: &str, now: &str) -> (Fate, Vec<String>) {
+fn compared(stored: &str, now: &str) -> (RestoreOutcome, Vec<String>) {
     if stored.is_empty() || now.is_empty() || stored == now {
-        return (Fate::Kept, Vec::new());
+        return (RestoreOutcome::Kept, Vec::new());
     }
     match evolution::plan(stored, now) {
-        Err(error) => (Fate::Refused, vec![error.to_string()]),
+        Err(error) => (RestoreOutcome::Refused, vec![error.to_string()]),
         Ok(plan) => match evolution::changes(stored, now) {
-            changes if changes.is_empty() && plan.is_none() => (Fate::Kept, changes),
-            changes => (Fate::Migrated, changes),
+            changes if changes.is_empty() && plan.is_none() => (RestoreOutcome::Kept, changes),
+            changes => (RestoreOutcome::Migrated, changes),
         },
     }
 }

@@ -44,10 +44,14 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-pub use compatibility::{Fate, OperatorPlan, RestorePlan, StatePlan, check_in_flight};
+pub use compatibility::{OperatorPlan, RestoreOutcome, RestorePlan, StatePlan, check_in_flight};
 pub use options::{Backend, StateOptions, TaskIdentity};
 pub use restored::{check_operators, enumerator_state};
 pub use service::StateService;
 pub use show::each_row;
 pub use snapshot::{ChannelFrames, Done, SnapshotTarget, TaskExtras};
 pub use task::{FetchedTask, TaskBackend};
+
+/// The former name of [`RestoreOutcome`].
+#[deprecated = "use `RestoreOutcome`"]
+pub type Fate = RestoreOutcome;

@@ -45,30 +45,30 @@ pub struct FirstWins {
 
 /// The state of a key.
 #[derive(Default)]
-struct Rivals {
+struct Candidates {
     /// Since when different rows are live, if that is refused.
     since_ms: Option<i64>,
     /// The identity of the first row, if the last change retracted it.
     vacated: Option<Vec<u8>>,
-    /// The first row, unless its place is vacated. It lives as long as the key, so that time gives no rival its place.
+    /// The first row, unless its place is vacated. It lives as long as the key, so that time gives no candidate its place.
     first: Option<Vec<u8>>,
     /// The list of the others.
     rest: Vec<u8>,
 }
 
-impl Rivals {
+impl Candidates {
     fn read(mut value: &[u8]) -> Self {
         if value.is_empty() {
-            return Rivals::default();
+            return Candidates::default();
         }
         let since_ms = (!take_null(&mut value)).then(|| take_int(&mut value));
         let vacated = (!take_null(&mut value)).then(|| take_bytes(&mut value).to_vec());
         let first = vacated.is_none().then(|| entries(value).next()).flatten();
         let rest = value[first.as_ref().map_or(0, |first| first.place.end)..].to_vec();
-        Rivals { since_ms, vacated, first: first.map(|first| first.item.to_vec()), rest }
+        Candidates { since_ms, vacated, first: first.map(|first| first.item.to_vec()), rest }
     }
 
-    /// Removes the rivals that have expired.
+    /// Removes the candidates that have expired.
     fn refresh(&mut self, pages: &mut Pages, group: u16) -> Result<bool> {
         Ok(pages.refresh(group, &self.rest)?.map(|rest| self.rest = rest).is_some())
     }
@@ -136,7 +136,7 @@ impl Rivals {
 struct Choosing {
     ctx: OperatorContext,
     spec: FirstWins,
-    rivals: RecordTable,
+    candidates: RecordTable,
     pages: Pages,
     expires: bool,
     /// At the start of each conflict.
@@ -157,7 +157,7 @@ impl Spec for FirstWins {
         Ok(Box::new(Choosing {
             ctx: ctx.clone(),
             spec: self.clone(),
-            rivals: RecordTable::open(ctx, "rows", &budget.expiring(ttl.of(0)))?,
+            candidates: RecordTable::open(ctx, "rows", &budget.expiring(ttl.of(0)))?,
             pages: Pages::open(ctx, "rows", &budget, ttl.of(0), Some(Identity::whole(0)))?,
             expires: ttl.of(0).is_some(),
             starts: Deadlines::open(ctx, "rows")?,
@@ -171,7 +171,7 @@ impl Choosing {
     fn refuse(&self, slot: u32) -> Result<()> {
         let Some(Refusal { table, show_key, .. }) = &self.spec.refusal else { return Ok(()) };
         let mut key = Output::new(&self.spec.output[..self.spec.keys]);
-        key.push(RowKind::Insert, &[self.rivals.get(slot).1]);
+        key.push(RowKind::Insert, &[self.candidates.get(slot).1]);
         let show_key =
             show_key.as_ref().ok_or_else(|| Error::internal("a conflict has no way to show its key"))?;
         let shown = show_key.run(&ChangeBatch::new(1, key.finish()?)?, 0)?;
@@ -184,23 +184,23 @@ impl Choosing {
 
     /// A step of refusing the conflicts that started up to a time and still last.
     fn check(&mut self, until_ms: i64) -> Result<bool> {
-        if !self.starts.load_due(&mut self.rivals, until_ms)? {
+        if !self.starts.load_due(&mut self.candidates, until_ms)? {
             return Ok(false);
         }
         self.pages.begin()?;
-        for slot in self.rivals.slots() {
-            let (group, _, value) = self.rivals.get(slot);
-            let mut rivals = Rivals::read(value);
-            if rivals.since_ms.is_none_or(|ms| ms > until_ms) {
+        for slot in self.candidates.slots() {
+            let (group, _, value) = self.candidates.get(slot);
+            let mut candidates = Candidates::read(value);
+            if candidates.since_ms.is_none_or(|ms| ms > until_ms) {
                 continue;
             }
-            // The rival may have expired.
-            rivals.refresh(&mut self.pages, group)?;
-            if !rivals.agree(&mut self.pages)? {
+            // The candidate may have expired.
+            candidates.refresh(&mut self.pages, group)?;
+            if !candidates.agree(&mut self.pages)? {
                 self.refuse(slot)?;
             }
-            rivals.since_ms = None;
-            rivals.write(self.rivals.value_mut(slot));
+            candidates.since_ms = None;
+            candidates.write(self.candidates.value_mut(slot));
         }
         Ok(true)
     }
@@ -209,49 +209,51 @@ impl Choosing {
 impl Stateful for Choosing {
     fn process(&mut self, _input: usize, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let FirstWins { keys, retracts, with_before, .. } = self.spec;
-        let slots = Keys::of(&batch, keys, &self.ctx)?.slots(&mut self.rivals)?;
-        self.rivals.fetch()?;
+        let slots = Keys::of(&batch, keys, &self.ctx)?.slots(&mut self.candidates)?;
+        self.candidates.fetch()?;
         self.pages.begin()?;
-        let (rows, values) =
-            (RowsByKey::new(&slots, self.rivals.slots().len()), Encoder::of_values(&batch.columns()[keys..]));
+        let (rows, values) = (
+            RowsByKey::new(&slots, self.candidates.slots().len()),
+            Encoder::of_values(&batch.columns()[keys..]),
+        );
         let identities =
             Encoder::of_keys(self.spec.identity.iter().flatten().map(|at| &batch.columns()[*at]));
         let (now_ms, mut buffer, mut identity) = (self.ctx.task.now_ms(), Vec::new(), Vec::new());
-        for slot in self.rivals.slots() {
-            let (group, key, value) = self.rivals.get(slot);
-            let mut rivals = Rivals::read(value);
-            let has_changed = rivals.refresh(&mut self.pages, group)?;
-            let mut old = rivals.winner(&mut self.pages)?.map(<[u8]>::to_vec);
+        for slot in self.candidates.slots() {
+            let (group, key, value) = self.candidates.get(slot);
+            let mut candidates = Candidates::read(value);
+            let has_changed = candidates.refresh(&mut self.pages, group)?;
+            let mut old = candidates.winner(&mut self.pages)?.map(<[u8]>::to_vec);
             for (at, row) in rows.of(slot).iter().map(|row| *row as usize).enumerate() {
                 let (kind, value) = (batch.kinds().get(row), values.row(row, &mut buffer));
                 // The sink still has a row that has expired here.
                 if self.expires && at == 0 && !is_added(kind) && old.is_none() {
                     old = Some(value.to_vec());
                 }
-                if retracts || rivals.first.is_none() {
+                if retracts || candidates.first.is_none() {
                     let is_known = self.spec.identity.is_some()
                         || matches!(kind, RowKind::UpdateBefore | RowKind::UpdateAfter);
                     let identity = is_known.then_some(identities.row(row, &mut identity));
-                    rivals.change(&mut self.pages, group, value, is_added(kind), identity)?;
-                } else if rivals.winner(&mut self.pages)? != Some(value) {
+                    candidates.change(&mut self.pages, group, value, is_added(kind), identity)?;
+                } else if candidates.winner(&mut self.pages)? != Some(value) {
                     self.refuse(slot)?;
                 }
             }
-            if self.spec.refusal.is_none() || rivals.agree(&mut self.pages)? {
-                rivals.since_ms = None;
-            } else if rivals.since_ms.is_none() {
-                rivals.since_ms = Some(now_ms);
-                self.starts.set(&self.rivals, slot, now_ms)?;
+            if self.spec.refusal.is_none() || candidates.agree(&mut self.pages)? {
+                candidates.since_ms = None;
+            } else if candidates.since_ms.is_none() {
+                candidates.since_ms = Some(now_ms);
+                self.starts.set(&self.candidates, slot, now_ms)?;
             }
             self.output.change(
                 [key, &[]],
                 old.as_deref(),
-                rivals.winner(&mut self.pages)?,
+                candidates.winner(&mut self.pages)?,
                 with_before,
                 out,
             )?;
             if retracts || has_changed || old.is_none() {
-                rivals.write(self.rivals.value_mut(slot));
+                candidates.write(self.candidates.value_mut(slot));
             }
         }
         self.output.flush(out)
@@ -278,7 +280,7 @@ impl Stateful for Choosing {
     }
 
     fn freeze(&mut self) -> Result<()> {
-        self.rivals.freeze()?;
+        self.candidates.freeze()?;
         self.pages.freeze()?;
         self.starts.freeze()
     }

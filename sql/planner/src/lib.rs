@@ -23,6 +23,6 @@ pub use bound::{Bound, Outline, STEP};
 pub use catalog::{Catalog, Object, Planner};
 pub use flott_expr::function_of_class;
 pub use flott_table::stateful::{LIST as SIGNATURE_LIST, Signature};
-pub use physical::{Fate, Plan, Saved, Snapshot, StoredPlan, Verdict};
+pub use physical::{Plan, RestoreOutcome, Saved, Snapshot, StoredPlan, Verdict};
 pub use settings::PlannerSettings;
 pub use table::Outlet;

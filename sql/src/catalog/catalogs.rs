@@ -35,7 +35,7 @@ pub struct Catalogs {
     pub temporary: Arc<dyn Store>,
     pub functions: Registry,
     /// Set for `--check`, which changes no file and asks no server.
-    pub rehearsal: Option<Opener>,
+    pub dry_run: Option<Opener>,
     /// A catalog of the catalog store is opened at its first use.
     opened: RefCell<BTreeMap<String, Opened>>,
     /// The settings `table.catalog-store.*`.
@@ -52,7 +52,7 @@ impl Default for Catalogs {
             sources: Arc::default(),
             temporary: Arc::new(Memory::default()),
             functions: Registry::default(),
-            rehearsal: None,
+            dry_run: None,
             saving: BTreeMap::new(),
         }
     }
@@ -93,7 +93,7 @@ impl Catalogs {
     fn saved(&self) -> Result<Option<Files>> {
         match (self.saving.get(SAVED_KIND).map(String::as_str), self.saving.get(SAVED_PATH)) {
             (None | Some("generic_in_memory"), _) => Ok(None),
-            (Some("file"), Some(path)) if self.rehearsal.is_some() && !super::is_folder(path) => Ok(None),
+            (Some("file"), Some(path)) if self.dry_run.is_some() && !super::is_folder(path) => Ok(None),
             (Some("file"), Some(path)) => Files::open(SAVED_PATH, path, None).map(Some),
             (Some("file"), None) => {
                 Err(Error::configuration(format!("{SAVED_KIND} is 'file': SET '{SAVED_PATH}'")))
@@ -103,7 +103,7 @@ impl Catalogs {
     }
 
     fn writable(&self) -> Result<Option<Files>> {
-        Ok(self.saved()?.filter(|_| self.rehearsal.is_none()))
+        Ok(self.saved()?.filter(|_| self.dry_run.is_none()))
     }
 
     /// Keeps other shells from changing the catalog store.
@@ -130,7 +130,7 @@ impl Catalogs {
     }
 
     fn open(&self, name: &str, properties: Properties) -> Result<Opened> {
-        if let Some(open) = self.rehearsal {
+        if let Some(open) = self.dry_run {
             return open(self, properties, self.opened.borrow().get(name));
         }
         Opened::new(name, properties, self.opened.borrow().get(name), &self.connectors, &self.sources)

@@ -128,7 +128,7 @@ impl<'a> Resolver<'a> {
         if self.known(Space::Relations, &path).is_some() || !self.asks_servers {
             return self.relation(&path);
         }
-        if self.catalogs.rehearsal.is_some() && files.trim_start_matches("file://").contains("://") {
+        if self.catalogs.dry_run.is_some() && files.trim_start_matches("file://").contains("://") {
             return Err(Error::user(
                 "--check asks no server for the columns of files; declare the table, as DESCRIBE 'PATH' prints it",
             ));

@@ -32,7 +32,7 @@ pub struct Complaint {
     pub error: Error,
 }
 
-/// What the connectors of a rehearsal have seen.
+/// What the connectors of a dry run have seen.
 #[derive(Default)]
 pub struct Log {
     pub complaints: Vec<Complaint>,

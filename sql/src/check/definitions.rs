@@ -1,4 +1,4 @@
-//! Rehearses the statements that are no jobs. An object whose definition has an error is created as well as may be.
+//! The dry run of statements that are no jobs. An object whose definition has an error is created as well as may be.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use flott_types::options::find;
 
 use super::catalogs::{open_up, remote_type, unknown_table};
 use super::connectors::{Complaint, Lenient, UNKNOWN};
+use super::dry_run::{DryRun, Origin};
 use super::finding::Kind;
-use super::rehearsal::{Origin, Rehearsal};
 use crate::catalog::{Database, Definition, Entry, Path, Properties, Resolver, Space};
 use crate::output::lock;
 use crate::secrets;
@@ -58,7 +58,7 @@ fn table_of(creation: &mut Creation) -> Option<&mut TableDefinition> {
     }
 }
 
-impl Rehearsal {
+impl DryRun {
     fn path(&self, kind: ObjectKind, name: &ObjectName) -> Option<Path> {
         self.session.catalogs.current.object(Space::of(kind), name).ok()
     }

@@ -52,7 +52,7 @@ impl Session {
         match &command.action {
             Action::Plain(statement) => self.dispatch_plain(statement, &settings, output),
             Action::DescribeFiles(..) | Action::ShowJobs | Action::StopJob { .. }
-                if self.catalogs.rehearsal.is_some() =>
+                if self.catalogs.dry_run.is_some() =>
             {
                 Ok(())
             }

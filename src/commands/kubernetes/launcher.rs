@@ -4,7 +4,7 @@ use std::path::Path;
 
 use flott_kubernetes::access::Access;
 use flott_kubernetes::keeper::{Former, Keeper, KeeperOptions, Report};
-use flott_kubernetes::mould::{Mould, Wanted};
+use flott_kubernetes::pod_template::{PodTemplate, Wanted};
 use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 
@@ -35,7 +35,7 @@ impl KubernetesLauncher {
         let cluster = configuration.get(&options::KUBERNETES_CLUSTER_ID)?;
         let cores = configuration.get(&options::KUBERNETES_WORKER_CPU)?;
         let (sender, reports) = mpsc::channel(REPORTS_MAX);
-        let mould = Mould {
+        let pod_template = PodTemplate {
             cluster: cluster.clone(),
             part: "worker".into(),
             cpu_limit_factor: configuration.get(&options::KUBERNETES_WORKER_CPU_LIMIT)?,
@@ -43,7 +43,7 @@ impl KubernetesLauncher {
         };
         // A pod's host name is its own name, unless it shares the node's network.
         let own_pod = variable("POD_NAME").or_else(|| variable("HOSTNAME")).unwrap_or_default();
-        let options = KeeperOptions { access, mould, template: format!("{cluster}-worker"), own_pod };
+        let options = KeeperOptions { access, pod_template, template: format!("{cluster}-worker"), own_pod };
         // A coordinator that is shutting down no longer reads reports.
         let report = move |report| drop(sender.blocking_send(translated(report, &cluster)));
         Ok(KubernetesLauncher {

@@ -46,8 +46,8 @@ pub fn run(
     };
     let deployed = plan.deploy(&hadoop, &interrupt)?;
     let application = &deployed.application;
-    println!("{}", deployed.whereabouts.rest);
-    eprintln!("{application} is running; its REST API is at {}", deployed.whereabouts.rest);
+    println!("{}", deployed.endpoint.rest);
+    eprintln!("{application} is running; its REST API is at {}", deployed.endpoint.rest);
     if detached {
         return Ok(ExitCode::SUCCESS);
     }

@@ -19,7 +19,7 @@ use sha2::{Digest, Sha256};
 use super::container::{FLOTT, HANDED, Handed, JOB, Job, environment};
 use super::interrupt::Interrupt;
 use super::kerberos::Delegation;
-use super::meeting::{Meeting, Whereabouts};
+use super::meeting::{CoordinatorEndpoint, Meeting};
 use crate::commands::known;
 use crate::schema::config::{Configuration, options};
 use crate::schema::security::Token;
@@ -163,7 +163,7 @@ pub(super) struct Plan {
 /// A running cluster.
 pub(super) struct Deployed {
     pub(super) application: String,
-    pub(super) whereabouts: Whereabouts,
+    pub(super) endpoint: CoordinatorEndpoint,
 }
 
 impl Plan {
@@ -184,9 +184,9 @@ impl Plan {
         let begun =
             self.submit(hadoop, &new.id, queue).and_then(|()| wait(hadoop, &new.id, &meeting, interrupt));
         match begun {
-            Ok(whereabouts) => {
-                known::remember(&whereabouts.rest, &whereabouts.secret)?;
-                Ok(Deployed { application: new.id, whereabouts })
+            Ok(endpoint) => {
+                known::remember(&endpoint.rest, &endpoint.secret)?;
+                Ok(Deployed { application: new.id, endpoint })
             }
             Err(error) => {
                 // The application may not have been submitted; report only the first error.
@@ -346,7 +346,12 @@ fn new_secret() -> Result<Token> {
 
 /// Waits until the coordinator responds, YARN reports failure, or the user interrupts: a queue may be full
 /// for hours.
-fn wait(hadoop: &Hadoop, application: &str, meeting: &Meeting, interrupt: &Interrupt) -> Result<Whereabouts> {
+fn wait(
+    hadoop: &Hadoop,
+    application: &str,
+    meeting: &Meeting,
+    interrupt: &Interrupt,
+) -> Result<CoordinatorEndpoint> {
     let begun = Instant::now();
     let mut has_complained = false;
     for turn in 1_u32.. {

@@ -28,14 +28,14 @@ pub(super) struct Shared(Arc<Mutex<LauncherState>>);
 struct LauncherState {
     master: Option<Master>,
     /// Requests queued before the master started.
-    early: Vec<Wish>,
+    early: Vec<ContainerRequest>,
     /// Where workers find the coordinator.
     control: String,
     verdict: Verdict,
     reports: mpsc::Sender<LaunchReport>,
 }
 
-enum Wish {
+enum ContainerRequest {
     Adopt(Vec<Former>),
     Want(Vec<Worker>),
     Drop(String),
@@ -88,18 +88,18 @@ impl Shared {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn wish(&self, wish: Wish) {
+    fn request(&self, request: ContainerRequest) {
         let mut state = self.state();
         match &state.master {
-            Some(master) => tell(master, wish),
-            None => state.early.push(wish),
+            Some(master) => tell(master, request),
+            None => state.early.push(request),
         }
     }
 
     /// Sets the master and replays the queued requests.
     pub(super) fn set_master(&self, master: Master) {
         let mut state = self.state();
-        std::mem::take(&mut state.early).into_iter().for_each(|wish| tell(&master, wish));
+        std::mem::take(&mut state.early).into_iter().for_each(|request| tell(&master, request));
         state.master = Some(master);
     }
 
@@ -143,11 +143,11 @@ impl Shared {
     }
 }
 
-fn tell(master: &Master, wish: Wish) {
-    match wish {
-        Wish::Adopt(former) => master.adopt(former),
-        Wish::Want(workers) => master.want(workers),
-        Wish::Drop(name) => master.drop_worker(&name),
+fn tell(master: &Master, request: ContainerRequest) {
+    match request {
+        ContainerRequest::Adopt(former) => master.adopt(former),
+        ContainerRequest::Want(workers) => master.want(workers),
+        ContainerRequest::Drop(name) => master.drop_worker(&name),
     }
 }
 
@@ -168,18 +168,20 @@ impl Launcher for YarnLauncher {
     fn lead(&mut self, control_address: &str, known: Vec<KnownWorker>) {
         self.shared.state().control = control_address.into();
         let former = |known: KnownWorker| Former { container: known.id, worker: self.worker(known.request) };
-        self.shared.wish(Wish::Adopt(known.into_iter().map(former).collect()));
+        self.shared.request(ContainerRequest::Adopt(known.into_iter().map(former).collect()));
     }
 
     /// There is only one coordinator, which leads until it exits.
     fn follow(&mut self) {}
 
     fn start(&mut self, workers: Vec<WorkerRequest>) {
-        self.shared.wish(Wish::Want(workers.into_iter().map(|request| self.worker(request)).collect()));
+        self.shared.request(ContainerRequest::Want(
+            workers.into_iter().map(|request| self.worker(request)).collect(),
+        ));
     }
 
     fn release(&mut self, name: &str) {
-        self.shared.wish(Wish::Drop(name.into()));
+        self.shared.request(ContainerRequest::Drop(name.into()));
     }
 
     fn next(&mut self) -> BoxFuture<'_, LaunchReport> {

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use super::application::run_job;
 use super::container::Container;
 use super::launcher::{Shared, YarnLauncher};
-use super::meeting::Whereabouts;
+use super::meeting::CoordinatorEndpoint;
 use crate::internal::coordinator::launch::Launcher;
 use crate::internal::coordinator::rest::DIRECT_PATH;
 use crate::schema::config::{Configuration, options};
@@ -91,7 +91,7 @@ impl ApplicationMaster {
             }
         };
         self.shared.set_master(Master::start(options, self.shared.reporter(), ended)?);
-        let whereabouts = Whereabouts {
+        let endpoint = CoordinatorEndpoint {
             node: self.container.node.clone(),
             control,
             rest: rest.clone(),
@@ -99,7 +99,7 @@ impl ApplicationMaster {
         };
         let meeting = self.container.meeting()?;
         let announce = move || {
-            while let Err(error) = meeting.announce(&whereabouts) {
+            while let Err(error) = meeting.announce(&endpoint) {
                 tracing::warn!(%error, "workers and clients cannot be told where this coordinator is");
                 std::thread::sleep(ANNOUNCE_PAUSE);
             }

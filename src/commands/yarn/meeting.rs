@@ -13,7 +13,7 @@ const COORDINATOR: &str = "coordinator";
 
 /// Where the coordinator is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Whereabouts {
+pub struct CoordinatorEndpoint {
     /// Its NodeManager.
     pub node: String,
     /// `host:port` for workers.
@@ -47,13 +47,13 @@ impl Meeting {
     }
 
     /// Looks up the coordinator; `None` if none has started yet.
-    pub fn find(&self) -> Result<Option<Whereabouts>> {
+    pub fn find(&self) -> Result<Option<CoordinatorEndpoint>> {
         Ok(self.hdfs.read(&self.file())?.map(|text| serde_json::from_str(&text)).transpose()?)
     }
 
     /// Publishes the coordinator's new address.
-    pub fn announce(&self, whereabouts: &Whereabouts) -> Result<()> {
-        self.hdfs.write_at_once(&self.file(), &serde_json::to_string(whereabouts)?)
+    pub fn announce(&self, endpoint: &CoordinatorEndpoint) -> Result<()> {
+        self.hdfs.write_at_once(&self.file(), &serde_json::to_string(endpoint)?)
     }
 
     /// Removes the directory once the application has ended.

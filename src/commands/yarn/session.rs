@@ -116,10 +116,10 @@ impl Arguments {
                 Plan { name, configuration: configuration.clone(), job: None }.deploy(&hadoop, &interrupt)?
             }
         };
-        let Deployed { application, whereabouts } = &deployed;
-        println!("{}", whereabouts.rest);
-        eprintln!("{application} is running; its REST API is at {}", whereabouts.rest);
-        eprintln!("submit jobs with: flott run -m {} PROGRAM", whereabouts.rest);
+        let Deployed { application, endpoint } = &deployed;
+        println!("{}", endpoint.rest);
+        eprintln!("{application} is running; its REST API is at {}", endpoint.rest);
+        eprintln!("submit jobs with: flott run -m {} PROGRAM", endpoint.rest);
         if self.detached {
             eprintln!(
                 "end it with: yarn application -kill {application}, or scripts/yarn-session.sh -id {application} and Ctrl-C"
@@ -171,7 +171,7 @@ pub fn find(configuration: &Configuration) -> Result<Addresses> {
     let application = application.ok_or_else(|| {
         Error::configuration("--target yarn-session needs a session: use -D yarn.application.id=application_..., or specify its address with -m")
     })?;
-    attach(&Hadoop::of(configuration)?, &application)?.whereabouts.rest.parse()
+    attach(&Hadoop::of(configuration)?, &application)?.endpoint.rest.parse()
 }
 
 /// Attaches to a running session.
@@ -189,15 +189,15 @@ fn attach(hadoop: &Hadoop, application: &str) -> Result<Deployed> {
             why(&report)
         )));
     }
-    let whereabouts = hadoop.meeting(application)?.find()?;
-    let whereabouts = whereabouts.ok_or_else(|| {
+    let endpoint = hadoop.meeting(application)?.find()?;
+    let endpoint = endpoint.ok_or_else(|| {
         Error::configuration(format!(
             "{application} ('{}') is not a Flott cluster, or its coordinator is not up yet",
             report.name
         ))
     })?;
-    known::remember(&whereabouts.rest, &whereabouts.secret)?;
-    Ok(Deployed { application: application.into(), whereabouts })
+    known::remember(&endpoint.rest, &endpoint.secret)?;
+    Ok(Deployed { application: application.into(), endpoint })
 }
 
 fn query(hadoop: &Hadoop) -> Result<ExitCode> {
@@ -259,15 +259,15 @@ pub(super) fn end(hadoop: &Hadoop, deployed: &Deployed, configuration: &Configur
 }
 
 pub(super) fn client_of(deployed: &Deployed, configuration: &Configuration) -> Result<Client> {
-    let addresses: Addresses = deployed.whereabouts.rest.parse()?;
+    let addresses: Addresses = deployed.endpoint.rest.parse()?;
     let mut own = Configuration::new();
-    own.set_option(&options::SECURITY_TOKEN, Some(deployed.whereabouts.secret.clone()))?;
+    own.set_option(&options::SECURITY_TOKEN, Some(deployed.endpoint.secret.clone()))?;
     Client::new(addresses, &configuration.clone().overlaid_with(own))
 }
 
 /// Cleans up after an application has ended.
 fn tidy(hadoop: &Hadoop, deployed: &Deployed) {
-    known::forget(&deployed.whereabouts.rest);
+    known::forget(&deployed.endpoint.rest);
     if let Err(error) = hadoop.meeting(&deployed.application).and_then(|meeting| meeting.close()) {
         eprintln!("its folder in HDFS could not be deleted: {error}");
     }

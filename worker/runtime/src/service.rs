@@ -35,7 +35,7 @@ use crate::slot::Slot;
 use crate::snapshots::{Reporter, TaskSnapshots};
 use crate::spool::{SpoolBudget, SpoolStore};
 use crate::state::{FetchedState, JobState, TaskState as StateOfTask};
-use crate::subtask::{Build, Fail, Obey, Report, Subtask, SubtaskPlan};
+use crate::subtask::{Build, Fail, Report, Subtask, SubtaskPlan, TaskCommand};
 use crate::wiring::{ChannelSpec, channel_number, channels_into};
 
 pub use crate::options::WorkerOptions;
@@ -156,7 +156,7 @@ impl Worker {
                 tokio::select! {
                     order = orders.recv() => match order {
                         Some(ToWorker::Release { job }) if Some(job) == last => break,
-                        Some(order) => self.obey(order).await,
+                        Some(order) => self.handle_order(order).await,
                         None => break,
                     },
                     event = broken => self.fail(&event),
@@ -172,7 +172,7 @@ impl Worker {
         self.enumerators.stop();
     }
 
-    async fn obey(&mut self, order: ToWorker) {
+    async fn handle_order(&mut self, order: ToWorker) {
         match order {
             ToWorker::Deploy { job, spec, tasks, peers, hosts, restore } => {
                 self.deploy(job, &spec, tasks, &peers, &hosts, restore).await;
@@ -404,7 +404,7 @@ impl Worker {
         let order = Arc::new(order.clone());
         for attempt in attempts {
             match self.jobs.get(&id).and_then(|job| job.subtasks.get(attempt)) {
-                Some(subtask) => subtask.do_send(Obey(order.clone())),
+                Some(subtask) => subtask.do_send(TaskCommand(order.clone())),
                 None if matches!(*order, ToWorker::Cancel { .. }) => {
                     self.report(id, *attempt, TaskState::Canceled, None).await
                 }
@@ -440,7 +440,7 @@ impl Worker {
     fn release(&mut self, id: JobId) {
         if let Some(job) = self.jobs.remove(&id) {
             let order = Arc::new(ToWorker::Release { job: id });
-            job.subtasks.values().for_each(|subtask| subtask.do_send(Obey(order.clone())));
+            job.subtasks.values().for_each(|subtask| subtask.do_send(TaskCommand(order.clone())));
             self.leftovers.extend(job.state.as_ref().map(|state| state.release(id)));
         }
         self.handle.remove(id);

@@ -414,16 +414,16 @@ impl Handler<LastEnumeratorStates> for Subtask {
 }
 
 /// An order of the coordinator that concerns this task.
-pub struct Obey(pub Arc<ToWorker>);
+pub struct TaskCommand(pub Arc<ToWorker>);
 
-impl Message for Obey {
+impl Message for TaskCommand {
     type Result = ();
 }
 
-impl Handler<Obey> for Subtask {
+impl Handler<TaskCommand> for Subtask {
     type Result = ();
 
-    fn handle(&mut self, Obey(order): Obey, ctx: &mut Self::Context) {
+    fn handle(&mut self, TaskCommand(order): TaskCommand, ctx: &mut Self::Context) {
         match &*order {
             ToWorker::Checkpoint(order) => {
                 // The task keeps the order, so leave out the other attempts.
@@ -441,7 +441,7 @@ impl Handler<Obey> for Subtask {
 }
 
 /// Stops the task.
-#[deprecated = "send `Obey` with the `ToWorker` order"]
+#[deprecated = "send `TaskCommand` with the `ToWorker` order"]
 pub struct Cancel;
 
 #[allow(deprecated)]
@@ -459,7 +459,7 @@ impl Handler<Cancel> for Subtask {
 }
 
 /// Take a snapshot.
-#[deprecated = "send `Obey` with the `ToWorker` order"]
+#[deprecated = "send `TaskCommand` with the `ToWorker` order"]
 pub struct TakeSnapshot(pub Arc<CheckpointOrder>);
 
 #[allow(deprecated)]
@@ -477,7 +477,7 @@ impl Handler<TakeSnapshot> for Subtask {
 }
 
 /// A snapshot completed or was aborted.
-#[deprecated = "send `Obey` with the `ToWorker` order"]
+#[deprecated = "send `TaskCommand` with the `ToWorker` order"]
 pub struct SnapshotEnded {
     /// The snapshot.
     pub checkpoint: u64,

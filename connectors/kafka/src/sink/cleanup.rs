@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use flott_schema::Result;
 
-use super::leftovers::{Fate, Prepared, Start, TaskName};
+use super::leftovers::{CleanupAction, Prepared, Start, TaskName};
 use super::markers::Position;
 use super::repairs::Ended;
 use super::transactions::Settings;
@@ -79,13 +79,13 @@ impl Cleanup<'_> {
         let own = self.settings.prefix.as_str();
         for id in cluster.transactional_ids(listed, self.deadline)? {
             for prefix in self.start.prefixes(own) {
-                match self.start.fate(self.task, own, prefix, &id) {
-                    Fate::Leave => {}
-                    Fate::Abort => end(cluster, &id, None)?,
-                    Fate::AbortUnless(prepared) if self.is_past(cluster, prepared)? => {
+                match self.start.action(self.task, own, prefix, &id) {
+                    CleanupAction::Leave => {}
+                    CleanupAction::Abort => end(cluster, &id, None)?,
+                    CleanupAction::AbortUnless(prepared) if self.is_past(cluster, prepared)? => {
                         end(cluster, &id, Some(prepared))?;
                     }
-                    Fate::AbortUnless(_) => {}
+                    CleanupAction::AbortUnless(_) => {}
                 }
             }
         }

@@ -70,7 +70,7 @@ pub enum Start {
 
 /// What to do with an open transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate<'a> {
+pub enum CleanupAction<'a> {
     /// Leave it: it has another owner.
     Leave,
     /// Abort it.
@@ -92,23 +92,23 @@ impl Start {
     }
 
     /// What `task` of the sink with the prefix `own` does with an open transaction whose id begins with `prefix`.
-    pub fn fate(&self, task: TaskName, own: &str, prefix: &str, id: &str) -> Fate<'_> {
-        let Some(of) = TaskName::of_id(prefix, id) else { return Fate::Leave };
+    pub fn action(&self, task: TaskName, own: &str, prefix: &str, id: &str) -> CleanupAction<'_> {
+        let Some(of) = TaskName::of_id(prefix, id) else { return CleanupAction::Leave };
         let is_mine = |mine: TaskName| of.subtask % mine.parallelism.max(1) == mine.subtask;
         let all = match self {
-            Start::Fresh if is_mine(task) => return Fate::Abort,
-            Start::Fresh => return Fate::Leave,
+            Start::Fresh if is_mine(task) => return CleanupAction::Abort,
+            Start::Fresh => return CleanupAction::Leave,
             Start::Restored(all) => all,
         };
         // This run's ids are each handled by their own task.
         if prefix == own && of.parallelism == task.parallelism {
-            return if of == task { Fate::Abort } else { Fate::Leave };
+            return if of == task { CleanupAction::Abort } else { CleanupAction::Leave };
         }
         let mut left = all.iter().filter(|left| is_mine(left.task));
-        let Some(left) = left.next() else { return Fate::Leave };
+        let Some(left) = left.next() else { return CleanupAction::Leave };
         match left.prepared.iter().find(|prepared| prepared.transactional_id == id) {
-            Some(prepared) => Fate::AbortUnless(prepared),
-            None => Fate::Abort,
+            Some(prepared) => CleanupAction::AbortUnless(prepared),
+            None => CleanupAction::Abort,
         }
     }
 }
@@ -126,11 +126,11 @@ mod tests {
     }
 
     /// Each task's decision for `id`.
-    fn fates<'a>(starts: &'a [Start], id: &str) -> Vec<Fate<'a>> {
+    fn actions<'a>(starts: &'a [Start], id: &str) -> Vec<CleanupAction<'a>> {
         let parallelism = starts.len() as u32;
         (0..)
             .zip(starts)
-            .map(|(subtask, start)| start.fate(task(subtask, parallelism), "s", "s", id))
+            .map(|(subtask, start)| start.action(task(subtask, parallelism), "s", "s", id))
             .collect()
     }
 
@@ -147,9 +147,9 @@ mod tests {
     fn a_fresh_job_aborts_all_that_is_open_each_by_one_task() {
         let starts = [Start::Fresh, Start::Fresh];
         for id in ["s-2-0-0", "s-3-2-1", "s-8-6-0"] {
-            assert_eq!(fates(&starts, id), [Fate::Abort, Fate::Leave], "{id}");
+            assert_eq!(actions(&starts, id), [CleanupAction::Abort, CleanupAction::Leave], "{id}");
         }
-        assert_eq!(fates(&starts, "s-8-7-0"), [Fate::Leave, Fate::Abort]);
+        assert_eq!(actions(&starts, "s-8-7-0"), [CleanupAction::Leave, CleanupAction::Abort]);
     }
 
     #[test]
@@ -160,20 +160,23 @@ mod tests {
             Start::Restored(vec![left(0, vec![]), left(2, vec![])]),
             Start::Restored(vec![left(1, vec![waits.clone()])]),
         ];
-        assert_eq!(fates(&starts, "s-3-1-0"), [Fate::Leave, Fate::AbortUnless(&waits)]);
-        assert_eq!(fates(&starts, "s-3-1-1"), [Fate::Leave, Fate::Abort]);
-        assert_eq!(fates(&starts, "s-3-2-0"), [Fate::Abort, Fate::Leave]);
+        assert_eq!(actions(&starts, "s-3-1-0"), [CleanupAction::Leave, CleanupAction::AbortUnless(&waits)]);
+        assert_eq!(actions(&starts, "s-3-1-1"), [CleanupAction::Leave, CleanupAction::Abort]);
+        assert_eq!(actions(&starts, "s-3-2-0"), [CleanupAction::Abort, CleanupAction::Leave]);
         // From an attempt with five tasks that reached no checkpoint.
-        assert_eq!(fates(&starts, "s-5-4-0"), [Fate::Leave, Fate::Abort]);
+        assert_eq!(actions(&starts, "s-5-4-0"), [CleanupAction::Leave, CleanupAction::Abort]);
         // From this run, or an earlier one with the same parallelism.
-        assert_eq!(fates(&starts, "s-2-1-0"), [Fate::Leave, Fate::Abort]);
+        assert_eq!(actions(&starts, "s-2-1-0"), [CleanupAction::Leave, CleanupAction::Abort]);
     }
 
     #[test]
     fn with_more_tasks_than_before_those_without_state_look_after_their_own_ids() {
         let left = Left { prefix: "s".into(), task: task(0, 1), prepared: vec![prepared("s-1-0-0")] };
         let starts = [Start::Restored(vec![left]), Start::Restored(vec![])];
-        assert!(matches!(fates(&starts, "s-1-0-0")[..], [Fate::AbortUnless(_), Fate::Leave]));
-        assert_eq!(fates(&starts, "s-2-1-0"), [Fate::Leave, Fate::Abort]);
+        assert!(matches!(
+            actions(&starts, "s-1-0-0")[..],
+            [CleanupAction::AbortUnless(_), CleanupAction::Leave]
+        ));
+        assert_eq!(actions(&starts, "s-2-1-0"), [CleanupAction::Leave, CleanupAction::Abort]);
     }
 }

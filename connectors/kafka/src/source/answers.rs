@@ -17,7 +17,7 @@ pub(super) type Found = BTreeMap<TopicPartition, i64>;
 
 /// Why an attempt failed.
 #[derive(Debug)]
-pub(super) enum Setback {
+pub(super) enum AttemptError {
     /// The brokers answered with an error.
     Refused(Code),
     /// The brokers answered with an error that is about to pass, whatever its code.
@@ -26,21 +26,23 @@ pub(super) enum Setback {
     Broken(Error),
 }
 
-impl Setback {
+impl AttemptError {
     /// Whether asking again is pointless.
     pub fn is_lasting(&self) -> bool {
         match self {
-            Setback::Refused(code) => is_lasting(*code),
-            Setback::NotYet(_) => false,
-            Setback::Broken(error) => error.kind() == ErrorKind::Configuration,
+            AttemptError::Refused(code) => is_lasting(*code),
+            AttemptError::NotYet(_) => false,
+            AttemptError::Broken(error) => error.kind() == ErrorKind::Configuration,
         }
     }
 
     /// The error for `what` was attempted.
     pub fn explain(&self, what: &str) -> Error {
         match self {
-            Setback::Refused(code) | Setback::NotYet(code) => explain(Doing::Reading, what, *code, ""),
-            Setback::Broken(error) => {
+            AttemptError::Refused(code) | AttemptError::NotYet(code) => {
+                explain(Doing::Reading, what, *code, "")
+            }
+            AttemptError::Broken(error) => {
                 let mut text = format!("{what}: {error}");
                 // A connection that breaks after it is open comes without a remedy.
                 let remedy = remedy(Doing::Reading, Code::Transport).unwrap_or_default();
@@ -59,16 +61,16 @@ impl Setback {
     }
 }
 
-/// Turns a response's error code into a setback.
-pub(super) fn accepted(code: i16) -> Result<(), Setback> {
-    ResponseError::try_from_code(code).map_or(Ok(()), |error| Err(Setback::Refused(Code::Broker(error))))
+/// Turns a response's error code into a failure.
+pub(super) fn accepted(code: i16) -> Result<(), AttemptError> {
+    ResponseError::try_from_code(code).map_or(Ok(()), |error| Err(AttemptError::Refused(Code::Broker(error))))
 }
 
 /// The address and epoch of each partition's leader; `None` while it has none.
 pub(super) fn leaders<'a>(
     metadata: &MetadataResponse,
     partitions: impl Iterator<Item = &'a TopicPartition>,
-) -> Result<Vec<Option<(String, i32)>>, Setback> {
+) -> Result<Vec<Option<(String, i32)>>, AttemptError> {
     let brokers: HashMap<_, _> = metadata
         .brokers
         .iter()
@@ -86,12 +88,12 @@ pub(super) fn leaders<'a>(
     }
     partitions
         .map(|place| leaders.get(&(&*place.topic, place.partition)).cloned())
-        .map(|leader| leader.ok_or(Setback::Refused(Code::UnknownPartition)))
+        .map(|leader| leader.ok_or(AttemptError::Refused(Code::UnknownPartition)))
         .collect()
 }
 
 /// Adds the offsets that a leader has listed, even if it refused others.
-pub(super) fn listed(answer: &ListOffsetsResponse, found: &mut Found) -> Result<(), Setback> {
+pub(super) fn listed(answer: &ListOffsetsResponse, found: &mut Found) -> Result<(), AttemptError> {
     let mut outcome = Ok(());
     for topic in &answer.topics {
         for partition in &topic.partitions {
@@ -101,11 +103,11 @@ pub(super) fn listed(answer: &ListOffsetsResponse, found: &mut Found) -> Result<
                     found.insert(place, partition.offset);
                 }
                 // A leader may hear of a new partition late. If it is really gone, the next metadata says so.
-                Err(Setback::Refused(code @ Code::Broker(ResponseError::UnknownTopicOrPartition))) => {
-                    outcome = Err(Setback::NotYet(code));
+                Err(AttemptError::Refused(code @ Code::Broker(ResponseError::UnknownTopicOrPartition))) => {
+                    outcome = Err(AttemptError::NotYet(code));
                 }
-                Err(setback) if setback.is_lasting() => return Err(setback),
-                Err(setback) => outcome = Err(setback),
+                Err(failure) if failure.is_lasting() => return Err(failure),
+                Err(failure) => outcome = Err(failure),
             }
         }
     }
@@ -113,7 +115,7 @@ pub(super) fn listed(answer: &ListOffsetsResponse, found: &mut Found) -> Result<
 }
 
 /// The offsets that a group has committed.
-pub(super) fn committed(answer: &OffsetFetchResponse) -> Result<Found, Setback> {
+pub(super) fn committed(answer: &OffsetFetchResponse) -> Result<Found, AttemptError> {
     accepted(answer.error_code)?;
     let mut found = Found::new();
     for topic in &answer.topics {
@@ -145,10 +147,10 @@ mod tests {
             let topic =
                 ListOffsetsTopicResponse::default().with_name(topic_name("a")).with_partitions(partitions);
             let mut found = Found::new();
-            let setback =
+            let failure =
                 listed(&ListOffsetsResponse::default().with_topics(vec![topic]), &mut found).unwrap_err();
             assert_eq!(found, Found::from([(TopicPartition::new("a", 0), 7)]));
-            setback
+            failure
         };
         assert!(!refused(ResponseError::NotLeaderOrFollower).is_lasting());
         assert!(!refused(ResponseError::UnknownTopicOrPartition).is_lasting());
@@ -157,7 +159,7 @@ mod tests {
 
     #[test]
     fn silence_is_reported_with_the_setting_and_a_remedy() {
-        let silence = Setback::Broken(Error::new(ErrorKind::Io, "no answer in time"));
+        let silence = AttemptError::Broken(Error::new(ErrorKind::Io, "no answer in time"));
         let error = silence.overdue("cannot list the topics", Duration::from_millis(1500));
         assert_eq!(error.kind(), ErrorKind::Resources);
         for part in ["within 1.5 s", "no answer in time", "check `bootstrap.servers`"] {

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::answers::{self, Found, Setback, accepted};
+use super::answers::{self, AttemptError, Found, accepted};
 use super::split::TopicPartition;
 use crate::client::errors::Code;
 use crate::client::wire::{Cluster, Coordinated, topic_name};
@@ -60,17 +60,18 @@ impl<'a> Asking<'a> {
         let named = topic.map(|topic| BTreeSet::from([topic]));
         let (creates, began) = (self.creates_topics && topic.is_some(), Instant::now());
         self.repeat(what, |cluster, deadline| {
-            let metadata = cluster.metadata(named.as_ref(), creates, deadline).map_err(Setback::Broken)?;
+            let metadata =
+                cluster.metadata(named.as_ref(), creates, deadline).map_err(AttemptError::Broken)?;
             let mut counts = Vec::new();
             for found in &metadata.topics {
                 match accepted(found.error_code) {
-                    Err(Setback::Refused(code @ Code::Broker(ResponseError::UnknownTopicOrPartition)))
-                        if creates && began.elapsed() < CREATION =>
-                    {
-                        return Err(Setback::NotYet(code));
+                    Err(AttemptError::Refused(
+                        code @ Code::Broker(ResponseError::UnknownTopicOrPartition),
+                    )) if creates && began.elapsed() < CREATION => {
+                        return Err(AttemptError::NotYet(code));
                     }
                     // In a list of all topics, one's trouble must not hide the others.
-                    Err(setback) if topic.is_some() => return Err(setback),
+                    Err(failure) if topic.is_some() => return Err(failure),
                     _ => {}
                 }
                 let count = found.partitions.len() as i32;
@@ -95,14 +96,15 @@ impl<'a> Asking<'a> {
         let (of, reads_committed) = (Coordinated::Group(group.into()), self.reads_committed);
         let what = format!("cannot get the offsets that group '{group}' has committed");
         self.repeat(&what, |cluster, deadline| {
-            let (code, coordinator) = cluster.find_coordinator(&of, deadline).map_err(Setback::Broken)?;
+            let (code, coordinator) =
+                cluster.find_coordinator(&of, deadline).map_err(AttemptError::Broken)?;
             accepted(code)?;
-            let connection = cluster.connection(&coordinator, deadline).map_err(Setback::Broken)?;
+            let connection = cluster.connection(&coordinator, deadline).map_err(AttemptError::Broken)?;
             let version = connection.version::<OffsetFetchRequest>(ApiKey::OffsetFetch, OFFSET_FETCH);
             request.require_stable = reads_committed && version >= Some(STABLE_OFFSETS);
             let answer: OffsetFetchResponse = connection
                 .ask(ApiKey::OffsetFetch, OFFSET_FETCH, &request, deadline)
-                .map_err(Setback::Broken)?;
+                .map_err(AttemptError::Broken)?;
             answers::committed(&answer)
         })
     }
@@ -114,19 +116,19 @@ impl<'a> Asking<'a> {
             let open: Vec<_> = times.iter().filter(|(place, _)| !found.contains_key(*place)).collect();
             // Leaders may have changed since the last attempt.
             let topics = open.iter().map(|(place, _)| &*place.topic).collect();
-            let metadata = cluster.metadata(Some(&topics), false, deadline).map_err(Setback::Broken)?;
+            let metadata = cluster.metadata(Some(&topics), false, deadline).map_err(AttemptError::Broken)?;
             // These partitions were seen a moment ago, but this broker may hear of them late.
             let leaders = match answers::leaders(&metadata, open.iter().map(|(place, _)| *place)) {
-                Err(Setback::Refused(
+                Err(AttemptError::Refused(
                     code @ (Code::UnknownPartition | Code::Broker(ResponseError::UnknownTopicOrPartition)),
-                )) if began.elapsed() < CREATION => return Err(Setback::NotYet(code)),
+                )) if began.elapsed() < CREATION => return Err(AttemptError::NotYet(code)),
                 leaders => leaders?,
             };
             let mut outcome = Ok(());
             let mut by_leader: BTreeMap<String, BTreeMap<&str, Vec<_>>> = BTreeMap::new();
             for ((place, time), leader) in open.into_iter().zip(leaders) {
                 let Some((broker, epoch)) = leader else {
-                    outcome = Err(Setback::NotYet(Code::Broker(ResponseError::LeaderNotAvailable)));
+                    outcome = Err(AttemptError::NotYet(Code::Broker(ResponseError::LeaderNotAvailable)));
                     continue;
                 };
                 let partition = ListOffsetsPartition::default()
@@ -148,11 +150,11 @@ impl<'a> Asking<'a> {
                     .and_then(|connection| {
                         connection.ask(ApiKey::ListOffsets, LIST_OFFSETS, &request, deadline)
                     })
-                    .map_err(Setback::Broken)?;
+                    .map_err(AttemptError::Broken)?;
                 match answers::listed(&answer, &mut found) {
                     Ok(()) => {}
-                    Err(setback) if setback.is_lasting() => return Err(setback),
-                    Err(setback) => outcome = Err(setback),
+                    Err(failure) if failure.is_lasting() => return Err(failure),
+                    Err(failure) => outcome = Err(failure),
                 }
             }
             outcome
@@ -164,31 +166,31 @@ impl<'a> Asking<'a> {
     fn repeat<T>(
         &mut self,
         what: &str,
-        mut attempt: impl FnMut(&mut Cluster, Instant) -> Result<T, Setback>,
+        mut attempt: impl FnMut(&mut Cluster, Instant) -> Result<T, AttemptError>,
     ) -> Result<T> {
         let left = || self.timeout.saturating_sub(self.began.elapsed());
-        let (mut patience, mut earlier) = (ATTEMPT, None);
+        let (mut attempt_timeout, mut earlier) = (ATTEMPT, None);
         loop {
-            let deadline = Instant::now() + patience.min(left());
-            let setback = match attempt(self.cluster, deadline) {
+            let deadline = Instant::now() + attempt_timeout.min(left());
+            let failure = match attempt(self.cluster, deadline) {
                 Ok(answer) => return Ok(answer),
-                Err(setback) => setback,
+                Err(failure) => failure,
             };
-            if let Setback::Broken(_) = setback {
+            if let AttemptError::Broken(_) = failure {
                 self.cluster.disconnect();
             }
-            if setback.is_lasting() {
-                return Err(setback.explain(what));
+            if failure.is_lasting() {
+                return Err(failure.explain(what));
             }
             if left() <= PAUSE {
                 // The deadline may have cut this attempt short; then the previous one has the real cause.
-                let cause = earlier.filter(|_| left().is_zero()).unwrap_or(setback);
+                let cause = earlier.filter(|_| left().is_zero()).unwrap_or(failure);
                 return Err(cause.overdue(what, self.timeout));
             }
             if Instant::now() >= deadline {
-                patience = patience.saturating_mul(2);
+                attempt_timeout = attempt_timeout.saturating_mul(2);
             }
-            earlier = Some(setback);
+            earlier = Some(failure);
             std::thread::sleep(PAUSE);
         }
     }

@@ -48,16 +48,16 @@ const ENDPOINT_VARIABLES: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"
 
 /// How long requests may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Patience {
+struct Timeouts {
     /// Timeout for a request and its response; parts are small enough for slow links.
     request: Duration,
     /// Retry window. Longer than `request`, so that a hung request is retried too.
     retry: Duration,
 }
 
-impl Default for Patience {
+impl Default for Timeouts {
     fn default() -> Self {
-        Patience { request: Duration::from_secs(60), retry: Duration::from_secs(90) }
+        Timeouts { request: Duration::from_secs(60), retry: Duration::from_secs(90) }
     }
 }
 
@@ -71,7 +71,7 @@ static OF_BUCKETS: Mutex<BTreeMap<String, Settings>> = Mutex::new(BTreeMap::new(
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settings {
     values: BTreeMap<&'static str, String>,
-    patience: Patience,
+    timeouts: Timeouts,
 }
 
 /// Whether the key is an S3 setting.
@@ -92,9 +92,9 @@ pub(crate) fn configure(pairs: &[(String, String)]) -> Result<()> {
 #[cfg(test)]
 pub(super) fn configure_for_tests(pairs: &[(&str, &str)], hurry: u32) {
     let pairs: Vec<_> = pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-    let Patience { request, retry } = Patience::default();
-    let patience = Patience { request: request / hurry, retry: retry / hurry };
-    *lock() = Some(Settings { patience, ..Settings::of(&pairs).unwrap() });
+    let Timeouts { request, retry } = Timeouts::default();
+    let timeouts = Timeouts { request: request / hurry, retry: retry / hurry };
+    *lock() = Some(Settings { timeouts, ..Settings::of(&pairs).unwrap() });
 }
 
 /// Replaces the settings of one bucket, unless `pairs` has none.
@@ -137,7 +137,7 @@ impl Settings {
                 }
             }
         }
-        let settings = Settings { values, patience: Patience::default() };
+        let settings = Settings { values, timeouts: Timeouts::default() };
         settings.path_style()?;
         if settings.get(ACCESS_KEY).is_some() != settings.get(SECRET_KEY).is_some() {
             let wrong = "only one of s3.access-key and s3.secret-key is set; set both or neither";
@@ -206,7 +206,7 @@ impl Settings {
         let keys = self.get(ACCESS_KEY).zip(self.get(SECRET_KEY));
         let mut builder = of_environment(environment, keys.is_none()).with_bucket_name(bucket);
         let mut options = ClientOptions::new()
-            .with_timeout(self.patience.request)
+            .with_timeout(self.timeouts.request)
             .with_connect_timeout(CONNECT_TIMEOUT)
             .with_http1_only();
         for key in
@@ -241,7 +241,7 @@ impl Settings {
         }
         let retry = RetryConfig {
             max_retries: RETRIES_MAX,
-            retry_timeout: self.patience.retry,
+            retry_timeout: self.timeouts.retry,
             ..RetryConfig::default()
         };
         Ok(builder.with_retry(retry).with_client_options(options))

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::mould::Wanted;
 use crate::pod::{Pod, Stage};
+use crate::pod_template::Wanted;
 
 /// A pod that was requested earlier, perhaps by another process.
 #[derive(Clone, Debug, PartialEq, Eq)]

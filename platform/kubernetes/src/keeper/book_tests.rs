@@ -1,8 +1,8 @@
 //! The book: each pod is requested once, and its end is reported once.
 
 use super::book::{Book, Call, Former, Report};
-use crate::mould::Wanted;
 use crate::pod::Pod;
+use crate::pod_template::Wanted;
 
 fn wanted(name: &str) -> Wanted {
     Wanted { name: name.into(), cpu_milli: 1_000, memory_bytes: 0, arguments: Vec::new() }

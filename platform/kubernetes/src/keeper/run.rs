@@ -15,8 +15,8 @@ use super::book::{Book, Call, Former, Report};
 use super::watch::{Heard, listen};
 use crate::access::Access;
 use crate::http::{Api, Fault, encoded};
-use crate::mould::{Mould, Wanted};
 use crate::pod::{Pod, Reference};
+use crate::pod_template::{PodTemplate, Wanted};
 use crate::words::{Verdict, judge};
 
 /// Queue capacity: more requests than a coordinator has at once, since it must not block on a thread that may
@@ -35,7 +35,7 @@ const FINISH_MAX: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub struct KeeperOptions {
     pub access: Access,
-    pub mould: Mould,
+    pub pod_template: PodTemplate,
     /// Name of the `PodTemplate`.
     pub template: String,
     /// This process's pod; the other pods get the same owner.
@@ -212,7 +212,7 @@ impl RunningKeeper {
     }
 
     fn hear(&mut self, heard: Heard) -> Option<Report> {
-        let name = |pod: &str| self.options.mould.name(pod).map(str::to_string);
+        let name = |pod: &str| self.options.pod_template.name(pod).map(str::to_string);
         match heard {
             Heard::Changed(pod) => name(&pod.metadata.name).and_then(|name| self.book.seen(&name, &pod)),
             Heard::Deleted(pod) => name(&pod).and_then(|name| self.book.gone(&name)),
@@ -270,7 +270,7 @@ impl RunningKeeper {
     }
 
     fn path(&self) -> String {
-        let selector = encoded(&self.options.mould.selector());
+        let selector = encoded(&self.options.pod_template.selector());
         format!("{}?labelSelector={selector}", self.api.access().path("pods"))
     }
 
@@ -290,7 +290,7 @@ impl RunningKeeper {
         let list = self.api.call(Method::GET, &self.path(), None)?;
         let List { metadata, items } = serde_json::from_value(list)
             .map_err(|error| Fault::Away(format!("cannot list pods: {error}")))?;
-        let named = |pod: Pod| Some((self.options.mould.name(&pod.metadata.name)?.to_string(), pod));
+        let named = |pod: Pod| Some((self.options.pod_template.name(&pod.metadata.name)?.to_string(), pod));
         Ok((items.into_iter().filter_map(named).collect(), metadata.resource_version))
     }
 
@@ -315,7 +315,7 @@ impl RunningKeeper {
     }
 
     fn delete(&mut self, name: &str) -> std::result::Result<(), Verdict> {
-        let path = format!("{}/{}", self.api.access().path("pods"), self.options.mould.pod(name));
+        let path = format!("{}/{}", self.api.access().path("pods"), self.options.pod_template.pod(name));
         match self.api.call(Method::DELETE, &path, None) {
             Ok(_) => self.book.deleted(name),
             Err(fault) if fault.is(404) => {
@@ -335,8 +335,11 @@ impl RunningKeeper {
 
     fn create(&mut self, wanted: &Wanted) -> std::result::Result<(), Verdict> {
         let made = self.form().and_then(|form| {
-            let pod =
-                self.options.mould.cast(&form.template, wanted, &form.owner).map_err(Verdict::ForGood)?;
+            let pod = self
+                .options
+                .pod_template
+                .render(&form.template, wanted, &form.owner)
+                .map_err(Verdict::ForGood)?;
             let created = self.api.call(Method::POST, &self.api.access().path("pods"), Some(&pod));
             self.form = Some(form);
             match created {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flott_kubernetes::access::Access;
 use flott_kubernetes::keeper::{Former, Keeper, KeeperOptions, Report};
-use flott_kubernetes::mould::{Mould, Wanted};
+use flott_kubernetes::pod_template::{PodTemplate, Wanted};
 use server::Server;
 use tempfile::TempDir;
 
@@ -35,7 +35,7 @@ fn keep() -> Kept {
             namespace: "ns".into(),
             folder: folder.path().into(),
         },
-        mould: Mould {
+        pod_template: PodTemplate {
             cluster: "etl".into(),
             part: "worker".into(),
             cpu_limit_factor: 1.0,

@@ -27,7 +27,7 @@ const PAGE_BYTES: usize = if cfg!(test) { 48 } else { 1024 };
 
 /// What a batch does to a row.
 #[derive(Clone, Copy)]
-enum Fate {
+enum RowChange {
     Kept,
     Added,
     Removed,
@@ -117,7 +117,7 @@ pub struct Revising {
     /// The page that is next, if the evaluator has the state for it.
     next: Option<usize>,
     /// Of the rows whose former and new results are not paired yet.
-    fates: VecDeque<Fate>,
+    row_changes: VecDeque<RowChange>,
     emitted: [Emitted; 2],
     /// The page as it was, and the three parts of the one being written.
     old: Vec<u8>,
@@ -140,7 +140,7 @@ impl Revising {
             changes: VecDeque::new(),
             directory: Directory::default(),
             next: None,
-            fates: VecDeque::new(),
+            row_changes: VecDeque::new(),
             emitted: Default::default(),
             old: Vec::new(),
             new: Default::default(),
@@ -243,10 +243,10 @@ impl Revising {
                 new = (new + batch.items[row as usize].time).max(0);
             }
             self.directory.rows += new - old;
-            self.fates.extend((0..old.max(new)).map(|copy| match (copy < old, copy < new) {
-                (true, true) => Fate::Kept,
-                (true, false) => Fate::Removed,
-                (false, _) => Fate::Added,
+            self.row_changes.extend((0..old.max(new)).map(|copy| match (copy < old, copy < new) {
+                (true, true) => RowChange::Kept,
+                (true, false) => RowChange::Removed,
+                (false, _) => RowChange::Added,
             }));
             for _ in 0..new {
                 // A row in the middle cuts off a short page, unless much follows it.
@@ -261,17 +261,18 @@ impl Revising {
     /// Emits the differences. With `is_all`, both lists have reached the same row.
     fn pair(&mut self, slot: u32, is_all: bool, out: &mut ColumnarOutput<'_>) -> Result<()> {
         let ([old, new], key) = (&mut self.emitted, self.keyed.table.get(slot).1);
-        while let Some(fate) = self.fates.front() {
-            let (was, is) = (!matches!(fate, Fate::Added), !matches!(fate, Fate::Removed));
+        while let Some(row_change) = self.row_changes.front() {
+            let (was, is) =
+                (!matches!(row_change, RowChange::Added), !matches!(row_change, RowChange::Removed));
             if was && old.is_empty() || is && new.is_empty() {
                 break;
             }
-            self.fates.pop_front();
+            self.row_changes.pop_front();
             let (old, new) = (was.then(|| old.pop()).flatten(), is.then(|| new.pop()).flatten());
             self.output.change([key, &[]], old, new, true, out)?;
         }
         for (rows, kind) in [(old, RowKind::Delete), (new, RowKind::Insert)].into_iter().filter(|_| is_all) {
-            self.fates.clear();
+            self.row_changes.clear();
             while let Some(row) = rows.pop() {
                 self.output.emit(kind, &[key, row], out)?;
             }
@@ -293,7 +294,7 @@ impl Revising {
         if self.next.is_none() {
             self.partition.load(state);
             state.clone_into(&mut self.new[0]);
-            self.fates.extend(std::iter::repeat_n(Fate::Kept, self.partition.waiting()));
+            self.row_changes.extend(std::iter::repeat_n(RowChange::Kept, self.partition.waiting()));
         }
         self.emitted[0].extend(results);
         let mut at = self.merge(at, rows, &batch)?;

@@ -19,7 +19,7 @@ use super::subquery::Enclosing;
 use crate::catalog::Planner;
 use crate::logical::Rel;
 use crate::lookup::Hint;
-use crate::rules::subqueries;
+use crate::rules::decorrelation;
 use crate::table::Source;
 
 /// Views are expanded where they are used, which can grow exponentially.
@@ -66,7 +66,7 @@ impl<'a> Binder<'a> {
 
     /// For decisions on updates and time attributes, which depend on the joins that subqueries become.
     pub(super) fn settled(&self, rel: Rel) -> Result<Rel> {
-        subqueries::remove(rel, self.planner.settings)
+        decorrelation::remove(rel, self.planner.settings)
     }
 
     pub(super) fn count(&mut self, nodes: usize, span: Span) -> Result<()> {

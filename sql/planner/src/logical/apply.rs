@@ -1,4 +1,4 @@
-//! The dependent join, which stands for a subquery until `rules::subqueries` removes it.
+//! The dependent join, which stands for a subquery until `rules::decorrelation` removes it.
 
 use flott_expr::{Expr, ExprKind};
 use flott_types::Type;

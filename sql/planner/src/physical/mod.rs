@@ -34,4 +34,4 @@ mod unnest;
 mod updates;
 
 pub use plan::Plan;
-pub use stored::{Fate, Saved, Snapshot, StoredPlan, Tables, Verdict};
+pub use stored::{RestoreOutcome, Saved, Snapshot, StoredPlan, Tables, Verdict};

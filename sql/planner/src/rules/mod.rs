@@ -1,17 +1,18 @@
 //! The optimizer. Each rule is one file, and `stages` lists them in order.
 
-mod anti_joins;
-mod constants;
-mod disjunctions;
-mod filters;
-mod join_order;
-mod outer_joins;
+pub(crate) mod decorrelation;
+mod false_filter_elimination;
+mod join_elimination;
+mod join_reordering;
+mod or_factoring;
+mod outer_join_simplification;
+mod outer_to_anti_join;
+mod predicate_pushdown;
 mod reads;
-mod restrict;
+mod rewrite;
+mod semi_join_reduction;
 mod stages;
-pub(crate) mod subqueries;
 #[cfg(test)]
 pub(crate) mod testing;
-mod unused;
 
 pub use stages::optimize;

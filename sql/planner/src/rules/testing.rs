@@ -9,7 +9,7 @@ use flott_syntax::{NewObject, Sources, StatementKind, TableDefinition, ast};
 use flott_types::connector::{Scan, ScanRequest, TableConnector, TableInfo};
 use flott_types::statistics::{ColumnStatistics, Statistics};
 
-use super::stages::Rewrite;
+use super::rewrite::Rewrite;
 use crate::bind::{Binder, last_name};
 use crate::exprs::all_of;
 use crate::logical::{Op, Rel};
@@ -99,7 +99,7 @@ fn bound(query: &str, is_batch: bool) -> Rel {
     let settings = PlannerSettings { is_batch, ..PlannerSettings::default() };
     let connectors: [Arc<dyn TableConnector>; 1] = [Arc::new(Connector { is_bounded: is_batch })];
     let planner = Planner { catalog: &tables, connectors: &connectors, settings: &settings };
-    super::subqueries::remove(Binder::new(&planner).result(&found.unwrap()).unwrap(), &settings).unwrap()
+    super::decorrelation::remove(Binder::new(&planner).result(&found.unwrap()).unwrap(), &settings).unwrap()
 }
 
 pub fn batch(query: &str) -> Rel {

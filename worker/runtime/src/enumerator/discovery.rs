@@ -14,10 +14,10 @@ use crate::panics;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// How long polls may fail consecutively.
-const PATIENCE: Duration = Duration::from_secs(300);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long readers wait for the first successful poll. If polls keep failing, the last error is reported
 /// before this expires.
-pub const FIRST_LOOK_MAX: Duration = PATIENCE.saturating_add(PAUSE_MAX).saturating_add(PAUSE_MAX);
+pub const FIRST_LOOK_MAX: Duration = RETRY_TIMEOUT.saturating_add(PAUSE_MAX).saturating_add(PAUSE_MAX);
 
 /// Stops the thread when dropped; a poll in progress finishes first.
 pub struct Looking {
@@ -35,12 +35,12 @@ pub fn start(
     let (alive, ended) = sync_channel(1);
     let run = move || {
         let ErasedDiscovery { mut look, interval } = discovery;
-        let mut patience = Patience::default();
+        let mut retries = PollRetries::default();
         loop {
             let began = Instant::now();
             let wait = match panics::guard(&mut look) {
                 Ok(found) => {
-                    if let Some(sentence) = patience.succeeded() {
+                    if let Some(sentence) = retries.succeeded() {
                         notices::say(&sentence);
                     }
                     match (tell(Ok(found)), interval) {
@@ -48,7 +48,7 @@ pub fn start(
                         _ => return,
                     }
                 }
-                Err(error) => match patience.failed(&error, began, Instant::now()) {
+                Err(error) => match retries.failed(&error, began, Instant::now()) {
                     Next::Again(pause) => {
                         warn!(%error, "looking for splits of a source failed; retrying in {} s", pause.as_secs());
                         pause
@@ -86,7 +86,7 @@ enum Next {
 
 /// Tracks consecutive failed polls.
 #[derive(Default)]
-struct Patience {
+struct PollRetries {
     /// When the first failed poll started.
     since: Option<Instant>,
     /// The last backoff delay.
@@ -95,10 +95,10 @@ struct Patience {
     told: String,
 }
 
-impl Patience {
+impl PollRetries {
     /// Records the failure at `now` of a poll that started at `began`.
     fn failed(&mut self, error: &Error, began: Instant, now: Instant) -> Next {
-        let left = PATIENCE.saturating_sub(now.duration_since(*self.since.get_or_insert(began)));
+        let left = RETRY_TIMEOUT.saturating_sub(now.duration_since(*self.since.get_or_insert(began)));
         if !may_pass(error) || left.is_zero() {
             return Next::Never;
         }
@@ -117,7 +117,7 @@ impl Patience {
 
     /// Records a successful poll. Returns a message for the user, if any.
     fn succeeded(&mut self) -> Option<String> {
-        let Patience { told, .. } = std::mem::take(self);
+        let PollRetries { told, .. } = std::mem::take(self);
         (!told.is_empty()).then(|| format!("a source has discovered its input, after: {told}"))
     }
 }
@@ -177,23 +177,23 @@ mod tests {
 
     #[test]
     fn people_hear_once_what_fails_and_until_when_it_is_tried() {
-        let (mut patience, start) = (Patience::default(), Instant::now());
+        let (mut retries, start) = (PollRetries::default(), Instant::now());
         let after = |seconds| start + Duration::from_secs(seconds);
         let away = |what: &str| Error::new(ErrorKind::Io, format!("'{what}': No such file or directory"));
-        let Next::Told(pause, sentence) = patience.failed(&away("in"), start, start) else {
+        let Next::Told(pause, sentence) = retries.failed(&away("in"), start, start) else {
             panic!("it is told")
         };
         assert!(sentence.contains("'in': No such file") && sentence.contains("for 300 s"), "{sentence}");
         assert_eq!(pause, PAUSE_MIN);
-        assert_eq!(patience.failed(&away("in"), after(1), after(1)), Next::Again(2 * PAUSE_MIN));
-        let Next::Told(_, sentence) = patience.failed(&away("out"), after(3), after(10)) else {
+        assert_eq!(retries.failed(&away("in"), after(1), after(1)), Next::Again(2 * PAUSE_MIN));
+        let Next::Told(_, sentence) = retries.failed(&away("out"), after(3), after(10)) else {
             panic!("another error is told")
         };
         assert!(sentence.contains("'out'") && sentence.contains("for 290 s"), "{sentence}");
-        assert_eq!(patience.failed(&away("in"), after(299), after(300)), Next::Never);
-        assert!(patience.succeeded().is_some_and(|sentence| sentence.contains("'out'")));
-        assert_eq!(patience.succeeded(), None);
+        assert_eq!(retries.failed(&away("in"), after(299), after(300)), Next::Never);
+        assert!(retries.succeeded().is_some_and(|sentence| sentence.contains("'out'")));
+        assert_eq!(retries.succeeded(), None);
         // The timeout counts from the first failed poll, not from the last success.
-        assert!(matches!(patience.failed(&away("in"), after(900), after(901)), Next::Told(..)));
+        assert!(matches!(retries.failed(&away("in"), after(900), after(901)), Next::Told(..)));
     }
 }

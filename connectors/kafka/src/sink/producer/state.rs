@@ -55,7 +55,7 @@ pub struct Limits {
 
 /// A request other than those to partition leaders.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Errand {
+pub enum ControlRequest {
     /// Fetch these topics' partition leaders. Missing topics may be auto-created if one of them is being
     /// written to.
     Find(BTreeSet<Arc<str>>, bool),
@@ -225,8 +225,8 @@ impl State {
         self.brokers.get(&broker).map(String::as_str)
     }
 
-    /// Whether [`Self::errand`] may have something new.
-    pub fn has_errand(&self) -> bool {
+    /// Whether [`Self::control_request`] may have something new.
+    pub fn has_control_request(&self) -> bool {
         let is_told = |topic: &Topic| topic.partitions.iter().all(|one| one.member != Member::Soon);
         self.failure.is_some()
             || self.topics.iter().any(|topic| topic.is_stale || !is_told(topic))
@@ -240,7 +240,7 @@ impl State {
     }
 
     /// The next request other than those to partition leaders.
-    pub fn errand(&mut self, now: Instant) -> Errand {
+    pub fn control_request(&mut self, now: Instant) -> ControlRequest {
         let mut wake: Option<Instant> = None;
         let mut earlier = |then: Option<Instant>| wake = wake.into_iter().chain(then).min();
         let (mut topics, mut creates) = (BTreeSet::new(), false);
@@ -257,10 +257,10 @@ impl State {
             }
         }
         if !topics.is_empty() {
-            return Errand::Find(topics, creates);
+            return ControlRequest::Find(topics, creates);
         }
         match self.identity {
-            None if self.limits.is_idempotent && !self.limits.is_transactional => Errand::Identify,
+            None if self.limits.is_idempotent && !self.limits.is_transactional => ControlRequest::Identify,
             Some(identity) if self.limits.is_transactional => {
                 let mut soon = BTreeMap::<_, Vec<i32>>::new();
                 for topic in &self.topics {
@@ -269,9 +269,9 @@ impl State {
                         soon.entry(topic.name.clone()).or_default().push(number);
                     }
                 }
-                if soon.is_empty() { Errand::Wait(wake) } else { Errand::Add(identity, soon) }
+                if soon.is_empty() { ControlRequest::Wait(wake) } else { ControlRequest::Add(identity, soon) }
             }
-            _ => Errand::Wait(wake),
+            _ => ControlRequest::Wait(wake),
         }
     }
 

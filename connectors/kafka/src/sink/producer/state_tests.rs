@@ -44,7 +44,7 @@ fn find(state: &mut State, partitions: i32, leader: Option<i32>, now: Instant) {
 fn state(limits: Limits, partitions: i32, now: Instant) -> State {
     let mut state = State::new(limits);
     assert_eq!(state.push(&message(None, 0), 0, now).unwrap(), Sent::Full);
-    assert_eq!(state.errand(now), Errand::Find(["t".into()].into(), true));
+    assert_eq!(state.control_request(now), ControlRequest::Find(["t".into()].into(), true));
     find(&mut state, partitions, Some(BROKER), now);
     // As if the record were pushed again.
     state.topics[0].missing_since = None;
@@ -171,7 +171,7 @@ fn a_producer_that_is_forgotten_becomes_another_one() {
     state.push(&message(None, 0), 0, now).unwrap();
     let parcel = state.todo(BROKER, now + SECOND).unwrap().remove(0);
     state.answered(parcel, &code(ResponseError::UnknownProducerId), now);
-    assert_eq!(state.errand(now), Errand::Identify);
+    assert_eq!(state.control_request(now), ControlRequest::Identify);
     assert!(state.todo(BROKER, now + SECOND).is_err());
     let other = Identity { producer_id: 6, epoch: 0 };
     state.identified(other);
@@ -185,7 +185,9 @@ fn a_transaction_tells_first_where_it_writes() {
     for _ in 0..2 {
         state.push(&message(Some(1), 0), 0, now).unwrap();
         assert!(state.todo(BROKER, now + SECOND).is_err());
-        let Errand::Add(identity, partitions) = state.errand(now) else { panic!("nothing is told") };
+        let ControlRequest::Add(identity, partitions) = state.control_request(now) else {
+            panic!("nothing is told")
+        };
         assert_eq!((identity, &partitions), (ME, &[("t".into(), vec![1])].into()));
         state.added(&partitions);
         let parcel = state.todo(BROKER, now + SECOND).unwrap().remove(0);
@@ -195,7 +197,7 @@ fn a_transaction_tells_first_where_it_writes() {
     }
     // In a transaction, a new identity would hide a loss.
     state.push(&message(Some(1), 0), 0, now).unwrap();
-    let Errand::Add(_, partitions) = state.errand(now) else { panic!("nothing is told") };
+    let ControlRequest::Add(_, partitions) = state.control_request(now) else { panic!("nothing is told") };
     state.added(&partitions);
     let parcel = state.todo(BROKER, now + SECOND).unwrap().remove(0);
     state.answered(parcel, &code(ResponseError::UnknownProducerId), now);
@@ -212,7 +214,7 @@ fn what_is_missing_is_told_in_time() {
     let missing =
         Found { name: "t".into(), code: ResponseError::UnknownTopicOrPartition.code(), leaders: Vec::new() };
     state.found(BTreeMap::new(), &[missing], now);
-    assert!(matches!(state.errand(now), Errand::Wait(Some(_))), "it is asked again at once");
+    assert!(matches!(state.control_request(now), ControlRequest::Wait(Some(_))), "it is asked again at once");
     state.check(now).unwrap();
     let missing = Found { name: "t".into(), code: 3, leaders: Vec::new() };
     state.found(BTreeMap::new(), &[missing], now + SECOND * 5);
@@ -222,7 +224,7 @@ fn what_is_missing_is_told_in_time() {
     let mut state = self::state(limits(), 2, now);
     // The partition may be new.
     assert_eq!(state.push(&message(Some(2), 0), 0, now).unwrap(), Sent::Full);
-    assert!(matches!(state.errand(now), Errand::Find(..)));
+    assert!(matches!(state.control_request(now), ControlRequest::Find(..)));
     find(&mut state, 2, Some(BROKER), now + SECOND);
     let error = state.push(&message(Some(2), 0), 0, now + SECOND).unwrap_err().to_string();
     assert!(error.contains("partition 2") && error.contains("add partitions to the topic"), "{error}");
@@ -242,7 +244,7 @@ fn a_deleted_topic_matters_only_to_who_writes_to_it() {
     let now = Instant::now();
     let mut state = state(limits(), 1, now);
     let later = now + SECOND * 300;
-    assert_eq!(state.errand(later), Errand::Find(["t".into()].into(), false));
+    assert_eq!(state.control_request(later), ControlRequest::Find(["t".into()].into(), false));
     for at in [later, later + SECOND * 10] {
         let gone = Found { name: "t".into(), code: 3, leaders: Vec::new() };
         state.found(BTreeMap::new(), &[gone], at);

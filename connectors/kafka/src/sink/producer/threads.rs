@@ -17,7 +17,7 @@ use super::super::markers::Position;
 use super::super::record::ProducerRecord;
 use super::Sent;
 use super::settings::Settings;
-use super::state::{Answer, Errand, Found, Parcel, State};
+use super::state::{Answer, ControlRequest, Found, Parcel, State};
 use crate::client::wire::{Cluster, Connection, Security, address, topic_name};
 use crate::client::{ClientConfig, Complaints, Doing, start};
 use crate::records::Identity;
@@ -199,7 +199,7 @@ impl ProducerShared {
     fn call(&self, guarded: &ProducerLocked) {
         self.has_work.notify_all();
         let is_missing = |broker: &i32| !guarded.threads.contains_key(broker);
-        if guarded.state.has_errand() || guarded.state.in_use().iter().any(is_missing) {
+        if guarded.state.has_control_request() || guarded.state.in_use().iter().any(is_missing) {
             self.has_news.notify_all();
         }
     }
@@ -211,15 +211,15 @@ impl ProducerShared {
         let mut guarded = self.lock();
         while !guarded.is_closed {
             self.attend(&mut guarded);
-            let errand = guarded.state.errand(Instant::now());
-            if let Errand::Wait(until) = errand {
+            let control_request = guarded.state.control_request(Instant::now());
+            if let ControlRequest::Wait(until) = control_request {
                 let time = until.map_or(IDLE, |until| until.saturating_duration_since(Instant::now()));
                 let waited = self.has_news.wait_timeout(guarded, time);
                 guarded = waited.unwrap_or_else(PoisonError::into_inner).0;
                 continue;
             }
             drop(guarded);
-            let asked = self.run(&mut cluster, errand, Instant::now() + patience);
+            let asked = self.run(&mut cluster, control_request, Instant::now() + patience);
             guarded = self.lock();
             match asked {
                 Ok(take) => {
@@ -240,16 +240,16 @@ impl ProducerShared {
     fn run(
         &self,
         cluster: &mut Cluster,
-        errand: Errand,
+        control_request: ControlRequest,
         deadline: Instant,
     ) -> Result<Box<dyn FnOnce(&mut State)>> {
         let identified = |state: &mut State, identity| match identity {
             Ok(identity) => state.identified(identity),
             Err(error) => state.fail(&error),
         };
-        Ok(match errand {
-            Errand::Wait(_) => Box::new(|_| ()),
-            Errand::Find(topics, creates) => {
+        Ok(match control_request {
+            ControlRequest::Wait(_) => Box::new(|_| ()),
+            ControlRequest::Find(topics, creates) => {
                 let names: BTreeSet<&str> = topics.iter().map(|topic| &**topic).collect();
                 let answer = cluster.topics(&names, creates, deadline)?;
                 Box::new(move |state| {
@@ -259,11 +259,11 @@ impl ProducerShared {
                     state.found(brokers.collect(), &leaders(&answer), Instant::now());
                 })
             }
-            Errand::Identify => {
+            ControlRequest::Identify => {
                 let identity = cluster.identify(deadline)?;
                 Box::new(move |state| identified(state, identity))
             }
-            Errand::Add(identity, partitions) => {
+            ControlRequest::Add(identity, partitions) => {
                 let id = self.transactional_id.as_ref().map_or("", |id| &id.0);
                 let added = cluster.add_to_transaction(id, identity, &partitions, deadline)?;
                 Box::new(move |state| match added {

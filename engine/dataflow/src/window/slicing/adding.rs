@@ -10,7 +10,7 @@ use std::vec::{Drain, IntoIter};
 use flott_schema::Result;
 
 use super::SlicingWindows;
-use super::places::{Fate, REMEMBERED, SliceTarget};
+use super::places::{REMEMBERED, SliceStatus, SliceTarget};
 use super::room::fetch_missing;
 use super::tables::{SliceRows, SliceTable};
 use crate::batch::{Record, Timestamps};
@@ -97,8 +97,8 @@ where
                     each[index..].iter().take_while(|time| place.contains(**time)).count()
                 }
             };
-            match place.fate {
-                Fate::Open { table } => {
+            match place.status {
+                SliceStatus::Open { table } => {
                     let SlicingWindows { tables, rows, selector, logic, hashes, found, .. } = self;
                     let table = tables.get_mut(table);
                     if !table.stored.is_empty() {
@@ -128,7 +128,7 @@ where
             let place = self.find_place(time_ms)?;
             runs += usize::from(place.end != last);
             last = place.end;
-            let Fate::Open { table } = place.fate else {
+            let SliceStatus::Open { table } = place.status else {
                 self.add_elsewhere(place, record, time_ms, self.hashes[index], out)?;
                 continue;
             };

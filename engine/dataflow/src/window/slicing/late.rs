@@ -6,7 +6,7 @@ use flott_schema::Result;
 
 use super::SlicingWindows;
 use super::adding::add_to;
-use super::places::{Fate, SliceTarget};
+use super::places::{SliceStatus, SliceTarget};
 use super::room::fetch_missing;
 use crate::batch::Record;
 use crate::key::{KeySelector, key_of};
@@ -30,8 +30,8 @@ where
         hash: u64,
         out: &mut Collector<L::Out>,
     ) -> Result<()> {
-        match place.fate {
-            Fate::Open { table } => {
+        match place.status {
+            SliceStatus::Open { table } => {
                 let SlicingWindows { selector, logic, tables, rows, .. } = self;
                 let table = tables.get_mut(table);
                 if !table.stored.is_empty() {
@@ -39,10 +39,12 @@ where
                 }
                 add_to(selector, logic, table, rows, hash, record, time_ms);
             }
-            Fate::TooLate => self.late.refuse(record, time_ms, out),
-            Fate::Gap if self.late.is_over(time_ms, self.clock_ms) => self.late.refuse(record, time_ms, out),
-            Fate::Gap => {}
-            Fate::Behind { last_window_end } => {
+            SliceStatus::TooLate => self.late.refuse(record, time_ms, out),
+            SliceStatus::Gap if self.late.is_over(time_ms, self.clock_ms) => {
+                self.late.refuse(record, time_ms, out)
+            }
+            SliceStatus::Gap => {}
+            SliceStatus::Behind { last_window_end } => {
                 let key = key_of(&self.selector, &record);
                 if self.room.is_partial {
                     self.fetch_late(place.end, last_window_end, hash, &key)?;

@@ -7,7 +7,7 @@ pub(super) const REMEMBERED: usize = 32;
 
 /// Where the records of a slice go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum SliceStatus {
     /// They are added to a table.
     Open { table: u32 },
     /// Some of the slice's windows have fired; the last window containing it ends at `last_window_end`.
@@ -25,33 +25,33 @@ pub(super) struct SliceTarget {
     number: u8,
     start: i64,
     pub(super) end: i64,
-    pub(super) fate: Fate,
+    pub(super) status: SliceStatus,
 }
 
 impl SliceTarget {
     /// A target that matches no timestamp.
     pub(super) fn nowhere() -> Self {
-        SliceTarget { number: 0, start: 0, end: 0, fate: Fate::Gap }
+        SliceTarget { number: 0, start: 0, end: 0, status: SliceStatus::Gap }
     }
 
     pub(super) fn open(slice: &Slice, table: u32) -> Self {
-        Self::of(slice, Fate::Open { table })
+        Self::of(slice, SliceStatus::Open { table })
     }
 
     pub(super) fn behind(slice: &Slice, last_window_end: i64) -> Self {
-        Self::of(slice, Fate::Behind { last_window_end })
+        Self::of(slice, SliceStatus::Behind { last_window_end })
     }
 
     pub(super) fn too_late(slice: &Slice) -> Self {
-        Self::of(slice, Fate::TooLate)
+        Self::of(slice, SliceStatus::TooLate)
     }
 
     pub(super) fn gap(slice: &Slice) -> Self {
-        Self::of(slice, Fate::Gap)
+        Self::of(slice, SliceStatus::Gap)
     }
 
-    fn of(slice: &Slice, fate: Fate) -> Self {
-        SliceTarget { number: number_of(slice) as u8, start: slice.start, end: slice.end, fate }
+    fn of(slice: &Slice, status: SliceStatus) -> Self {
+        SliceTarget { number: number_of(slice) as u8, start: slice.start, end: slice.end, status }
     }
 
     #[inline]

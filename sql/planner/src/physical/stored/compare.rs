@@ -10,7 +10,7 @@ use flott_table::convert::Conversion;
 
 use super::form::{StoredNode, StoredPlan};
 use super::structure::{Branch, Shape, Term, Terms, calls, outer};
-use super::takeover::{Heir, has_strays, sinks_of};
+use super::takeover::{StateMapping, has_strays, sinks_of};
 use crate::physical::node::Step;
 use crate::physical::operator::Operator;
 use crate::physical::plan::describe;
@@ -82,8 +82,8 @@ fn sources(old: &StoredPlan, new: &StoredPlan, terms: &mut Terms) -> [Vec<Term>;
     [(0..old.len()).map(term).collect(), of_new]
 }
 
-/// The heir of each node of `new`.
-pub fn compare(old: &StoredPlan, new: &StoredPlan) -> Vec<Heir> {
+/// The mapping of each node of `new`.
+pub fn compare(old: &StoredPlan, new: &StoredPlan) -> Vec<StateMapping> {
     let mut terms = Terms::default();
     let [of_old, of_new] = sources(old, new, &mut terms);
     let mut all = Comparison {
@@ -97,12 +97,12 @@ pub fn compare(old: &StoredPlan, new: &StoredPlan) -> Vec<Heir> {
     for at in 0..new.nodes.len() {
         all.pair(at, |all, other| all.share_a_sink(at, other) && all.old.inflow(other) == all.new.inflow(at));
     }
-    let mut heirs: Vec<Heir> = (0..new.nodes.len()).map(|at| all.heir(at)).collect();
-    let strays = has_strays(new, &heirs);
-    for (at, heir) in heirs.iter_mut().enumerate().filter(|(at, _)| all.pairs[*at].is_none()) {
-        all.explain_start(at, strays[at], heir);
+    let mut mappings: Vec<StateMapping> = (0..new.nodes.len()).map(|at| all.mapping(at)).collect();
+    let strays = has_strays(new, &mappings);
+    for (at, mapping) in mappings.iter_mut().enumerate().filter(|(at, _)| all.pairs[*at].is_none()) {
+        all.explain_start(at, strays[at], mapping);
     }
-    heirs
+    mappings
 }
 
 impl Comparison<'_> {
@@ -127,7 +127,7 @@ impl Comparison<'_> {
     }
 
     /// Also corrects the node's rows by what becomes of the state before it.
-    fn heir(&mut self, at: usize) -> Heir {
+    fn mapping(&mut self, at: usize) -> StateMapping {
         let is_same = |all: &Self, other: usize| all.old.inflow(other) == all.new.inflow(at);
         let bases =
             |inflow: Vec<Vec<(Term, _)>>| Vec::from_iter(inflow.into_iter().flatten().map(|(base, _)| base));
@@ -142,21 +142,23 @@ impl Comparison<'_> {
             matches!(all.new.node(at).step, Step::Scan(_)) || is_same(all, other) && is_left()
         });
         self.new.rows[at] = self.new.rows_of(at, &mut self.terms);
-        let mut heir =
-            Heir { uid: self.pairs[at].map(|other| self.old.plan.uids[other].clone()), ..Heir::default() };
+        let mut mapping = StateMapping {
+            uid: self.pairs[at].map(|other| self.old.plan.uids[other].clone()),
+            ..StateMapping::default()
+        };
         if let Some(other) = self.pairs[at] {
             let types = |side: &Side<'_>, at: usize| -> Vec<_> {
                 side.inputs(at).iter().map(|input| side.node(*input).types.clone()).collect()
             };
-            heir.has_same_input = types(&self.old, other) == types(&self.new, at);
+            mapping.has_same_input = types(&self.old, other) == types(&self.new, at);
         }
         if let Step::Stateful { spec, keys, .. } = &self.new.node(at).step {
             match self.pairs[at] {
-                Some(other) => self.keep(at, other, (spec, *keys), &mut heir),
+                Some(other) => self.keep(at, other, (spec, *keys), &mut mapping),
                 None => self.new.rows[at][0].base = self.terms.of(format!("empty {at}")),
             }
         }
-        heir
+        mapping
     }
 
     /// The conditions that an input has gained, if it is otherwise the same.
@@ -197,12 +199,18 @@ impl Comparison<'_> {
         self.after(at, (spec, keys), other, *same)
     }
 
-    fn keep(&mut self, at: usize, other: usize, (spec, keys): (&Operator, usize), heir: &mut Heir) {
+    fn keep(
+        &mut self,
+        at: usize,
+        other: usize,
+        (spec, keys): (&Operator, usize),
+        mapping: &mut StateMapping,
+    ) {
         let mut filters = self.new.shapes[at].filters.clone();
         let was_guarded = self.old.plan.guards.contains_key(&other);
         for (side, (input, before)) in self.new.inputs(at).iter().zip(self.old.inputs(other)).enumerate() {
             let Some(added) = self.added(*input, *before) else {
-                heir.doubt =
+                mapping.doubt =
                     Some("other rows reach it than before, so its results would mix two queries".into());
                 continue;
             };
@@ -215,16 +223,16 @@ impl Comparison<'_> {
                 match guard {
                     Some(guard) => {
                         filters.extend(is_new.then(|| self.terms.expr(&guard, &self.new.shapes[at].columns)));
-                        heir.guard.extend(Some(guard).filter(|guard| !heir.guard.contains(guard)));
+                        mapping.guard.extend(Some(guard).filter(|guard| !mapping.guard.contains(guard)));
                     }
                     None if !is_new => {}
                     None if is_harmless => {
-                        heir.note =
+                        mapping.note =
                             "the new filter applies to rows from now on; the state keeps the earlier ones"
                                 .into()
                     }
                     None => {
-                        heir.doubt =
+                        mapping.doubt =
                             Some("the new filter would drop the retractions of rows that it holds".into())
                     }
                 }
@@ -232,14 +240,14 @@ impl Comparison<'_> {
         }
         let zones = [&self.old, &self.new].map(|side| side.plan.settings.zone);
         if zones[0] != zones[1] {
-            heir.doubt =
+            mapping.doubt =
                 Some(format!("it was computed in the time zone {}, and not in {}", zones[0], zones[1]));
         }
         self.new.rows[at] = vec![Branch { base: self.old.rows[other][0].base, filters }];
     }
 
     /// Says why a node starts empty, and whether that changes the results of a statement that has run before.
-    fn explain_start(&self, at: usize, has_strays: bool, heir: &mut Heir) {
+    fn explain_start(&self, at: usize, has_strays: bool, mapping: &mut StateMapping) {
         let node = self.new.node(at);
         let Step::Stateful { spec, keys, .. } = &node.step else { return };
         let is_lost = |other: &usize| {
@@ -262,15 +270,15 @@ impl Comparison<'_> {
         let is_by_key = input.keys.iter().any(|own| own.is_within(&key) && own.columns.len() == *keys)
             && matches!(spec, Operator::Convert { spec, .. } if spec.conversion == Conversion::RetractToUpsert);
         if let Some(other) = nearest.filter(|_| is_by_key && self.never_deletes(self.new.inputs(at)[0])) {
-            heir.replaces = Some(self.old.plan.uids[*other].clone());
+            mapping.replaces = Some(self.old.plan.uids[*other].clone());
         } else if let Some(other) = nearest {
-            heir.doubt = Some(self.difference(at, *other, *keys));
+            mapping.doubt = Some(self.difference(at, *other, *keys));
         } else if lost.is_empty() && self.new.sinks[at].iter().all(is_added) {
-            heir.start_in_a_new_statement(calls(spec).is_some() && has_strays);
+            mapping.start_in_a_new_statement(calls(spec).is_some() && has_strays);
         } else if keys_a_sink && lost.is_empty() {
-            heir.note = "it deletes none of the rows that were written before".into();
+            mapping.note = "it deletes none of the rows that were written before".into();
         } else {
-            heir.doubt = Some("it is new in a statement that has run, and lacks the earlier rows".into());
+            mapping.doubt = Some("it is new in a statement that has run, and lacks the earlier rows".into());
         }
     }
 

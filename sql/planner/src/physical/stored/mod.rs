@@ -12,4 +12,4 @@ mod takeover;
 pub use form::StoredPlan;
 pub(super) use structure::novelty;
 pub use tables::Tables;
-pub use takeover::{Fate, Saved, Snapshot, Verdict};
+pub use takeover::{RestoreOutcome, Saved, Snapshot, Verdict};

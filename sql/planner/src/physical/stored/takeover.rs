@@ -37,7 +37,7 @@ pub struct Saved {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum RestoreOutcome {
     Kept,
     Empty,
     Dropped,
@@ -49,7 +49,7 @@ pub enum Fate {
 pub struct Verdict {
     pub uid: String,
     pub operator: String,
-    pub fate: Fate,
+    pub outcome: RestoreOutcome,
     /// With the remedy, if it is refused. Empty if it goes on as if the job had never stopped.
     pub reason: String,
 }
@@ -57,17 +57,17 @@ pub struct Verdict {
 impl Verdict {
     /// For state that the job has no operator for.
     pub fn unclaimed(uid: &str, operator: String, may_drop: bool) -> Self {
-        let (fate, remedy) = match may_drop {
-            true => (Fate::Dropped, ""),
+        let (outcome, remedy) = match may_drop {
+            true => (RestoreOutcome::Dropped, ""),
             false => (
-                Fate::Refused,
+                RestoreOutcome::Refused,
                 "; to drop it, use --allow-non-restored-state, or SET 'execution.state-recovery.ignore-unclaimed-state' = 'true'",
             ),
         };
         Verdict {
             uid: uid.into(),
             operator,
-            fate,
+            outcome,
             reason: format!("no operator takes over this state{remedy}"),
         }
     }
@@ -75,7 +75,7 @@ impl Verdict {
 
 /// What a node gets of a snapshot.
 #[derive(Default)]
-pub struct Heir {
+pub struct StateMapping {
     /// That of the node which it succeeds.
     pub uid: Option<String>,
     pub has_same_input: bool,
@@ -88,7 +88,7 @@ pub struct Heir {
     pub guard: Vec<Expr>,
 }
 
-impl Heir {
+impl StateMapping {
     pub fn start_in_a_new_statement(&mut self, subtracts_strays: bool) {
         self.note = "its statement is new, and gets only the rows that follow the snapshot".into();
         self.doubt =
@@ -112,12 +112,12 @@ pub fn sinks_of(plan: &StoredPlan) -> Vec<BTreeSet<&str>> {
 }
 
 /// For each node, whether its input may retract rows from before the snapshot.
-pub fn has_strays(plan: &StoredPlan, heirs: &[Heir]) -> Vec<bool> {
+pub fn has_strays(plan: &StoredPlan, mappings: &[StateMapping]) -> Vec<bool> {
     let (mut gets, mut emits) = (Vec::new(), Vec::<bool>::new());
-    for ((node, inputs), heir) in plan.nodes.iter().zip(heirs) {
+    for ((node, inputs), mapping) in plan.nodes.iter().zip(mappings) {
         let is_reached = *gets.push_mut(inputs.iter().any(|input| emits[*input]));
         let has_past = matches!(node.step, Step::Scan(_) | Step::Stateful { .. });
-        emits.push(node.retracts() && if has_past { heir.uid.is_some() } else { is_reached });
+        emits.push(node.retracts() && if has_past { mapping.uid.is_some() } else { is_reached });
     }
     gets
 }
@@ -133,14 +133,14 @@ impl Snapshot {
     }
 
     /// Without a plan, signatures tell whose state an operator has.
-    fn heirs(&self, plan: &StoredPlan, signatures: &[(String, String)]) -> Vec<Heir> {
+    fn mappings(&self, plan: &StoredPlan, signatures: &[(String, String)]) -> Vec<StateMapping> {
         let is_stateful = |at: &usize| matches!(plan.nodes[*at].0.step, Step::Stateful { .. });
         let own = |at: usize| {
             let uid = Some(plan.uids[at].clone())
                 .filter(|uid| !is_stateful(&at) && self.of_node(uid).next().is_some());
-            Heir { uid, has_same_input: true, ..Heir::default() }
+            StateMapping { uid, has_same_input: true, ..StateMapping::default() }
         };
-        let mut heirs: Vec<Heir> = (0..plan.nodes.len()).map(own).collect();
+        let mut mappings: Vec<StateMapping> = (0..plan.nodes.len()).map(own).collect();
         let (sinks, mut taken) = (sinks_of(plan), BTreeSet::new());
         let is_new =
             |sink: &&str| !sink.is_empty() && self.of_node(&format!("{sink}/Sink-1")).next().is_none();
@@ -155,12 +155,14 @@ impl Snapshot {
                     (3, Some(stored)) => stored == signature,
                     _ => false,
                 };
-                let mut free =
-                    self.operators.iter().filter(|(uid, _)| heirs[at].uid.is_none() && !taken.contains(uid));
+                let mut free = self
+                    .operators
+                    .iter()
+                    .filter(|(uid, _)| mappings[at].uid.is_none() && !taken.contains(uid));
                 let Some((uid, saved)) = free.find(fits) else { continue };
                 taken.insert(uid);
-                heirs[at].uid = Some(uid.clone());
-                heirs[at].doubt = saved.signature.as_ref().filter(|_| round == 2).map(|(_, lineage)| {
+                mappings[at].uid = Some(uid.clone());
+                mappings[at].doubt = saved.signature.as_ref().filter(|_| round == 2).map(|(_, lineage)| {
                     format!(
                         "its input was {lineage} and is now {}, so its results would mix two queries",
                         signature.1
@@ -168,24 +170,25 @@ impl Snapshot {
                 });
             }
         }
-        let strays = has_strays(plan, &heirs);
-        for (at, heir) in heirs.iter_mut().enumerate().filter(|(_, heir)| heir.uid.is_none()) {
+        let strays = has_strays(plan, &mappings);
+        for (at, mapping) in mappings.iter_mut().enumerate().filter(|(_, mapping)| mapping.uid.is_none()) {
             let Step::Stateful { spec, .. } = &plan.nodes[at].0.step else { continue };
             let stored = self.operators.get(&plan.uids[at]).filter(|_| !taken.contains(&plan.uids[at]));
             match stored.and_then(|saved| saved.signature.as_ref()) {
                 Some((layout, _)) => {
-                    heir.doubt =
+                    mapping.doubt =
                         Some(format!("its state is of {layout}, but the query needs {}", signatures[at].0))
                 }
                 None if sinks[at].iter().all(is_new) => {
-                    heir.start_in_a_new_statement(calls(spec).is_some() && strays[at])
+                    mapping.start_in_a_new_statement(calls(spec).is_some() && strays[at])
                 }
                 None => {
-                    heir.doubt = Some("the snapshot has no state for it, so it lacks the earlier rows".into())
+                    mapping.doubt =
+                        Some("the snapshot has no state for it, so it lacks the earlier rows".into())
                 }
             }
         }
-        heirs
+        mappings
     }
 
     /// Whether a node without a predecessor can have a uid, and so get no state that is not meant for it.
@@ -197,32 +200,32 @@ impl Snapshot {
 impl Plan {
     /// Takes the state of a snapshot that holds this very plan.
     pub fn resume(&mut self, snapshot: &Snapshot) -> Vec<Verdict> {
-        let heir = |(at, uid): (usize, &String)| Heir {
+        let mapping = |(at, uid): (usize, &String)| StateMapping {
             uid: Some(uid.clone()),
             has_same_input: true,
             guard: self.guards.get(&at).cloned().unwrap_or_default(),
-            ..Heir::default()
+            ..StateMapping::default()
         };
-        self.inherit(self.uids.iter().enumerate().map(heir).collect(), snapshot)
+        self.inherit(self.uids.iter().enumerate().map(mapping).collect(), snapshot)
     }
 
     /// Takes what it can of the state that another plan wrote. The verdicts leave out the state of connectors, and
     /// that of the operators which serve a node.
     pub fn take_over(&mut self, snapshot: &Snapshot) -> Vec<Verdict> {
         let own = self.stored().0;
-        let heirs = match &snapshot.plan {
+        let mappings = match &snapshot.plan {
             Some(stored) => compare(stored, &own),
-            None => snapshot.heirs(&own, &self.signatures()),
+            None => snapshot.mappings(&own, &self.signatures()),
         };
-        let needless: Vec<String> = heirs.iter().filter_map(|heir| heir.replaces.clone()).collect();
-        let mut verdicts = self.inherit(heirs, snapshot);
+        let needless: Vec<String> = mappings.iter().filter_map(|mapping| mapping.replaces.clone()).collect();
+        let mut verdicts = self.inherit(mappings, snapshot);
         for (uid, (node, _)) in snapshot.plan.iter().flat_map(|stored| stored.uids.iter().zip(&stored.nodes))
         {
             let has_state = snapshot.operators.get(uid).is_some_and(|saved| saved.has_state);
             if matches!(node.step, Step::Stateful { .. }) && has_state && !self.uids.contains(uid) {
                 let verdict = Verdict::unclaimed(uid, describe(node), snapshot.may_drop);
                 verdicts.push(match needless.contains(uid) {
-                    true => Verdict { fate: Fate::Dropped, reason: NEEDLESS.into(), ..verdict },
+                    true => Verdict { outcome: RestoreOutcome::Dropped, reason: NEEDLESS.into(), ..verdict },
                     false => verdict,
                 });
             }
@@ -230,26 +233,26 @@ impl Plan {
         verdicts
     }
 
-    fn inherit(&mut self, heirs: Vec<Heir>, snapshot: &Snapshot) -> Vec<Verdict> {
-        let mut taken: BTreeSet<String> = heirs.iter().filter_map(|heir| heir.uid.clone()).collect();
+    fn inherit(&mut self, mappings: Vec<StateMapping>, snapshot: &Snapshot) -> Vec<Verdict> {
+        let mut taken: BTreeSet<String> = mappings.iter().filter_map(|mapping| mapping.uid.clone()).collect();
         let mut verdicts = Vec::new();
-        for (at, heir) in heirs.into_iter().enumerate() {
+        for (at, mapping) in mappings.into_iter().enumerate() {
             let node = &self.nodes[at].0;
             let is_stateful = matches!(node.step, Step::Stateful { .. });
             let is_stateless = !is_stateful && !self.nodes[at].1.is_empty();
-            let uid = heir.uid.clone().unwrap_or_else(|| {
+            let uid = mapping.uid.clone().unwrap_or_else(|| {
                 let stem = self.uids[at].trim_end_matches(|last: char| last.is_ascii_digit());
                 let mut uids =
                     std::iter::once(self.uids[at].clone()).chain((1..).map(|n| format!("{stem}{n}")));
                 uids.find(|uid| snapshot.is_free(uid, is_stateless) && taken.insert(uid.clone()))
                     .unwrap_or_default()
             });
-            let mut verdict = |fate, reason| {
-                verdicts.push(Verdict { uid: uid.clone(), operator: describe(node), fate, reason });
+            let mut verdict = |outcome, reason| {
+                verdicts.push(Verdict { uid: uid.clone(), operator: describe(node), outcome, reason });
             };
-            if !heir.has_same_input && snapshot.of_node(&uid).any(|saved| saved.has_rows_in_flight) {
+            if !mapping.has_same_input && snapshot.of_node(&uid).any(|saved| saved.has_rows_in_flight) {
                 let reason = "an unaligned checkpoint holds rows of its input, whose columns have changed; start from a savepoint";
-                verdict(Fate::Refused, reason.into());
+                verdict(RestoreOutcome::Refused, reason.into());
             } else if is_stateful {
                 let signature = snapshot.operators.get(&uid).and_then(|saved| saved.signature.clone());
                 self.inherited.insert(
@@ -257,21 +260,21 @@ impl Plan {
                     signature
                         .map_or(Inherited::Nothing, |(layout, lineage)| Inherited::State { layout, lineage }),
                 );
-                let (fate, how) = if heir.uid.is_some() {
-                    (Fate::Kept, "keep it")
+                let (outcome, how) = if mapping.uid.is_some() {
+                    (RestoreOutcome::Kept, "keep it")
                 } else {
-                    (Fate::Empty, "start it empty")
+                    (RestoreOutcome::Empty, "start it empty")
                 };
-                match heir.doubt {
+                match mapping.doubt {
                     Some(doubt) if !self.settings.accepts_changed_query => verdict(
-                        Fate::Refused,
+                        RestoreOutcome::Refused,
                         format!("{doubt}; run the original query, or {ACCEPT} to {how}"),
                     ),
-                    doubt => verdict(fate, doubt.unwrap_or(heir.note)),
+                    doubt => verdict(outcome, doubt.unwrap_or(mapping.note)),
                 }
             }
-            if !heir.guard.is_empty() {
-                self.guards.insert(at, heir.guard);
+            if !mapping.guard.is_empty() {
+                self.guards.insert(at, mapping.guard);
             }
             self.uids[at] = uid;
         }

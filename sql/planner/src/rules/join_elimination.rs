@@ -4,7 +4,7 @@
 use flott_expr::Expr;
 
 use super::reads;
-use super::stages::Rewrite;
+use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, is_exact};
 use crate::logical::{Joining, Op, Rel};
 

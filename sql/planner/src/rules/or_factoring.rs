@@ -4,7 +4,7 @@
 
 use flott_expr::Expr;
 
-use super::stages::Rewrite;
+use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, all_of, conjuncts, is_safe, predicate};
 use crate::logical::{Op, Rel, Semi};
 

@@ -29,7 +29,7 @@ pub struct Origin {
     pub complaints: Vec<Complaint>,
 }
 
-pub struct Rehearsal {
+pub struct DryRun {
     pub(super) session: Session,
     pub(super) real_connectors: Vec<Arc<dyn TableConnector>>,
     pub(super) log: Arc<Mutex<Log>>,
@@ -49,19 +49,19 @@ pub struct Rehearsal {
     has_quit: bool,
 }
 
-impl Rehearsal {
+impl DryRun {
     pub fn new(mut session: Session) -> Self {
         let (log, real_connectors) = (Arc::default(), session.catalogs.connectors.clone());
         let lenient = real_connectors.iter().map(|real| Lenient::around(real.clone(), &log));
         session.catalogs.connectors = lenient.chain([Lenient::absent(UNKNOWN, &[], &log)]).collect();
-        session.catalogs.rehearsal = Some(catalogs::open);
+        session.catalogs.dry_run = Some(catalogs::open);
         let of_flags =
             session.heard.replace(Mutex::default()).map(|heard| std::mem::take(&mut *lock(&heard)));
         let of_flags = of_flags
             .iter()
             .flatten()
             .map(|one| Finding::new(Kind::of(one, Kind::Caution), one, ("-D", 1, 1)));
-        Rehearsal {
+        DryRun {
             session,
             real_connectors,
             log,

@@ -10,7 +10,7 @@ mod graph;
 mod search;
 
 use super::reads;
-use super::stages::Rewrite;
+use super::rewrite::Rewrite;
 use crate::logical::Rel;
 use cost::Costs;
 use flatten::Region;

@@ -8,7 +8,7 @@ mod joins;
 use flott_expr::Expr;
 
 pub(super) use self::implied::{partner, weaken};
-use super::stages::Rewrite;
+use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, columns, intern, is_exact, is_safe};
 use crate::logical::{Op, Over, Rel, Window, Windowing};
 

@@ -2,7 +2,7 @@
 
 use flott_expr::Expr;
 
-use super::stages::Rewrite;
+use super::rewrite::Rewrite;
 use crate::exprs::{ExprExt, rejects_nulls};
 use crate::logical::{Op, Rel, Semi};
 
@@ -21,6 +21,8 @@ fn rewrite(rel: &mut Rel) -> Option<()> {
     };
     filter.remove(filter.iter().position(picks_padded).filter(|_| join.is_regular_join())?);
     let total = join.width();
+    // An anti join keeps rows of its left input, so a right join (`kept` is 1) swaps its inputs. That rotates the
+    // columns by the left width: `a1 a2 b1` becomes `b1 a1 a2`. The columns of a left join stay in place.
     let moved = |at: usize| (at + total - kept * width) % total;
     let on = on.iter().map(|one| one.remap(moved)).collect();
     let column = |(at, column): (usize, Expr)| {

@@ -5,9 +5,9 @@
 
 use flott_expr::Expr;
 
-use super::filters::partner;
-use super::stages::Rewrite;
-use super::{join_order, reads};
+use super::predicate_pushdown::partner;
+use super::rewrite::Rewrite;
+use super::{join_reordering, reads};
 use crate::exprs::{ExprExt, is_exact, is_safe, predicate};
 use crate::logical::{JoinKey, Joining, Op, Rel, Semi};
 
@@ -107,7 +107,7 @@ fn rewrite(rel: &mut Rel) {
             let read = reads::of_inputs(group, &vec![true; group.width()]).remove(0);
             let input = &mut group.inputs[0];
             *input = Rel::semi_join([input.take(), supplier], Semi::Matched, vec![on]);
-            join_order::visit(input, &read);
+            join_reordering::visit(input, &read);
         }
     }
 }

@@ -8,7 +8,7 @@ use flott_syntax::Span;
 
 use crate::exprs::{ExprExt, columns, conjuncts, intern, predicate};
 use crate::logical::{Op, Rel, as_parameter, of_one_side};
-use crate::rules::disjunctions::factor;
+use crate::rules::or_factoring::factor;
 use crate::settings::PlannerSettings;
 
 pub const NULL_SAFE: &str = "IS NOT DISTINCT FROM";

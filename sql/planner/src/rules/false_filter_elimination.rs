@@ -2,7 +2,7 @@
 
 use flott_expr::Expr;
 
-use super::stages::Rewrite;
+use super::rewrite::Rewrite;
 use crate::exprs::rejects_nulls;
 use crate::logical::{Op, Rel};
 

@@ -5,7 +5,7 @@ use flott_expr::Expr;
 use super::flatten::{Condition, Region};
 use super::{Set, is_within, members_of};
 use crate::exprs::{ExprExt, intern, predicate};
-use crate::rules::filters::weaken;
+use crate::rules::predicate_pushdown::weaken;
 
 /// Values that must all be equal, each of one member. Any two of them are a key.
 #[derive(Default)]

@@ -20,7 +20,7 @@ pub struct Wanted {
 
 /// What all pods of a cluster have in common.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Mould {
+pub struct PodTemplate {
     /// Name of the cluster; names of pods begin with it.
     pub cluster: String,
     /// The pods' role in the cluster, as a label.
@@ -30,7 +30,7 @@ pub struct Mould {
     pub memory_limit_factor: f64,
 }
 
-impl Mould {
+impl PodTemplate {
     /// The name of a pod.
     pub fn pod(&self, name: &str) -> String {
         format!("{}-{name}", self.cluster)
@@ -57,7 +57,7 @@ impl Mould {
 
     /// Builds the pod for `wanted` from the `PodTemplate` `template`, whose first container runs the program.
     /// The pod is deleted with its owner.
-    pub fn cast(&self, template: &Value, wanted: &Wanted, owner: &Reference) -> Result<Value, String> {
+    pub fn render(&self, template: &Value, wanted: &Wanted, owner: &Reference) -> Result<Value, String> {
         let part = |name: &str| template.pointer(&format!("/template/{name}")).cloned().unwrap_or_default();
         let (mut spec, described) = (part("spec"), part("metadata"));
         let mut labels = object(&described["labels"]);
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_pod_is_its_template_with_its_own_name_size_and_owner() {
-        let mould = Mould {
+        let pod_template = PodTemplate {
             cluster: "etl".into(),
             part: "worker".into(),
             cpu_limit_factor: 1.5,
@@ -141,10 +141,10 @@ mod tests {
             uid: "u".into(),
             controller: true,
         };
-        let pod = mould.cast(&template, &wanted, &owner).unwrap();
+        let pod = pod_template.render(&template, &wanted, &owner).unwrap();
         assert_eq!(pod["metadata"]["name"], "etl-launched-1-a");
-        assert_eq!(mould.name("etl-launched-1-a"), Some("launched-1-a"));
-        assert_eq!(mould.name("etlx-1"), None);
+        assert_eq!(pod_template.name("etl-launched-1-a"), Some("launched-1-a"));
+        assert_eq!(pod_template.name("etlx-1"), None);
         assert_eq!(
             pod["metadata"]["labels"],
             json!({
@@ -166,6 +166,6 @@ mod tests {
                 "limits": { "cpu": "3000m", "memory": "1073741824", "nvidia.com/gpu": "1" }
             })
         );
-        assert!(mould.cast(&json!({}), &wanted, &Reference::default()).is_err());
+        assert!(pod_template.render(&json!({}), &wanted, &Reference::default()).is_err());
     }
 }
