@@ -107,10 +107,8 @@ impl Plan {
                     input().transform(&name, move |ctx| Ok(Upserting::new(ctx, spec.clone()))).uid(&uid)
                 }
                 Step::Sink(sink) => {
-                    let name = |at: &usize| {
-                        (*at, format!("'{}' of table '{}'", sink.info.columns[*at].name, sink.info.name))
-                    };
-                    let check = NotNull(sink.not_null.iter().map(name).collect());
+                    let name = |at: &usize| (*at, sink.info.columns[*at].name.clone());
+                    let check = NotNull(sink.not_null.iter().map(name).collect(), sink.info.name.clone());
                     let rows = if check.0.is_empty() {
                         input().clone()
                     } else {

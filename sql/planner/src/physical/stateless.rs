@@ -64,9 +64,9 @@ impl ColumnarOperator for Assigning {
     }
 }
 
-/// Refuses nulls in these columns of a sink.
+/// Refuses nulls in these columns of the named sink.
 #[derive(Clone)]
-pub struct NotNull(pub Vec<(usize, String)>);
+pub struct NotNull(pub Vec<(usize, String)>, pub String);
 
 impl ColumnarOperator for NotNull {
     fn process(&mut self, _input: u16, batch: ChangeBatch, out: &mut ColumnarOutput<'_>) -> Result<()> {
@@ -79,7 +79,8 @@ impl ColumnarOperator for NotNull {
         };
         match self.0.iter().find(|(at, _)| has_null(&batch.columns()[*at])) {
             Some((_, name)) => {
-                Err(Error::bad_input(format!("column {name} is NOT NULL, but the query gives NULL"))
+                let column = format!("column '{name}' of table '{}'", self.1);
+                Err(Error::bad_input(format!("{column} is NOT NULL, but the query gives NULL"))
                     .with_code(ErrorCode::NullValue)
                     .about(name)
                     .with_remedy("filter such rows out, or SET 'table.exec.sink.not-null-enforcer' = 'DROP'"))
