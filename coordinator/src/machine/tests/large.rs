@@ -1,10 +1,10 @@
-//! Placement at the scheduler's design size, in one event.
+//! Placement at the scheduler's design size, in one event, and large jobs.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use flott_schema::ids::{JobId, WorkerId};
-use flott_schema::job::JobSpec;
+use flott_schema::job::{JobSpec, ProgramDigest, ProgramRef};
 
 use super::graph::streaming;
 use super::offering;
@@ -57,4 +57,27 @@ fn a_hundred_thousand_subtasks_on_a_thousand_workers_place_below_two_seconds() {
     assert_eq!(state.job(JobId(1)).map(|job| job.state()), Some(JobState::Running));
     assert_eq!(state.slots().free(), 0);
     assert!(best < Duration::from_secs(2), "{best:?}");
+}
+
+#[test]
+fn ended_jobs_with_large_plans_are_forgotten_sooner() {
+    let program = ProgramRef {
+        digest: ProgramDigest([0; 32]),
+        name: "flott".into(),
+        arguments: Vec::new(),
+        execution: 0,
+        configuration: vec![("plan".into(), "x".repeat(2 << 20))],
+    };
+    let mut state = ClusterState::new(Limits::default());
+    apply(
+        &mut state,
+        Event::ProgramStored { digest: program.digest, name: "flott".into(), size: 1, at_ms: 0 },
+    );
+    let graph = Arc::new(streaming("small", &[("a", 1)], &[]));
+    let spec = Arc::new(JobSpec { program: Some(program), ..JobSpec::embedded(graph) });
+    for job in (1..=70).map(JobId) {
+        apply(&mut state, Event::JobSubmitted { job, spec: spec.clone(), at_ms: 1 });
+        apply(&mut state, Event::CancelRequested { job, at_ms: 1 });
+    }
+    assert_eq!(Vec::from_iter(state.jobs().map(|job| job.id().0)), Vec::from_iter(7..=70));
 }
