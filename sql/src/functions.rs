@@ -24,5 +24,5 @@ pub use accumulating::{Accumulating, aggregate};
 pub use arrow_array;
 pub use closures::{RowClosure, StepClosure};
 pub use function::{Function, columns, columns_per_task, scalar, table};
-pub(crate) use registry::Registry;
+pub(crate) use registry::{RUST, Registry};
 pub use values::{Argument, Date, Decimal, Timestamp, TimestampLtz, Value};

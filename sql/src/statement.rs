@@ -7,12 +7,11 @@ use flott_dataflow::key::stable_hash;
 use flott_dataflow::notices::printable;
 use flott_dataflow::sink::Sink;
 use flott_planner::{Bound, Plan, Planner, PlannerSettings};
-use flott_schema::Result;
+use flott_schema::{Error, Result};
 use flott_syntax::{Action, StatementKind, Write, canonical};
 
 use crate::catalog::{Database, Definition, Resolver, Space};
 use crate::ddl;
-use crate::session::unsupported;
 use crate::settings::Resolved;
 
 pub struct Statement<'a> {
@@ -89,4 +88,9 @@ pub fn job(
     result: impl Sink<ChangeBatch>,
 ) -> Result<PreparedJob> {
     PreparedJob::new(&operators(plan, settings, result)?, name).map(PreparedJob::spilling)
+}
+
+/// For a statement that the parser knows and the session does not.
+pub(crate) fn unsupported() -> Error {
+    Error::internal("the session cannot run this statement; please report this")
 }

@@ -17,6 +17,7 @@
 //! Each operation is one `SELECT` over its input, with every name and value quoted. It has SQL's types, limits and
 //! plan, and fails at once if it is wrong.
 
+mod connector;
 mod environment;
 mod expr;
 mod groups;
@@ -31,6 +32,7 @@ mod output;
 mod plans;
 mod records;
 mod schema;
+mod shared;
 mod step;
 
 pub use environment::TableEnvironment;

@@ -8,9 +8,8 @@ use flott_dataflow::notices;
 use flott_schema::control::FAILURE_TEXT_BYTES_MAX;
 use flott_schema::ids::JobId;
 use flott_schema::{Error, Result};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
+use crate::progress::Progress;
 use crate::{Batches, Output, Startup, Table};
 
 /// Leaves room for the name of the source, which lists its tables.
@@ -43,35 +42,6 @@ pub trait Database: Sized + 'static {
 
     /// Runs on a thread of its own, until a bounded read has ended or the task has. Any error fails the task.
     fn capture(capture: Capture<Self>) -> Result<()>;
-}
-
-/// How far a capture is, after the rows that it has sent. It starts as the default.
-pub trait Progress: Clone + Default + Send + Serialize + DeserializeOwned + 'static {
-    /// Snapshots hold it. Raise it with each change of the type.
-    const VERSION: u8;
-
-    /// Reads what an earlier version has written with postcard.
-    fn upgrade(_version: u8, _bytes: &[u8]) -> Option<Self> {
-        None
-    }
-}
-
-/// The stored form: the version, then postcard.
-pub fn encode_progress<P: Progress>(progress: &P) -> Result<Vec<u8>> {
-    postcard::to_extend(progress, vec![P::VERSION])
-        .map_err(|error| Error::internal(format!("the progress of change capture cannot be stored: {error}")))
-}
-
-pub fn decode_progress<P: Progress>(bytes: &[u8]) -> Result<P> {
-    let progress = bytes.split_first().and_then(|(version, rest)| match *version == P::VERSION {
-        true => postcard::from_bytes(rest).ok(),
-        false => P::upgrade(*version, rest),
-    });
-    progress.ok_or_else(|| {
-        Error::configuration(
-            "the snapshot holds a state of change capture that this version cannot read; use the version that wrote it",
-        )
-    })
 }
 
 /// One attempt of a source.

@@ -10,13 +10,15 @@ mod batches;
 mod database;
 mod output;
 mod pattern;
+mod progress;
 mod scan;
 mod source;
 mod table;
 
 pub use batches::{Batches, Origin, RowChange};
-pub use database::{Capture, Database, Problems, Progress, decode_progress, encode_progress};
+pub use database::{Capture, Database, Problems};
 pub use output::Output;
 pub use pattern::Pattern;
+pub use progress::{Progress, decode_progress, encode_progress};
 pub use scan::connector;
 pub use table::{OPTIONS, Startup, Table};

@@ -14,12 +14,13 @@ use crate::decode::{Decoding, Kind};
 use crate::encode::Encoding;
 use crate::partitions::Partitions;
 use crate::pattern::{self, Glob};
-use crate::sink::{Layout, Writing};
 use crate::source;
 use crate::target::Target;
 use flott_connector_base::options::{Node, Options, check_metadata};
 use flott_formats::avro::Avro;
 use flott_formats::{Declared, Format, columnar};
+
+use crate::writing::{Layout, Writing};
 
 const FORMATS: [&str; 10] = [
     "csv",

@@ -18,12 +18,14 @@ mod policy;
 mod sink;
 mod source;
 mod statistics;
+mod table;
 mod target;
 #[cfg(test)]
 mod tests;
 pub mod warehouse;
 mod whole;
 mod writer;
+mod writing;
 
 pub use connector::{Filesystem, filesystem};
 pub use infer::infer;

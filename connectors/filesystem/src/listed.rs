@@ -26,8 +26,9 @@ use serde::{Deserialize, Serialize};
 use crate::decode::{Decoding, Kind, SplitReader, conditions_on, load};
 use crate::partitions::{Partitions, constant};
 use crate::statistics::{TIME_MAX, estimate, list, of_partitions, placed};
+use crate::table::Table;
 use crate::target::Target;
-use crate::warehouse::{FileFormat, Follow, HIVE_NULL, Table, Values};
+use crate::warehouse::{FileFormat, Follow, HIVE_NULL, Values};
 use crate::whole::finish_commits;
 
 const SPLIT_BYTES: u64 = 32 << 20;

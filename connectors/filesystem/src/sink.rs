@@ -1,92 +1,31 @@
 //! Writes batches through the file sink, with a bucket per partition.
 
 use std::path::Path;
-use std::time::Duration;
 
 use arrow_array::ArrayRef;
-use flott_connector_base::options::{Node, Options};
-use flott_connectors::file_sink::{Buckets, FileSink};
+use flott_connector_base::options::Options;
 use flott_connectors::files::Compression;
-use flott_dataflow::api::{ChangeStream, DataStream};
-use flott_dataflow::batch::{Batch, Record};
+use flott_dataflow::api::ChangeStream;
+use flott_dataflow::batch::Batch;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{Async, GlobalCommitter, OnThreads, Sink};
 use flott_formats::columnar::parquet_encoder;
-use flott_formats::columns::picked;
 use flott_schema::{Error, Result};
-use flott_types::connector::{Changelog, TableInfo, Write};
+use flott_types::connector::{Changelog, Write};
 
 use crate::commit::{Prepared, Publishing, Renaming};
-use crate::compaction::{Compaction, Merger};
-use crate::encode::{Encoding, Part, PartEncoder};
+use crate::encode::Encoding;
 use crate::partitions::Partitions;
-use crate::policy::Policy;
+use crate::table::Table;
 use crate::target::Target;
-use crate::warehouse::{FileFormat, HIVE_NULL, Table};
-use crate::whole::{self, Overwrite};
+use crate::warehouse::{FileFormat, HIVE_NULL};
+use crate::whole;
 use crate::writer::{Input, TellSignals, Writer};
+use crate::writing::{Layout, Overwrite, Writing};
 
 const RENAME_THREADS: usize = 4;
 
-/// What a table's files look like.
-pub struct Layout {
-    pub encoding: Encoding,
-    pub suffix: String,
-    pub compression: Compression,
-    pub changelog: Changelog,
-}
-
-#[derive(Clone)]
-pub struct Writing {
-    pub node: Node,
-    pub changelog: Changelog,
-    pub files: FileSink<Part, PartEncoder>,
-    pub target: Target,
-    pub policy: Option<Policy>,
-    pub compaction: Option<Compaction>,
-    pub merger: Merger,
-    pub suffix: String,
-    pub overwrite: Option<Overwrite>,
-    pub is_bounded: bool,
-}
-
 impl Writing {
-    pub fn new(table: &TableInfo, options: &Options<'_>, target: Target, layout: Layout) -> Result<Self> {
-        let Layout { encoding, suffix, compression, changelog } = layout;
-        let encoder = PartEncoder(encoding, picked(&table.columns, &target.partitions.stored));
-        let interval = |name: &str| -> Result<Duration> {
-            Ok(options
-                .duration(&format!("sink.rolling-policy.{name}-interval"))?
-                .unwrap_or(Duration::from_secs(30 * 60)))
-        };
-        // Files roll on their deadlines, without periodic checks.
-        interval("check")?;
-        // It changes the number and size of files, but no row.
-        options.flag("sink.shuffle-by-partition.enable")?;
-        let file_bytes = options.bytes("sink.rolling-policy.file-size")?.unwrap_or(128 << 20);
-        let is_flat = target.partitions.columns.is_empty();
-        let files = FileSink::new(&target.root, encoder.clone(), &suffix)
-            .buckets(if is_flat { Buckets::None } else { Buckets::by(|part: &Part| part.0.clone()) })
-            .compression(compression)
-            .roll_at_bytes(file_bytes)
-            .roll_after(interval("rollover")?)
-            .roll_after_inactivity(interval("inactivity")?);
-        let node = Node::new(table, options, "sink")?;
-        let merger = Merger::new(table, options, encoder, compression, &suffix)?;
-        Ok(Writing {
-            node: if changelog == Changelog::Append { node } else { node.keeping_order("sink")? },
-            changelog,
-            files,
-            policy: Policy::new(table, options, &target)?,
-            target,
-            compaction: Compaction::new(options, file_bytes, changelog != Changelog::Append)?,
-            merger,
-            suffix,
-            overwrite: None,
-            is_bounded: false,
-        })
-    }
-
     pub fn of_warehouse(
         table: &Table,
         options: &Options<'_>,
@@ -112,11 +51,6 @@ impl Writing {
         let mut writing = Writing::new(&table.info, options, target, layout)?;
         writing.merger.hive_zone = zone;
         Ok(writing)
-    }
-
-    /// With equal parallelism, each writer sees the watermarks of its own rows.
-    pub fn place<T: Record>(&self, stream: DataStream<T>, uid: &str, name: &str) -> DataStream<T> {
-        self.node.before_sink(stream.uid(&format!("{uid}/{name}")))
     }
 
     fn build_rolling(&self, input: ChangeStream, uid: &str) -> Result<()> {

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flott_connector_base::columns::Rows;
-use flott_connector_base::options::{OptionSpec, Options};
+use flott_connector_base::options::OptionSpec;
 use flott_connectors::files::Compression;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
-use flott_types::connector::{Lookup, Scan, TableInfo, Write};
 use flott_types::{Column, ZoneId};
 
 pub use crate::policy::PartitionTime;
+pub use crate::table::Table;
 
 /// Stands for null in the names of Hive's partitions.
 pub const HIVE_NULL: &str = "__HIVE_DEFAULT_PARTITION__";
@@ -142,32 +142,4 @@ pub enum Follow {
     Partitions(Duration),
     /// Also reads the files that appear in known partitions.
     Files(Duration),
-}
-
-/// A table of a metastore.
-#[derive(Clone)]
-pub struct Table {
-    pub(crate) info: TableInfo,
-    pub(crate) warehouse: Arc<dyn Warehouse>,
-}
-
-impl Table {
-    pub fn new(info: &TableInfo, warehouse: Arc<dyn Warehouse>) -> Self {
-        Table { info: info.clone(), warehouse }
-    }
-
-    /// Reads `scan.parallelism`, `scan.dead-letter.path` and `scan.skip-bad-rows`. The scan prunes partitions.
-    pub fn scan(&self, options: &Options<'_>, follow: Follow) -> Result<Box<dyn Scan>> {
-        Ok(Box::new(crate::listed::Listed::new(self, options, follow)?))
-    }
-
-    /// Each load asks for the partitions again.
-    pub fn lookup(&self, options: &Options<'_>) -> Result<Arc<dyn Lookup>> {
-        Ok(Arc::new(crate::listed::Listed::new(self, options, Follow::No)?))
-    }
-
-    /// Reads [`WRITE_OPTIONS`]. New partitions get folders `column=value` below `location`. The sink can overwrite.
-    pub fn write(&self, options: &Options<'_>, location: &str, format: FileFormat) -> Result<Box<dyn Write>> {
-        Ok(Box::new(crate::sink::Writing::of_warehouse(self, options, location, format)?))
-    }
 }

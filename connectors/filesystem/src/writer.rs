@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::commit::Prepared;
 use crate::compaction::Written;
 use crate::encode::{Part, PartEncoder};
-use crate::sink::Writing;
+use crate::writing::Writing;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Input {

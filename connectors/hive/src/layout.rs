@@ -9,7 +9,7 @@ use flott_schema::{Error, Result};
 use flott_types::ZoneId;
 use serde::{Deserialize, Serialize};
 
-use crate::text::Delimited;
+use crate::text::{Delimited, is_on};
 
 /// A format of `STORED AS`, with its classes.
 pub struct Stored {
@@ -49,10 +49,6 @@ pub enum Layout {
     Parquet,
     #[serde(rename = "orc-1")]
     Orc,
-}
-
-pub fn is_on(properties: &Parameters, key: &str) -> bool {
-    properties.get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 impl Layout {

@@ -6,8 +6,9 @@ use flott_types::Column;
 use flott_types::catalog::DescribedTable;
 use flott_types::connector::TableInfo;
 
-use crate::layout::{STORED, is_on};
+use crate::layout::STORED;
 use crate::options::*;
+use crate::text::is_on;
 use crate::types;
 
 /// Parameters that describe the files as they were when Hive last looked.

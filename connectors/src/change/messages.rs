@@ -9,9 +9,9 @@ use flott_dataflow::batch::Record;
 use flott_schema::Result;
 
 use super::columns::{Columns, Kind};
-use super::event::{Events, Tool};
 use super::row::Row;
 use super::tables::Tables;
+use super::tool::{Events, Tool};
 use super::{Change, canal, debezium, dms, goldengate, maxwell};
 use crate::bad_record::Undecodable;
 use crate::json::without_mark;

@@ -20,6 +20,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 pub mod times;
+mod tool;
 mod value;
 
 use std::fmt;

@@ -20,6 +20,7 @@ use super::event::Effect;
 use super::job::{JobRecord, JobState};
 use super::placement::wishes;
 use super::region::{check_graph, regions_of};
+use super::scaling::{Bounds, DECISIONS_MAX, ScalingDecision};
 use super::slots::{SlotOwner, SlotTable};
 use super::step::Step;
 use crate::scheduler::{SlotSharing, assign};
@@ -191,5 +192,42 @@ impl Step<'_> {
         self.replan = true;
         self.touch(job, true);
         true
+    }
+}
+
+impl Step<'_> {
+    pub(super) fn set_bounds(&mut self, job: JobId, bounds: BTreeMap<VertexId, Bounds>) {
+        match self.state.jobs.get_mut(&job) {
+            Some(record) => record.scaling.bounds = bounds,
+            None => self.state.ignored.unknown_job += 1,
+        }
+    }
+
+    /// Records a decision. A job that waits for slots starts with it; a running one has its rescale requested just before.
+    pub(super) fn note_decision(&mut self, job: JobId, decision: ScalingDecision) {
+        let at_ms = self.state.now_ms;
+        let Some(record) = self.state.jobs.get_mut(&job) else {
+            self.state.ignored.unknown_job += 1;
+            return;
+        };
+        let parallelism = decision.parallelism();
+        let is_requested =
+            record.checkpoints.closing().is_some_and(|closing| closing.parallelism == parallelism);
+        let starts = decision.rescales() && !is_requested;
+        if starts
+            && (!record.can_start_rescaled()
+                || record.rescale_obstacle(&parallelism, &self.state.slots).is_some())
+        {
+            self.state.ignored.overtaken += 1;
+            return;
+        }
+        let decisions = &mut record.scaling.decisions;
+        decisions.push_back(ScalingDecision { at_ms, ..decision });
+        decisions.drain(..decisions.len().saturating_sub(DECISIONS_MAX));
+        if starts {
+            record.remake(record.spec_with(&parallelism), at_ms);
+            self.place_job(job);
+            self.release_prepared(job);
+        }
     }
 }

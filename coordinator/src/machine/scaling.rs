@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use flott_schema::graph::ExecutionMode;
-use flott_schema::ids::{JobId, VertexId};
+use flott_schema::ids::VertexId;
 
 use super::job::JobRecord;
 use super::slots::SlotTable;
-use super::step::Step;
 
 /// Decisions kept per job.
-const DECISIONS_MAX: usize = 32;
+pub(super) const DECISIONS_MAX: usize = 32;
 
 /// The range of a vertex's parallelism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,42 +99,5 @@ impl JobRecord {
         let has_records_in_flight =
             self.checkpoints.retained.back().map_or(may_restore_some, |one| one.stats.persisted_bytes > 0);
         self.wait.is_some() && self.graph.mode == ExecutionMode::Streaming && !has_records_in_flight
-    }
-}
-
-impl Step<'_> {
-    pub(super) fn set_bounds(&mut self, job: JobId, bounds: BTreeMap<VertexId, Bounds>) {
-        match self.state.jobs.get_mut(&job) {
-            Some(record) => record.scaling.bounds = bounds,
-            None => self.state.ignored.unknown_job += 1,
-        }
-    }
-
-    /// Records a decision. A job that waits for slots starts with it; a running one has its rescale requested just before.
-    pub(super) fn note_decision(&mut self, job: JobId, decision: ScalingDecision) {
-        let at_ms = self.state.now_ms;
-        let Some(record) = self.state.jobs.get_mut(&job) else {
-            self.state.ignored.unknown_job += 1;
-            return;
-        };
-        let parallelism = decision.parallelism();
-        let is_requested =
-            record.checkpoints.closing().is_some_and(|closing| closing.parallelism == parallelism);
-        let starts = decision.rescales() && !is_requested;
-        if starts
-            && (!record.can_start_rescaled()
-                || record.rescale_obstacle(&parallelism, &self.state.slots).is_some())
-        {
-            self.state.ignored.overtaken += 1;
-            return;
-        }
-        let decisions = &mut record.scaling.decisions;
-        decisions.push_back(ScalingDecision { at_ms, ..decision });
-        decisions.drain(..decisions.len().saturating_sub(DECISIONS_MAX));
-        if starts {
-            record.remake(record.spec_with(&parallelism), at_ms);
-            self.place_job(job);
-            self.release_prepared(job);
-        }
     }
 }

@@ -6,8 +6,8 @@ mod condition;
 mod function;
 mod updates;
 
-pub use api::{Match, PatternStream, Patterns};
-pub use buffer::Earlier;
+pub use api::{PatternStream, Patterns};
+pub use buffer::{Earlier, Match};
 pub use condition::{Condition, Predicate};
 #[cfg(test)]
 pub(crate) use function::Finder;

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use arrow_array::builder::GenericByteViewBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::*;
 use arrow_array::{Array, ArrayRef, BooleanArray, PrimitiveArray, UInt32Array, make_array};
@@ -175,4 +176,11 @@ pub(crate) fn broadcast(column: &ArrayRef, rows: usize) -> Result<ArrayRef, Arro
         true => Ok(column.clone()),
         false => arrow_select::take::take(column, &UInt32Array::from(vec![0; rows]), None),
     }
+}
+
+/// A column of one value. By default Arrow reserves kilobytes for it, and a query can have 100,000 constants.
+pub(crate) fn single<T: ByteViewType>(value: &T::Native) -> ArrayRef {
+    let mut builder = GenericByteViewBuilder::<T>::with_capacity(1).with_fixed_block_size(1);
+    builder.append_value(value);
+    Arc::new(builder.finish())
 }

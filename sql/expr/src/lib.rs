@@ -7,6 +7,7 @@
 
 mod bind;
 mod branches;
+mod calls;
 mod columns;
 mod expr;
 mod functions;

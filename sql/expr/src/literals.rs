@@ -6,10 +6,11 @@ use flott_syntax::{ast, to_type};
 use flott_types::Type;
 use flott_types::text::{parse_date, parse_decimal, parse_time, parse_timestamp};
 
+use crate::Expr;
+use crate::columns::single;
 use crate::functions::encodings::read_hex;
 use crate::functions::times::{Unit, unit_name};
 use crate::typing::DIGITS_MAX;
-use crate::{Expr, views};
 
 pub(crate) fn value(value: &ast::Value) -> Result<Expr> {
     use ast::Value::*;
@@ -25,7 +26,7 @@ pub(crate) fn value(value: &ast::Value) -> Result<Expr> {
             let mut bytes = Vec::new();
             read_hex(text.as_bytes(), &mut bytes)
                 .ok_or_else(|| Error::user(format!("{value} needs two hexadecimal digits for each byte")))?;
-            Ok(Expr::literal(views::single::<BinaryViewType>(&bytes), Type::Bytes))
+            Ok(Expr::literal(single::<BinaryViewType>(&bytes), Type::Bytes))
         }
         _ => Err(ErrorCode::Unsupported
             .error(format!("the literal {value} is not supported"))

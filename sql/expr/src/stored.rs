@@ -18,9 +18,9 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-use crate::columns::{Number, native, primitive};
+use crate::columns::{Number, native, primitive, single};
 use crate::user::{USER, WATERMARK};
-use crate::{Expr, ExprKind, functions, views};
+use crate::{Expr, ExprKind, functions};
 
 /// Above what a program compiles, and within what a stack holds when the tree is copied or dropped.
 const DEPTH_MAX: usize = 1024;
@@ -123,8 +123,8 @@ fn read(value: &Value, ty: &Type) -> Option<ArrayRef> {
         (Type::Float, _) => primitive(ty, Buffer::from_vec(vec![u32::try_from(value.as_u64()?).ok()?]), None),
         (Type::Double, _) => primitive(ty, Buffer::from_vec(vec![value.as_u64()?]), None),
         (Type::Decimal(..), _) => i128::build(ty, vec![value.as_str()?.parse().ok()?], None),
-        (Type::String, _) => views::single::<StringViewType>(value.as_str()?),
-        (Type::Bytes, _) => views::single::<BinaryViewType>(&STANDARD.decode(value.as_str()?).ok()?),
+        (Type::String, _) => single::<StringViewType>(value.as_str()?),
+        (Type::Bytes, _) => single::<BinaryViewType>(&STANDARD.decode(value.as_str()?).ok()?),
         (Type::Array(item), DataType::List(field)) => {
             let items = value.as_array()?;
             Arc::new(ListArray::try_new(field, offsets(items), read_all(items.iter(), item)?, None).ok()?)
@@ -179,7 +179,7 @@ mod tests {
     fn constants_of_every_type_come_back_exactly() {
         let mut all =
             vec![Expr::null(Type::Null), Expr::boolean(true), Expr::string("a \"long\" text \u{0} é")];
-        all.push(Expr::literal(views::single::<BinaryViewType>(&[0, 255]), Type::Bytes));
+        all.push(Expr::literal(single::<BinaryViewType>(&[0, 255]), Type::Bytes));
         all.push(Expr::number(1 - 10_i128.pow(38), Type::Decimal(38, 9)));
         for ty in [Type::Float, Type::Double] {
             all.extend([f64::NAN, -0.0, f64::NEG_INFINITY, 0.1].map(|one| Expr::number(one, ty.clone())));

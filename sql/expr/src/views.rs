@@ -5,9 +5,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow_array::builder::{GenericByteViewBuilder, make_view};
+use arrow_array::builder::make_view;
 use arrow_array::cast::AsArray;
-use arrow_array::types::ByteViewType;
 use arrow_array::{Array, ArrayRef, BinaryViewArray, StringViewArray};
 use arrow_buffer::{Buffer, NullBuffer, ScalarBuffer};
 
@@ -17,13 +16,6 @@ pub(crate) const INLINE_BYTES: usize = 12;
 /// For functions whose result can be many times their arguments.
 const VALUE_BYTES_MAX: usize = 16 << 20;
 pub(crate) const COLUMN_BYTES_MAX: usize = 1 << 30;
-
-/// A column of one value. By default Arrow reserves kilobytes for it, and a query can have 100,000 constants.
-pub(crate) fn single<T: ByteViewType>(value: &T::Native) -> ArrayRef {
-    let mut builder = GenericByteViewBuilder::<T>::with_capacity(1).with_fixed_block_size(1);
-    builder.append_value(value);
-    Arc::new(builder.finish())
-}
 pub(crate) const COLUMN_TOO_LARGE: &str =
     "the results of one batch exceed 1 GiB (lower 'table.exec.batch-size')";
 /// Results remembered during a batch: few enough for the first-level cache.

@@ -10,6 +10,7 @@ mod entry;
 mod exact_sum;
 mod frame;
 mod keyed;
+mod operator;
 mod others;
 mod partition;
 mod queue;

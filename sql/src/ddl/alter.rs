@@ -5,8 +5,9 @@ use flott_syntax::ast::{Ident, ObjectName};
 use flott_syntax::{Elements, Notes, ObjectKind, Place, TableChange, TableDefinition, located};
 
 use crate::catalog::{Definition, Resolver, refusal};
-use crate::session::{Session, unsupported};
+use crate::session::Session;
 use crate::settings::Resolved;
+use crate::statement::unsupported;
 
 impl Session {
     pub(crate) fn alter_table(

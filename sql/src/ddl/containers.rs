@@ -5,8 +5,9 @@ use flott_syntax::Management;
 
 use crate::catalog::{Database, Properties, quoted};
 use crate::output::SharedOutput;
-use crate::session::{Session, unsupported};
+use crate::session::Session;
 use crate::show;
+use crate::statement::unsupported;
 
 fn changed(mut properties: Properties, change: &Management) -> Result<Properties> {
     match change {

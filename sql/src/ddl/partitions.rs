@@ -7,8 +7,9 @@ use flott_types::catalog::Partition;
 
 use crate::catalog::{Definition, Path, Space, refusal};
 use crate::output::SharedOutput;
-use crate::session::{Session, unsupported};
+use crate::session::Session;
 use crate::show;
+use crate::statement::unsupported;
 
 /// As Flink shows it.
 fn text(partition: &Partition) -> String {

@@ -12,8 +12,8 @@ use flott_types::{Column, Type};
 
 use super::objects::{Target, adopted};
 use crate::catalog::{Catalogs, Definition, Entry, Path, Resolver, Space, Store, refusal};
-use crate::session::unsupported;
 use crate::settings::Resolved;
+use crate::statement::unsupported;
 
 /// The options by which Hive and Iceberg take a table's folder.
 const LOCATIONS: [&str; 2] = ["hive.location-uri", "location"];

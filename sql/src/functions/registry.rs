@@ -6,18 +6,16 @@ use std::sync::{Arc, Mutex};
 use flott_hosts::{Descriptions, Hosts, local_path};
 use flott_planner::function_of_class;
 use flott_schema::{Error, Result};
-use flott_syntax::Notes;
 use flott_udf::{Declared, Language, Linker};
 
 use super::function::{Function, Named};
-use crate::catalog::{Database, Definition, Entry, Space};
+use crate::catalog::{Definition, Entry};
 use crate::jars::is_needless;
 use crate::output::lock;
-use crate::session::Session;
 use crate::settings::{Pairs, Settings};
 
 /// The language of the catalog's entry for a registered function. No statement can create one.
-const RUST: &str = "RUST";
+pub(crate) const RUST: &str = "RUST";
 
 /// A handle; its copies share one state.
 #[derive(Clone, Default)]
@@ -42,6 +40,10 @@ fn has_class(jar: &str, class: &str) -> bool {
 }
 
 impl Registry {
+    pub fn add_rust(&self, name: String, function: Function) {
+        lock(&self.0).rust.insert(name, function);
+    }
+
     /// Begins a statement.
     pub fn configure(&self, settings: Pairs) {
         let mut state = lock(&self.0);
@@ -105,23 +107,5 @@ impl Registry {
             Language::Rust => lock(&registry.0).rust.get(&stored.name)?.code(stored),
             Language::Python | Language::Java => Some(registry.hosts().ok()?.code()),
         })
-    }
-}
-
-impl Session {
-    /// Registers a temporary system function; see [`functions`](crate::functions). It hides a built-in function of that
-    /// name, and replaces an earlier one. Names ignore case.
-    pub fn create_function(&mut self, name: &str, function: impl Into<Function>) -> Result<()> {
-        let (function, path) = (function.into(), Database::system().path(Space::Functions, name));
-        if name.is_empty() {
-            return Err(Error::user("the name of a function is empty: choose one"));
-        }
-        function.check().map_err(|error| error.at(format!("function '{name}'")))?;
-        lock(&self.catalogs.functions.0).rust.insert(path.name.clone(), function);
-        let mut notes = Notes::default();
-        notes.language = Some(RUST.into());
-        self.catalogs
-            .temporary
-            .put(Entry { is_temporary: true, ..Entry::new(path, Definition::Function(name.into()), notes) })
     }
 }

@@ -1,6 +1,6 @@
 //! Which code runs which statement.
 
-use flott_schema::{Error, ErrorCode, Result};
+use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::Spanned;
 use flott_syntax::{Action, Command, ObjectKind, StatementKind, TableChange, located};
 
@@ -9,13 +9,9 @@ use crate::catalog::inferred;
 use crate::output::SharedOutput;
 use crate::settings::{self, Resolved};
 use crate::show;
+use crate::statement::unsupported;
 
 const NO_BUCKETS: &str = "DISTRIBUTED has no effect: no connector writes buckets";
-
-/// For a statement that the parser knows and the session does not.
-pub(crate) fn unsupported() -> Error {
-    Error::internal("the session cannot run this statement; please report this")
-}
 
 impl Session {
     /// Runs a statement, or returns its job.

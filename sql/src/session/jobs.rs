@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use flott::internal::{JobControl, Launch, PreparedJob, ProcessRole};
+use flott::internal::{JobControl, Launch, PreparedJob};
 use flott_planner::Plan;
 use flott_schema::Result;
 use flott_schema::config::options;
@@ -11,6 +11,7 @@ use flott_syntax::{Action, Command, Write};
 use flott_types::connector::Changelog;
 
 use super::limit::{self, Limited};
+use super::ready::is_client;
 use super::{ReadyJob, Session};
 use crate::catalog::Resolver;
 use crate::ddl::NewTables;
@@ -23,10 +24,6 @@ use crate::{shipment, show};
 
 /// Hive's sink gives this warning itself.
 const FILE_CONNECTORS: [&str; 2] = ["filesystem", "iceberg"];
-
-pub fn is_client() -> Result<bool> {
-    Ok(matches!(ProcessRole::of_this_process()?, ProcessRole::Client(_)))
-}
 
 impl Session {
     fn warn_about(&self, plan: &Plan, has_next: bool) {

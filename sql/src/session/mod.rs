@@ -7,8 +7,6 @@ mod limit;
 mod ready;
 mod state;
 
-pub(crate) use dispatch::unsupported;
-pub(crate) use jobs::is_client;
-pub(crate) use ready::ReadyJob;
+pub(crate) use ready::{ReadyJob, is_client};
 pub use state::Session;
 pub(crate) use state::on_large_stack;

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use flott::internal::{JobControl, Launch, PreparedJob};
+use flott::internal::{JobControl, Launch, PreparedJob, ProcessRole};
 use flott_hosts::Hosts;
 use flott_schema::Result;
 
-use super::is_client;
 use crate::catalog::inferred;
 use crate::output::{Heading, SharedOutput, lock};
 use crate::remote;
@@ -54,4 +53,8 @@ impl ReadyJob {
         let dropped = dropped.filter(|(rows, _)| launch.is_quiet && *rows > 0);
         ended.map(|()| dropped.map(|(rows, why)| format!("{why} rows dropped: {rows}")).collect())
     }
+}
+
+pub fn is_client() -> Result<bool> {
+    Ok(matches!(ProcessRole::of_this_process()?, ProcessRole::Client(_)))
 }

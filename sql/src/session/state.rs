@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex};
 use flott::internal::ProcessRole;
 use flott_dataflow::notices::printable;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
-use flott_syntax::{Action, Command, StatementKind, located};
+use flott_syntax::{Action, Command, Notes, StatementKind, located};
 use flott_types::connector::TableConnector;
 
 use super::ReadyJob;
-use crate::catalog::Catalogs;
+use crate::catalog::{Catalogs, Database, Definition, Entry, Space};
+use crate::functions::{Function, RUST};
 use crate::jars::Jars;
 use crate::output::{Collector, Outcome, SharedOutput, lock};
 use crate::secrets;
@@ -151,5 +152,23 @@ impl Session {
         } else if self.is_shell {
             warnings.into_iter().for_each(|warning| eprintln!("warning: {}", printable(warning.message())));
         }
+    }
+}
+
+impl Session {
+    /// Registers a temporary system function; see [`functions`](crate::functions). It hides a built-in function of that
+    /// name, and replaces an earlier one. Names ignore case.
+    pub fn create_function(&mut self, name: &str, function: impl Into<Function>) -> Result<()> {
+        let (function, path) = (function.into(), Database::system().path(Space::Functions, name));
+        if name.is_empty() {
+            return Err(Error::user("the name of a function is empty: choose one"));
+        }
+        function.check().map_err(|error| error.at(format!("function '{name}'")))?;
+        self.catalogs.functions.add_rust(path.name.clone(), function);
+        let mut notes = Notes::default();
+        notes.language = Some(RUST.into());
+        self.catalogs
+            .temporary
+            .put(Entry { is_temporary: true, ..Entry::new(path, Definition::Function(name.into()), notes) })
     }
 }

@@ -1,20 +1,19 @@
 //! A session beside a DataStream environment.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 use flott::internal::ProcessRole;
 use flott_dataflow::api::StreamEnv;
-use flott_hosts::Hosts;
 use flott_schema::config::{ConfigValue, Configuration, options};
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_syntax::{Action, Command, Lifetime, Management, NewObject, StatementKind, Write};
 
+use super::connector::StreamConnector;
 use super::expr::Expr;
-use super::input::{Read, StreamConnector};
 use super::operations::Table;
+use super::shared::Shared;
 use super::step::{Step, Text, quoted_path};
 use crate::catalog::Space;
 use crate::functions::Function;
@@ -25,19 +24,6 @@ use crate::settings::Resolved;
 /// Defines tables, and adds their queries to the jobs of a [`StreamEnv`]. Cheap to clone: clones share the catalogs.
 #[derive(Clone)]
 pub struct TableEnvironment(pub(super) Rc<Shared>);
-
-pub(super) struct Shared {
-    pub env: StreamEnv,
-    session: RefCell<Session>,
-    /// By the names of their tables.
-    pub streams: RefCell<BTreeMap<String, Read>>,
-    /// Those of the plans that wait in `env`.
-    pub hosts: RefCell<Vec<Arc<Hosts>>>,
-    /// How many there have been, to name the next.
-    pub steps: Cell<usize>,
-    pub inputs: Cell<usize>,
-    pub outputs: Cell<usize>,
-}
 
 /// Lets another thread use values that are tied to this one, while this one waits.
 struct Lent<T>(T);

@@ -9,12 +9,12 @@ use flott_dataflow::api::{ChangeStream, DataStream, StreamEnv};
 use flott_dataflow::batch::{Batch, NO_TIMESTAMP, Record};
 use flott_dataflow::columnar::{ChangeBatch, KeyColumn, Kinds, RowKind};
 use flott_dataflow::program::Upstream;
-use flott_dataflow::source::Boundedness;
 use flott_schema::{Error, Result};
 use flott_syntax::Action;
-use flott_types::connector::{Changelog, Scan, ScanRequest, TableConnector, TableInfo};
+use flott_types::connector::{Changelog, ScanRequest, TableConnector};
 use flott_types::{Column, Type};
 
+use super::connector::{CONNECTOR, StreamScan, is_bounded};
 use super::environment::TableEnvironment;
 use super::expr::col;
 use super::operations::{Table, position};
@@ -22,11 +22,6 @@ use super::records::{ChangeRow, Converter, Direction, Fields, natural};
 use super::schema::Schema;
 use super::step::Text;
 use crate::catalog::{Database, Space};
-
-pub(super) const CONNECTOR: &str = "datastream";
-
-/// Adds the conversion of a stream to its job.
-pub(super) type Read = Rc<dyn Fn(&ScanRequest) -> Result<ChangeStream>>;
 
 /// What the changes of a stream mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,66 +31,6 @@ pub enum ChangelogMode {
     Retract,
     /// A row replaces or deletes the one with its primary key.
     Upsert,
-}
-
-/// Tells the planner of a stream. The stream itself is not `Sync`, so plans get it from the table environment.
-pub(super) struct StreamConnector;
-
-struct StreamScan {
-    is_bounded: bool,
-    changelog: Changelog,
-}
-
-impl TableConnector for StreamConnector {
-    fn name(&self) -> &'static str {
-        CONNECTOR
-    }
-
-    fn scan(&self, table: &TableInfo) -> Result<Box<dyn Scan>> {
-        let has = |key: &str, value: &str| table.options.get(key).is_some_and(|own| own == value);
-        let changelog = [Changelog::Retract, Changelog::Upsert]
-            .into_iter()
-            .find(|one| has("changes", &format!("{one:?}")));
-        Ok(Box::new(StreamScan {
-            is_bounded: has("bounded", "true"),
-            changelog: changelog.unwrap_or(Changelog::Append),
-        }))
-    }
-}
-
-impl Scan for StreamScan {
-    fn is_bounded(&self) -> bool {
-        self.is_bounded
-    }
-
-    fn changelog(&self) -> Changelog {
-        self.changelog
-    }
-
-    fn is_exact(&self) -> bool {
-        self.changelog == Changelog::Retract
-    }
-
-    fn build(&self, _: &StreamEnv, _: ScanRequest) -> Result<ChangeStream> {
-        Err(Error::user(format!(
-            "SQL cannot declare a table of the connector '{CONNECTOR}'; call from_data_stream"
-        )))
-    }
-}
-
-/// Whether all sources before a stream end.
-fn is_bounded(env: &StreamEnv, upstreams: &[Upstream]) -> bool {
-    let (mut open, mut seen, mut ends) =
-        (Vec::from_iter(upstreams.iter().map(|one| one.node)), BTreeSet::new(), true);
-    while let Some(at) = open.pop() {
-        if seen.insert(at) {
-            env.with_node(at, |node| {
-                ends &= node.factory.boundedness() != Some(Boundedness::Unbounded);
-                open.extend(node.inputs.iter().map(|one| one.node));
-            });
-        }
-    }
-    ends
 }
 
 /// The tasks that convert a stream in its order, unless those are the job's. Between different numbers of tasks,

@@ -13,8 +13,8 @@ use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::{Action, Write};
 use flott_types::connector::Changelog;
 
+use super::connector::CONNECTOR;
 use super::environment::TableEnvironment;
-use super::input::CONNECTOR;
 use super::operations::Table;
 use super::plans::{self, planned};
 use crate::catalog::Resolver;

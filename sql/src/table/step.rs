@@ -6,7 +6,7 @@ use flott_planner::{Outline, STEP};
 use flott_schema::{Error, Result};
 use flott_syntax::{Action, Sources, StatementKind, ast};
 
-use super::environment::Shared;
+use super::shared::Shared;
 use crate::catalog::{Database, Path, Resolver, Space, quoted};
 use crate::session::Session;
 use crate::settings::Resolved;

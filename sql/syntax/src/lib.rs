@@ -19,6 +19,7 @@ mod missing;
 mod parse;
 mod partitions;
 pub mod pattern;
+mod position;
 mod recover;
 mod script;
 mod show;
@@ -32,17 +33,18 @@ pub use canonical::canonical;
 pub use command::*;
 pub use definition::*;
 pub use hints::{lookup_hints, state_ttl_hints};
-pub use parse::{KEYWORDS, is_complete, parse_expr};
+pub use parse::{KEYWORDS, is_complete, parse_expr, to_type};
+pub use position::{Position, located};
 pub use recover::{Defined, Salvaged};
 pub use script::{
     MAX_SCRIPT_BYTES, blank_comments, decode, is_secret_option, mask_options, mask_secrets, substitute,
     unset_variables, without_comments,
 };
-pub use sources::{Position, Sources, located};
+pub use sources::Sources;
 pub use sqlparser::ast;
 pub use sqlparser::tokenizer::Span;
 pub use statement::*;
-pub use types::{TYPE_NAMES, to_type};
+pub use types::TYPE_NAMES;
 
 /// Enough stack to parse and plan any accepted statement, also without optimisation.
 pub const STACK_BYTES: usize = 128 << 20;

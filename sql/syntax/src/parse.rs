@@ -3,9 +3,10 @@
 use std::ops::Range;
 
 use flott_schema::nearest::edit_distance;
-use flott_schema::{ErrorCode, Result};
-use sqlparser::ast::Expr;
+use flott_schema::{Error, ErrorCode, Result};
+use flott_types::Type;
 use sqlparser::ast::helpers::attached_token::AttachedToken;
+use sqlparser::ast::{DataType, Expr};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
@@ -13,6 +14,7 @@ use crate::cursor::{Cursor, Parsed, fail, fail_with, is_word, split_error, to_er
 use crate::dialect::with_parser;
 use crate::script::{Piece, pieces};
 use crate::tokens::{ON_CONFLICT, tokenize};
+use crate::types::data_type;
 use crate::{
     Action, Command, Insert, OnConflict, Span, StatementKind, Write, alter, catalogs, create, hints, located,
     missing, show, values,
@@ -375,4 +377,9 @@ fn on_conflict(p: &mut Parser) -> Parsed<Option<OnConflict>> {
         Some((_, action)) => Ok(Some(action)),
         None => p.wanted("ERROR, NOTHING or DEDUPLICATE"),
     }
+}
+
+/// The type of a `CAST` or a typed literal.
+pub fn to_type(ty: &DataType) -> Result<Type> {
+    fragment(&ty.to_string(), data_type).map_err(|error| Error::user(error.to_string()))
 }

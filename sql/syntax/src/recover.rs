@@ -9,8 +9,8 @@ use sqlparser::tokenizer::Location;
 use crate::cursor::{Cursor, is_word};
 use crate::dialect::with_parser;
 use crate::parse::{after, command, split};
+use crate::position::position;
 use crate::script::{Piece, pieces};
-use crate::sources::position;
 use crate::tokens::tokenize;
 use crate::{Command, ObjectKind, Span, located};
 

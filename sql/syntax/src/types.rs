@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use flott_schema::ErrorCode;
 use flott_schema::nearest::nearest;
-use flott_schema::{Error, ErrorCode, Result};
 use flott_types::{Column, Type};
-use sqlparser::ast::DataType;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
@@ -17,11 +16,6 @@ pub const TYPE_NAMES: &str = "ARRAY BIGINT BINARY BITMAP BOOLEAN BYTES CHAR DATE
     INTERVAL MAP MULTISET NUMERIC ROW SMALLINT STRING TIME TIMESTAMP TIMESTAMP_LTZ TINYINT VARBINARY VARCHAR \
     VARIANT";
 const MAX_DEPTH: usize = 32;
-
-/// The type of a `CAST` or a typed literal.
-pub fn to_type(ty: &DataType) -> Result<Type> {
-    crate::parse::fragment(&ty.to_string(), data_type).map_err(|error| Error::user(error.to_string()))
-}
 
 /// Parses a type, but not a `NOT NULL` after it.
 pub(crate) fn data_type(p: &mut Parser) -> Parsed<Type> {

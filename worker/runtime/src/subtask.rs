@@ -416,6 +416,9 @@ impl Handler<LastEnumeratorStates> for Subtask {
 /// An order of the coordinator that concerns this task.
 pub struct TaskCommand(pub Arc<ToWorker>);
 
+#[doc(hidden)]
+pub use TaskCommand as Obey;
+
 impl Message for TaskCommand {
     type Result = ();
 }

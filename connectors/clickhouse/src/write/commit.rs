@@ -15,7 +15,7 @@ use flott_dataflow::sink::{
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::block::{Block, Staged};
-use super::sink::Guarantee;
+use super::options::Guarantee;
 use super::target::Target;
 use super::{TableWrite, dedup};
 use crate::table::{Address, Engine, quoted};

@@ -7,6 +7,7 @@
 mod block;
 mod commit;
 mod dedup;
+mod options;
 mod plan;
 mod rows;
 mod sink;
@@ -14,4 +15,4 @@ mod target;
 mod version;
 mod writer;
 
-pub use sink::TableWrite;
+pub use options::TableWrite;

@@ -5,7 +5,7 @@ use flott_schema::{Error, Result};
 use super::TableWrite;
 use super::block::Layout;
 use super::dedup::{is_sharded_at_random, words};
-use super::sink::Strategy;
+use super::options::Strategy;
 use super::version::Scale;
 use crate::sql;
 use crate::table::{Field, Table, quoted};

@@ -12,8 +12,8 @@ use flott_types::Type;
 use serde_bytes::Bytes;
 
 use super::TableWrite;
+use super::options::Strategy;
 use super::plan::{Plan, Role, Slot};
-use super::sink::Strategy;
 use super::version::Versions;
 use crate::types::{Encoder, offsets, put_zero};
 

@@ -18,9 +18,9 @@ use flott_dataflow::sink::{Sink, SinkWriter};
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::block::{Block, Layout, Staged, fresh_token};
+use super::options::{Guarantee, Strategy};
 use super::plan::{Plan, Role};
 use super::rows::{Encoded, Memory, WAIT_FOR_INSERT, encode};
-use super::sink::{Guarantee, Strategy};
 use super::target::{JUST_NOW, Target};
 use super::version::{Scale, Versions};
 use super::{TableWrite, dedup};

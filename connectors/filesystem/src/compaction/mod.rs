@@ -4,4 +4,4 @@ mod merge;
 mod plan;
 
 pub use merge::Merger;
-pub use plan::{Compaction, Written, groups};
+pub use plan::{Compaction, Rule, Written, groups};

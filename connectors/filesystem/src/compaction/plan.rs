@@ -7,7 +7,6 @@ use flott_connectors::file_sink::FileCommittable;
 use flott_schema::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::sink::Writing;
 use crate::target::name_of;
 
 /// Files in one merge.
@@ -17,8 +16,8 @@ const GROUP_FILES_MAX: usize = 4096;
 pub struct Compaction {
     pub file_bytes: u64,
     pub delay_ms: i64,
-    average_bytes: u64,
-    is_ordered: bool,
+    pub(crate) average_bytes: u64,
+    pub(crate) is_ordered: bool,
 }
 
 impl Compaction {
@@ -38,11 +37,11 @@ impl Compaction {
 pub struct Rule {
     /// Equal for files with the same columns and format.
     pub layout: u64,
-    file_bytes: u64,
+    pub(crate) file_bytes: u64,
     /// A folder's files are merged if their average is less.
-    average_bytes: u64,
+    pub(crate) average_bytes: u64,
     /// Whether only consecutive files of one writer are merged.
-    is_ordered: bool,
+    pub(crate) is_ordered: bool,
 }
 
 /// A complete, hidden file. Stored in snapshots.
@@ -67,17 +66,6 @@ impl Written {
         let (writer, number) =
             name.split('.').next().and_then(|stem| stem.rsplit_once('-')).unwrap_or_default();
         (writer.into(), number.parse().unwrap_or(0))
-    }
-}
-
-impl Writing {
-    pub fn written(&self, file: FileCommittable, bytes: u64) -> Written {
-        let Some(Compaction { file_bytes, average_bytes, is_ordered, .. }) = self.compaction else {
-            return Written::alone(file);
-        };
-        let average_bytes = if self.is_bounded { average_bytes } else { u64::MAX };
-        let rule = Rule { layout: self.merger.layout, file_bytes, average_bytes, is_ordered };
-        Written { file, bytes, rule, may_be_gone: false }
     }
 }
 

@@ -9,5 +9,4 @@ mod replace;
 mod stage;
 
 pub use journal::finish_commits;
-pub use replace::Overwrite;
 pub use stage::build;

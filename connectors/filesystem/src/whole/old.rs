@@ -10,8 +10,8 @@ use flott_connectors::fs::{self, Kind};
 use flott_schema::{Error, Result};
 
 use super::journal::OldFile;
-use crate::sink::Writing;
 use crate::target::{Target, name_of};
+use crate::writing::Writing;
 
 /// The files that a scan reads in `folder`.
 pub fn listed(folder: &Path) -> Result<Vec<OldFile>> {

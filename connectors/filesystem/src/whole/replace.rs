@@ -14,14 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::journal::{Change, Journal, finish_commits};
 use super::old;
 use crate::compaction::{Written, groups};
-use crate::sink::Writing;
 use crate::target::{create_folder, name_of, verdict};
-
-#[derive(Clone)]
-pub struct Overwrite {
-    /// The folder that is replaced even by no rows.
-    pub always: Option<String>,
-}
+use crate::writing::{Overwrite, Writing};
 
 /// All files of a job. Stored in snapshots.
 #[derive(Serialize, Deserialize)]

@@ -22,7 +22,7 @@ use super::journal::finish_commits;
 use super::replace::{Output, Replacing, check};
 use crate::compaction::Written;
 use crate::encode::{Part, PartEncoder};
-use crate::sink::Writing;
+use crate::writing::Writing;
 
 const STATE: &str = "staged-files";
 

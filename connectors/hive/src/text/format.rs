@@ -8,7 +8,6 @@ use flott_types::Column;
 use serde::{Deserialize, Serialize};
 
 use super::{read, write};
-use crate::layout::is_on;
 
 /// Hive's separators of the deeper levels.
 const DEEPER: [u8; 23] =
@@ -104,4 +103,8 @@ impl TextFormat for Delimited {
     fn header_lines(&self) -> usize {
         self.header_lines
     }
+}
+
+pub fn is_on(properties: &Parameters, key: &str) -> bool {
+    properties.get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }

@@ -6,4 +6,4 @@ mod read;
 mod tests;
 mod write;
 
-pub use format::Delimited;
+pub use format::{Delimited, is_on};

@@ -6,11 +6,15 @@ use flott_connector_base::retry::Stop;
 use flott_schema::{Error, Result};
 use flott_types::catalog::{Answer, Argument, CatalogEditor, DatabaseInfo, DescribedTable, ExternalCatalog};
 use flott_types::connector::TableInfo;
+use flott_types::options::find;
 
 use super::backend::{Backend, Properties, TableName};
+use super::declare::{FORMAT_VERSION, PARTITIONING};
+use super::options::is_no_property;
 use super::table::{Table, create, missing};
 use super::{declare, evolve, options};
 use crate::maintain;
+use crate::spec::{TableMetadata, Transform};
 
 /// It can be used before it exists, as in Hive.
 const DEFAULT: &str = "default";
@@ -63,7 +67,7 @@ impl ExternalCatalog for Catalog {
     fn described_table(&self, database: &str, name: &str) -> Result<Option<DescribedTable>> {
         let name = TableName::new(database, name);
         let table = Table::find(&self.backend, &name)?;
-        table.map(|table| declare::described(&name, &table.metadata, &self.inherited)).transpose()
+        table.map(|table| described(&name, &table.metadata, &self.inherited)).transpose()
     }
 
     fn database(&self, database: &str) -> Result<DatabaseInfo> {
@@ -155,4 +159,54 @@ impl CatalogEditor for Catalog {
         }
         Ok(())
     }
+}
+
+/// `catalog` has the options that the table inherits.
+fn described(name: &TableName, metadata: &TableMetadata, catalog: &Properties) -> Result<DescribedTable> {
+    let schema = metadata.schema();
+    let position = |id: &i32| schema.fields.iter().position(|field| field.id == *id);
+    let mut info = TableInfo { name: name.table.clone(), columns: schema.columns()?, ..TableInfo::default() };
+    // SQL has no key that is a field of a row.
+    info.primary_key = schema.identifier_ids.iter().map(position).collect::<Option<_>>().unwrap_or_default();
+    let mut hidden = Vec::new();
+    for field in &metadata.spec().fields {
+        let Some(at) = position(&field.source_id) else { continue };
+        let column = &schema.fields[at].name;
+        let is_plain = column.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
+        let column = if is_plain { column.clone() } else { format!("`{}`", column.replace('`', "``")) };
+        match &field.transform {
+            Transform::Identity => info.partitioned_by.push(at),
+            Transform::Void => {}
+            Transform::Bucket(count) => hidden.push(format!("bucket({count}, {column})")),
+            Transform::Truncate(width) => hidden.push(format!("truncate({width}, {column})")),
+            other => hidden.push(format!("{other}({column})")),
+        }
+    }
+
+    // A property must not redirect the table, or pass for an option that the connector would refuse.
+    let declared: Vec<_> = crate::connectors().iter().flat_map(|connector| connector.options()).collect();
+    for (key, value) in
+        metadata.properties.iter().filter(|(key, _)| *key != "comment" && !key.starts_with("flott."))
+    {
+        let is_option =
+            find(&declared, key).is_some() && !is_no_property(key) && !key.starts_with("property.");
+        info.options.insert(if is_option { key.clone() } else { format!("property.{key}") }, value.clone());
+    }
+    info.options.extend(catalog.clone());
+    let version = metadata.format_version.to_string();
+    let own = [
+        ("connector", "iceberg"),
+        ("catalog-database", &name.database),
+        ("catalog-table", &name.table),
+        (FORMAT_VERSION, &version),
+    ];
+    info.options.extend(own.map(|(key, value)| (key.into(), value.into())));
+    info.options.extend((!hidden.is_empty()).then(|| (PARTITIONING.into(), hidden.join(", "))));
+    info.set_not_null(&schema.not_null());
+
+    let mut table = DescribedTable::new(info);
+    table.comment = metadata.property("comment").map(String::from);
+    table.column_comments =
+        schema.fields.iter().filter_map(|one| Some((one.name.clone(), one.doc.clone()?))).collect();
+    Ok(table)
 }

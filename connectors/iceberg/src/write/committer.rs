@@ -17,7 +17,7 @@ use flott_schema::{Error, ErrorKind, Result};
 use serde::{Deserialize, Serialize};
 
 use super::overwrite::replaced;
-use super::sink::Writing;
+use super::settings::Writing;
 use super::upsert::{SharedIndex, Upserts};
 use crate::catalog::Table;
 use crate::commit::Change;

@@ -11,6 +11,7 @@ mod metrics;
 mod overwrite;
 mod parquet;
 mod rewrite;
+mod settings;
 mod sink;
 mod task;
 mod upsert;
@@ -20,4 +21,5 @@ pub(crate) use drain::NoDrain;
 #[cfg(test)]
 pub(crate) use files::{Files, write_deletes};
 pub(crate) use rewrite::{Rewritten, rewrite};
-pub(crate) use sink::{Mode, TableSink, Writing};
+pub(crate) use settings::{Mode, Writing};
+pub(crate) use sink::TableSink;

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use arrow_array::ArrayRef;
 use flott_schema::{Error, Result};
 
-use super::sink::{Mode, Writing};
+use super::settings::{Mode, Writing};
 use crate::catalog::Table;
 use crate::read::convert::{leaf, misfit};
 use crate::read::layout::{Direction, Nulls, arrow_type, bind, datum_at};

@@ -1,14 +1,12 @@
 //! The sink of a job. Each task writes its files on a thread of its own.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::task::{Context, Poll};
 
-use arrow_array::ArrayRef;
 use flott_connector_base::feed::{Feed, Feeder};
 use flott_connector_base::retry::Retry;
-use flott_connectors::OnBadRecord;
 use flott_connectors::bad_record::BadRecords;
 use flott_dataflow::batch::Batch;
 use flott_dataflow::codec::{decode_value, encode_value};
@@ -16,37 +14,13 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{GlobalCommitter, Sink, SinkWriter};
 use flott_schema::{Error, Result};
-use flott_types::Column;
 
 use super::committer::{NoCommitter, Prepared, Starter, Written};
-use super::parquet::Overrides;
+use super::settings::{Mode, Writing};
 use super::task::TaskWriter;
-use crate::catalog::TableAddress;
 
 /// The batches that a task may be ahead of its thread.
 const ORDERS_MAX: usize = 8;
-
-#[derive(Clone)]
-pub enum Mode {
-    Append,
-    /// By the columns at these positions.
-    Upsert(Vec<usize>),
-    /// With the position and value of each partition column, if all are given.
-    Overwrite(Vec<(usize, ArrayRef)>),
-}
-
-/// What a job writes to a table.
-#[derive(Clone)]
-pub struct Writing {
-    pub address: TableAddress,
-    pub columns: Vec<Column>,
-    pub mode: Mode,
-    pub branch: String,
-    pub overrides: Overrides,
-    /// For each snapshot.
-    pub summary: BTreeMap<String, String>,
-    pub on_bad_row: OnBadRecord,
-}
 
 #[derive(Clone)]
 pub struct TableSink(pub Arc<Writing>);

@@ -14,7 +14,7 @@ use flott_schema::{Error, ErrorKind, Result};
 use super::committer::Written;
 use super::files::{Files, Partitioner};
 use super::parquet::{FileWriter, Format};
-use super::sink::{Mode, Writing};
+use super::settings::{Mode, Writing};
 use super::upsert::{DELETED, log_fields};
 use crate::catalog::Table;
 use crate::read::convert::{Conversion, misfit};

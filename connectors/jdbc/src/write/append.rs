@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::TableWrite;
 use super::commit::Commits;
 use super::log::{self, Author, Log};
-use super::sink::Guarantee;
+use super::options::Guarantee;
 use super::target::Target;
 
 /// Nobody sees staged rows, so only a barrier ends a chunk early.

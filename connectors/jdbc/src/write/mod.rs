@@ -7,8 +7,9 @@
 mod append;
 mod commit;
 mod log;
+mod options;
 mod sink;
 mod target;
 mod upsert;
 
-pub use sink::TableWrite;
+pub use options::TableWrite;

@@ -6,7 +6,7 @@ use flott_cdc::{Batches, Capture, Origin, RowChange};
 use flott_schema::{Error, Result};
 use mongodb::bson::RawDocument;
 
-use super::connector::MongoDb;
+use super::options::MongoDb;
 use super::progress::{Progress, Verdict};
 use super::start::enable_images;
 use super::stream::Event;

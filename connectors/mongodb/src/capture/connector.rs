@@ -9,7 +9,7 @@ use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_schema::{Error, Result};
 use flott_types::connector::{Changelog, Scan, ScanRequest, SharedScan, TableConnector, TableInfo};
 
-use super::options::{OPTIONS, Settings};
+use super::options::{MongoDb, OPTIONS, Settings};
 use super::progress::Progress;
 use crate::values::check_types;
 
@@ -17,8 +17,6 @@ use crate::values::check_types;
 pub fn cdc() -> Arc<dyn TableConnector> {
     Arc::new(Connector)
 }
-
-pub struct MongoDb;
 
 impl Database for MongoDb {
     type Settings = Settings;

@@ -56,6 +56,8 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec::ignored("errors.*"),
 ];
 
+pub struct MongoDb;
+
 #[derive(Clone)]
 pub struct Settings {
     pub server: Arc<Server>,

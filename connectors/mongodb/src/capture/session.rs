@@ -8,8 +8,8 @@ use flott_schema::Result;
 use mongodb::bson::{Document, RawDocument, RawDocumentBuf, doc};
 
 use super::changes::Changes;
-use super::connector::MongoDb;
 use super::moves::Moves;
+use super::options::MongoDb;
 use super::progress::{Bound, Position, Progress, Time};
 use super::start;
 use super::stream::{self, Event, answered_at, position_after, timestamp};

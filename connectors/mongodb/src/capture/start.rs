@@ -7,9 +7,8 @@ use flott_dataflow::notices;
 use flott_schema::Result;
 use mongodb::bson::doc;
 
-use super::connector::MongoDb;
 use super::names::Selection;
-use super::options::Settings;
+use super::options::{MongoDb, Settings};
 use super::progress::{Copying, Position, Progress, Time};
 use super::stream::answered_at;
 use crate::client::{Collection, Connection, Info, list, malformed};

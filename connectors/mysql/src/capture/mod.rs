@@ -9,6 +9,7 @@
 mod binlog;
 mod catalog;
 mod check;
+mod connector;
 mod dump;
 mod log;
 mod options;
@@ -19,4 +20,4 @@ mod session;
 mod snapshot;
 mod start;
 
-pub use options::cdc;
+pub use connector::cdc;

@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::binlog::gtid::{Gtid, GtidSet};
 use super::schema::{Layout, TableName};
-use super::snapshot::Key;
+
+/// Each part after its length. The snapshot and the log give the same bytes for a row.
+pub type Key = Vec<u8>;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Progress {

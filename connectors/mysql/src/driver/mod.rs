@@ -3,6 +3,7 @@
 //! `url` reads the address, `session` is the connection, and `tables` asks what a table is. `reads` and `writes` make
 //! the statements, with the values of `literals`. Only plain SQL is sent, since other databases speak this protocol too.
 
+mod connection;
 mod literals;
 mod reads;
 mod session;
@@ -10,5 +11,5 @@ mod tables;
 mod url;
 mod writes;
 
-pub use session::{driver, jdbc};
+pub use connection::{driver, jdbc};
 pub use url::{settings, zero_dates};

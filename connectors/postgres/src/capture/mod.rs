@@ -12,6 +12,7 @@ mod catalog;
 mod changes;
 mod check;
 mod chunks;
+mod connector;
 mod ghosts;
 mod key;
 mod layout;
@@ -25,4 +26,4 @@ mod session;
 mod slot;
 mod snapshot;
 
-pub use options::cdc;
+pub use connector::cdc;

@@ -3,7 +3,7 @@
 use flott_connector_base::columns::Builder;
 use flott_types::Type;
 
-use super::decoder::Context;
+use super::kind::Context;
 use super::{Kind, binary, text};
 use crate::client::Bytes;
 

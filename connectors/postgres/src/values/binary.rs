@@ -3,8 +3,8 @@
 use flott_connector_base::columns::Builder;
 use flott_types::{Type, text};
 
-use super::decoder::Context;
 use super::fit::{self, DAY_SECONDS};
+use super::kind::Context;
 use super::{Kind, text::write_hex};
 use crate::client::Bytes;
 

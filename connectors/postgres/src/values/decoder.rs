@@ -4,6 +4,7 @@ use flott_connector_base::columns::Builder;
 use flott_connectors::bad_record::excerpt;
 use flott_types::{Type, ZoneId};
 
+use super::kind::Context;
 use super::{Kind, arrays, binary, text};
 use crate::client::quote_name;
 
@@ -14,13 +15,6 @@ pub struct Decoder {
     kind: Kind,
     has_binary: bool,
     context: Context,
-}
-
-/// What decoding needs besides the value.
-#[derive(Clone)]
-pub(super) struct Context {
-    pub zone: ZoneId,
-    pub scratch: String,
 }
 
 impl Decoder {

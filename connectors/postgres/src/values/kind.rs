@@ -1,8 +1,16 @@
 //! The server's types, by how their values are read.
 
 use flott_schema::Result;
+use flott_types::ZoneId;
 
 use crate::client::Connection;
+
+/// What decoding needs besides the value.
+#[derive(Clone)]
+pub(super) struct Context {
+    pub zone: ZoneId,
+    pub scratch: String,
+}
 
 /// A domain has the kind of its base type.
 #[derive(Clone, Debug, PartialEq, Eq)]

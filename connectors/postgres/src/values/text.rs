@@ -4,8 +4,8 @@ use flott_connector_base::columns::Builder;
 use flott_types::{Type, text};
 
 use super::Kind;
-use super::decoder::Context;
 use super::fit::{self, DAY_SECONDS};
+use super::kind::Context;
 
 #[inline]
 pub(super) fn scalar(

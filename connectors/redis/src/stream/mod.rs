@@ -7,5 +7,6 @@ mod fetch;
 mod position;
 mod reader;
 mod scan;
+mod source;
 
 pub use scan::StreamScan;

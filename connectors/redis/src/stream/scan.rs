@@ -1,21 +1,14 @@
-//! A table of streams, as the planner and the job see it.
+//! The settings of a scan of streams.
 
 use std::sync::Arc;
 
-use flott_connector_base::columns::to_decode;
 use flott_connector_base::options::{Node, Options};
 use flott_connectors::OnBadRecord;
-use flott_dataflow::api::{ChangeStream, StreamEnv};
-use flott_dataflow::columnar::ChangeBatch;
-use flott_dataflow::context::OperatorContext;
-use flott_dataflow::source::{Boundedness, Source};
 use flott_schema::{Error, ErrorCode, Result};
-use flott_types::connector::{Scan, ScanRequest, TableInfo};
+use flott_types::connector::TableInfo;
 use flott_types::{Column, Type, ZoneId};
 
-use super::enumerator::Enumerator;
-use super::position::{Id, Split};
-use super::reader::Reader;
+use super::position::Id;
 use crate::client::Server;
 use crate::layout::{Holds, Layout, Use};
 use crate::values::Codec;
@@ -38,7 +31,7 @@ pub struct StreamScan {
     pub fetch_size: usize,
     pub fails_on_loss: bool,
     pub on_bad_row: OnBadRecord,
-    node: Node,
+    pub(super) node: Node,
 }
 
 impl StreamScan {
@@ -115,42 +108,4 @@ fn check_type(column: &Column) -> Result<()> {
         .with_code(ErrorCode::MetadataType)
         .about(&column.name)
         .with_remedy(format!("declare it as {wanted}")))
-}
-
-impl Scan for StreamScan {
-    fn is_bounded(&self) -> bool {
-        self.end.is_some()
-    }
-
-    fn build(&self, env: &StreamEnv, request: ScanRequest) -> Result<ChangeStream> {
-        let columns = to_decode(&self.columns, &request.needed, &self.on_bad_row);
-        Ok(self.node.source(env, StreamScan { columns, ..self.clone() }, request))
-    }
-}
-
-impl Source for StreamScan {
-    type Record = ChangeBatch;
-    type Split = Split;
-    type Enumerator = Enumerator;
-    type Reader = Reader;
-
-    fn boundedness(&self) -> Boundedness {
-        if self.end.is_some() { Boundedness::Bounded } else { Boundedness::Unbounded }
-    }
-
-    fn check(&self) -> Result<()> {
-        self.on_bad_row.check()
-    }
-
-    fn assigns_splits(&self) -> bool {
-        true
-    }
-
-    fn enumerator(&self, _parallelism: u32) -> Result<Enumerator> {
-        Ok(Enumerator::new(self.clone()))
-    }
-
-    fn reader(&self, ctx: &OperatorContext) -> Result<Reader> {
-        Ok(Reader::new(self.clone(), ctx))
-    }
 }

@@ -11,43 +11,12 @@ use flott_dataflow::key::KeySelector;
 use flott_dataflow::operator::{Collector, Operator, OutputTag};
 use flott_dataflow::state::TimeDomain;
 use flott_schema::Result;
-use serde::{Deserialize, Serialize};
 
+use super::buffer::Match;
 use super::condition::Condition;
 use super::function::Finder;
 use super::updates::{PatternUpdate, Updated};
 use crate::Pattern;
-
-/// The events of a match, or of a partial match that has timed out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Match<T> {
-    /// The name or id of the pattern.
-    pub pattern: String,
-    /// The version of its [`PatternUpdate`], or else zero.
-    pub version: u64,
-    /// The time of the event or deadline that has settled it.
-    pub timestamp_ms: i64,
-    /// The steps that have events, in the pattern's order.
-    pub steps: Vec<(String, Vec<T>)>,
-}
-
-impl<T> Match<T> {
-    /// The events of a step, in their order.
-    pub fn events(&self, step: &str) -> &[T] {
-        self.steps.iter().find(|(name, _)| name == step).map_or(&[], |(_, events)| events)
-    }
-
-    /// The first event of a step.
-    pub fn first(&self, step: &str) -> Option<&T> {
-        self.events(step).first()
-    }
-
-    /// The last event of a step.
-    pub fn last(&self, step: &str) -> Option<&T> {
-        self.events(step).last()
-    }
-}
 
 /// Finds patterns among the records of each key.
 pub trait Patterns<T, S> {

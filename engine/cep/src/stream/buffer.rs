@@ -6,7 +6,6 @@ use flott_dataflow::key::stable_hash;
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::api::Match;
 use super::condition::Condition;
 use crate::Pattern;
 use crate::engine::{Automaton, Excess, Host, Limits, Run, Scratch};
@@ -15,6 +14,37 @@ use crate::engine::{Automaton, Excess, Host, Limits, Run, Scratch};
 const SWEPT_MIN: usize = 32;
 /// Partial matches that hold the same events in many combinations have more links than events.
 const LINKS_PER_EVENT_MAX: usize = 16;
+
+/// The events of a match, or of a partial match that has timed out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Match<T> {
+    /// The name or id of the pattern.
+    pub pattern: String,
+    /// The version of its [`PatternUpdate`], or else zero.
+    pub version: u64,
+    /// The time of the event or deadline that has settled it.
+    pub timestamp_ms: i64,
+    /// The steps that have events, in the pattern's order.
+    pub steps: Vec<(String, Vec<T>)>,
+}
+
+impl<T> Match<T> {
+    /// The events of a step, in their order.
+    pub fn events(&self, step: &str) -> &[T] {
+        self.steps.iter().find(|(name, _)| name == step).map_or(&[], |(_, events)| events)
+    }
+
+    /// The first event of a step.
+    pub fn first(&self, step: &str) -> Option<&T> {
+        self.events(step).first()
+    }
+
+    /// The last event of a step.
+    pub fn last(&self, step: &str) -> Option<&T> {
+        self.events(step).last()
+    }
+}
 
 /// The last link.
 type Trail = Option<usize>;

@@ -14,8 +14,7 @@ use flott_dataflow::state::{KeyedScope, TimeDomain, Timer, ValueState};
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::api::Match;
-use super::buffer::{Buffer, Compiled, Found};
+use super::buffer::{Buffer, Compiled, Found, Match};
 use super::condition::Condition;
 use crate::engine::{Excess, Limits, Scratch};
 

@@ -13,8 +13,7 @@ use flott_dataflow::state::Timer;
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::api::Match;
-use super::buffer::Compiled;
+use super::buffer::{Compiled, Match};
 use super::condition::Condition;
 use super::function::Finder;
 use crate::Pattern;

@@ -8,15 +8,16 @@ use std::ops::Range;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, BinaryArray};
-use arrow_buffer::{BooleanBuffer, i256};
+use arrow_buffer::BooleanBuffer;
 
 use flott_dataflow::columnar::{ChangeBatch, Kinds};
 use flott_schema::{Error, Result};
 use flott_types::Type;
 
+use super::contract::{overflow, put_number};
 use super::function::{Call, Function};
 use super::stored::entries;
-use crate::row::token::{NULL, put_bytes, put_int, put_wide, take_bytes};
+use crate::row::token::{NULL, put_bytes, put_int, take_bytes};
 use crate::row::{Values, float_of, is_added};
 use crate::state::RecordTable;
 
@@ -117,11 +118,6 @@ impl Fold {
         value[at + COUNT_BYTES..at + CELL_BYTES].copy_from_slice(&new.to_le_bytes());
         !overflows
     }
-}
-
-pub fn overflow(call: &Call) -> Error {
-    let ty = call.result_type();
-    Error::bad_input(format!("{} overflows {ty}; cast its argument to a wider type", call.text))
 }
 
 impl Accumulators {
@@ -426,29 +422,4 @@ impl Accumulators {
         }
         Ok(())
     }
-}
-
-/// Returns `None` if the result does not fit its type.
-pub fn put_number(call: &Call, count: i64, number: i128, to: &mut Vec<u8>) -> Option<()> {
-    let number = match (call.function, &call.argument_type) {
-        (Function::Avg, Type::Float | Type::Double) => {
-            Values::of_float(float_of(number as i64) / count as f64).into()
-        }
-        (Function::Avg, Type::Decimal(_, scale)) => {
-            // Rounds half away from zero.
-            let scaled =
-                i256::from_i128(number) * i256::from(10i64.pow(6u32.saturating_sub((*scale).into())));
-            ((scaled + i256::from(count / 2 * number.signum() as i64)) / i256::from(count)).to_i128()?
-        }
-        (Function::Avg, _) => number / i128::from(count),
-        _ => number,
-    };
-    match call.argument_type {
-        Type::Decimal(..) => put_wide((number.unsigned_abs() < 10u128.pow(38)).then_some(number)?, to),
-        Type::TinyInt => put_int(i8::try_from(number).ok()?.into(), to),
-        Type::SmallInt => put_int(i16::try_from(number).ok()?.into(), to),
-        Type::Int => put_int(i32::try_from(number).ok()?.into(), to),
-        _ => put_int(number.try_into().ok()?, to),
-    }
-    Some(())
 }

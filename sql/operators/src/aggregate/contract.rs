@@ -1,13 +1,15 @@
 //! What an aggregate function does for the operators.
 
 use arrow_array::ArrayRef;
-use arrow_buffer::BooleanBuffer;
+use arrow_buffer::{BooleanBuffer, i256};
 
 use flott_dataflow::columnar::Kinds;
 use flott_schema::{Error, Result};
+use flott_types::Type;
 
-use crate::row::token::put_bytes;
-use crate::row::{Values, is_added};
+use super::function::{Call, Function};
+use crate::row::token::{put_bytes, put_int, put_wide};
+use crate::row::{Values, float_of, is_added};
 
 /// With its result, a state then fits a row of the backend. Offsets within a state have 31 bits.
 pub const STATE_BYTES_MAX: usize = if cfg!(test) { 8 << 20 } else { 512 << 20 };
@@ -96,4 +98,34 @@ pub fn too_large() -> Error {
         "an aggregate holds more than {} MiB for one group; use a more selective key, or a window",
         STATE_BYTES_MAX >> 20
     ))
+}
+
+pub fn overflow(call: &Call) -> Error {
+    let ty = call.result_type();
+    Error::bad_input(format!("{} overflows {ty}; cast its argument to a wider type", call.text))
+}
+
+/// Returns `None` if the result does not fit its type.
+pub fn put_number(call: &Call, count: i64, number: i128, to: &mut Vec<u8>) -> Option<()> {
+    let number = match (call.function, &call.argument_type) {
+        (Function::Avg, Type::Float | Type::Double) => {
+            Values::of_float(float_of(number as i64) / count as f64).into()
+        }
+        (Function::Avg, Type::Decimal(_, scale)) => {
+            // Rounds half away from zero.
+            let scaled =
+                i256::from_i128(number) * i256::from(10i64.pow(6u32.saturating_sub((*scale).into())));
+            ((scaled + i256::from(count / 2 * number.signum() as i64)) / i256::from(count)).to_i128()?
+        }
+        (Function::Avg, _) => number / i128::from(count),
+        _ => number,
+    };
+    match call.argument_type {
+        Type::Decimal(..) => put_wide((number.unsigned_abs() < 10u128.pow(38)).then_some(number)?, to),
+        Type::TinyInt => put_int(i8::try_from(number).ok()?.into(), to),
+        Type::SmallInt => put_int(i16::try_from(number).ok()?.into(), to),
+        Type::Int => put_int(i32::try_from(number).ok()?.into(), to),
+        _ => put_int(number.try_into().ok()?, to),
+    }
+    Some(())
 }

@@ -13,9 +13,10 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use accumulators::{Accumulators, overflow, put_number};
+pub(crate) use accumulators::Accumulators;
 pub use arguments::{Packed, Written};
 pub use contract::{Aggregate, Rows};
+pub(crate) use contract::{overflow, put_number};
 pub use function::{Call, Definition, Empty, Function, UserAggregate};
 pub use functions::open;
 pub use group::Group;

@@ -1,16 +1,11 @@
 //! The plan of an `OVER`.
 
-use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
-use super::changes::Revising;
-use super::streaming::Streaming;
 use crate::aggregate::Call;
 use crate::row::{SortKey, Values, float_of};
-use crate::state::Ttl;
-use crate::stateful::{Spec, Stateful};
 
 /// Emits the first `width` columns of each row, then the results of each frame.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -143,18 +138,5 @@ impl Over {
         };
         let is_by_time = matches!(self.pace, Pace::Arrival | Pace::EventTime);
         self.frames.iter().try_fold(0, |most, frame| Some(span(frame)?.max(most))).filter(|_| is_by_time)
-    }
-}
-
-impl Spec for Over {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        Ok(match self.pace {
-            Pace::Changes => Box::new(Revising::open(ctx, self, ttl)?),
-            _ => Box::new(Streaming::open(ctx, self, ttl)?),
-        })
     }
 }

@@ -4,9 +4,8 @@ use std::ops::Range;
 
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_schema::Result;
-use serde::{Deserialize, Serialize};
 
-use super::log::View;
+use super::log::{Cell, View};
 use super::spec::Folded;
 use super::typed::{Layout, Value};
 use crate::aggregate::{Function, overflow, put_number};
@@ -15,10 +14,6 @@ use crate::row::{Encoder, Output, Values, float_of};
 
 /// A block has two to the power of this many rows, or smaller blocks.
 const BLOCK_BITS: u32 = 4;
-
-/// A count of values, and their sum or extreme. A float is the integer that [`Values`] makes of it.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Cell(pub i64, pub i128);
 
 impl Folded {
     /// The order of its rows decides the rounding.

@@ -8,7 +8,6 @@ use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::fold::Cell;
 use super::spec::{Recognize, Row};
 use crate::row::token::{NULL, put_bytes, put_int, skip, take_bytes, take_int, take_null};
 
@@ -30,6 +29,10 @@ mod small {
         Vec::deserialize(from).map(SmallVec::from_vec)
     }
 }
+
+/// A count of values, and their sum or extreme. A float is the integer that [`Values`] makes of it.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Cell(pub i64, pub i128);
 
 /// The rows of one match.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -7,8 +7,8 @@ use flott_syntax::{Span, located};
 use flott_table::aggregate::{Empty, Function, Packed, UserAggregate, Written};
 use flott_types::Type;
 
-use super::binder::{error, miscalled, mistyped, unsupported_aggregate};
 use super::calls::{OF_OVER, arguments, positional};
+use super::errors::{error, miscalled, mistyped, unsupported_aggregate};
 use super::scope::{AGGREGATE, Clause, DEFERRED, boolean};
 use crate::exprs::{columns, intern};
 use crate::former::Feature;

@@ -6,7 +6,7 @@ use flott_schema::Result;
 use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned};
 use flott_table::aggregate::Function;
 
-use super::binder::unsupported;
+use super::errors::unsupported;
 
 /// The functions that need `OVER`.
 pub const OF_OVER: [&str; 8] =

@@ -7,8 +7,9 @@ use flott_syntax::ast::{self, FunctionArg, Spanned};
 use flott_table::changelog::{KIND_NAMES, Recode};
 use flott_types::Type;
 
-use super::binder::{Binder, error, miscalled, mistyped, not_supported, unknown};
+use super::binder::Binder;
 use super::calls::{by_parameter, inside};
+use super::errors::{error, miscalled, mistyped, not_supported, unknown};
 use super::names::Names;
 use super::scope::Clause;
 use crate::logical::Rel;

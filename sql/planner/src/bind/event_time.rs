@@ -4,7 +4,7 @@ use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
 
-use super::binder::error;
+use super::errors::error;
 use crate::exprs::ExprExt;
 use crate::logical::{Rel, Role};
 

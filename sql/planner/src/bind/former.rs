@@ -10,21 +10,14 @@ use flott_syntax::ast::{self, Spanned};
 use flott_table::aggregate::Function;
 use flott_types::Type;
 
-use super::binder::{NODES_MAX, mistyped, unsupported};
-use super::scope::{AGGREGATE, Clause, Deferred, OUTER};
+use super::binder::NODES_MAX;
+use super::errors::{mistyped, unsupported};
+use super::scope::{AGGREGATE, Clause, Deferred, Joined, OUTER};
 use super::select::{Item, Selected};
 use super::stage::Stage;
 use super::subquery::check_width;
 use crate::exprs::{ExprExt, columns, intern};
 use crate::logical::{Aggregate, Op, Rel};
-
-pub enum Joined {
-    /// TRUE if `on` holds for a row of `rel` followed by `values`; NULL otherwise. With `may_cross`, endless streams
-    /// need no equality.
-    Match { rel: Rel, values: Vec<Expr>, on: Vec<Expr>, may_cross: bool },
-    /// The last column of `rel`, in its one row whose first columns equal `keys`; NULL without such a row.
-    Subquery { rel: Rel, keys: Vec<Expr> },
-}
 
 /// What a `SELECT` says about outer columns.
 #[derive(Default)]

@@ -11,8 +11,9 @@ use flott_syntax::ast::{self, JoinConstraint, JoinOperator, Spanned, TableFactor
 use flott_syntax::located;
 
 use self::lateral::Call;
-use super::binder::{Binder, error, not_supported, unsupported};
+use super::binder::Binder;
 use super::calls::last_name;
+use super::errors::{error, not_supported, unsupported};
 use super::names::{Name, Names};
 use super::scope::{AGGREGATE, Clause, DEFERRED, Deferred, boolean};
 use super::stage::{Stage, refuse_row_numbers};

@@ -8,10 +8,11 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, miscalled, unsupported_aggregate};
+use super::binder::Binder;
 use super::calls::{as_function, members, positional};
+use super::errors::{error, miscalled, unsupported_aggregate};
 use super::former::refusal;
-use super::scope::{Clause, DEFERRED};
+use super::scope::{Clause, Grouping, set_number};
 use crate::exprs::intern;
 use crate::logical::{Aggregate, Field, Op, Rel};
 
@@ -19,18 +20,6 @@ use crate::logical::{Aggregate, Field, Op, Rel};
 const SETS_MAX: usize = 1024;
 /// The bits of a positive BIGINT.
 const ARGUMENTS_MAX: usize = 63;
-
-#[derive(Clone, Default)]
-pub struct Grouping {
-    pub keys: Vec<Expr>,
-    /// For each set, the positions of its keys.
-    sets: Vec<Vec<usize>>,
-}
-
-/// The placeholder for the position of a row's set.
-pub fn set_number() -> Expr {
-    Expr::column(DEFERRED - 1, Type::BigInt)
-}
 
 type Sets<'a> = Vec<Vec<&'a ast::Expr>>;
 

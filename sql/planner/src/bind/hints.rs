@@ -7,8 +7,9 @@ use flott_schema::Result;
 use flott_schema::config::parse_duration;
 use flott_syntax::{ast, located, lookup_hints, state_ttl_hints};
 
-use super::binder::{Binder, error};
+use super::binder::Binder;
 use super::calls::last_name;
+use super::errors::error;
 use super::names::Names;
 use crate::former::Feature;
 use crate::logical::Rel;

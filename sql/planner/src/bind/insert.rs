@@ -11,7 +11,8 @@ use flott_syntax::{ColumnKind, Insert};
 use flott_types::Column;
 use flott_types::connector::{Changelog, TableInfo};
 
-use super::binder::{Binder, error, unknown};
+use super::binder::Binder;
+use super::errors::{error, unknown};
 use super::names::Names;
 use super::scope::Clause;
 use crate::catalog::Object;

@@ -7,9 +7,12 @@ use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::Ident;
 use flott_types::Type;
 
-use super::binder::{OPAQUE, error, mistyped, unknown};
+use super::errors::{error, mistyped, unknown};
 use crate::exprs::ExprExt;
 use crate::logical::Rel;
+
+/// A table with a column of this name may have any other columns.
+pub const OPAQUE: &str = "\0opaque";
 
 #[derive(Clone)]
 pub struct Name {

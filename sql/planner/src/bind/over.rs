@@ -10,13 +10,12 @@ use flott_table::over::{Extent, Offset, Pick, Unit};
 use flott_types::Type;
 
 use self::window::Window;
-use super::binder::{error, miscalled, mistyped, unsupported_aggregate};
 use super::calls::{arguments, positional};
+use super::errors::{error, miscalled, mistyped, unsupported_aggregate};
 use super::names::Names;
 use super::scope::{Clause, DEFERRED, Deferred, boolean};
 use crate::exprs::{ExprExt, columns};
-use crate::logical::over::Analytic;
-use crate::logical::{Aggregate, Over};
+use crate::logical::{Aggregate, Analytic, Over};
 
 /// The functions that take no frame, and how each is called.
 const UNFRAMED: [(&str, &str); 8] = [

@@ -11,8 +11,9 @@ use flott_syntax::ast::{self, FunctionArg, FunctionArgExpr, Spanned, TableFactor
 use flott_syntax::{Span, pattern};
 use flott_types::Type;
 
-use super::binder::{Binder, error, miscalled, not_supported, unsupported_pattern};
+use super::binder::Binder;
 use super::calls::last_name;
+use super::errors::{error, miscalled, not_supported, unsupported_pattern};
 use super::event_time::with_event_time;
 use super::names::Names;
 use super::scope::{Clause, boolean, order};

@@ -8,7 +8,8 @@ use flott_table::aggregate::Function;
 use flott_table::unnest::Collection;
 use flott_types::Type;
 
-use super::binder::{Binder, error, miscalled, mistyped, not_supported, unsupported};
+use super::binder::Binder;
+use super::errors::{error, miscalled, mistyped, not_supported, unsupported};
 use super::former::{Correlation, refusal};
 use super::from::rename;
 use super::names::Names;

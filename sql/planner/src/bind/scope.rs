@@ -7,10 +7,9 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, miscalled, mistyped, unsupported};
+use super::binder::Binder;
 use super::calls::{RELATIONAL, as_function, as_path, positional};
-use super::former::Joined;
-use super::grouping::Grouping;
+use super::errors::{error, miscalled, mistyped, unsupported};
 use super::names::Names;
 use crate::exprs::{ExprExt, columns, conjuncts};
 use crate::former::Feature;
@@ -22,6 +21,21 @@ pub const OUTER: usize = 1 << 24;
 pub const AGGREGATE: usize = 2 * OUTER;
 /// Column numbers from here on are [`Deferred`] columns.
 pub const DEFERRED: usize = 3 * OUTER;
+
+#[derive(Clone, Default)]
+pub struct Grouping {
+    pub keys: Vec<Expr>,
+    /// For each set, the positions of its keys.
+    pub(super) sets: Vec<Vec<usize>>,
+}
+
+pub enum Joined {
+    /// TRUE if `on` holds for a row of `rel` followed by `values`; NULL otherwise. With `may_cross`, endless streams
+    /// need no equality.
+    Match { rel: Rel, values: Vec<Expr>, on: Vec<Expr>, may_cross: bool },
+    /// The last column of `rel`, in its one row whose first columns equal `keys`; NULL without such a row.
+    Subquery { rel: Rel, keys: Vec<Expr> },
+}
 
 /// A column that an operator appends to the rows of a `SELECT`.
 pub enum Deferred {
@@ -203,4 +217,9 @@ pub fn order(expr: Expr, key: &ast::OrderByExpr) -> Result<Order> {
     }
     let descending = key.options.asc == Some(false);
     Ok(Order { expr, descending, nulls_first: key.options.nulls_first.unwrap_or(!descending) })
+}
+
+/// The placeholder for the position of a row's set.
+pub fn set_number() -> Expr {
+    Expr::column(DEFERRED - 1, Type::BigInt)
 }

@@ -8,8 +8,9 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, SelectItem, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, not_supported, unknown, unsupported};
+use super::binder::Binder;
 use super::calls::{as_path, last_name, qualifiers};
+use super::errors::{error, not_supported, unknown, unsupported};
 use super::former::Correlation;
 use super::names::Names;
 use super::scope::{Clause, order};

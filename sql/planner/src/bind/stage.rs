@@ -6,12 +6,10 @@ use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
 
-use super::binder::error;
-use super::grouping::set_number;
-use super::scope::{AGGREGATE, DEFERRED, Deferred, OUTER};
+use super::errors::error;
+use super::scope::{AGGREGATE, DEFERRED, Deferred, OUTER, set_number};
 use crate::exprs::{ExprExt, columns, conjuncts};
-use crate::logical::over::Analytic;
-use crate::logical::{Dependent, Over, Rel};
+use crate::logical::{Analytic, Dependent, Over, Rel};
 
 /// If a condition is just this column or its negation: the value that it wants.
 fn wanted_of(condition: &Expr, column: usize) -> Option<bool> {

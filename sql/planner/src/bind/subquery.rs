@@ -6,19 +6,12 @@ use flott_syntax::Span;
 use flott_syntax::ast::{self, BinaryOperator, Spanned};
 use flott_types::Type;
 
-use super::binder::{Binder, error, mistyped, unsupported};
+use super::binder::{Binder, Enclosing};
+use super::errors::{error, mistyped, unsupported};
 use super::names::Names;
 use super::scope::{Clause, Deferred};
 use crate::exprs::intern;
 use crate::logical::{Apply, Dependent, Rel, Test, parameter};
-
-/// A query around the subquery being bound.
-pub struct Enclosing {
-    scope: usize,
-    names: Names,
-    /// What the subquery has read of it.
-    values: Vec<Expr>,
-}
 
 pub fn check_width(query: &ast::Query, width: usize, wanted: Option<usize>) -> Result<()> {
     match wanted.filter(|wanted| *wanted != width) {

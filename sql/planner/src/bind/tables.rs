@@ -12,8 +12,9 @@ use flott_types::connector::{Changelog, TableConnector, TableInfo};
 use flott_types::descriptors::modernized;
 use flott_types::{Column, Type};
 
-use super::binder::{Binder, error, mistyped, not_supported, unknown};
+use super::binder::Binder;
 use super::calls::{last_name, qualifiers};
+use super::errors::{error, mistyped, not_supported, unknown};
 use super::from::rename;
 use super::names::Names;
 use super::scope::Clause;

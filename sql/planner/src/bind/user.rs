@@ -7,8 +7,9 @@ use flott_syntax::located;
 use flott_types::Type;
 use flott_udf::{Declared, Function, Kind, Outline};
 
-use super::binder::{Binder, error, miscalled, unknown, unsupported};
+use super::binder::Binder;
 use super::calls::{arguments, positional};
+use super::errors::{error, miscalled, unknown, unsupported};
 use super::scope::Clause;
 
 impl<'a> Binder<'a> {

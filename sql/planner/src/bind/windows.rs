@@ -7,8 +7,9 @@ use flott_syntax::ast::{self, FunctionArg};
 use flott_table::window::{Grid, Shift};
 use flott_types::Type;
 
-use super::binder::{Binder, error, miscalled, unknown, unsupported_aggregate};
+use super::binder::Binder;
 use super::calls::{as_path, by_parameter, inside, members};
+use super::errors::{error, miscalled, unknown, unsupported_aggregate};
 use super::names::Names;
 use super::scope::Clause;
 use crate::logical::{Rel, Role, Window, Windowing};

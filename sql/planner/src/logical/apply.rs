@@ -3,44 +3,12 @@
 use flott_expr::{Expr, ExprKind};
 use flott_types::Type;
 
-use super::rel::{Field, Op, Rel, Role, Window, Windowing};
+use super::op::{Apply, Dependent, Op, Window, Windowing};
+use super::rel::{Field, Rel, Role};
 use crate::exprs::ExprExt;
 
 /// Reads a parameter. It is no column, so that filters and joins treat it as the constant that it is to them.
 const PARAMETER: &str = "$OUTER";
-
-/// Runs the right input once for each row of the left one.
-#[derive(Clone)]
-pub struct Apply {
-    /// Tells its parameters from those of enclosing subqueries.
-    pub scope: usize,
-    /// The value of each parameter, over the left input.
-    pub values: Vec<Expr>,
-    pub kind: Dependent,
-}
-
-/// What a dependent join makes of the rows of its subquery.
-#[derive(Clone)]
-pub enum Dependent {
-    /// Keeps the rows for which the test has this result: a conjunct of `WHERE` or `HAVING`.
-    Filter(Test, bool),
-    /// Appends the result of the test.
-    Mark(Test),
-    /// The same, for a reader to which FALSE and NULL are alike.
-    Found(Test),
-    /// Appends the first column of the only row, or NULL.
-    Scalar,
-    /// Appends each row. The condition is over the columns of both inputs.
-    Lateral { is_outer: bool, on: Vec<Expr> },
-}
-
-#[derive(Clone)]
-pub enum Test {
-    Exists,
-    /// Whether some row passes all comparisons, in three-valued logic. Each has a parameter on the
-    /// left and a column on the right, maybe cast. Several are equalities.
-    Any(Vec<Expr>),
-}
 
 pub fn parameter(scope: usize, at: usize, ty: Type) -> Expr {
     let place = [scope, at].map(|number| Expr::bigint(number as i64));

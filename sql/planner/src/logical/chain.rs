@@ -3,7 +3,8 @@
 use flott_expr::Expr;
 
 use super::join::{Joining, Method};
-use super::rel::{Op, Rel};
+use super::op::Op;
+use super::rel::Rel;
 use crate::exprs::ExprExt;
 
 /// A longer chain is split: each row probes every other input.

@@ -6,7 +6,8 @@ mod values;
 
 use flott_expr::Expr;
 
-use super::rel::{Op, Rel, Semi, Windowing};
+use super::op::{Op, Semi, Windowing};
+use super::rel::Rel;
 pub use values::Values;
 
 /// Products of many tables must stay finite.

@@ -8,7 +8,8 @@ use flott_expr::{Expr, Program};
 use flott_types::connector::Changelog;
 
 use super::join::has_cross_join;
-use super::rel::{Op, Rel, Window, Windowing};
+use super::op::{Op, Window, Windowing};
+use super::rel::Rel;
 use crate::exprs::{ExprExt, columns, inequalities};
 use crate::settings::PlannerSettings;
 use crate::table::Source;

@@ -4,7 +4,8 @@
 
 use flott_expr::Expr;
 
-use super::rel::{Field, Op, Rel, Role};
+use super::op::Op;
+use super::rel::{Field, Rel, Role};
 use crate::exprs::ExprExt;
 
 impl Rel {

@@ -5,17 +5,9 @@ use flott_table::aggregate::Function;
 use flott_table::window::Delay;
 use flott_types::Type;
 
-use super::rel::{Field, Op, Rel, Role, Window, Windowing};
+use super::op::{Aggregate, Op, Window, Windowing};
+use super::rel::{Field, Rel, Role};
 use crate::exprs::ExprExt;
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Aggregate {
-    pub function: Function,
-    pub argument: Option<Expr>,
-    pub is_distinct: bool,
-    pub filter: Option<Expr>,
-    pub ty: Type,
-}
 
 impl Aggregate {
     fn merges_cheaply(&self) -> bool {

@@ -5,7 +5,8 @@ use flott_table::join::Expiry;
 use flott_table::window::Delay;
 use flott_types::Type;
 
-use super::rel::{Field, Op, Rel, Role};
+use super::op::Op;
+use super::rel::{Field, Rel, Role};
 use crate::exprs::{ExprExt, all_of, columns, inequalities};
 
 /// Larger offsets from a row time bound nothing, and could overflow.

@@ -7,18 +7,19 @@ mod filter;
 mod first;
 mod group;
 mod join;
-pub mod over;
-pub mod pattern;
+mod op;
+mod over;
+mod pattern;
 mod rel;
 mod temporal;
 mod unnest;
 
-pub use apply::{Apply, Dependent, Test, as_parameter, has_parameter, parameter};
+pub use apply::{as_parameter, has_parameter, parameter};
 pub use chain::{Chain, Member};
-pub use group::Aggregate;
 pub use join::{JoinKey, Joining, Method, of_one_side, shifted_column};
-pub use over::Over;
-pub use pattern::Match;
-pub use rel::{Field, Op, Order, Rel, Role, Semi, Window, Windowing};
-pub use temporal::{Origin, Temporal, Versions};
-pub use unnest::Unnest;
+pub use op::{
+    Aggregate, Analytic, Apply, Dependent, Match, Op, Order, Origin, Over, Read, Semi, Sequence, Temporal,
+    Test, Unnest, Variable, Window, Windowing,
+};
+pub use rel::{Field, Rel, Role};
+pub use temporal::Versions;

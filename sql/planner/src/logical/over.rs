@@ -2,28 +2,12 @@
 
 use flott_expr::Expr;
 use flott_table::aggregate::Function;
-use flott_table::over::{Extent, Pace, Pick};
+use flott_table::over::Pace;
 use flott_types::Type;
 
-use super::group::Aggregate;
-use super::rel::{Field, Op, Order, Rel, Role};
+use super::op::{Aggregate, Analytic, Op, Order, Over};
+use super::rel::{Field, Rel, Role};
 use crate::exprs::ExprExt;
-
-/// Functions over one partitioning and order.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Over {
-    pub partition: Vec<Expr>,
-    pub order: Vec<Order>,
-    pub calls: Vec<(Extent, Analytic)>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum Analytic {
-    Aggregate(Aggregate),
-    RowNumber,
-    Rank { is_dense: bool },
-    Value { pick: Pick, value: Expr, filter: Option<Expr>, skips_nulls: bool },
-}
 
 impl Analytic {
     /// `COUNT(*)`.

@@ -2,36 +2,12 @@
 
 use std::rc::Rc;
 
-use flott_cep::{AfterMatch, Pattern};
+use flott_cep::Pattern;
 use flott_expr::Expr;
-use flott_table::pattern::Row;
-use serde::{Deserialize, Serialize};
 
-use super::group::Aggregate;
-use super::rel::{Field, Op, Order, Rel, Role};
+use super::op::{Match, Op, Read, Sequence};
+use super::rel::{Field, Rel, Role};
 use crate::exprs::ExprExt;
-
-/// A pattern variable with its quantifier. Stored plans hold these names.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Variable {
-    pub name: String,
-    pub min: u32,
-    pub max: Option<u32>,
-    /// Whether it keeps the rows that it accepts from the next variable.
-    pub is_greedy: bool,
-    /// Its position among the conditions, which are in the order of their variables.
-    pub condition: Option<usize>,
-}
-
-/// The pattern of a `MATCH_RECOGNIZE`. Stored plans hold these names.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Sequence {
-    pub variables: Vec<Variable>,
-    pub within_ms: Option<i64>,
-    pub after_match: AfterMatch,
-    /// As it was written.
-    pub text: String,
-}
 
 impl Sequence {
     pub fn pattern(&self) -> Pattern<usize> {
@@ -50,32 +26,6 @@ impl Sequence {
         let within = self.within_ms.map(|ms| std::time::Duration::from_millis(ms.unsigned_abs()));
         within.into_iter().fold(pattern, Pattern::within)
     }
-}
-
-/// A value that conditions and measures read. Its expressions are over the input.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Read {
-    Value(Row, Expr),
-    /// Over the rows of the variables in a bit set.
-    Aggregate(u64, Aggregate),
-    Classifier,
-    Time,
-}
-
-/// Emits the partition's columns and the measures of each match.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Match {
-    pub partition: Vec<Expr>,
-    /// In milliseconds. Without it, rows wait for the end of the input, unless they are in processing time.
-    pub time: Option<Expr>,
-    pub is_processing_time: bool,
-    /// Among rows of one time.
-    pub order: Vec<Order>,
-    pub sequence: Sequence,
-    /// The columns of `conditions` and `measures`.
-    pub reads: Vec<Read>,
-    pub conditions: Vec<Expr>,
-    pub measures: Vec<Expr>,
 }
 
 impl Match {

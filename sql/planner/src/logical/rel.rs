@@ -1,22 +1,13 @@
 //! A node of the logical plan. Its constructor derives its fields and whether it updates.
 
-use std::rc::Rc;
-
 use flott_expr::Expr;
 use flott_syntax::Span;
 use flott_table::changelog::Recode;
-use flott_table::window::{Delay, Grid, Shift};
+use flott_table::window::Delay;
 use flott_types::Type;
 
-use super::apply::Apply;
-use super::group::Aggregate;
-use super::over::Over;
-use super::pattern::Match;
-use super::temporal::Temporal;
-use super::unnest::Unnest;
+use super::op::{Op, Order};
 use crate::exprs::ExprExt;
-use crate::lookup::LookupTable;
-use crate::table::Source;
 
 /// What a column says about time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,91 +47,6 @@ impl Field {
     pub fn plain(name: impl Into<String>, ty: Type) -> Self {
         Field { name: name.into(), ty, role: Role::Plain }
     }
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Order {
-    pub expr: Expr,
-    pub descending: bool,
-    pub nulls_first: bool,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum Windowing {
-    Aligned(Grid),
-    Session { gap_ms: i64, partition: Vec<Expr> },
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Window {
-    pub windowing: Windowing,
-    /// In milliseconds.
-    pub time: Expr,
-    pub is_processing_time: bool,
-    pub shift: Shift,
-}
-
-/// Which rows a semi join keeps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Semi {
-    /// Those with a partner: `EXISTS` and `IN`.
-    Matched,
-    /// Those without: `NOT EXISTS`.
-    Unmatched,
-    /// `NOT IN`, whose one condition is an equality. A NULL on either side counts as a partner.
-    NotIn,
-}
-
-#[derive(Clone)]
-pub enum Op {
-    Scan(Rc<Source>),
-    /// Only as the right input of a join, under projections and filters.
-    Lookup(Rc<LookupTable>),
-    Values(Vec<Vec<Expr>>),
-    Calc {
-        filter: Vec<Expr>,
-        project: Vec<Expr>,
-    },
-    Union,
-    /// Appends start, end and time of the window.
-    Window(Window),
-    Group {
-        keys: Vec<Expr>,
-        calls: Vec<Aggregate>,
-    },
-    Join {
-        outer: [bool; 2],
-        on: Vec<Expr>,
-    },
-    /// The rows of the left input that have, or lack, a partner in the right one. Only for batch operators.
-    SemiJoin {
-        kind: Semi,
-        /// Over the columns of both inputs.
-        on: Vec<Expr>,
-    },
-    /// `FOR SYSTEM_TIME AS OF` an event time.
-    Temporal(Temporal),
-    Unnest(Unnest),
-    /// A subquery. Only the binder and the first stage of rules see it.
-    Apply(Apply),
-    /// Appends the row number.
-    Rank {
-        partition: Vec<Expr>,
-        order: Vec<Order>,
-        limit: Option<usize>,
-    },
-    /// The first row of each key by a column of event time, as inserts. Appends the row number.
-    First {
-        partition: Vec<Expr>,
-        time: usize,
-    },
-    Sort(Vec<Order>),
-    /// Appends the results of window functions.
-    Over(Over),
-    /// `MATCH_RECOGNIZE`.
-    Match(Rc<Match>),
-    /// `TO_CHANGELOG` or `FROM_CHANGELOG`.
-    Recode(Recode),
 }
 
 #[derive(Clone)]

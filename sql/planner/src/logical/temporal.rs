@@ -6,31 +6,9 @@ use flott_expr::{Expr, ExprKind};
 use flott_syntax::Span;
 use flott_types::connector::Changelog;
 
-use super::rel::{Field, Op, Rel, Role};
+use super::op::{Op, Origin, Temporal};
+use super::rel::{Field, Rel, Role};
 use crate::exprs::{ExprExt, all_of, conjuncts, intern};
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Temporal {
-    pub is_outer: bool,
-    /// Over the columns of both inputs.
-    pub on: Vec<Expr>,
-    /// A column of each input.
-    pub times: [usize; 2],
-    /// Columns of the right input.
-    pub key: Vec<usize>,
-    pub origin: Origin,
-}
-
-/// Which rows are versions.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Origin {
-    /// All rows of a table that has a primary key and only inserts.
-    Inserts,
-    /// The changes of a table, as its source gives them.
-    Changes,
-    /// The input of a deduplication. By event time it drops a row that comes after a later one.
-    Deduplication { only_newer: bool },
-}
 
 /// A table or a view as a stream of versions. Its expressions are over that stream.
 pub struct Versions {

@@ -6,19 +6,9 @@ use flott_types::Type;
 
 use super::apply::has_parameter;
 use super::join::has_cross_join;
-use super::rel::{Field, Op, Rel};
+use super::op::{Op, Unnest};
+use super::rel::{Field, Rel};
 use crate::exprs::{ExprExt, columns};
-
-/// Appends each element of a collection.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Unnest {
-    pub value: Expr,
-    pub collection: Collection,
-    pub with_ordinality: bool,
-    pub is_outer: bool,
-    /// Over the output. Only an outer one has any.
-    pub on: Vec<Expr>,
-}
 
 impl Unnest {
     pub fn new(value: Expr, collection: Collection) -> Self {

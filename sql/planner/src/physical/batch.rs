@@ -1,7 +1,5 @@
 //! Replaces operators that emit at the end of input by batch operators.
 
-use serde::{Deserialize, Serialize};
-
 use flott_dataflow::api::ChangeStream;
 use flott_dataflow::context::OperatorContext;
 use flott_schema::Result;
@@ -9,23 +7,15 @@ use flott_table::batch::aggregate::{Aggregating, HashAggregate, Materializing, P
 use flott_table::batch::runner::{BatchOperator, BatchRunner};
 use flott_table::batch::sort::{MergeSort, Sorting};
 use flott_table::convert::Conversion;
-use flott_table::over::{Analyzing, Over, Pace};
+use flott_table::over::{Analyzing, Pace};
 use flott_table::state::{Emit, partition_key};
 use flott_types::Type;
 
 use super::node::{Node, Step};
 use super::operator::Operator;
 use super::plan::Plan;
+use super::steps::Batch;
 use crate::settings::PlannerSettings;
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Batch {
-    Aggregate(HashAggregate),
-    Sort(MergeSort),
-    /// The live rows of a changelog with these columns.
-    Materialize(Vec<Type>),
-    Over(Over),
-}
 
 fn add<S: Clone + Send + Sync + 'static, Op: BatchOperator>(
     input: &ChangeStream,

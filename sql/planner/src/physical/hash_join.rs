@@ -9,7 +9,6 @@ use flott_table::batch::join::{HashJoin as Spec, JoinKind};
 use flott_table::join::Condition;
 use flott_table::state::partition_key;
 use flott_types::Type;
-use serde::{Deserialize, Serialize};
 
 use super::join::{lay_out, show_condition};
 use super::keys::{Key, joined, projected};
@@ -17,21 +16,13 @@ use super::lower::Lowering;
 use super::node::{Node, Step, joined_names};
 use super::plan::Plan;
 use super::stateless::JoinCondition;
+use super::steps::HashJoin;
 use crate::exprs::{ExprExt, all_of};
 use crate::logical::{Joining, Rel, Semi};
 
 /// Every task builds a table of a broadcast side, so that must be small, and far smaller than the other.
 const BROADCAST_ROWS_MAX: f64 = 1e6;
 const BROADCAST_RATIO: f64 = 8.0;
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct HashJoin {
-    pub spec: Spec,
-    /// Over the columns of both inputs.
-    condition: Option<Expr>,
-    /// The side that all tasks get, while the other stays where it is. Otherwise both are sent by key.
-    broadcast: Option<usize>,
-}
 
 impl HashJoin {
     /// Adds the node `at` of a plan to a job.

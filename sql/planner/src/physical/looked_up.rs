@@ -1,47 +1,25 @@
-//! A lookup join as data, and its operator. The cache and the retries follow the table's options of this run.
+//! Builds the operator of a lookup join. The cache and the retries follow the table's options of this run.
 
 use std::sync::Arc;
 
 use flott_dataflow::api::ChangeStream;
 use flott_expr::{Expr, Program};
 use flott_schema::{Error, Result};
-use flott_table::join::{Load, LookupJoin, Shape};
+use flott_table::join::{Load, LookupJoin};
 use flott_table::lookup::{Fetching, Loading, LookingUp, Lookups, Origin, Remembering};
 use flott_table::recall::Evaluate;
 use flott_table::stateful::Signature;
 use flott_types::Type;
-use serde::{Deserialize, Serialize};
 
 use super::operator::with_condition;
 use super::plan::Plan;
 use super::remember::key_columns;
 use super::stateless::Evaluator;
+use super::steps::{LookedUp, Stage};
 use crate::exprs::all_of;
 use crate::lookup::{Caching, LookupTable};
 use crate::settings::PlannerSettings;
 use crate::table::{of_table, wall_clock_ms};
-
-/// A calc between a lookup table and its join.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Stage {
-    /// Those of its input.
-    pub names: Vec<String>,
-    pub filter: Vec<Expr>,
-    pub project: Vec<Expr>,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LookedUp {
-    pub stages: Vec<Stage>,
-    pub shape: Shape,
-    /// Over the columns of both sides.
-    pub condition: Option<Expr>,
-    /// The table's columns by which a server finds rows, and the paths that it returns.
-    pub columns: Vec<usize>,
-    pub paths: Vec<Vec<usize>>,
-    /// Whether equal keys go to one task.
-    pub shuffles: bool,
-}
 
 impl LookedUp {
     /// Reads the whole table through the stages.

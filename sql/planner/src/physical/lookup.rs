@@ -9,9 +9,9 @@ use flott_types::Type;
 
 use super::drift::Varies;
 use super::keys::Key;
-use super::looked_up::{LookedUp, Stage};
 use super::lower::Lowering;
 use super::node::{Node, Step, joined_names};
+use super::steps::{LookedUp, Stage};
 use crate::exprs::{
     ExprExt, all_of, cast_back, columns, conjuncts, intern, is_constant, paths, widened_column,
 };

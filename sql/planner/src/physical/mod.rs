@@ -28,6 +28,7 @@ mod scan;
 mod sharing;
 mod sink;
 mod stateless;
+mod steps;
 mod stored;
 mod temporal;
 mod unnest;

@@ -14,13 +14,10 @@ use flott_types::Type;
 use flott_types::connector::Changelog;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::batch::Batch;
 use super::drift::Drift;
-use super::hash_join::HashJoin;
 use super::keys::{Key, projected};
-use super::looked_up::LookedUp;
 use super::operator::Operator;
-use super::unnest::UnnestStep;
+use super::steps::{Batch, HashJoin, LookedUp, UnnestStep};
 use crate::exprs::{ExprExt, all_of};
 use crate::lookup::LookupTable;
 use crate::settings::PlannerSettings;

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use flott_expr::Expr;
 use flott_schema::Result;
-use flott_table::aggregate::Group;
+use flott_table::aggregate::{Call, Group};
 use flott_table::conflict::FirstWins;
 use flott_table::convert::Convert;
 use flott_table::first::FirstRow;
 use flott_table::join::{ClockedJoin, MultiJoin, Shape, StreamingJoin, TemporalJoin, WindowJoin};
+use flott_table::over as spec;
+use flott_table::pattern::{Operand, Timing};
 use flott_table::rank::Rank;
+use flott_table::row::SortKey;
 use flott_table::sort::Sort;
 use flott_table::stateful::{Repeating, Spec};
 use flott_table::window::{CountingDistinct, Sessions, Sliced};
@@ -17,10 +20,50 @@ use flott_types::Type;
 use serde::{Deserialize, Serialize};
 
 use super::node::Node;
-use super::over::OverPlan;
-use super::pattern::MatchPlan;
 use super::stateless::{Evaluator, JoinCondition};
+use crate::logical::Sequence;
 use crate::settings::PlannerSettings;
+
+/// Expressions over operands.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct FormulaPlan {
+    pub(super) operands: Vec<(Operand, Type)>,
+    pub(super) exprs: Vec<Expr>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct AggregatePlan {
+    pub(super) variables: u64,
+    pub(super) call: Call,
+    /// The columns of the call, over the stored ones.
+    pub(super) arguments: Vec<Expr>,
+    /// Where partial matches keep it.
+    pub(super) cell: Option<usize>,
+}
+
+/// The input has the keys, then the stored columns, then what only orders rows.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MatchPlan {
+    pub(super) keys: Vec<Type>,
+    pub(super) stored: Vec<Type>,
+    /// Of the stored columns, for errors.
+    pub(super) text: Vec<String>,
+    /// Over the stored columns.
+    pub(super) tried: Vec<Expr>,
+    pub(super) timing: Timing,
+    pub(super) order: Vec<SortKey>,
+    pub(super) sequence: Sequence,
+    pub(super) conditions: Vec<FormulaPlan>,
+    pub(super) aggregates: Vec<AggregatePlan>,
+    pub(super) measures: FormulaPlan,
+    /// Off without rules, to test typed formulas against the kernels.
+    pub(super) is_typed: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OverPlan {
+    pub spec: spec::Over,
+}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Operator {

@@ -8,23 +8,16 @@ use flott_syntax::located;
 use flott_table::over::{self as spec, Extent, Frame, Offset, Pace, Pick, Unit};
 use flott_table::stateful::Spec;
 use flott_types::connector::Changelog;
-use serde::{Deserialize, Serialize};
 
 use super::lower::{Lowering, materialize};
 use super::node::{Node, State, Step, shorten};
-use super::operator::Operator;
+use super::operator::{Operator, OverPlan};
 use super::rank::{describe_order, kept_keys, sort_keys};
 use crate::exprs::{intern, is_exact};
-use crate::logical::over::Analytic;
-use crate::logical::{Over, Rel, Role};
+use crate::logical::{Analytic, Over, Rel, Role};
 use crate::settings::PlannerSettings;
 
 const NAME_BYTES_MAX: usize = 120;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct OverPlan {
-    pub spec: spec::Over,
-}
 
 impl OverPlan {
     pub fn spec(&self, _node: &Node, _settings: &PlannerSettings) -> Result<Arc<dyn Spec>> {

@@ -13,55 +13,17 @@ use flott_table::recall::Evaluate;
 use flott_table::row::SortKey;
 use flott_table::stateful::Spec;
 use flott_types::Type;
-use serde::{Deserialize, Serialize};
 
 use super::lower::{Lowering, materialize};
 use super::node::{Node, State, Step, shorten};
-use super::operator::Operator;
+use super::operator::{AggregatePlan, FormulaPlan, MatchPlan, Operator};
 use super::stateless::Evaluator;
 use crate::exprs::{ExprExt, columns, intern};
-use crate::logical::pattern::{Read, Sequence};
-use crate::logical::{Match, Rel};
+use crate::logical::{Match, Read, Rel};
 use crate::settings::PlannerSettings;
 use typed::{Compiler, is_null_without_row};
 
 const NAME_BYTES_MAX: usize = 80;
-
-/// Expressions over operands.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct FormulaPlan {
-    operands: Vec<(Operand, Type)>,
-    exprs: Vec<Expr>,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct AggregatePlan {
-    variables: u64,
-    call: Call,
-    /// The columns of the call, over the stored ones.
-    arguments: Vec<Expr>,
-    /// Where partial matches keep it.
-    cell: Option<usize>,
-}
-
-/// The input has the keys, then the stored columns, then what only orders rows.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct MatchPlan {
-    keys: Vec<Type>,
-    stored: Vec<Type>,
-    /// Of the stored columns, for errors.
-    text: Vec<String>,
-    /// Over the stored columns.
-    tried: Vec<Expr>,
-    timing: Timing,
-    order: Vec<SortKey>,
-    sequence: Sequence,
-    conditions: Vec<FormulaPlan>,
-    aggregates: Vec<AggregatePlan>,
-    measures: FormulaPlan,
-    /// Off without rules, to test typed formulas against the kernels.
-    is_typed: bool,
-}
 
 impl MatchPlan {
     /// What the operands of a formula are called.

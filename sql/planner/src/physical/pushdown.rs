@@ -12,10 +12,10 @@ use flott_types::pushdown::{Comparison, Condition, Pushdown};
 use flott_types::text::write_value;
 use flott_types::{Type, ZoneId};
 
-use super::batch::Batch;
 use super::node::{Step, shorten};
 use super::operator::Operator;
 use super::plan::Plan;
+use super::steps::Batch;
 use crate::exprs::{ExprExt, cast_back, is_constant, widened_column};
 use crate::former::Feature;
 use crate::table::Source;

@@ -7,23 +7,16 @@ use flott_expr::Expr;
 use flott_schema::Result;
 use flott_table::stateful::{Runner, Spec};
 use flott_table::unnest;
-use serde::{Deserialize, Serialize};
 
 use super::drift::Varies;
 use super::keys::Key;
 use super::lower::Lowering;
 use super::node::{Node, Step};
 use super::stateless::JoinCondition;
+use super::steps::UnnestStep;
 use crate::exprs::{ExprExt, all_of, columns};
 use crate::logical::{Rel, Unnest};
 use crate::settings::PlannerSettings;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct UnnestStep {
-    pub spec: unnest::Unnest,
-    /// Over the output.
-    pub condition: Option<Expr>,
-}
 
 impl UnnestStep {
     pub fn build(

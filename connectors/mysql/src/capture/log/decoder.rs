@@ -14,9 +14,9 @@ use super::super::binlog::image::{Form, Image, Scratch};
 use super::super::binlog::table_map::Stored;
 use super::super::dump::START_ANEW;
 use super::super::options::MySql;
-use super::super::progress::Progress;
+use super::super::progress::{Key, Progress};
 use super::super::schema::{Layout, same_name};
-use super::super::snapshot::{Key, Shape};
+use super::super::snapshot::Shape;
 use crate::client::Version;
 use crate::values::{Description, Mapping, Reading};
 

@@ -12,8 +12,8 @@ use flott_schema::{Error, Result};
 use super::super::log::report_zero_dates;
 use super::super::options::MySql;
 use super::super::server::Server;
-use super::Key;
 use super::plan::Plan;
+use crate::capture::progress::Key;
 use crate::client::{Connection, Row};
 use crate::values::Mapping;
 

@@ -11,10 +11,9 @@ use super::super::binlog::image::Image;
 use super::super::dump::START_ANEW;
 use super::super::log::{Decoder, Outbox};
 use super::super::options::MySql;
-use super::super::progress::{Copied, Progress};
+use super::super::progress::{Copied, Key, Progress};
 use super::super::schema::TableName;
 use super::super::server::Server;
-use super::Key;
 use super::chunk::Chunk;
 use super::plan::Plan;
 

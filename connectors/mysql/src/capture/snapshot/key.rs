@@ -3,11 +3,9 @@
 use flott_schema::{Error, Result};
 
 use super::super::catalog::Current;
+use crate::capture::progress::Key;
 use crate::client::{Connection, Reader, quote};
 use crate::values::{DateTime, Kind, Value, write_time};
-
-/// Each part after its length. The snapshot and the log give the same bytes for a row.
-pub type Key = Vec<u8>;
 
 /// How many keys one query compares, and about how long it may be.
 const QUESTIONS_MAX: usize = 1000;

@@ -14,5 +14,5 @@ mod plan;
 mod rounds;
 
 pub use copies::Copies;
-pub use key::{Key, Shape};
+pub use key::Shape;
 pub use rounds::run;

@@ -10,11 +10,11 @@ use flott_types::Type;
 use super::super::catalog::{self, Current};
 use super::super::log::reading;
 use super::super::options::MySql;
-use super::super::progress::Progress;
+use super::super::progress::{Key, Progress};
 use super::super::schema::{TableName, same_name};
 use super::super::server::Server;
+use super::Shape;
 use super::chunk::CHUNK_BYTES;
-use super::{Key, Shape};
 use crate::client::quote;
 use crate::values::Reading;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flott_dataflow::columnar::{ChangeBatch, ColumnarOutput};
+use flott_dataflow::columnar::{ChangeBatch, ColumnarOperator, ColumnarOutput};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::memory::Lease;
 use flott_schema::{Error, Result};
@@ -11,7 +11,7 @@ use super::output::Output;
 use super::pass::{Part, Pass, Progress};
 use super::spec::HashJoin;
 use super::store::{ROWS_MAX, Store};
-use crate::batch::runner::BatchOperator;
+use crate::batch::runner::{BatchOperator, BatchRunner};
 use crate::batch::spill::Scratch;
 use crate::join::Condition;
 
@@ -149,5 +149,17 @@ impl BatchOperator for Joining {
             return Ok(true);
         }
         self.output.flush(out).map(|()| false)
+    }
+}
+
+impl HashJoin {
+    /// The condition is over the columns of both inputs.
+    pub fn operator(
+        &self,
+        ctx: &OperatorContext,
+        condition: Option<Arc<dyn Condition>>,
+    ) -> impl ColumnarOperator + use<> {
+        let spec = self.clone();
+        BatchRunner::new(ctx, move |ctx| Ok(Joining::open(ctx, spec, condition)))
     }
 }

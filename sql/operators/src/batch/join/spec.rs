@@ -1,18 +1,10 @@
 //! The plan of a hash join.
 
-use std::sync::Arc;
-
 use arrow_array::{Array, ArrayRef};
 use arrow_buffer::NullBuffer;
 
-use flott_dataflow::columnar::ColumnarOperator;
-use flott_dataflow::context::OperatorContext;
 use flott_types::Type;
 use serde::{Deserialize, Serialize};
-
-use super::operator::Joining;
-use crate::batch::runner::BatchRunner;
-use crate::join::Condition;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinKind {
@@ -60,16 +52,6 @@ pub struct HashJoin {
 }
 
 impl HashJoin {
-    /// The condition is over the columns of both inputs.
-    pub fn operator(
-        &self,
-        ctx: &OperatorContext,
-        condition: Option<Arc<dyn Condition>>,
-    ) -> impl ColumnarOperator + use<> {
-        let spec = self.clone();
-        BatchRunner::new(ctx, move |ctx| Ok(Joining::open(ctx, spec, condition)))
-    }
-
     pub fn keys(&self) -> usize {
         self.null_safe.len()
     }

@@ -14,13 +14,10 @@ use flott_types::connector::TableInfo;
 
 use super::Binder;
 use crate::bind::calls::{arguments, as_path, last_name, qualifiers};
-use crate::bind::names::Names;
+use crate::bind::names::{Names, OPAQUE};
 use crate::bind::scope::Clause;
 use crate::catalog::{Object, Planner};
 use crate::logical::{Field, Op, Rel};
-
-/// A table with a column of this name may have any other columns.
-pub const OPAQUE: &str = "\0opaque";
 
 /// What is wrong with the names and types of a statement.
 #[derive(Default)]

@@ -4,8 +4,9 @@ use flott_schema::Result;
 use flott_syntax::ast::{self, Spanned, TableFactor};
 use flott_types::Type;
 
-use crate::bind::binder::{Binder, error, unsupported};
+use crate::bind::binder::Binder;
 use crate::bind::calls::as_path;
+use crate::bind::errors::{error, unsupported};
 use crate::bind::names::Names;
 use crate::bind::scope::Clause;
 use crate::exprs::{ExprExt, is_constant};

@@ -7,8 +7,9 @@ use flott_table::unnest::Collection;
 use flott_types::Type;
 
 use super::aliased;
-use crate::bind::binder::{Binder, mistyped, unsupported};
+use crate::bind::binder::Binder;
 use crate::bind::calls::{arguments, last_name};
+use crate::bind::errors::{mistyped, unsupported};
 use crate::bind::names::Names;
 use crate::bind::scope::Clause;
 use crate::logical::{Op, Rel, Unnest};

@@ -4,8 +4,8 @@ use flott_expr::Expr;
 use flott_schema::Result;
 use flott_syntax::Span;
 
-use super::Grouping;
 use crate::bind::binder::Binder;
+use crate::bind::scope::Grouping;
 use crate::exprs::{ExprExt, columns, intern};
 use crate::logical::{Aggregate, Op, Rel, Window, Windowing};
 

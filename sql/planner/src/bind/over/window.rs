@@ -9,7 +9,7 @@ use flott_syntax::ast::{self, NamedWindowExpr, Spanned, WindowFrameBound, Window
 use flott_table::over::{Extent, Offset, Unit};
 use flott_types::Type;
 
-use crate::bind::binder::{error, unknown, unsupported_aggregate};
+use crate::bind::errors::{error, unknown, unsupported_aggregate};
 use crate::bind::scope::{Clause, order};
 use crate::logical::Order;
 

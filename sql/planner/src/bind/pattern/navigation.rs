@@ -10,12 +10,13 @@ use flott_table::pattern::Row;
 use flott_types::Type;
 
 use super::sequence::Parsed;
-use crate::bind::binder::{Binder, error, miscalled, unknown, unsupported_pattern};
+use crate::bind::binder::Binder;
 use crate::bind::calls::{RELATIONAL, as_function, as_path, last_name, positional};
+use crate::bind::errors::{error, miscalled, unknown, unsupported_pattern};
 use crate::bind::names::{Name, Names};
 use crate::bind::scope::Clause;
 use crate::exprs::{ExprExt, columns, intern};
-use crate::logical::pattern::Read;
+use crate::logical::Read;
 
 /// The variables of a column without one.
 const ALL: u64 = u64::MAX;

@@ -10,10 +10,11 @@ use flott_syntax::ast::{
 use flott_syntax::pattern::{SUBSET, WITHIN};
 use flott_types::Type;
 
-use crate::bind::binder::{Binder, error, miscalled, not_supported, unknown, unsupported_pattern};
+use crate::bind::binder::Binder;
+use crate::bind::errors::{error, miscalled, not_supported, unknown, unsupported_pattern};
 use crate::bind::names::Names;
 use crate::bind::scope::Clause;
-use crate::logical::pattern::{Sequence, Variable};
+use crate::logical::{Sequence, Variable};
 
 /// Sets of variables are the bits of a word.
 const VARIABLES_MAX: usize = 64;

@@ -7,8 +7,8 @@ use flott_table::aggregate::Function;
 use flott_table::pattern::{Arithmetic, Layout, Operand, Row, Typed};
 use flott_types::Type;
 
-use super::{AggregatePlan, FormulaPlan, MatchPlan};
 use crate::exprs::{ExprExt, columns, predicate, rejects_nulls};
+use crate::physical::operator::{AggregatePlan, FormulaPlan, MatchPlan};
 
 /// Up to this power of ten, a `DOUBLE` is exact.
 const EXACT_POWER_MAX: u8 = 22;

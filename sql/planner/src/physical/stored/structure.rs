@@ -13,9 +13,9 @@ use serde_json::Value;
 
 use super::form::{StoredNode, StoredPlan};
 use crate::exprs::{ExprExt, conjuncts};
-use crate::physical::looked_up::LookedUp;
 use crate::physical::node::Step;
 use crate::physical::operator::Operator;
+use crate::physical::steps::LookedUp;
 
 pub type Term = usize;
 

@@ -1,0 +1,34 @@
+//! How far a capture has come, and its form in checkpoints.
+
+use flott_schema::{Error, Result};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// How far a capture is, after the rows that it has sent. It starts as the default.
+pub trait Progress: Clone + Default + Send + Serialize + DeserializeOwned + 'static {
+    /// Snapshots hold it. Raise it with each change of the type.
+    const VERSION: u8;
+
+    /// Reads what an earlier version has written with postcard.
+    fn upgrade(_version: u8, _bytes: &[u8]) -> Option<Self> {
+        None
+    }
+}
+
+/// The stored form: the version, then postcard.
+pub fn encode_progress<P: Progress>(progress: &P) -> Result<Vec<u8>> {
+    postcard::to_extend(progress, vec![P::VERSION])
+        .map_err(|error| Error::internal(format!("the progress of change capture cannot be stored: {error}")))
+}
+
+pub fn decode_progress<P: Progress>(bytes: &[u8]) -> Result<P> {
+    let progress = bytes.split_first().and_then(|(version, rest)| match *version == P::VERSION {
+        true => postcard::from_bytes(rest).ok(),
+        false => P::upgrade(*version, rest),
+    });
+    progress.ok_or_else(|| {
+        Error::configuration(
+            "the snapshot holds a state of change capture that this version cannot read; use the version that wrote it",
+        )
+    })
+}
