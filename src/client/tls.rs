@@ -1,11 +1,10 @@
 //! TLS settings and error messages of the client.
 
-use std::sync::Arc;
-
+use flott_net::trust::{Roots, identity};
+use flott_schema::Result;
 use flott_schema::config::Configuration;
-use flott_schema::{Error, Result};
 use flott_security::{Files, explain};
-use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+use ureq::tls::TlsConfig;
 
 use super::addresses::ENCRYPTED;
 
@@ -16,22 +15,14 @@ const SECTION: &str = "security.ssl.rest";
 /// client certificate.
 pub fn configured(configuration: &Configuration) -> Result<TlsConfig> {
     let files = Files::rest(configuration)?;
-    let mut config = TlsConfig::builder();
-    if !files.truststore.is_empty() {
-        let authorities = files.authorities()?;
-        let authorities = authorities.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-        config = config.root_certs(RootCerts::Specific(Arc::new(authorities)));
+    let roots = if files.truststore.is_empty() { Roots::Public } else { Roots::Only(files.authorities()?) };
+    if files.keystore.is_empty() {
+        return Ok(roots.config(None));
     }
-    if !files.keystore.is_empty() {
-        let (chain, _) = files.own()?;
-        let chain: Vec<_> = chain.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-        // The key was just read, so one of the files contains it.
-        let texts = files.keystore.iter().filter_map(|path| std::fs::read(path).ok());
-        let key = texts.filter_map(|text| PrivateKey::from_pem(&text).ok()).next();
-        let key = key.ok_or_else(|| Error::configuration("the private key cannot be used"))?;
-        config = config.client_cert(Some(ClientCert::new_with_certs(&chain, key)));
-    }
-    Ok(config.build())
+    // Says how to convert a file of another format.
+    files.own()?;
+    let own = identity(&files.keystore).map_err(|error| error.at(format!("{SECTION}.keystore")))?;
+    Ok(roots.config(Some(own)))
 }
 
 /// Why a request failed, with advice for TLS errors.

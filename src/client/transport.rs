@@ -88,14 +88,8 @@ impl Client {
         let encryption =
             is_encrypted.then(|| tls::configured(configuration)).transpose()?.unwrap_or_default();
         let agent = |global: Option<Duration>| {
-            let config = Agent::config_builder()
-                .http_status_as_error(false)
+            let config = flott_net::http::config()
                 .tls_config(encryption.clone())
-                .max_redirects(0)
-                .max_redirects_will_error(false)
-                .user_agent(concat!("flott/", env!("CARGO_PKG_VERSION")))
-                // A cluster is not reached through the internet proxy.
-                .proxy(None)
                 .timeout_global(global)
                 .timeout_connect(Some(connect))
                 .timeout_per_write(Some(whole))

@@ -1,32 +1,18 @@
-//! HTTP for all connectors: ureq on the sockets of [`net`](crate::net), so that certificates and timeouts work as they do
-//! elsewhere.
+//! The options and messages of connectors that speak HTTP. Their agent runs on the sockets of [`net`](crate::net).
 
-use std::fmt;
-use std::io::{ErrorKind, Read, Write};
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use flott_schema::{Error, Result};
-use openssl::hash::MessageDigest;
-use openssl::x509::store::X509StoreBuilder;
-use openssl::x509::verify::X509VerifyFlags;
-use openssl::x509::{X509Ref, X509StoreContext};
+use flott_net::dialer::{Dialer, NoConnection, is_signed_by};
+use flott_schema::{Error, ErrorCode, Result};
 use ureq::Agent;
-use ureq::config::Config;
 use ureq::http::{HeaderValue, Uri};
-use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
-use ureq::unversioned::transport::{
-    Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, Transport,
-};
 
 use crate::net::{Socket, Tls, TlsMode, lost};
 use crate::options::{OptionSpec, Options};
 use crate::retry::transient;
-
-const BUFFER_BYTES: usize = 128 << 10;
 
 /// Stands for Flink's timeout of 0, which has no end.
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
@@ -93,9 +79,25 @@ impl Http {
 
     /// An agent that follows no redirect and uses no proxy. No status is an error to it.
     pub fn agent(&self) -> Agent {
-        let config = Agent::config_builder().http_status_as_error(false).proxy(None);
-        let config = config.max_redirects(0).max_redirects_will_error(false).build();
-        Agent::with_parts(config, Dialer(self.clone()), Unresolved)
+        let (own, &Http { connect_timeout, socket_timeout, .. }) = (self.clone(), self);
+        let secure = Box::new(move |socket, host: &str, is_tls| own.secure(socket, host, is_tls));
+        Dialer { connect_timeout, socket_timeout, secure }.agent(flott_net::http::config().build())
+    }
+
+    fn secure(&self, mut socket: Socket, host: &str, is_tls: bool) -> Result<Socket> {
+        if is_tls {
+            socket = socket.encrypt(host, &self.tls).map_err(|error| {
+                error.reworded(format!("{error} (see the options '{}' and 'ssl.*')", self.url_option))
+            })?;
+        }
+        if let Some(fingerprint) = &self.fingerprint
+            && !is_signed_by(&socket, fingerprint)?
+        {
+            return Err(Error::configuration(format!("the certificate of {host} is not trusted"))
+                .with_code(ErrorCode::TlsFailed)
+                .with_remedy("check 'ssl.certificate-fingerprint', or set 'ssl.ca-file' instead"));
+        }
+        Ok(socket)
     }
 
     /// What an error of the agent means. The message shows `url`.
@@ -110,7 +112,7 @@ impl Http {
                     true => "if it asks for a client certificate, set 'ssl.certificate-file'",
                     false => "if it uses TLS, write 'https://'",
                 };
-                transient(format!("{}; {hint}", lost(url, &error).message()))
+                lost(url, &error).with_remedy(hint)
             }
             ureq::Error::BodyExceedsLimit(bytes) => {
                 Error::configuration(format!("an answer of {url} exceeds {} MB", bytes >> 20))
@@ -146,128 +148,4 @@ fn fingerprint(text: &str) -> Option<Vec<u8>> {
     let digits = text.trim().chars().filter(|one| *one != ':').map(|one| one.to_digit(16));
     let digits = digits.collect::<Option<Vec<_>>>().filter(|digits| digits.len() == 64)?;
     Some(digits.chunks(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect())
-}
-
-/// Carries an error of ours through ureq.
-#[derive(Debug)]
-struct NoConnection(Error);
-
-impl fmt::Display for NoConnection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for NoConnection {}
-
-/// [`Socket`] resolves names itself, so this address is never used.
-#[derive(Debug)]
-struct Unresolved;
-
-impl Resolver for Unresolved {
-    fn resolve(&self, _: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, ureq::Error> {
-        let mut addresses = self.empty();
-        addresses.push(SocketAddr::from(([0, 0, 0, 0], 0)));
-        Ok(addresses)
-    }
-}
-
-struct Dialer(Http);
-
-impl fmt::Debug for Dialer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Dialer")
-    }
-}
-
-impl Dialer {
-    fn dial(&self, uri: &Uri, is_tls: bool) -> Result<Socket> {
-        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
-        let mut socket = Socket::connect(host, port, self.0.connect_timeout)?;
-        if is_tls {
-            socket = socket.encrypt(host, &self.0.tls).map_err(|error| {
-                Error::new(
-                    error.kind(),
-                    format!("{} (see the options '{}' and 'ssl.*')", error.message(), self.0.url_option),
-                )
-            })?;
-        }
-        if let Some(fingerprint) = &self.0.fingerprint
-            && !is_signed_by(&socket, fingerprint)?
-        {
-            return Err(Error::configuration(format!(
-                "the certificate of {host} is not trusted; check 'ssl.certificate-fingerprint', or set 'ssl.ca-file' instead"
-            )));
-        }
-        socket.set_timeout(self.0.socket_timeout).map_err(|error| Error::io(host, error))?;
-        Ok(socket)
-    }
-}
-
-/// Anybody can send the authority's certificate, so the server's own must also lead to it.
-fn is_signed_by(socket: &Socket, fingerprint: &[u8]) -> Result<bool> {
-    let Socket::Tls(stream) = socket else { return Ok(false) };
-    let (Some(own), Some(chain)) = (stream.ssl().peer_certificate(), stream.ssl().peer_cert_chain()) else {
-        return Ok(false);
-    };
-    let is_pinned =
-        |one: &&X509Ref| one.digest(MessageDigest::sha256()).is_ok_and(|hash| *hash == *fingerprint);
-    let Some(pinned) = chain.iter().find(is_pinned) else { return Ok(false) };
-    let mut store = X509StoreBuilder::new()?;
-    store.add_cert(pinned.to_owned())?;
-    store.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
-    Ok(X509StoreContext::new()?.init(&store.build(), &own, chain, |context| context.verify_cert())?)
-}
-
-impl Connector for Dialer {
-    type Out = Connection;
-
-    fn connect(&self, details: &ConnectionDetails, _: Option<()>) -> Result<Option<Connection>, ureq::Error> {
-        match self.dial(details.uri, details.needs_tls()) {
-            Ok(socket) => {
-                Ok(Some(Connection { socket, buffers: LazyBuffers::new(BUFFER_BYTES, BUFFER_BYTES) }))
-            }
-            Err(error) => Err(ureq::Error::Other(Box::new(NoConnection(error)))),
-        }
-    }
-}
-
-struct Connection {
-    socket: Socket,
-    buffers: LazyBuffers,
-}
-
-impl fmt::Debug for Connection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.socket.tcp().fmt(f)
-    }
-}
-
-impl Transport for Connection {
-    fn buffers(&mut self) -> &mut dyn Buffers {
-        &mut self.buffers
-    }
-
-    fn transmit_output(&mut self, amount: usize, _: NextTimeout) -> Result<(), ureq::Error> {
-        Ok(self.socket.write_all(&self.buffers.output()[..amount])?)
-    }
-
-    fn await_input(&mut self, _: NextTimeout) -> Result<bool, ureq::Error> {
-        let amount = self.socket.read(self.buffers.input_append_buf())?;
-        self.buffers.input_appended(amount);
-        Ok(amount > 0)
-    }
-
-    /// An idle connection has nothing to read, unless the server has closed it.
-    fn is_open(&mut self) -> bool {
-        let tcp = self.socket.tcp();
-        tcp.set_nonblocking(true).is_ok()
-            && tcp.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
-            && tcp.set_nonblocking(false).is_ok()
-    }
-
-    fn is_tls(&self) -> bool {
-        self.socket.is_encrypted()
-    }
 }

@@ -10,6 +10,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep, timeout};
 
+use flott_net::Backoff;
 use flott_schema::{Error, Result};
 
 use super::SocketText;
@@ -99,9 +100,9 @@ impl Connection {
         if self.failures >= retries && retries != u32::MAX {
             return false;
         }
-        let doubled = retry_delay.saturating_mul(1 << self.failures.min(20));
+        let delay = Backoff::new(retry_delay, retry_delay_max.max(retry_delay)).delay(self.failures);
         self.failures = self.failures.saturating_add(1);
-        self.state = ConnectionState::Waiting(Box::pin(sleep(doubled.min(retry_delay_max.max(retry_delay)))));
+        self.state = ConnectionState::Waiting(Box::pin(sleep(delay)));
         true
     }
 

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
+use flott_net::Backoff;
 use flott_schema::config::options::CheckpointRetention;
 use flott_schema::control::SnapshotReport;
 use flott_schema::graph::ExecutionMode;
@@ -22,8 +24,7 @@ use crate::machine::{CheckpointEffect, CheckpointStats, Event, JobRecord, JobSta
 const DETAILS_MAX: usize = 10;
 
 /// Initial and maximum backoff after a failed survey of the previous leader's files.
-const SURVEY_PAUSE_MIN_MS: u64 = 1_000;
-const SURVEY_PAUSE_MAX_MS: u64 = 60_000;
+const SURVEY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// Limit on failed file deletions kept for a retry.
 const RETRIED_MAX: usize = 10_000;
@@ -45,7 +46,7 @@ pub(super) struct JobLedger {
     surveyed: bool,
     /// When to retry a failed survey.
     survey_again_ms: Option<u64>,
-    survey_pause_ms: u64,
+    survey_backoff: Backoff,
     /// Surveyed shared files with no known reference, which a pending snapshot may still need.
     unsettled: Vec<String>,
     /// They may also be a successor's. The completion of a snapshot after this one shows that there was none.
@@ -71,7 +72,7 @@ impl JobLedger {
             registry: Registry::default(),
             surveyed: true,
             survey_again_ms: None,
-            survey_pause_ms: SURVEY_PAUSE_MIN_MS,
+            survey_backoff: SURVEY_BACKOFF,
             unsettled: Vec::new(),
             unconfirmed_after: None,
             trigger: Trigger::default(),
@@ -293,8 +294,8 @@ impl JobLedger {
     pub(super) fn surveyed(&mut self, surveyed: Surveyed, last_id: u64, now: Now, actions: &mut Vec<Action>) {
         let Surveyed { manifests, files, folders, .. } = surveyed;
         let Some(manifests) = manifests else {
-            self.survey_again_ms = Some(now.clock_ms.saturating_add(self.survey_pause_ms));
-            self.survey_pause_ms = (self.survey_pause_ms * 2).min(SURVEY_PAUSE_MAX_MS);
+            let delay_ms = self.survey_backoff.next_delay().as_millis() as u64;
+            self.survey_again_ms = Some(now.clock_ms.saturating_add(delay_ms));
             return;
         };
         for (id, names) in manifests {

@@ -38,7 +38,7 @@ impl Retry {
     /// The pause after so many retries and so long a time since the first failure; `None` to give up.
     pub fn delay(&self, retries: u32, failing_for: Duration) -> Option<Duration> {
         let may_retry = self.max_retries.map_or(failing_for < self.patience, |max| retries < max);
-        may_retry.then(|| self.first_delay.saturating_mul(1 << retries.min(20)).min(self.max_delay))
+        may_retry.then(|| flott_net::Backoff::new(self.first_delay, self.max_delay).delay(retries))
     }
 
     /// Calls `attempt` until it succeeds or fails for good.

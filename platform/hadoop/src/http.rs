@@ -4,18 +4,19 @@
 use std::io::{self, Read};
 use std::time::Duration;
 
-use flott_schema::{Error, ErrorKind, Result};
+use flott_net::trust::Roots;
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use serde::Deserialize;
 pub use ureq::http::Method;
 use ureq::http::{Request, Response};
-use ureq::tls::TlsConfig;
 use ureq::{Agent, Body, BodyReader, SendBody};
 
 use crate::credentials::Token;
 use crate::kerberos::Login;
 use crate::site::Site;
-use crate::trust;
 
+/// Names a PEM file; the default is the host's authorities.
+const TRUSTSTORE: &str = "ssl.client.truststore.location";
 /// Maximum response size.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 
@@ -93,7 +94,7 @@ impl Http {
 
     /// The same, with custom timeouts.
     pub fn with_deadlines(user: &str, deadlines: Deadlines) -> Self {
-        Self::with_tls(user, deadlines, TlsConfig::default())
+        Self::with_tls(user, deadlines, Roots::Public)
     }
 
     /// Calls the cluster of `site`, with its timeouts and certificate authorities, and with `login` if it
@@ -104,19 +105,17 @@ impl Http {
             connect: site.duration("dfs.webhdfs.socket.connect-timeout")?.unwrap_or(default.connect),
             silence: site.duration("dfs.webhdfs.socket.read-timeout")?.unwrap_or(default.silence),
         };
-        let tls = if site.has_https()? { trust::of(site)? } else { TlsConfig::default() };
-        Ok(Http { login: site.is_secure()?.then(|| login.clone()), ..Self::with_tls(user, deadlines, tls) })
+        let roots = match site.has_https()?.then(|| site.get(TRUSTSTORE)).transpose()? {
+            Some(Some(path)) => Roots::read(path.as_ref()).map_err(|error| error.at(TRUSTSTORE))?,
+            Some(None) => Roots::system(),
+            None => Roots::Public,
+        };
+        Ok(Http { login: site.is_secure()?.then(|| login.clone()), ..Self::with_tls(user, deadlines, roots) })
     }
 
-    fn with_tls(user: &str, deadlines: Deadlines, tls: TlsConfig) -> Self {
-        let config = Agent::config_builder()
-            .tls_config(tls)
-            .http_status_as_error(false)
-            .max_redirects(0)
-            .max_redirects_will_error(false)
-            .user_agent(concat!("flott/", env!("CARGO_PKG_VERSION")))
-            // The cluster is not behind the internet proxy.
-            .proxy(None)
+    fn with_tls(user: &str, deadlines: Deadlines, roots: Roots) -> Self {
+        let config = flott_net::http::config()
+            .tls_config(roots.config(None))
             .timeout_connect(Some(deadlines.connect))
             .timeout_per_write(Some(deadlines.silence))
             .timeout_per_read(Some(deadlines.silence))
@@ -222,7 +221,8 @@ fn place(url: &str) -> &str {
 fn away(url: &str, error: ureq::Error) -> Error {
     if error.to_string().contains("invalid peer certificate") {
         let remedy = "its authority must be trusted by this host, or be in the PEM file flink.hadoop.";
-        return Error::configuration(format!("{}: {error}; {remedy}{}", place(url), trust::TRUSTSTORE));
+        let error = Error::configuration(format!("{}: {error}", place(url))).with_code(ErrorCode::TlsFailed);
+        return error.with_remedy(format!("{remedy}{TRUSTSTORE}"));
     }
     match error {
         ureq::Error::Io(error) => Error::io(place(url), error),

@@ -15,7 +15,6 @@ pub mod hdfs;
 pub mod http;
 pub mod kerberos;
 pub mod site;
-mod trust;
 mod user;
 
 pub use user::user;

@@ -5,11 +5,11 @@ use std::io::{BufRead, BufReader, Read};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use flott_net::trust::{Roots, from_pem};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::Value;
 use ureq::http::{Method, Request, Response};
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::{Agent, Body};
 
 use crate::access::Access;
@@ -157,19 +157,8 @@ impl Api {
         if let Some(known) = trusting.as_ref().filter(|known| known.authorities == authorities) {
             return Ok(known.agent.clone());
         }
-        let certificates = parse_pem(&authorities).filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        });
-        let tls = TlsConfig::builder().root_certs(RootCerts::Specific(Arc::new(certificates.collect())));
-        let config = Agent::config_builder()
-            .http_status_as_error(false)
-            .tls_config(tls.build())
-            .max_redirects(0)
-            .max_redirects_will_error(false)
-            .user_agent(concat!("flott/", env!("CARGO_PKG_VERSION")))
-            // The API server is not behind the internet proxy.
-            .proxy(None)
+        let config = flott_net::http::config()
+            .tls_config(Roots::Only(from_pem(&authorities)).config(None))
             .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_send_body(Some(ANSWER_TIMEOUT))
             .timeout_recv_response(Some(ANSWER_TIMEOUT));

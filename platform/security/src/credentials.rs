@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use flott_net::trust::Roots;
 use flott_schema::calendar::date_text;
 use flott_schema::{Error, Result};
 use rustls::client::WebPkiServerVerifier;
@@ -106,18 +107,13 @@ fn load(files: &Files, provider: &Arc<CryptoProvider>) -> Result<KeyMaterial> {
         return Ok(KeyMaterial { own, servers: None, clients: None });
     }
     let (key, paths) = (files.truststore_key(), &files.truststore);
-    let mut roots = RootCertStore::empty();
-    for certificate in files.authorities()? {
+    let (mut roots, authorities) = (RootCertStore::empty(), files.authorities()?);
+    let servers = Roots::Only(authorities.clone()).verifier();
+    for certificate in authorities {
         roots.add(certificate).map_err(|error| unusable(error).at(format!("{key}: {}", paths.join(", "))))?;
     }
-    let roots = Arc::new(roots);
-    let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
-    let clients = WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build();
-    Ok(KeyMaterial {
-        own,
-        servers: Some(servers.map_err(unusable)?),
-        clients: Some(clients.map_err(unusable)?),
-    })
+    let clients = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).build();
+    Ok(KeyMaterial { own, servers, clients: Some(clients.map_err(unusable)?) })
 }
 
 /// This side's certificate, which must have its key and not have expired.
@@ -125,7 +121,7 @@ fn own(files: &Files, provider: &Arc<CryptoProvider>) -> Result<CertifiedKey> {
     let (key, paths) = (files.keystore_key(), &files.keystore);
     let place = || format!("{key}: {}", paths.join(", "));
     let (chain, private) = files.own()?;
-    let expires = expires(&chain[0], provider);
+    let expires = expires(&chain[0]);
     let own = CertifiedKey::from_der(chain, private, provider);
     let own = own.map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => Error::configuration(
@@ -153,11 +149,8 @@ fn own(files: &Files, provider: &Arc<CryptoProvider>) -> Result<CertifiedKey> {
 }
 
 /// A certificate's expiry in epoch seconds, taken from the error of verifying it at a far-future time.
-fn expires(certificate: &CertificateDer<'static>, provider: &Arc<CryptoProvider>) -> Option<u64> {
-    let mut roots = RootCertStore::empty();
-    roots.add(certificate.clone()).ok()?;
-    let judge =
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build().ok()?;
+fn expires(certificate: &CertificateDer<'static>) -> Option<u64> {
+    let judge = Roots::Only(vec![certificate.clone()]).verifier()?;
     let name = ServerName::try_from("localhost").ok()?;
     let end = UnixTime::since_unix_epoch(Duration::from_secs(u64::MAX / 2));
     match judge.verify_server_cert(certificate, &[], &name, &[], end) {

@@ -15,6 +15,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
+use flott_net::Backoff;
 use flott_schema::job::ProgramDigest;
 use flott_schema::{Error, ErrorKind, Result};
 use sha2::{Digest, Sha256};
@@ -34,8 +35,7 @@ pub trait ProgramSource {
 /// Bytes fetched by one call.
 const PART_BYTES: u32 = 1 << 20;
 /// Initial and maximum backoff when no coordinator is reachable.
-const RETRY: Duration = Duration::from_millis(50);
-const RETRY_MAX: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 /// Maximum program size.
 const PROGRAM_BYTES_MAX: u64 = 4 << 30;
 
@@ -181,13 +181,13 @@ impl ProgramCache {
         offset: u64,
     ) -> Result<(Vec<u8>, u64)> {
         let deadline = Instant::now() + self.patience;
-        let mut pause = RETRY;
+        let mut backoff = BACKOFF;
         loop {
+            let pause = backoff.next_delay();
             match source.read(digest, offset, PART_BYTES).await {
                 Err(error) if error.kind() == ErrorKind::Io && Instant::now() + pause < deadline => {
                     tracing::debug!(%digest, offset, "retrying a program read: {error}");
                     sleep(pause).await;
-                    pause = (pause * 2).min(RETRY_MAX);
                 }
                 answer => return answer,
             }

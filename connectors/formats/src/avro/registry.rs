@@ -40,6 +40,11 @@ pub fn registry(format: &Declared<'_>) -> Result<(Registry, bool)> {
     registry = text("bearer-auth.token").into_iter().fold(registry, Registry::bearer_token);
     options.choice(&key(format, "ssl.truststore.type"), &[("PEM", ())])?;
     registry = text("ssl.truststore.location").into_iter().fold(registry, Registry::ca_certificates);
+    options.choice(&key(format, "ssl.keystore.type"), &[("PEM", ()), ("PKCS12", ())])?;
+    let password = text("ssl.keystore.password").or(text("ssl.key.password")).unwrap_or_default();
+    if let Some(path) = text("ssl.keystore.location") {
+        registry = registry.client_certificate(path, password);
+    }
     registry.check()?;
     let property = |name: &str| format.key(&format!("properties.{name}"));
     for name in WITHOUT_EFFECT {

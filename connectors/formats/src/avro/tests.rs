@@ -147,6 +147,7 @@ fn the_properties_of_confluents_client_are_taken_or_refused() {
     with("http.read.timeout.ms", "60000").unwrap();
     for (name, value, wanted) in [
         ("schema.registry.ssl.truststore.location", "/none/ca.pem", "certificate file '/none/ca.pem'"),
+        ("schema.registry.ssl.keystore.location", "/none/own.p12", "certificate file '/none/own.p12'"),
         ("bearer.auth.credentials.source", "OAUTHBEARER", "must be 'STATIC_TOKEN'"),
         ("basic.auth.user.inf", "a:b", "did you mean 'avro-confluent.properties.basic.auth.user.info'"),
     ] {

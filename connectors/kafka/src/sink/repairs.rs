@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use flott_net::Backoff;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::markers::Position;
@@ -133,12 +134,13 @@ impl Cluster {
 
     /// The status of an id's latest transaction, once its coordinator is not writing markers.
     fn settled(&mut self, id: &str, deadline: Instant) -> Result<Option<Described>> {
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             let described = self.describe(id, deadline)?;
             if !described.as_ref().is_some_and(Described::is_ending) {
                 return Ok(described);
             }
+            let pause = backoff.next_delay();
             if Instant::now() + pause + PAUSE_MAX >= deadline {
                 let text = format!(
                     "the brokers have not written the markers of the transaction of '{id}' in time; check that \
@@ -147,7 +149,6 @@ impl Cluster {
                 return Err(Error::new(ErrorKind::Io, text));
             }
             std::thread::sleep(pause);
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 }

@@ -1,17 +1,35 @@
 //! Opens one connection: TLS, the login and the database.
 
-use std::path::Path;
+use std::io::{self, Write};
 
-use flott_connector_base::net::certificates;
-use flott_schema::{Error, ErrorKind, Result};
-use redis::io::tcp::TcpSettings;
-use redis::{
-    ClientTlsConfig, Cmd, Connection, ConnectionAddr, ConnectionInfo, IntoConnectionInfo,
-    RedisConnectionInfo, RedisResult, TlsCertificates, Value, cmd,
-};
+use flott_net::socket::{Socket, encrypt};
+use flott_net::tcp;
+use flott_net::trust::Roots;
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
+use redis::{Cmd, Parser, RedisResult, Value, cmd};
 
 use super::errors::{lost, refused};
-use super::server::{Address, Login, Server, Tls};
+use super::server::{Address, Login, Server};
+
+pub struct Connection {
+    socket: Socket,
+    parser: Parser,
+    /// After a failure, a late answer would pass for that of the next command.
+    has_failed: bool,
+}
+
+impl Connection {
+    pub fn send_packed_command(&mut self, bytes: &[u8]) -> RedisResult<()> {
+        if self.has_failed {
+            return Err(io::Error::from(io::ErrorKind::NotConnected).into());
+        }
+        Ok(self.socket.write_all(bytes).inspect_err(|_| self.has_failed = true)?)
+    }
+
+    pub fn recv_response(&mut self) -> RedisResult<Value> {
+        self.parser.parse_value(&mut self.socket).inspect_err(|_| self.has_failed = true)
+    }
+}
 
 /// A connection to a server with keys, which has loaded its data.
 pub fn open(server: &Server, address: &Address) -> Result<Connection> {
@@ -23,20 +41,14 @@ pub fn open(server: &Server, address: &Address) -> Result<Connection> {
         Value::ServerError(error) if error.code() != "NOPERM" => return Err(refused(address, &error)),
         _ => {}
     }
-    let timeout = Some(server.answer_timeout);
-    let set = connection.set_read_timeout(timeout).and(connection.set_write_timeout(timeout));
-    set.map(|()| connection).map_err(|error| lost(address, &error))
+    connection.socket.set_timeout(server.answer_timeout).map_err(|error| lost(address, &error.into()))?;
+    Ok(connection)
 }
 
 /// A connection whose answers have the short deadline of connecting.
 pub fn log_in(server: &Server, address: &Address, login: &Login) -> Result<Connection> {
-    let (client, timeout) = (client(server, address)?, server.connect_timeout);
-    let connect = || {
-        let connection = client.get_connection_with_timeout(timeout)?;
-        connection.set_read_timeout(Some(timeout)).and(connection.set_write_timeout(Some(timeout)))?;
-        Ok(connection)
-    };
-    let mut connection = connect().map_err(|error| lost(address, &error))?;
+    let mut connection =
+        Connection { socket: connect(server, address)?, parser: Parser::new(), has_failed: false };
     if login.user.is_none() && login.password.is_none() {
         return Ok(connection);
     }
@@ -75,45 +87,17 @@ fn exchange(connection: &mut Connection, command: &Cmd) -> RedisResult<Value> {
     connection.recv_response()
 }
 
-fn client(server: &Server, address: &Address) -> Result<redis::Client> {
-    let info = |place: ConnectionAddr| -> RedisResult<ConnectionInfo> {
-        let info = place.into_connection_info()?.set_tcp_settings(TcpSettings::default().set_nodelay(true));
-        Ok(info.set_redis_settings(RedisConnectionInfo::default().set_skip_set_lib_name()))
-    };
-    let Address { host, port } = address.clone();
-    let Some(tls) = &server.tls else {
-        return info(ConnectionAddr::Tcp(host, port))
-            .and_then(redis::Client::open)
-            .map_err(|error| lost(address, &error));
-    };
-    // The crate takes the process's provider. One that the program has set stays.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let (place, files) =
-        (ConnectionAddr::TcpTls { host, port, insecure: !tls.verifies, tls_params: None }, files(tls)?);
-    info(place).and_then(|info| redis::Client::build_with_tls(info, files)).map_err(|error| {
-        Error::configuration(format!(
-            "the files of the 'ssl' options cannot be used: {error}; give the certificate and its unencrypted key as PEM"
-        ))
-    })
-}
-
-fn files(tls: &Tls) -> Result<TlsCertificates> {
-    let pem = |path: &Path| -> Result<Vec<u8>> {
-        let texts = certificates(path, None)?.into_iter().map(|one| Ok(one.to_pem()?));
-        Ok(texts.collect::<Result<Vec<_>>>()?.concat())
-    };
-    let identity = |certificate: &Path| -> Result<ClientTlsConfig> {
-        let (client_cert, key) = (pem(certificate)?, tls.key.as_deref().unwrap_or(certificate));
-        let client_key = std::fs::read(key).map_err(|error| {
-            let key = key.display();
-            Error::configuration(format!(
-                "cannot read '{key}': {error}; every host that runs the job needs the file"
-            ))
-        })?;
-        Ok(ClientTlsConfig { client_cert, client_key })
-    };
-    Ok(TlsCertificates {
-        client_tls: tls.certificate.as_deref().map(identity).transpose()?,
-        root_cert: tls.authorities.as_deref().map(pem).transpose()?,
+fn connect(server: &Server, address: &Address) -> Result<Socket> {
+    let stream = tcp::connect((&*address.host, address.port), server.connect_timeout);
+    let socket = Socket::Plain(stream.map_err(|error| lost(address, &error.into()))?);
+    let Some(tls) = &server.tls else { return Ok(socket) };
+    encrypt(socket, &address.host, tls, Some(Roots::system)).map_err(|error| {
+        match (error.kind(), error.code()) {
+            (ErrorKind::Io, _) => lost(address, &io::Error::other(error.to_string()).into()),
+            (_, ErrorCode::TlsFailed) => {
+                error.reworded(format!("Redis at {address}: {error} (see 'ssl.ca-file')"))
+            }
+            _ => error,
+        }
     })
 }

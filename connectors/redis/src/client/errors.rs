@@ -60,27 +60,20 @@ fn judge(code: &str, details: &str) -> (ErrorKind, &'static str) {
 
 /// For a connection that fails.
 pub fn lost(address: &Address, error: &RedisError) -> Error {
-    let text = error.to_string();
-    if text.contains("invalid peer certificate") {
-        Error::configuration(format!(
-            "the certificate of Redis at {address} is not trusted: {text}; set 'ssl.ca-file', and use a host name that it lists"
-        ))
-    } else if ["CertificateRequired", "UnknownCA", "BadCertificate"].iter().any(|alert| text.contains(alert))
-    {
-        Error::configuration(format!(
-            "Redis at {address} wants a client certificate that it trusts: {text}; set 'ssl.certificate-file'"
-        ))
-    } else if matches!(error.kind(), redis::ErrorKind::InvalidClientConfig) {
-        Error::configuration(format!(
-            "cannot connect to Redis at {address}: {text}; check the address and 'ssl'"
-        ))
+    let failure = if flott_net::ssl::refuses_client(&error.to_string()) {
+        Error::configuration(format!("Redis at {address} wants a client certificate that it trusts: {error}"))
+            .with_code(ErrorCode::TlsFailed)
+            .with_remedy("set 'ssl.certificate-file'")
     } else if error.is_timeout() {
-        transient(format!("Redis at {address} did not answer in time; check its load, the address and 'ssl'"))
+        transient(format!("Redis at {address} did not answer in time"))
+            .with_code(ErrorCode::ConnectionFailed)
+            .with_remedy("check its load, the address and 'ssl'")
     } else {
-        transient(format!(
-            "no connection to Redis at {address}: {text}; check that it runs, the address and 'ssl'"
-        ))
-    }
+        transient(format!("no connection to Redis at {address}: {error}"))
+            .with_code(ErrorCode::ConnectionFailed)
+            .with_remedy("check that it runs, the address and 'ssl'")
+    };
+    failure.about(address)
 }
 
 /// For an answer of another shape than Redis gives.

@@ -1,6 +1,6 @@
 //! Pipelines to one server, a cluster, or the master that sentinels name.
 //!
-//! The crate `redis` has the connections. Routing is ours, since a sink must know what became of each command.
+//! The crate `redis` has the protocol. Routing is ours, since a sink must know what became of each command.
 
 mod connection;
 mod errors;

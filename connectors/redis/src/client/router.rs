@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use flott_connector_base::retry::transient;
 use flott_schema::{Error, ErrorKind, Result};
-use redis::{Connection, ServerError, Value, cmd};
+use redis::{ServerError, Value, cmd};
 
-use super::connection::{ask, open};
+use super::connection::{Connection, ask, open};
 use super::errors::{lost, refused};
 use super::pipeline::Pipeline;
 use super::server::{Address, Mode, Server};

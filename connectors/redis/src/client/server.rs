@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flott_connector_base::options::Options;
+use flott_net::{Tls, TlsMode};
 use flott_schema::{Error, Result};
 use redis::{ConnectionAddr, IntoConnectionInfo};
 
@@ -49,13 +50,6 @@ pub struct Login {
     pub password: Option<String>,
     /// What precedes `username` and `password` in the names of its options.
     pub prefix: &'static str,
-}
-
-pub struct Tls {
-    pub verifies: bool,
-    pub authorities: Option<PathBuf>,
-    pub certificate: Option<PathBuf>,
-    pub key: Option<PathBuf>,
 }
 
 pub struct Server {
@@ -183,9 +177,10 @@ fn tls(options: &Options<'_>, is_in_url: bool) -> Result<Option<Tls>> {
         options.required("ssl.certificate-file")?;
     }
     Ok(Some(Tls {
-        verifies: options.flag("ssl.verify")?,
+        mode: if options.flag("ssl.verify")? { TlsMode::VerifyFull } else { TlsMode::Require },
         authorities: path("ssl.ca-file"),
         certificate: path("ssl.certificate-file"),
         key: path("ssl.key-file"),
+        ..Tls::default()
     }))
 }

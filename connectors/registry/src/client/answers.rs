@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use flott_net::Backoff;
 use flott_schema::{Error, ErrorCode, ErrorKind};
 
-/// Initial and maximum retry backoff.
-const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
+pub(crate) const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 /// Maximum response characters shown in an error.
 const SHOWN_MAX: usize = 500;
 
@@ -103,12 +103,6 @@ impl Answer {
     }
 }
 
-/// The backoff before `attempt`, counted from 1.
-pub(crate) fn pause_before(attempt: u32) -> Duration {
-    let [first, longest] = PAUSES;
-    first.saturating_mul(1 << attempt.saturating_sub(1).min(16)).min(longest)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -139,7 +133,7 @@ mod tests {
         assert!([429, 500, 502, 503, 504].iter().all(|status| answer(*status, "").is_passing()));
         assert!([200, 400, 401, 404, 409, 422].iter().all(|status| !answer(*status, "").is_passing()));
         assert!(!answer(500, r#"{"error_code":409}"#).is_passing());
-        let pauses = [1, 2, 3, 6, 7, 1000].map(|attempt| pause_before(attempt).as_millis());
+        let pauses = [1, 2, 3, 6, 7, 1000].map(|attempt| BACKOFF.delay(attempt - 1).as_millis());
         assert_eq!(pauses, [100, 200, 400, 3200, 5000, 5000]);
     }
 }

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use tracing::warn;
 use ureq::Agent;
 use ureq::http::{Method, Request};
-use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 
-use flott_schema::{Error, ErrorKind, Result};
+use flott_net::http::{agent, is_tls_failure};
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 
-use super::answers::{Answer, pause_before};
+use super::answers::{Answer, BACKOFF};
 use super::settings::Settings;
 
 /// Waits between attempts; returns `false` on shutdown.
@@ -49,7 +49,7 @@ enum Tried {
     Answered(Answer),
     /// A transient failure.
     Away(String),
-    Failed(String),
+    Failed(Error),
 }
 
 pub(crate) struct Http {
@@ -73,7 +73,7 @@ impl Http {
     pub fn ask(&mut self, what: &str, question: &Question) -> Result<Answer> {
         let agent = match &self.agent {
             Some(agent) => agent.clone(),
-            None => self.agent.insert(agent(&self.settings)?).clone(),
+            None => self.agent.insert(agent(&self.settings.tls)?).clone(),
         };
         let begun = Instant::now();
         let url = &self.settings.url;
@@ -87,23 +87,25 @@ impl Http {
                 Tried::Answered(answer) if !answer.is_passing() => return Ok(answer),
                 Tried::Answered(answer) => answer.reason(),
                 Tried::Away(reason) => reason,
-                Tried::Failed(reason) => {
-                    return Err(Error::configuration(format!("schema registry {url}: {what}: {reason}")));
+                Tried::Failed(error) => {
+                    return Err(error.reworded(format!("schema registry {url}: {what}: {error}")));
                 }
             };
             let asked = &self.settings.addresses[self.current].url;
             self.current = (self.current + 1) % self.settings.addresses.len();
-            let pause =
-                if attempt % addresses == 0 { pause_before(attempt / addresses) } else { Duration::ZERO };
+            let pause = if attempt % addresses == 0 {
+                BACKOFF.delay(attempt / addresses - 1)
+            } else {
+                Duration::ZERO
+            };
             if begun.elapsed() + pause >= self.settings.timeout {
                 let seconds = self.settings.timeout.as_secs_f32();
-                return Err(Error::new(
-                    ErrorKind::Io,
-                    format!(
-                        "schema registry {url}: {what}: no answer within {seconds} s, {attempt} attempts, the last one: {reason}; \
-                         is it running, and the address right?"
-                    ),
-                ));
+                let text =
+                    format!("no answer within {seconds} s, {attempt} attempts, the last one: {reason}");
+                return Err(Error::new(ErrorKind::Io, format!("schema registry {url}: {what}: {text}"))
+                    .with_code(ErrorCode::ConnectionFailed)
+                    .about(url)
+                    .with_remedy("is it running, and the address right?"));
             }
             warn!("schema registry {asked}: {what}: {reason}; retrying in {} ms", pause.as_millis());
             if !(self.sleep)(pause) {
@@ -136,12 +138,11 @@ impl Http {
         let mut response = match sent {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => return failed(&error),
-            Err(error) => return Tried::Failed(error.to_string()),
+            Err(error) => return Tried::Failed(Error::configuration(error.to_string())),
         };
         let status = response.status().as_u16();
         match response.body_mut().with_config().limit(ANSWER_BYTES_MAX).lossy_utf8(true).read_to_string() {
             Ok(text) => Tried::Answered(Answer { status, text }),
-            Err(error @ ureq::Error::BodyExceedsLimit(_)) => Tried::Failed(error.to_string()),
             Err(error) => failed(&error),
         }
     }
@@ -149,50 +150,16 @@ impl Http {
 
 /// Decides whether to retry an attempt that got no response.
 fn failed(error: &ureq::Error) -> Tried {
-    let is_tls = match error {
-        ureq::Error::Io(error) => error.kind() == std::io::ErrorKind::InvalidData,
-        ureq::Error::Tls(_) | ureq::Error::Pem(_) | ureq::Error::Rustls(_) => true,
-        _ => false,
-    };
+    let text = if let ureq::Error::Other(cause) = error { cause.to_string() } else { error.to_string() };
     match error {
-        _ if is_tls => Tried::Failed(format!(
-            "no secure connection: {error}; if the registry has a certificate from a private CA, specify the CA with ca_certificates(file)"
-        )),
-        ureq::Error::BadUri(_) | ureq::Error::Http(_) => Tried::Failed(error.to_string()),
-        _ => Tried::Away(error.to_string()),
+        _ if is_tls_failure(error) => Tried::Failed(
+            Error::configuration(format!("no secure connection: {text}"))
+                .with_code(ErrorCode::TlsFailed)
+                .with_remedy("see ca_certificates(file) and client_certificate, or the format's 'ssl.*'"),
+        ),
+        ureq::Error::BadUri(_) | ureq::Error::Http(_) | ureq::Error::BodyExceedsLimit(_) => {
+            Tried::Failed(Error::configuration(error.to_string()))
+        }
+        _ => Tried::Away(text),
     }
-}
-
-fn agent(settings: &Settings) -> Result<Agent> {
-    let tls = TlsConfig::builder().root_certs(roots(settings)?).build();
-    let config = Agent::config_builder()
-        .http_status_as_error(false)
-        // Contact only the configured address.
-        .proxy(None)
-        .max_redirects(0)
-        .max_redirects_will_error(false)
-        .tls_config(tls)
-        .build();
-    Ok(config.new_agent())
-}
-
-/// The trusted root certificates.
-pub(crate) fn roots(settings: &Settings) -> Result<RootCerts> {
-    let Some(path) = &settings.ca_certificates else { return Ok(RootCerts::WebPki) };
-    let name = format!("certificate file '{}'", path.display());
-    let text =
-        std::fs::read(path).map_err(|error| Error::io(&name, error).with_kind(ErrorKind::Configuration))?;
-    let certificates: Vec<Certificate<'static>> = parse_pem(&text)
-        .filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(Ok(certificate)),
-            Ok(_) => None,
-            Err(error) => Some(Err(Error::configuration(format!("{name}: {error}")))),
-        })
-        .collect::<Result<_>>()?;
-    if certificates.is_empty() {
-        return Err(Error::configuration(format!(
-            "{name} has no certificate in PEM form (-----BEGIN CERTIFICATE-----)"
-        )));
-    }
-    Ok(RootCerts::new_with_certs(&certificates))
 }

@@ -61,9 +61,18 @@ impl Registry {
         self.with(|settings| settings.authorization = Some(format!("Bearer {token}")))
     }
 
-    /// A PEM file of CA certificates to trust instead of the public ones.
+    /// A PEM file of CA certificates to trust instead of the default ones.
     pub fn ca_certificates(self, path: impl Into<PathBuf>) -> Self {
-        self.with(|settings| settings.ca_certificates = Some(path.into()))
+        self.with(|settings| settings.tls.authorities = Some(path.into()))
+    }
+
+    /// A file with the client's certificate and key: PEM, or PKCS#12. `password` opens the key, and may be empty.
+    /// A program without Kafka or a database connector has no OpenSSL, and reads only unencrypted PEM.
+    pub fn client_certificate(self, path: impl Into<PathBuf>, password: &str) -> Self {
+        self.with(|settings| {
+            settings.tls.certificate = Some(path.into());
+            settings.tls.key_password = Some(password.into());
+        })
     }
 
     /// How long to wait for a response while the registry is unavailable. Default: 30 seconds.
@@ -98,7 +107,7 @@ impl Registry {
                 "schema registry '{url}': an address begins with http:// or https://, as in http://localhost:8081"
             )));
         }
-        super::http::roots(&self.settings).map(|_| ())
+        flott_net::http::agent(&self.settings.tls).map(drop)
     }
 
     /// Looks up a schema by id.

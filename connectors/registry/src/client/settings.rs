@@ -1,9 +1,9 @@
 //! A registry's address and credentials.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use base64::Engine;
+use flott_net::{Tls, TlsMode};
 
 use crate::frame::Frame;
 
@@ -28,7 +28,7 @@ pub(crate) struct Settings {
     pub addresses: Vec<Address>,
     /// Overrides those of the addresses.
     pub authorization: Option<String>,
-    pub ca_certificates: Option<PathBuf>,
+    pub tls: Tls,
     pub timeout: Duration,
     pub frame: Frame,
 }
@@ -48,7 +48,8 @@ impl Settings {
         };
         let addresses: Vec<Address> = split(url).into_iter().map(address).collect();
         let url = addresses.iter().map(|address| &*address.url).collect::<Vec<_>>().join(",");
-        Settings { api, url, addresses, authorization: None, ca_certificates: None, timeout: TIMEOUT, frame }
+        let tls = Tls { mode: TlsMode::VerifyFull, ..Tls::default() };
+        Settings { api, url, addresses, authorization: None, tls, timeout: TIMEOUT, frame }
     }
 }
 

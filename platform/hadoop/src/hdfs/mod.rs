@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use flott_net::Backoff;
 use flott_schema::{Error, ErrorKind};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -37,8 +38,7 @@ pub use small::FileStatus;
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// The initial and maximum backoff between rounds over the NameNodes.
-const PAUSE: Duration = Duration::from_millis(200);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 
 /// The files of a cluster, as one user sees them. Calls block.
 #[derive(Clone, Debug)]
@@ -95,8 +95,9 @@ impl Hdfs {
     /// Tries each NameNode until the active one responds.
     fn call_as(&self, http: &Http, method: Method, path: &str, operation: &str) -> io::Result<Answer> {
         let path = format!("/webhdfs/v1{}?op={operation}", utf8_percent_encode(path, PATH));
-        let (begun, mut pause) = (Instant::now(), PAUSE);
+        let (begun, mut backoff) = (Instant::now(), BACKOFF);
         loop {
+            let pause = backoff.next_delay();
             let error = match self.ask_all(http, &method, &path) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
@@ -106,7 +107,6 @@ impl Hdfs {
             }
             tracing::debug!(%error, "retrying the HDFS request");
             std::thread::sleep(pause);
-            pause = (2 * pause).min(PAUSE_MAX);
         }
     }
 

@@ -2,9 +2,10 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::time::Duration;
 
+use flott_net::tcp;
 use prost::Message;
 
 use super::fault::Fault;
@@ -28,24 +29,10 @@ pub struct Connection<S = TcpStream> {
 impl Connection {
     /// Connects to `host:port` and authenticates with `token`.
     pub fn open(address: &str, protocol: &'static str, token: &Token) -> Result<Self, Fault> {
-        Connection::over(connect(address)?, protocol, token, random(), &nonce())
+        let stream = tcp::connect(address, CONNECT_TIMEOUT)?;
+        tcp::set_timeout(&stream, SILENCE_MAX)?;
+        Connection::over(stream, protocol, token, random(), &nonce())
     }
-}
-
-fn connect(address: &str) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, format!("{address}: the host is not known"));
-    for resolved in address.to_socket_addrs()? {
-        match TcpStream::connect_timeout(&resolved, CONNECT_TIMEOUT) {
-            Ok(stream) => {
-                stream.set_nodelay(true)?;
-                stream.set_read_timeout(Some(SILENCE_MAX))?;
-                stream.set_write_timeout(Some(SILENCE_MAX))?;
-                return Ok(stream);
-            }
-            Err(error) => last = error,
-        }
-    }
-    Err(last)
 }
 
 impl<S: Read + Write> Connection<S> {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use flott_dataflow::notices;
 use flott_dataflow::source::{ErasedDiscovery, Found};
+use flott_net::Backoff;
 use flott_schema::{Error, ErrorKind, Result};
 use tracing::warn;
 
@@ -89,8 +90,7 @@ enum Next {
 struct PollRetries {
     /// When the first failed poll started.
     since: Option<Instant>,
-    /// The last backoff delay.
-    pause: Duration,
+    retries: u32,
     /// The last error reported to the user.
     told: String,
 }
@@ -102,17 +102,18 @@ impl PollRetries {
         if !may_pass(error) || left.is_zero() {
             return Next::Never;
         }
-        self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
+        let pause = Backoff::new(PAUSE_MIN, PAUSE_MAX).delay(self.retries);
+        self.retries += 1;
         let error = error.to_string();
         if error == self.told {
-            return Next::Again(self.pause);
+            return Next::Again(pause);
         }
         let sentence = format!(
             "a source cannot discover its input: {error}; retrying for {} s, then the job fails",
             left.as_secs().max(1)
         );
         self.told = error;
-        Next::Told(self.pause, sentence)
+        Next::Told(pause, sentence)
     }
 
     /// Records a successful poll. Returns a message for the user, if any.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use flott_dataflow::context::Congestion;
 use flott_dataflow::time::alignment::AlignmentRegistry;
+use flott_net::Backoff;
 use flott_schema::control::WorkerHost;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::{Error, ErrorKind, Result};
@@ -37,8 +38,7 @@ use crate::spool::SpoolStore;
 /// Capacity of the queue of connection-loss events.
 const EVENTS_CAPACITY: usize = 64;
 /// Initial delay between connection attempts; doubles up to the maximum.
-const RETRY: Duration = Duration::from_millis(50);
-const RETRY_MAX: Duration = Duration::from_secs(2);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 /// Maximum concurrent TLS handshakes, whose peers are not yet authenticated.
 const STRANGERS_MAX: usize = 256;
 /// Timeout for replying to an accepted connection.
@@ -341,8 +341,9 @@ impl ExchangeShared {
 
     async fn connect(&self, peer: &Peer) -> Result<Stream> {
         let deadline = Instant::now() + self.options.connect_deadline;
-        let mut pause = RETRY;
+        let mut backoff = BACKOFF;
         loop {
+            let pause = backoff.next_delay();
             let left = deadline.saturating_duration_since(Instant::now());
             let error = match timeout(left, self.shake_hands(peer, left)).await {
                 Ok(Ok((stream, HandshakeReply::Accepted))) => return Ok(stream),
@@ -359,7 +360,6 @@ impl ExchangeShared {
             }
             debug!(%error, worker = peer.worker.0, address = peer.address, "retrying the connection");
             sleep(pause).await;
-            pause = (pause * 2).min(RETRY_MAX);
         }
     }
 

@@ -1,8 +1,7 @@
 //! One broker connection: request and response, within a deadline.
 
 use std::io::{self, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
-use std::sync::mpsc::sync_channel;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -16,11 +15,11 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Str
 use openssl::ssl::SslStream;
 use socket2::SockRef;
 
+use flott_net::tcp;
 use flott_schema::{Context, Error, ErrorKind, Result};
 
 use super::security::Security;
 use crate::client::errors::{Code, explain};
-use crate::client::start;
 
 /// Maximum response size. By default brokers accept messages up to 100 MiB, and return them whole.
 const ANSWER_MAX_BYTES: usize = 256 << 20;
@@ -147,7 +146,7 @@ impl Connection {
                 &error.to_string(),
             )
         };
-        let line = connect(&host, port, deadline).map_err(away)?;
+        let line = Timed { socket: tcp::connect_by(&host, port, deadline).map_err(away)?, deadline };
         let line = match security.encrypt(&host, line).at(|| format!("broker {broker}"))? {
             Ok(encrypted) => BrokerSocket::Encrypted(Box::new(encrypted)),
             Err(plain) => BrokerSocket::Plain(plain),
@@ -363,37 +362,6 @@ fn host_and_port(broker: &str) -> Result<(String, u16)> {
         .parse()
         .map_err(|_| Error::configuration(format!("'{broker}' is not a broker address (host:port)")))?;
     Ok((host.trim_start_matches('[').trim_end_matches(']').into(), port))
-}
-
-/// The system's resolver takes no deadline, so it runs on a thread that can be left behind.
-fn resolve(host: &str, port: u16, deadline: Instant) -> io::Result<Vec<SocketAddr>> {
-    if let Ok(address) = host.parse::<IpAddr>() {
-        return Ok(vec![SocketAddr::new(address, port)]);
-    }
-    let (name, (sender, receiver)) = ((host.to_string(), port), sync_channel(1));
-    start("kafka-resolve", move || drop(sender.send(name.to_socket_addrs().map(Vec::from_iter))))
-        .map_err(|error| io::Error::other(error.to_string()))?;
-    receiver
-        .recv_timeout(deadline.saturating_duration_since(Instant::now()))
-        .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "its name was not resolved in time"))?
-}
-
-fn connect(host: &str, port: u16, deadline: Instant) -> io::Result<Timed> {
-    let mut failure = io::Error::new(io::ErrorKind::NotFound, "its name does not resolve to an address");
-    let addresses = resolve(host, port, deadline)?;
-    for (tried, address) in addresses.iter().enumerate() {
-        // An unresponsive address must leave time for the others.
-        let share = deadline.saturating_duration_since(Instant::now()) / (addresses.len() - tried) as u32;
-        let remaining = share.max(Duration::from_millis(1));
-        match TcpStream::connect_timeout(address, remaining) {
-            Ok(socket) => {
-                socket.set_nodelay(true)?;
-                return Ok(Timed { socket, deadline });
-            }
-            Err(error) => failure = error,
-        }
-    }
-    Err(failure)
 }
 
 #[cfg(test)]

@@ -9,9 +9,10 @@ use openssl::pkcs5::pbkdf2_hmac;
 use openssl::pkey::PKey;
 use openssl::rand::rand_bytes;
 use openssl::sign::Signer;
-use openssl::ssl::{HandshakeError, SslConnector, SslStream};
+use openssl::ssl::{HandshakeError, SslContext, SslStream};
 use openssl::x509::X509VerifyResult;
 
+use flott_net::ssl;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::tls;
@@ -30,7 +31,7 @@ pub(crate) struct Security {
 
 #[derive(Clone)]
 struct Tls {
-    connector: SslConnector,
+    context: SslContext,
     checks_host: bool,
 }
 
@@ -73,15 +74,13 @@ impl Security {
     /// Why a connection's first request failed. With TLS 1.3, only then does a broker's refusal of the client's
     /// certificate show. A sink keeps trying until its own timeout.
     pub(super) fn cause_of_silence(&self, why: &str) -> Code {
-        let is_refused = why.contains("alert") && (why.contains("certificate") || why.contains("unknown ca"));
-        if is_refused && self.doing == Doing::Reading { Code::Tls } else { Code::Transport }
+        if ssl::refuses_client(why) && self.doing == Doing::Reading { Code::Tls } else { Code::Transport }
     }
 
     /// Wraps the socket in TLS, or returns it unchanged if TLS is off.
     pub fn encrypt<S: Read + Write>(&self, host: &str, line: S) -> Result<Result<SslStream<S>, S>> {
         let Some(tls) = &self.tls else { return Ok(Err(line)) };
-        let connect = tls.connector.configure()?.verify_hostname(tls.checks_host);
-        match connect.connect(host, line) {
+        match ssl::session(&tls.context, host, tls.checks_host)?.connect(line) {
             Ok(encrypted) => Ok(Ok(encrypted)),
             Err(HandshakeError::SetupFailure(error)) => Err(error.into()),
             Err(HandshakeError::Failure(line) | HandshakeError::WouldBlock(line)) => {
@@ -90,9 +89,7 @@ impl Security {
                     true => format!("certificate verify failed: {verdict}"),
                     false => why,
                 };
-                // The broker is shutting down; a retry may reach another one.
-                let is_cut = line.error().io_error().is_some() || why.contains("unexpected eof");
-                let code = if is_cut { Code::Transport } else { Code::Tls };
+                let code = if ssl::is_cut(&line) { Code::Transport } else { Code::Tls };
                 Err(explain(self.doing, "cannot encrypt the connection", code, &why))
             }
         }
@@ -102,7 +99,7 @@ impl Security {
 impl Tls {
     fn of(config: &ClientConfig) -> Result<Self> {
         let checks_host = config.get("ssl.endpoint.identification.algorithm") != Some("none");
-        Ok(Tls { connector: tls::connector(config)?, checks_host })
+        Ok(Tls { context: tls::connector(config)?, checks_host })
     }
 }
 

@@ -1,16 +1,16 @@
-//! Whom a client trusts, and its own certificate. Uses OpenSSL, as librdkafka does, so that the settings mean
-//! the same.
+//! Reads librdkafka's TLS settings: whom a client trusts, and its own certificate.
 
 use std::path::Path;
 
 use openssl::error::ErrorStack;
 use openssl::pkcs12::Pkcs12;
 use openssl::pkey::PKey;
-use openssl::ssl::{SslConnector, SslConnectorBuilder, SslFiletype, SslMethod, SslVerifyMode};
+use openssl::ssl::{SslConnector, SslConnectorBuilder, SslContext, SslFiletype, SslMethod, SslVerifyMode};
 use openssl::x509::X509;
-use openssl::x509::store::{X509Lookup, X509StoreBuilder};
+use openssl::x509::store::X509Lookup;
 use openssl::x509::verify::X509VerifyFlags;
 
+use flott_net::ssl;
 use flott_schema::{Error, Result};
 
 use crate::client::ClientConfig;
@@ -62,7 +62,7 @@ impl<'a> Setting<'a> {
     }
 }
 
-pub(super) fn connector(config: &ClientConfig) -> Result<SslConnector> {
+pub(super) fn connector(config: &ClientConfig) -> Result<SslContext> {
     let mut builder = SslConnector::builder(SslMethod::tls_client())?;
     trust(config, &mut builder)?;
     let remedy = "list names that OpenSSL knows, with colons between them";
@@ -79,7 +79,7 @@ pub(super) fn connector(config: &ClientConfig) -> Result<SslConnector> {
     if config.get("enable.ssl.certificate.verification") == Some("false") {
         builder.set_verify(SslVerifyMode::NONE);
     }
-    Ok(builder.build())
+    Ok(builder.build().into_context())
 }
 
 /// The CAs, and the certificates that they have revoked.
@@ -88,7 +88,7 @@ fn trust(config: &ClientConfig, builder: &mut SslConnectorBuilder) -> Result<()>
     // The given CAs replace the system's, for which `probe` asks.
     let probes = location.is_some_and(|location| location.value == "probe");
     if location.or(text).is_some() && !probes {
-        builder.set_cert_store(X509StoreBuilder::new()?.build());
+        builder.set_cert_store(ssl::store(Vec::new())?);
     }
     if let Some(location) = location.filter(|_| !probes) {
         let path = Path::new(location.value);
@@ -116,11 +116,7 @@ fn trust(config: &ClientConfig, builder: &mut SslConnectorBuilder) -> Result<()>
 fn identify(config: &ClientConfig, builder: &mut SslConnectorBuilder) -> Result<()> {
     let either = |text, path| Setting::of(config, text).or_else(|| Setting::of(config, path));
     if let Some(setting) = either("ssl.certificate.pem", "ssl.certificate.location") {
-        let mut chain = setting.certificates()?.into_iter();
-        if let Some(own) = chain.next() {
-            setting.explain(builder.set_certificate(&own), "use another certificate")?;
-        }
-        chain.try_for_each(|other| builder.add_extra_chain_cert(other))?;
+        setting.explain(ssl::present(builder, setting.certificates()?), "use another certificate")?;
     }
     if let Some(setting) = either("ssl.key.pem", "ssl.key.location") {
         let password = config.get("ssl.key.password").unwrap_or_default();

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use flott_net::Backoff;
+
 use super::super::markers::Position;
 use super::super::record::ProducerRecord;
 use super::partitioner::Partitioner;
@@ -15,23 +17,22 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Retry backoff.
 #[derive(Clone, Copy, Debug)]
 pub struct Rest {
-    first: Duration,
-    pause: Duration,
+    backoff: Backoff,
     pub until: Option<Instant>,
 }
 
 impl Rest {
     pub fn new(first: Duration) -> Self {
-        Rest { first, pause: first, until: None }
+        Rest { backoff: Backoff::new(first, PAUSE_MAX.max(first)), until: None }
     }
 
     pub fn begin(&mut self, now: Instant) {
-        self.until = Some(now + self.pause);
-        self.pause = (self.pause * 2).min(PAUSE_MAX.max(self.first));
+        self.until = Some(now + self.backoff.next_delay());
     }
 
     pub fn end(&mut self) {
-        *self = Rest::new(self.first);
+        self.backoff.reset();
+        self.until = None;
     }
 
     /// When the backoff ends, if it is active.

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flott_dataflow::source::SplitId;
+use flott_net::Backoff;
 use kafka_protocol::ResponseError;
 
 use crate::client::errors::Code;
 use crate::records::{Chunk, Damage, Read};
 use crate::source::split::{END, TopicPartition};
 
-/// Backoff after a transient failure; doubles up to `PAUSE_MAX`.
+/// The first delay after a transient failure.
 const PAUSE: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(1));
 /// Maximum age of a partition's end offset while a slow reader holds back its fetches.
 const END_AGE: Duration = Duration::from_secs(1);
 /// An unreadable partition is reported after this long.
@@ -65,7 +66,7 @@ struct Partition {
     /// Bytes buffered for the reader.
     waiting_bytes: usize,
     not_before: Option<Instant>,
-    pause: Duration,
+    backoff: Backoff,
     unknown_since: Option<Instant>,
     /// When the partition became unreadable, and why.
     trouble: Option<(Instant, String)>,
@@ -156,7 +157,7 @@ impl State {
             follower: None,
             waiting_bytes: 0,
             not_before: None,
-            pause: PAUSE,
+            backoff: BACKOFF,
             unknown_since: None,
             trouble: None,
             is_stopped: false,
@@ -340,7 +341,8 @@ impl State {
                 News::Lost(Lost::BehindLeader(fetched.diverges_at.unwrap_or_default()))
             }
             (None, read) => {
-                (one.pause, one.unknown_since, one.trouble, one.end_known) = (PAUSE, None, None, Some(now));
+                (one.backoff, one.unknown_since, one.trouble, one.end_known) =
+                    (BACKOFF, None, None, Some(now));
                 let follower = one.follower.filter(|(_, until)| now < *until);
                 one.follower = fetched.better_replica.map(|replica| (replica, now + FOLLOWED)).or(follower);
                 let taken = match read {
@@ -411,8 +413,7 @@ impl Partition {
     /// Backs off, longer each time.
     fn rest(&mut self, now: Instant, why: &str) {
         self.trouble.get_or_insert_with(|| (now, why.into()));
-        self.not_before = Some(now + self.pause);
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        self.not_before = Some(now + self.backoff.next_delay());
     }
 
     fn broker(&self) -> Option<i32> {
