@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use flott_dataflow::context::{OperatorMetrics, count};
+use flott_schema::encoding::hex;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 
 /// Maximum characters of a bad record shown in an error.
@@ -129,7 +130,7 @@ impl BadRecords {
             OnBadRecord::SkipAndCount => {}
             OnBadRecord::DeadLetter(_) => {
                 let text = String::from_utf8_lossy(raw);
-                let hex = matches!(text, std::borrow::Cow::Owned(_)).then(|| to_hex(raw));
+                let hex = matches!(text, std::borrow::Cow::Owned(_)).then(|| hex(raw));
                 let (line, offset) = (place.line, place.offset);
                 let letter = DeadLetter { file: place.origin, line, offset, error: &why.0, text, hex };
                 serde_json::to_writer(&mut self.lines, &letter)
@@ -182,15 +183,6 @@ pub fn excerpt(raw: &[u8]) -> String {
     let text: String = head.chars().take(EXCERPT_CHARS).collect();
     let cut = if text.len() < raw.len() { " (cut)" } else { "" };
     format!("{text:?}{cut}")
-}
-
-fn to_hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut hex, byte| {
-        // Writing to a String cannot fail.
-        let _ = write!(hex, "{byte:02x}");
-        hex
-    })
 }
 
 #[cfg(test)]

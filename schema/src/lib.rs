@@ -10,6 +10,8 @@ pub mod answer;
 pub mod calendar;
 pub mod config;
 pub mod control;
+#[doc(hidden)]
+pub mod encoding;
 pub mod error;
 mod error_code;
 pub mod fitting;

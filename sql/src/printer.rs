@@ -61,7 +61,7 @@ pub fn spell(values: &dyn Array, ty: &Type, row: usize, zone: ZoneId, text: &mut
     text.clear();
     let Some(bytes) = values.as_binary_view_opt() else { return write_value(values, ty, row, zone, text) };
     text.push_str("x'");
-    bytes.value(row).iter().for_each(|byte| _ = write!(text, "{byte:02x}"));
+    flott_schema::encoding::write_hex(bytes.value(row), text);
     text.push('\'');
 }
 

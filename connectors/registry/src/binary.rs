@@ -103,12 +103,8 @@ pub fn varint(rest: &mut &[u8]) -> Option<u64> {
 
 /// Appends a varint.
 #[inline]
-pub fn put_varint(mut number: u64, message: &mut Vec<u8>) {
-    while number >= 0x80 {
-        message.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    message.push(number as u8);
+pub fn put_varint(number: u64, message: &mut Vec<u8>) {
+    flott_schema::encoding::write_varint(number, message);
 }
 
 /// Zigzag decoding: 0, -1, 1, -2 and so on.

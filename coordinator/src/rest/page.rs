@@ -59,7 +59,7 @@ static PACKED: LazyLock<Vec<(Vec<u8>, HeaderValue)>> = LazyLock::new(|| {
     let pack = |file: &File| {
         let mut packed = GzEncoder::new(Vec::new(), Compression::best());
         packed.write_all(file.text).expect("memory takes what is written");
-        let tag: String = Sha256::digest(file.text)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+        let tag: String = flott_schema::encoding::hex(&Sha256::digest(file.text)[..8]);
         let tag = HeaderValue::from_str(&format!("W/\"{tag}\"")).expect("hex digits are a header's text");
         (packed.finish().expect("memory takes what is written"), tag)
     };

@@ -82,7 +82,7 @@ pub fn new_secret() -> Result<String> {
     let mut bytes = [0; 32];
     let filled = ring::default_provider().secure_random.fill(&mut bytes);
     filled.map_err(|_| Error::internal("the system random number generator failed"))?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(flott_schema::encoding::hex(&bytes))
 }
 
 /// The CA's parameters, which are the same every time it is opened.

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use flott_schema::config::{Configuration, options};
+use flott_schema::encoding::hex;
 use flott_schema::{Error, Result};
 use sha2::{Digest, Sha256};
 
@@ -189,10 +190,7 @@ fn parse(text: &str) -> Result<Vec<PersonEntry>> {
 }
 
 fn hash(token: &str) -> String {
-    let digest = Sha256::digest(token.as_bytes());
-    HASH.chars()
-        .chain(digest.iter().flat_map(|byte| format!("{byte:02x}").chars().collect::<Vec<_>>()))
-        .collect()
+    format!("{HASH}{}", hex(&Sha256::digest(token.as_bytes())))
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
+use flott_schema::encoding::write_hex;
 use flott_types::text::{write_decimal, write_value};
 use flott_types::{Type, ZoneId};
 
 use crate::columns::Number;
-use crate::functions::encodings::write_hex;
 use crate::{Expr, ExprKind};
 
 /// The precedence of what needs no parentheses.

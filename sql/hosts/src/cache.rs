@@ -46,7 +46,7 @@ fn root() -> Result<PathBuf> {
 }
 
 pub fn hex(hash: Sha256) -> String {
-    hash.finalize()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+    flott_schema::encoding::hex(&hash.finalize()[..16])
 }
 
 /// The folder of this name. `fill` makes its content if it is missing; another process may do so too.

@@ -90,7 +90,7 @@ literals! {
     f64: |value| double(value);
     &str: |value| plain(&string(value));
     String: |value| lit(&*value);
-    &[u8]: |value| plain(&format!("x'{}'", String::from_iter(value.iter().map(|byte| format!("{byte:02x}")))));
+    &[u8]: |value| plain(&format!("x'{}'", flott_schema::encoding::hex(value)));
     Duration: |value| interval(value);
 }
 

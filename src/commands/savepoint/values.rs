@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use flott_schema::encoding::hex;
 use serde_json::{Map, Value, json};
 
 use crate::dataflow::types::{Shape, VariantShape};
@@ -30,11 +31,6 @@ impl Reader {
         });
         value.unwrap_or_else(|| json!({"bytes": hex(bytes)}))
     }
-}
-
-/// Bytes as hexadecimal digits.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Collects the named types, which recursive types refer to.

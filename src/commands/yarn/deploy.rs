@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use flott_schema::encoding::hex;
 use flott_yarn::hdfs::Hdfs;
 use flott_yarn::http::Http;
 use flott_yarn::kerberos::Login;
@@ -129,7 +130,7 @@ fn digest(program: &Path) -> Result<String> {
     let (mut hash, mut chunk) = (Sha256::new(), vec![0; 1 << 20]);
     loop {
         match file.read(&mut chunk).map_err(unreadable)? {
-            0 => return Ok(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect()),
+            0 => return Ok(hex(&hash.finalize())),
             count => hash.update(&chunk[..count]),
         }
     }
@@ -341,7 +342,7 @@ fn new_secret() -> Result<Token> {
     let mut random = [0; 24];
     let read = File::open("/dev/urandom").and_then(|mut file| file.read_exact(&mut random));
     read.map_err(|error| Error::io("/dev/urandom", error))?;
-    Token::new(&random.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+    Token::new(&hex(&random))
 }
 
 /// Waits until the coordinator responds, YARN reports failure, or the user interrupts: a queue may be full

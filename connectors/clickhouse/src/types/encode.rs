@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use arrow_buffer::i256;
 use flott_connector_base::columns::Cells;
 use flott_connectors::bad_record::excerpt;
+use flott_schema::encoding::write_varint;
 use flott_types::{Type, ZoneId, text};
 use serde::de::IgnoredAny;
 use uuid::Uuid;
@@ -47,11 +48,11 @@ impl Encoder {
                 self.put(item, cells, row, out)
             }
             (Kind::Array(item), [_]) => {
-                put_length(cells.items(row).len(), out);
+                write_varint(cells.items(row).len() as u64, out);
                 cells.items(row).try_for_each(|at| self.put(item, &mut cells.children[0], at, out))
             }
             (Kind::Map(key, value), [_, _]) => {
-                put_length(cells.items(row).len(), out);
+                write_varint(cells.items(row).len() as u64, out);
                 cells.items(row).try_for_each(|at| {
                     self.put(key, &mut cells.children[0], at, out)?;
                     self.put(value, &mut cells.children[1], at, out)
@@ -239,17 +240,8 @@ pub fn offsets(kind: &Kind, cells: &Cells, row: usize) -> Option<impl Iterator<I
 }
 
 #[inline]
-pub fn put_length(mut length: usize, out: &mut Vec<u8>) {
-    while length >= 0x80 {
-        out.push(length as u8 | 0x80);
-        length >>= 7;
-    }
-    out.push(length as u8);
-}
-
-#[inline]
 pub fn put_string(bytes: &[u8], out: &mut Vec<u8>) {
-    put_length(bytes.len(), out);
+    write_varint(bytes.len() as u64, out);
     out.extend_from_slice(bytes);
 }
 

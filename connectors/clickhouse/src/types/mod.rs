@@ -11,7 +11,7 @@ mod number;
 mod tests;
 
 pub use decode::decode;
-pub use encode::{DAY_SECONDS, Encoder, instant, offsets, put_length, put_string, put_zero};
+pub use encode::{DAY_SECONDS, Encoder, instant, offsets, put_string, put_zero};
 pub use input::Input;
 pub use kind::{Kind, Zones};
 pub use literal::literal;

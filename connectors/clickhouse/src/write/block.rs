@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use flott_connector_base::columns::{Cells, Rows};
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
+use flott_schema::encoding::write_varint;
 use flott_schema::{Error, ErrorKind, Result};
 use flott_types::Column;
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ use uuid::Uuid;
 
 use crate::sql;
 use crate::table::{Name, Table, quoted};
-use crate::types::{Encoder, Input, Kind, Zones, decode, put_length, put_string};
+use crate::types::{Encoder, Input, Kind, Zones, decode, put_string};
 
 /// Below the server's `max_insert_block_size`, so that the rows of a partition arrive all or not at all.
 pub const ROWS_MAX: usize = 1_000_000;
@@ -41,7 +42,7 @@ impl Layout {
         let mut head =
             format!("INSERT INTO {} ({names}) FORMAT RowBinary{form}\n", quoted(table)).into_bytes();
         if has_header && !self.has_defaults {
-            put_length(self.columns.len(), &mut head);
+            write_varint(self.columns.len() as u64, &mut head);
             self.columns.iter().for_each(|(name, _)| put_string(name.as_bytes(), &mut head));
             self.columns.iter().for_each(|(_, ty)| put_string(ty.as_bytes(), &mut head));
         }

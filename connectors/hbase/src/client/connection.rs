@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 
 use flott_connector_base::net::{Socket, lost};
 use flott_hadoop::kerberos::Sasl;
+use flott_schema::encoding::write_varint;
 use flott_schema::{Error, Result};
 use prost::Message;
 
@@ -115,7 +116,7 @@ impl Connection {
             timeout_ms: self.timeout_ms,
         };
         let mut head = header.encode_length_delimited_to_vec();
-        put_varint(&mut head, request.len());
+        write_varint(request.len() as u64, &mut head);
         Ok(self.send_frame(&[&head, request, cells])?)
     }
 
@@ -162,14 +163,6 @@ impl Connection {
 fn framed(parts: &[&[u8]]) -> Vec<u8> {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     [&[&(length as u32).to_be_bytes()[..]], parts].concat().concat()
-}
-
-pub fn put_varint(out: &mut Vec<u8>, mut value: usize) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
 }
 
 /// Reads bytes that follow their length.

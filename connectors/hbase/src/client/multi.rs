@@ -5,10 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use flott_schema::Result;
+use flott_schema::encoding::write_varint;
 use prost::Message;
 
 use super::cell::take;
-use super::connection::put_varint;
 use super::messages::{Get, MultiResponse, Mutation, RegionSpecifier};
 use super::regions::Region;
 use super::{Client, Fault};
@@ -55,7 +55,7 @@ impl Actions {
         let key = append(&|bytes| bytes.extend_from_slice(key));
         let message = append(&|bytes| {
             bytes.push(INDEX);
-            put_varint(bytes, actions.len());
+            write_varint(actions.len() as u64, bytes);
             put_message(bytes, field, message);
         });
         actions.push(Action { id, key, message, cells: append(&|bytes| bytes.extend_from_slice(cells)) });
@@ -94,7 +94,7 @@ fn put_message(out: &mut Vec<u8>, field: u8, message: &impl Message) {
 
 fn put_bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     out.push(field);
-    put_varint(out, bytes.len());
+    write_varint(bytes.len() as u64, out);
     out.extend_from_slice(bytes);
 }
 

@@ -6,12 +6,7 @@ pub type Damage = String;
 /// As [`super::batches::varint`] reads it.
 #[inline]
 pub fn put_number(number: i64, bytes: &mut Vec<u8>) {
-    let mut left = (number << 1 ^ number >> 63) as u64;
-    while left > 0x7f {
-        bytes.push(left as u8 | 0x80);
-        left >>= 7;
-    }
-    bytes.push(left as u8);
+    flott_schema::encoding::write_varint((number << 1 ^ number >> 63) as u64, bytes);
 }
 
 /// Appends length-prefixed bytes; -1 means null.

@@ -1,5 +1,6 @@
 //! Error text for failed messages and transactions.
 
+use flott_schema::encoding::hex;
 use flott_schema::{Error, ErrorKind};
 use kafka_protocol::ResponseError;
 
@@ -82,10 +83,7 @@ pub fn shown(key: &[u8]) -> String {
     };
     match text.filter(|text| !text.chars().any(char::is_control)) {
         Some(text) => format!("'{text}{rest}'"),
-        None => {
-            let digits: String = begin.iter().map(|byte| format!("{byte:02x}")).collect();
-            format!("0x{digits}{rest}")
-        }
+        None => format!("0x{}{rest}", hex(begin)),
     }
 }
 

@@ -4,13 +4,14 @@ use std::fmt::Write;
 
 use flott_connector_base::columns::Builder;
 use flott_connectors::names::Names;
+use flott_schema::encoding::write_hex;
 use flott_schema::{Error, Result};
 use flott_types::{Column, Type, ZoneId, text};
 use mongodb::bson::spec::BinarySubtype;
 use mongodb::bson::{RawBsonRef, RawDocument};
 
 use super::decimal::from_decimal128;
-use super::json::{self, Mode, shown, write_hex, write_instant};
+use super::json::{self, Mode, shown, write_instant};
 
 const DAY_MS: i64 = 86_400_000;
 /// About 100,000 years around 1970. Calendars end soon after.

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use flott_schema::encoding::write_hex;
 use flott_types::text;
 use mongodb::bson::{Bson, RawBsonRef};
 
@@ -157,11 +158,6 @@ fn quoted(text: &str, out: &mut String) {
         }
     }
     out.push('"');
-}
-
-pub fn write_hex(bytes: &[u8], out: &mut String) {
-    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
-    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
 }
 
 /// Writes `2024-02-29T12:00:00.25+08:00`. `offset` is in seconds.

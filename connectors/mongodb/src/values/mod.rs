@@ -11,7 +11,7 @@ mod tests;
 pub use decimal::to_decimal128;
 pub use decode::{Decoder, Dialect};
 pub use encode::{Encoder, Out, check_types, object_id, unwrapped};
-pub use json::{relaxed, shown, write_hex};
+pub use json::{relaxed, shown};
 pub use order::compare;
 #[cfg(test)]
 pub use tests::seeded;

@@ -9,10 +9,9 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
 use flott_schema::Result;
+use flott_schema::encoding::write_hex;
 use flott_types::Type;
 use mongodb::bson::oid::ObjectId;
-
-use crate::values::write_hex;
 
 /// A sink whose last column is the id, in hexadecimal.
 #[derive(Clone)]

@@ -50,9 +50,8 @@ pub fn write_text(text: &str, has_escapes: bool, out: &mut String) {
 }
 
 pub fn write_bytes(bytes: &[u8], out: &mut String) {
-    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value & 15)]);
     out.push_str("X'");
-    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(*byte)]));
+    flott_schema::encoding::write_hex(bytes, out);
     out.push('\'');
 }
 

@@ -1,11 +1,12 @@
 //! The binary form of values.
 
 use flott_connector_base::columns::Builder;
+use flott_schema::encoding::write_hex;
 use flott_types::{Type, text};
 
+use super::Kind;
 use super::fit::{self, DAY_SECONDS};
 use super::kind::Context;
-use super::{Kind, text::write_hex};
 use crate::client::Bytes;
 
 /// From 1970 to the server's epoch, 2000.

@@ -1,10 +1,10 @@
 //! Writes values in the server's text form, which its types parse with all their checks.
 
 use flott_connector_base::columns::Cells;
+use flott_schema::encoding::write_hex;
 use flott_types::{Type, ZoneId, text};
 
 use super::Kind;
-use super::text::write_hex;
 
 /// Whether values of the type have a text form.
 pub fn is_writable(ty: &Type) -> bool {

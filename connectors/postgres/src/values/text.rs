@@ -58,8 +58,3 @@ fn from_hex(digits: &str, into: &mut Builder) -> Option<()> {
     let bytes = digits.as_bytes().as_chunks().0.iter().map(byte).collect::<Option<Vec<u8>>>()?;
     (into.ty == Type::Bytes).then(|| into.bytes(&bytes))
 }
-
-pub(super) fn write_hex(bytes: &[u8], out: &mut String) {
-    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
-    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
-}

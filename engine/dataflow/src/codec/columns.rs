@@ -15,10 +15,9 @@
 //! bytes with loops that the compiler vectorises.
 
 use flott_schema::Result;
+use flott_schema::encoding::write_varint;
 
-use super::lanes::{
-    BLOCK_ROWS, COLUMNS_MAX, STRIDE, Scratch, pack, read_varint, unpack, unzigzag, write_varint, zigzag,
-};
+use super::lanes::{BLOCK_ROWS, COLUMNS_MAX, STRIDE, Scratch, pack, read_varint, unpack, unzigzag, zigzag};
 use super::read::RowReader;
 use super::write::{NotColumns, RowWriter};
 use super::{EACH, SAME, corrupt, read_i64, take, undecodable};

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use flott_schema::Result;
+use flott_schema::encoding::write_varint;
 
 use super::{corrupt, take};
 
@@ -60,15 +61,6 @@ pub fn zigzag(value: i64) -> u64 {
 #[inline(always)]
 pub fn unzigzag(lane: u64) -> i64 {
     (lane >> 1) as i64 ^ -((lane & 1) as i64)
-}
-
-/// Appends a number in groups of seven bits, lowest first.
-pub(super) fn write_varint(mut value: u64, bytes: &mut Vec<u8>) {
-    while value >= 0x80 {
-        bytes.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    bytes.push(value as u8);
 }
 
 /// Reads a number written by [`write_varint`].

@@ -98,5 +98,5 @@ fn random() -> [u8; 16] {
 }
 
 fn nonce() -> String {
-    random().iter().chain(&random()).map(|byte| format!("{byte:02x}")).collect()
+    flott_schema::encoding::hex(&[random(), random()].concat())
 }

@@ -50,7 +50,7 @@ fn field<'a>(challenge: &'a str, name: &str) -> Option<&'a str> {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    Md5::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    flott_schema::encoding::hex(&Md5::digest(bytes))
 }
 
 #[cfg(test)]

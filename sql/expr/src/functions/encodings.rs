@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
+use flott_schema::encoding::write_hex;
 use md5::Md5;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
@@ -48,12 +49,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("URL_DECODE", "STRING -> STRING", |call| decode(call, |text, out| Ok(url_decode(text, out))))
         .costly(),
 ];
-
-pub(crate) fn write_hex(bytes: &[u8], out: &mut String) {
-    for byte in bytes {
-        out.extend([byte >> 4, byte & 15].map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])));
-    }
-}
 
 fn write_upper_hex(bytes: &[u8], out: &mut String) {
     let start = out.len();

@@ -1,8 +1,8 @@
 //! SHA-1, and Java's hash codes.
 
+use flott_schema::encoding::write_hex;
 use flott_types::Type;
 
-use super::encodings::write_hex;
 use super::{Function, function};
 use crate::kernel::{Call, Output};
 

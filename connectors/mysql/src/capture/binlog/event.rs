@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::io::Read;
 
+use flott_schema::encoding::hex;
+
 use super::bits::{big_endian, varlen};
 use super::gtid::{Gtid, GtidSet, Origin};
 use crate::client::Reader;
@@ -168,11 +170,6 @@ pub fn parse(event: &[u8]) -> Option<(Header, Event<'_>)> {
         _ => Event::Unknown,
     };
     Some((header, parsed))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| b"0123456789abcdef"[usize::from(digit)] as char).collect()
 }
 
 fn statement(code: u8, mut body: Reader<'_>) -> Option<Event<'_>> {

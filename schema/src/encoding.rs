@@ -1,0 +1,40 @@
+//! Writes hexadecimal digits and varints.
+
+/// Two lower-case digits for each byte.
+pub fn hex(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(2 * bytes.len());
+    write_hex(bytes, &mut text);
+    text
+}
+
+/// Appends what [`hex`] returns.
+#[inline]
+pub fn write_hex(bytes: &[u8], out: &mut String) {
+    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
+    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+}
+
+/// Appends a number in groups of seven bits, lowest first.
+#[inline]
+pub fn write_varint(mut number: u64, out: &mut Vec<u8>) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn varints_have_the_bytes_of_leb128() {
+        let written = [0, 127, 128, 300, u64::MAX].map(|number| {
+            let mut bytes = Vec::new();
+            write_varint(number, &mut bytes);
+            hex(&bytes)
+        });
+        assert_eq!(written, ["00", "7f", "8001", "ac02", "ffffffffffffffffff01"]);
+    }
+}
