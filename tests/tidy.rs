@@ -189,6 +189,24 @@ fn a_datastream_program_compiles_no_sql_and_the_executable_no_librdkafka() {
 }
 
 #[test]
+fn a_program_without_brokers_and_databases_needs_no_openssl() {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args("tree --offline --edges normal,build --prefix none -p flott".split(' '));
+    cargo.args(["--features", "commands,avro,protobuf,columnar"]);
+    let tree = crate::process::run(cargo.current_dir(root())).succeeded();
+    assert!(tree.contains("\nflott-net ") && !tree.contains("\nopenssl-sys "), "{tree}");
+}
+
+#[test]
+fn clients_use_the_network_layer() {
+    let mut files = source_files();
+    files.retain(|path, _| !["platform/net/", "tests", "benches/"].iter().any(|part| path.contains(part)));
+    let words =
+        ["Agent::config_builder", "TlsConfig::builder", "X509StoreBuilder", "TcpStream::connect_timeout"];
+    refuse("connections that are set up outside platform/net", places(&files, &words));
+}
+
+#[test]
 fn dependencies_between_crates_run_one_way() {
     let arrows: BTreeMap<&str, &[&str]> = ARROWS.iter().copied().collect();
     let metadata = metadata();

@@ -3,3 +3,4 @@
 mod avro;
 mod client;
 mod protobuf;
+mod tls;

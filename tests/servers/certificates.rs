@@ -12,8 +12,8 @@ use openssl::x509::{X509, X509Builder, X509Name, X509NameBuilder};
 
 /// A certificate and its key.
 pub struct Identity {
-    certificate: X509,
-    key: PKey<Private>,
+    pub certificate: X509,
+    pub key: PKey<Private>,
 }
 
 fn key() -> PKey<Private> {
@@ -60,6 +60,16 @@ impl Identity {
             .build(&builder.x509v3_context(Some(&self.certificate), None));
         builder.append_extension(names.unwrap()).unwrap();
         builder.sign(&self.key, MessageDigest::sha256()).unwrap();
+        Identity { certificate: builder.build(), key }
+    }
+
+    /// A certificate with only the extensions that `change` adds. Without an issuer, it is self-signed.
+    pub fn custom(of: &str, issuer: Option<&Identity>, change: impl FnOnce(&mut X509Builder)) -> Self {
+        let (key, own) = (key(), name(of));
+        let mut builder = begin(of, &key, 3);
+        builder.set_issuer_name(issuer.map_or(&*own, |issuer| issuer.certificate.subject_name())).unwrap();
+        change(&mut builder);
+        builder.sign(issuer.map_or(&key, |issuer| &issuer.key), MessageDigest::sha256()).unwrap();
         Identity { certificate: builder.build(), key }
     }
 

@@ -66,4 +66,14 @@ fn tls_checks_both_sides() {
     write(&format!("{known}, 'ssl.ca-file' = '{ca}'"), "b", Ok(()));
     write(&format!("{known}, 'ssl.verify' = 'false'"), "c", Ok(()));
     assert_eq!(redis.show("MGET a b c"), r#"[null,"1","1"]"#);
+    // Only OpenSSL accepts the first certificate, and only rustls the authority of the second.
+    let (self_signed, flawed) = (Identity::authority("localhost"), Identity::custom("Flawed", None, |_| {}));
+    for (own, trusted, host) in [
+        (&self_signed, &self_signed, "localhost"),
+        (&flawed.sign("redis", "127.0.0.1"), &flawed, "127.0.0.1"),
+    ] {
+        let (own, ca) = (file(host, own.whole()), file("trusted", trusted.certificate()));
+        redis.run(&format!("CONFIG SET tls-cert-file {own} tls-key-file {own}"));
+        write(&format!("{known}, 'ssl.ca-file' = '{ca}'").replace("127.0.0.1", host), "d", Ok(()));
+    }
 }

@@ -101,3 +101,23 @@ fn connect(server: &Server, address: &Address) -> Result<Socket> {
         }
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_late_answer_is_not_taken_for_the_next() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = tcp::connect(listener.local_addr().unwrap(), Duration::from_millis(200)).unwrap();
+        let mut connection =
+            Connection { socket: Socket::Plain(stream), parser: Parser::new(), has_failed: false };
+        assert!(exchange(&mut connection, &cmd("WAIT")).unwrap_err().is_timeout());
+        let (mut server, _) = listener.accept().unwrap();
+        server.write_all(b":1\r\n").unwrap();
+        assert!(exchange(&mut connection, &cmd("INCR")).is_err());
+    }
+}
