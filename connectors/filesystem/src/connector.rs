@@ -16,7 +16,7 @@ use crate::partitions::Partitions;
 use crate::pattern::{self, Glob};
 use crate::source;
 use crate::target::Target;
-use flott_connector_base::options::{Node, Options, check_metadata};
+use flott_connector_base::options::{Node, OptionSpec, Options, check_metadata};
 use flott_formats::avro::Avro;
 use flott_formats::{Declared, Format, columnar};
 
@@ -33,6 +33,29 @@ const FORMATS: [&str; 10] = [
     "canal-json",
     "maxwell-json",
     "ogg-json",
+];
+
+const OPTIONS: &[OptionSpec] = &[
+    OptionSpec::new("path", "A file or folder: a local path, or `file://`, `hdfs://` or `s3://`. Required."),
+    OptionSpec::new("format", "The [format](sql-formats.md) of the files. Required."),
+    OptionSpec::new("partition.default-name", "Stands for NULL in the name of a partition's folder.")
+        .default(crate::partitions::DEFAULT_NAME),
+    OptionSpec::new("compression", "Of text files: `none`, `gzip` or `zstd`. Flott's own."),
+    OptionSpec::new("encoding", "Of text files that are read, such as `windows-1252`. Flott's own."),
+    OptionSpec::new("source.monitor-interval", "The scan does not end, and looks for new files this often."),
+    OptionSpec::new(
+        "source.path.glob",
+        "Only files that match this pattern below `path` are read, as in `**/*.csv`. Flott's own.",
+    ),
+    OptionSpec::new(
+        "source.report-statistics",
+        "With `NONE`, the planner does not estimate the table from its files.",
+    )
+    .default("ALL"),
+    OptionSpec::new("scan.dead-letter.path", "A file that gets the bad lines of text files. Flott's own."),
+    OptionSpec::new("scan.parallelism", "Tasks that read. Refused for files of changes."),
+    OptionSpec::new("parquet.utc-timezone", "Only `true`."),
+    OptionSpec::new("parquet.write.int64.timestamp", "Only `true`."),
 ];
 
 /// The connector `filesystem`.
@@ -69,6 +92,10 @@ impl Reading {
 impl TableConnector for Filesystem {
     fn name(&self) -> &'static str {
         "filesystem"
+    }
+
+    fn options(&self) -> Vec<&'static [OptionSpec]> {
+        vec![OPTIONS, crate::warehouse::WRITE_OPTIONS]
     }
 
     fn wants_not_null(&self) -> bool {
@@ -114,7 +141,7 @@ impl TableConnector for Filesystem {
 /// A table has the options of both directions, whichever is used.
 fn parse(table: &TableInfo) -> Result<(Reading, Option<Writing>)> {
     check_metadata(table, &source::METADATA)?;
-    let options = Options::of(table);
+    let options = Options::dependent(table, Filesystem.options());
     let partitions = Partitions::new(table, &options)?;
     let format = Declared::new(table, &options, "format", &FORMATS, &partitions.stored)?;
     let (kind, encoding) = match format.name {

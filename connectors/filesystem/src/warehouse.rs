@@ -18,14 +18,17 @@ pub const HIVE_NULL: &str = "__HIVE_DEFAULT_PARTITION__";
 
 /// What [`Table::write`] reads from its options.
 pub const WRITE_OPTIONS: &[OptionSpec] = &[
-    OptionSpec::new("sink.parallelism", "Tasks that write."),
+    OptionSpec::new("sink.parallelism", "Tasks that write. Files of changes take only 1."),
     OptionSpec::new("sink.rolling-policy.file-size", "A file ends at this size.").default("128 mb"),
     OptionSpec::new("sink.rolling-policy.rollover-interval", "A file ends at this age.").default("30 min"),
     OptionSpec::new("sink.rolling-policy.inactivity-interval", "A file ends after this time without rows.")
         .default("30 min"),
     OptionSpec::ignored("sink.rolling-policy.check-interval"),
     OptionSpec::ignored("sink.shuffle-by-partition.enable"),
-    OptionSpec::new("sink.partition-commit.policy.kind", "`metastore`, or `metastore,success-file`."),
+    OptionSpec::new(
+        "sink.partition-commit.policy.kind",
+        "`success-file`. For Hive: `metastore`, or `metastore,success-file`.",
+    ),
     OptionSpec::new("sink.partition-commit.trigger", "`process-time` or `partition-time`.")
         .default("process-time"),
     OptionSpec::new("sink.partition-commit.delay", "Time from a partition's time to its commit.")
@@ -41,11 +44,18 @@ pub const WRITE_OPTIONS: &[OptionSpec] = &[
     OptionSpec::new("partition.time-extractor.timestamp-formatter", "Its form, as in `yyyyMMdd`."),
     OptionSpec::new("auto-compaction", "Whether small files are merged before they appear.").default("false"),
     OptionSpec::new("compaction.file-size", "The size of merged files. By default that of rolled files."),
-    OptionSpec::new("compaction.parallelism", "Merges at once.").default("4"),
+    OptionSpec::new(
+        "compaction.parallelism",
+        "Merges at once, at most 16. They run on threads of the task that commits.",
+    )
+    .default("4"),
     OptionSpec::new("compaction.small-files.avg-size", "A job that ends merges files that average less.")
         .default("16 mb"),
-    OptionSpec::new("compaction.max-delay", "How long small files wait for those of later checkpoints.")
-        .default("0 s"),
+    OptionSpec::new(
+        "compaction.max-delay",
+        "How long small files wait for those of later checkpoints. Flott's own.",
+    )
+    .default("0 s"),
     OptionSpec::new("parquet.compression", "The codec of Parquet files.").default("snappy"),
     OptionSpec::new("parquet.block.size", "The size of a row group.").default("64 mb"),
 ];

@@ -15,7 +15,7 @@ const TOPIC: &[OptionSpec] = &[
         "Where `group-offsets` starts if the group has no offset: `earliest` or `latest`. With `none`, the \
          default, the job fails.",
     ),
-    OptionSpec::new("properties.*", "Other [properties of the client](kafka.md)."),
+    OptionSpec::new("properties.*", "Other [properties of the client](kafka.md#client-settings)."),
     OptionSpec::new("value.format", "The [format](sql-formats.md) of values."),
     OptionSpec::new("value.fields-include", "`EXCEPT_KEY` leaves the key's columns out of the value.")
         .default("ALL"),
