@@ -64,7 +64,7 @@ pub trait Opened: 'static {
     }
 
     /// A reader of one column of a block. Its strings and bytes are views.
-    fn column(&self, _block: usize, _column: usize) -> Option<Box<dyn ColumnReader>> {
+    fn column(&self, _block: usize, _column: usize, _batch_rows: usize) -> Option<Box<dyn ColumnReader>> {
         None
     }
 }

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, BinaryArray, NullArray};
-use arrow_buffer::{MutableBuffer, NullBuffer};
+use arrow_array::{ArrayRef, BinaryArray, NullArray, PrimitiveArray, downcast_primitive};
+use arrow_buffer::{Buffer, MutableBuffer, NullBuffer};
 use arrow_schema::DataType;
 use parquet::basic::{ColumnOrder, Encoding, Type as PhysicalType};
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 
-use super::flat::{big_endian, primitive};
 use super::footer::{dictionary_len, first_rows, page_statistics};
 use crate::open::Pieces;
 use crate::query::Bounds;
@@ -18,6 +17,23 @@ const INDEX_BYTES_MAX: u64 = 4 << 20;
 const PAGE_HEAD_BYTES: u64 = 64;
 
 type Pair<'a> = Option<(&'a [u8], &'a [u8])>;
+
+/// An array of a type whose values have a fixed width.
+fn primitive(ty: &DataType, values: Buffer, nulls: Option<NullBuffer>) -> Option<ArrayRef> {
+    macro_rules! array {
+        ($type:ty) => {
+            Some(Arc::new(
+                PrimitiveArray::<$type>::try_new(values.into(), nulls).ok()?.with_data_type(ty.clone()),
+            ))
+        };
+    }
+    downcast_primitive!(ty => (array), _ => None)
+}
+
+/// A number of 1 to 16 bytes in two's complement.
+fn big_endian(bytes: &[u8]) -> i128 {
+    bytes[1..].iter().fold(i128::from(bytes[0] as i8), |value, byte| value << 8 | i128::from(*byte))
+}
 
 /// A column that is not nested.
 pub struct Leaf<'a> {

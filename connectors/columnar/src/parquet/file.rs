@@ -1,7 +1,7 @@
 //! An open Parquet file.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{TimestampMicrosecondType, TimestampNanosecondType};
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
 use parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReaderBuilder,
+    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 use parquet::basic::Type as PhysicalType;
 use parquet::errors::ParquetError;
@@ -22,8 +22,9 @@ use flott_connectors::files::{InputFile, without_panic};
 use flott_schema::{Error, Result};
 
 use super::bounds::Leaf;
+use super::column::LazyColumn;
 use super::footer::{look_over, page_bytes};
-use super::{Parquet, flat, hive, unreadable};
+use super::{Parquet, hive, unreadable};
 use crate::filter::value_at;
 use crate::nested::with_leaves;
 use crate::open::{Batches, Block, ColumnReader, Extremes, Opened, Pieces, ReadOn, beyond_nanos, not_a};
@@ -47,6 +48,8 @@ pub struct ParquetFile {
     zone: Arc<str>,
     /// The columns with INT96 times in nanoseconds, and the metadata that reads them in microseconds.
     in_micros: Option<(ProjectionMask, ArrowReaderMetadata)>,
+    /// The metadata for queries, which read strings and bytes as views.
+    as_views: OnceLock<Option<ArrowReaderMetadata>>,
 }
 
 /// A file's pages and footer, both checked, for a reader that chooses columns and row groups itself.
@@ -84,6 +87,7 @@ impl ParquetFile {
             mask: ProjectionMask::all(),
             zone,
             in_micros: None,
+            as_views: OnceLock::new(),
         })
     }
 
@@ -164,6 +168,20 @@ fn with_columns(
     let fields: Fields = plain.schema().fields().iter().enumerate().map(field).collect();
     let schema = Schema::new_with_metadata(fields, plain.schema().metadata().clone());
     ArrowReaderMetadata::try_new(metadata, ArrowReaderOptions::new().with_schema(Arc::new(schema)))
+}
+
+fn as_views(metadata: &ArrowReaderMetadata) -> Option<ArrowReaderMetadata> {
+    let field = |field: &FieldRef| match field.data_type() {
+        DataType::Utf8 => Field::clone(field).with_data_type(DataType::Utf8View),
+        DataType::Binary => Field::clone(field).with_data_type(DataType::BinaryView),
+        _ => Field::clone(field),
+    };
+    let schema = Schema::new(metadata.schema().fields().iter().map(field).collect::<Fields>());
+    ArrowReaderMetadata::try_new(
+        metadata.metadata().clone(),
+        ArrowReaderOptions::new().with_schema(schema.into()),
+    )
+    .ok()
 }
 
 /// Whether a column has the same times in both units. The library's nanoseconds wrap around silently.
@@ -275,21 +293,22 @@ impl Opened for ParquetFile {
         self.leaf(column)?.distinct(&self.pages.pieces, block)
     }
 
-    fn column(&self, block: usize, column: usize) -> Option<Box<dyn ColumnReader>> {
-        let (leaf, group) = (self.leaf(column)?, self.row_groups().get(block)?);
-        flat::open(&self.pages, group.columns().get(leaf.at)?, group.num_rows().try_into().ok()?, leaf.ty)
+    fn column(&self, block: usize, column: usize, batch_rows: usize) -> Option<Box<dyn ColumnReader>> {
+        let (leaf, schema) = (self.leaf(column)?.at, self.metadata.parquet_schema());
+        // `batches` checks the range of these times.
+        if schema.column(leaf).physical_type() == PhysicalType::INT96 {
+            return None;
+        }
+        let metadata = self.as_views.get_or_init(|| as_views(&self.metadata)).clone()?;
+        let (pages, mask) = (self.pages.clone(), ProjectionMask::leaves(schema, [leaf]));
+        Some(Box::new(LazyColumn::new(move |skip| {
+            pages.reader(&metadata, &mask, block, skip, batch_rows).ok()
+        })))
     }
 
     fn batches(&mut self, block: usize, skip: u64, batch_rows: usize) -> Result<Batches> {
         let open = |mask: &ProjectionMask, metadata: &ArrowReaderMetadata| -> Result<Batches> {
-            let reader =
-                ParquetRecordBatchReaderBuilder::new_with_metadata(self.pages.clone(), metadata.clone())
-                    .with_row_groups(vec![block])
-                    .with_projection(mask.clone())
-                    .with_batch_size(batch_rows)
-                    .with_offset(usize::try_from(skip).unwrap_or(usize::MAX))
-                    .build()
-                    .map_err(|error| unreadable(&error))?;
+            let reader = self.pages.reader(metadata, mask, block, skip, batch_rows)?;
             Ok(Box::new(reader.map(|batch| {
                 batch.map_err(|error| match error {
                     arrow_schema::ArrowError::ParquetError(text) => unreadable(&ParquetError::General(text)),
@@ -339,6 +358,26 @@ fn only(fields: &Fields, leaves: &[usize], next: &mut usize) -> Fields {
 pub struct Pages {
     pieces: Pieces,
     page_bytes_max: u64,
+}
+
+impl Pages {
+    /// Reads the rows of a row group after the first `skip`.
+    fn reader(
+        &self,
+        metadata: &ArrowReaderMetadata,
+        mask: &ProjectionMask,
+        block: usize,
+        skip: u64,
+        batch_rows: usize,
+    ) -> Result<ParquetRecordBatchReader> {
+        ParquetRecordBatchReaderBuilder::new_with_metadata(self.clone(), metadata.clone())
+            .with_row_groups(vec![block])
+            .with_projection(mask.clone())
+            .with_batch_size(batch_rows)
+            .with_offset(usize::try_from(skip).unwrap_or(usize::MAX))
+            .build()
+            .map_err(|error| unreadable(&error))
+    }
 }
 
 impl Length for Pages {

@@ -1,14 +1,14 @@
 //! Parquet: reading and writing.
 //!
 //! Modules: the footer and its validation (`footer`), row groups (`file`), their statistics (`bounds`),
-//! columns for queries (`flat`), and the sink encoder (`encoder`).
+//! columns for queries (`column`), and the sink encoder (`encoder`).
 //! Used by this crate's decoder, and by job authors through [`ParquetFiles`] and [`ParquetEncoder`]. Must
 //! never trust a length read from a file.
 
 mod bounds;
+mod column;
 mod encoder;
 mod file;
-mod flat;
 mod footer;
 mod hive;
 mod schema;

@@ -1,5 +1,5 @@
 //! Reads the rows of a block that may pass a sieve. The columns of its tests come first, and the others are decoded only
-//! for the rows that remain.
+//! where rows remain.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -27,9 +27,9 @@ pub struct BlockRows {
     rows: u64,
     /// The rows to read.
     ranges: VecDeque<Range<u64>>,
-    /// The positions in the file, ascending, each with its reader unless it is left to the library.
+    /// The positions in the file, ascending, each with its reader unless it is read eagerly.
     columns: Vec<(usize, Option<Box<dyn ColumnReader>>)>,
-    library: Option<Library>,
+    eager: Option<EagerColumns>,
     batch_rows: usize,
     step_rows_max: usize,
     step_rows: usize,
@@ -37,8 +37,8 @@ pub struct BlockRows {
     resting: Vec<u32>,
 }
 
-/// The columns without a reader of their own.
-struct Library {
+/// The columns without a reader of their own, which are decoded before any test.
+struct EagerColumns {
     batches: Batches,
     held: Option<RecordBatch>,
     /// The first row that is held, or else the next.
@@ -58,8 +58,8 @@ impl BlockRows {
             block,
             rows: rows.end,
             ranges: sieve.pages(file, block, rows).into(),
-            columns: columns.iter().map(|at| (*at, file.column(block, *at))).collect(),
-            library: None,
+            columns: columns.iter().map(|at| (*at, file.column(block, *at, batch_rows))).collect(),
+            eager: None,
             batch_rows,
             step_rows_max,
             step_rows: batch_rows,
@@ -77,15 +77,15 @@ impl BlockRows {
         let Some(range) = self.ranges.front().cloned() else { return Ok(None) };
         let mut len = (range.end - range.start).min(self.step_rows as u64) as usize;
         let mut arrays: Vec<Option<ArrayRef>> = vec![None; self.columns.len()];
-        if let Some(batch) = self.library_rows(file, range.start, len)? {
+        if let Some(batch) = self.eager_rows(file, range.start, len)? {
             len = batch.num_rows();
             let theirs = arrays.iter_mut().zip(&self.columns).filter(|(_, column)| column.1.is_none());
             theirs.zip(batch.columns()).for_each(|((array, _), values)| *array = Some(values.clone()));
         }
         let Ok(Some(kept)) = without_panic(|| Ok(self.sift(sieve, range.start, len, &mut arrays))) else {
-            // The library knows all encodings, and says what is damaged.
+            // The eager reader says what is damaged.
             self.columns.iter_mut().for_each(|column| column.1 = None);
-            self.library = None;
+            self.eager = None;
             return Ok(None);
         };
         self.ranges[0].start += len as u64;
@@ -102,19 +102,14 @@ impl BlockRows {
         Ok(Some(RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options)?))
     }
 
-    /// Up to `len` rows from `start` of the library's columns, if it has any.
-    fn library_rows(
-        &mut self,
-        file: &mut impl Opened,
-        start: u64,
-        len: usize,
-    ) -> Result<Option<RecordBatch>> {
+    /// Up to `len` rows from `start` of the eager columns, if there are any.
+    fn eager_rows(&mut self, file: &mut impl Opened, start: u64, len: usize) -> Result<Option<RecordBatch>> {
         let theirs: Vec<usize> = self.columns.iter().filter(|one| one.1.is_none()).map(|one| one.0).collect();
         if theirs.is_empty() {
             return Ok(None);
         }
-        let library = match &mut self.library {
-            Some(library) => library,
+        let eager = match &mut self.eager {
+            Some(eager) => eager,
             None => {
                 let binding = Binding::of_names(theirs.iter().map(|at| (String::new(), *at)).collect());
                 if file.choose(&binding, &[]).fields().len() != theirs.len() {
@@ -123,21 +118,21 @@ impl BlockRows {
                     ));
                 }
                 let batches = file.batches(self.block, start, self.batch_rows)?;
-                self.library.insert(Library { batches, held: None, row: start })
+                self.eager.insert(EagerColumns { batches, held: None, row: start })
             }
         };
         loop {
-            if let Some(held) = library.held.take() {
-                let end = library.row + held.num_rows() as u64;
+            if let Some(held) = eager.held.take() {
+                let end = eager.row + held.num_rows() as u64;
                 if start < end {
-                    let rows = held.slice((start - library.row) as usize, len.min((end - start) as usize));
-                    library.held = Some(held);
+                    let rows = held.slice((start - eager.row) as usize, len.min((end - start) as usize));
+                    eager.held = Some(held);
                     return Ok(Some(rows));
                 }
-                library.row = end;
+                eager.row = end;
             }
-            let batch = library.batches.next().transpose()?.filter(|batch| batch.num_rows() > 0);
-            library.held = Some(batch.ok_or_else(|| too_few(library.row, self.rows))?);
+            let batch = eager.batches.next().transpose()?.filter(|batch| batch.num_rows() > 0);
+            eager.held = Some(batch.ok_or_else(|| too_few(eager.row, self.rows))?);
         }
     }
 
