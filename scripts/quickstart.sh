@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Sets up what is missing, builds, and runs three jobs in an embedded cluster: a word count of real text, a
-# windowed job on a stream of auction bids, and SQL on a CSV file.
+# Sets up what is missing, builds, and runs four jobs in an embedded cluster: a word count of real text, a
+# windowed job on a stream of auction bids, streaming SQL, and batch SQL on a CSV file.
 #
 # usage: scripts/quickstart.sh [PATH]     a file or folder of text; without one, this project's own documents
 case "${1:-}" in
@@ -16,22 +16,29 @@ input=${1:-$FLOTT_ROOT/docs}
 # Relative to the caller's directory, not the project.
 input=$(cd "$(dirname "$input")" && pwd)/$(basename "$input")
 
-say "1 of 4: building (the first time about 12 minutes on two cores; kept in $CARGO_TARGET_DIR)"
-build_for_trying
-
 cd "$FLOTT_ROOT"
 # The jobs run here, also for someone who has a cluster.
 unset FLOTT_COORDINATOR
 built=$CARGO_TARGET_DIR/debug
 run() { printf '$ %s\n' "$*" >&2; "$@"; }
 
-say "2 of 4: the most frequent words in $input"
-run "$built/flott" run "$built/examples/word_count" --input "$input" --top 20
+# The word count needs no SQL and no connector, so it comes first.
+say "building the engine (minutes the first time; kept in $CARGO_TARGET_DIR)"
+build_for_trying --example word_count
 
-say "3 of 4: the auctions with the most bids, by windows of event time"
+say "1 of 4: the most frequent words in $input"
+run "$built/examples/word_count" --input "$input" --top 20
+
+say "building SQL and the connectors"
+build_for_trying
+
+say "2 of 4: the auctions with the most bids, by windows of event time"
 run "$built/flott" run "$built/examples/nexmark_windows"
 
-say "4 of 4: the best-selling products in examples/data/orders.csv, with SQL"
+say "3 of 4: a streaming job in SQL"
+run "$built/flott" sql --output table -f examples/live_sales.sql
+
+say "4 of 4: the best-selling products in examples/data/orders.csv, with batch SQL"
 run "$built/flott" sql --output table -f examples/best_sellers.sql
 
 say "done; README.md says what to do next. To use the flott command: export PATH=$built:\$PATH"

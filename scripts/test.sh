@@ -193,7 +193,7 @@ step_web() {
 }
 step_browser() { ! install_dashboard || browser_tests; }
 step_secure() { cargo test "${PACKAGES[@]}" --features flott-tests/secure-stores --test system -- hbase::security; }
-step_peers() { ! has_cargo clippy || cargo clippy --locked --quiet -p flott-benches --features peers --bench peers -- --deny warnings; }
+step_peers() { ! has_cargo clippy || cargo clippy --locked --quiet -p flott-benches --features peers,libraries --bench peers --bench libraries -- --deny warnings; }
 step_kubernetes() {
   install_for_tests containerd runc containernetworking-plugins iproute2 dnsmasq-base
   cargo build "${PACKAGES[@]}" --bins "${EXAMPLES[@]}"

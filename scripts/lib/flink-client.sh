@@ -10,6 +10,8 @@
 # FLOTT_CACHE   where the jars are kept; default ~/.cache/flott
 
 set -euo pipefail
+# shellcheck source=jvm.sh
+. "$(dirname "${BASH_SOURCE[0]}")/jvm.sh"
 
 VERSION=2.3.0
 SHA256=570bf8831d3c1336311e924e97119e52d8842e5485a4a7709ff9a92db709b006
@@ -51,7 +53,7 @@ run() {
   trap "rm -rf '$folder'" EXIT
   # Two tries, a second apart: enough for a running server.
   printf 'rest.retry.max-attempts: 2\nrest.retry.delay: 1 s\nclient.timeout: 30 s\n' >"$folder/config.yaml"
-  FLINK_CONF_DIR=$folder java -XX:TieredStopAtLevel=1 -cp "$CLIENT/*" org.apache.flink.client.cli.CliFrontend "$@"
+  FLINK_CONF_DIR=$folder java "${QUICK_JVM[@]}" -cp "$CLIENT/*" org.apache.flink.client.cli.CliFrontend "$@"
 }
 
 dashboard() {

@@ -22,14 +22,16 @@
 # FLOTT_CACHE      where Hadoop is kept; default ~/.cache/flott
 
 set -euo pipefail
+# shellcheck source=jvm.sh
+. "$(dirname "${BASH_SOURCE[0]}")/jvm.sh"
 
 VERSION=3.4.3
 CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 JARS=$CACHE/hadoop-$VERSION
 FIRST_PORT=${HADOOP_PORT:-8020}
 read -ra PORTS <<<"${HADOOP_PORTS:-$(seq -s ' ' "$FIRST_PORT" $((FIRST_PORT + 14)))}"
-# Tuned for startup time, not throughput. The web UI and RPC need JDK internals.
-JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xss512k -Xmx256m -Djava.net.preferIPv4Stack=true -Djava.awt.headless=true
+# The web UI and RPC need JDK internals.
+JAVA=(java "${QUICK_JVM[@]}" -Xss512k -Xmx256m -Djava.net.preferIPv4Stack=true -Djava.awt.headless=true
   --add-opens=java.base/java.lang=ALL-UNNAMED)
 declare -A CLASSES=(
   [namenode]=hdfs.server.namenode.NameNode [datanode]=hdfs.server.datanode.DataNode

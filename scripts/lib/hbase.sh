@@ -31,7 +31,7 @@ JARS=$SERVERS/hbase-$VERSION
 CLIENT=hbase-client-$VERSION-$(cksum <"$LIB/hbase/Client.java" | cut -d' ' -f1)
 # Its log has all that it has acknowledged. In an orderly end ZooKeeper may go first, and the others then wait for it.
 STOP_SIGNAL=KILL
-read -ra JAVA <<<"${HBASE_JAVA:--XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xss512k -Xms256m -Xmx640m -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote}"
+read -ra JAVA <<<"${HBASE_JAVA:-${QUICK_JVM[*]} -Xss512k -Xms256m -Xmx640m}"
 JAVA+=(-Djava.net.preferIPv4Stack=true -Dorg.apache.hbase.thirdparty.io.netty.tryReflectionSetAccessible=true
   -Dzookeeper.sasl.client=false -Dzookeeper.forceSync=no)
 for package in java.lang java.lang.reflect java.nio java.util java.util.concurrent jdk.internal.misc jdk.internal.ref sun.nio.ch; do

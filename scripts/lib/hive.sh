@@ -26,7 +26,7 @@ VERSION=3.1.3 HADOOP=3.4.3
 SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/hive" && pwd)
 JARS=$SERVERS/hive-$VERSION FORMATS=$SERVERS/hive-exec-$VERSION
 CLASSES=hive-classes-$(cat "$SOURCES"/*.java | cksum | cut -d' ' -f1)
-read -ra JAVA <<<"java -Djava.net.preferIPv4Stack=true ${HIVE_JAVA:--XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xss512k -Xmx384m}"
+read -ra JAVA <<<"java -Djava.net.preferIPv4Stack=true ${HIVE_JAVA:-${QUICK_JVM[*]} -Xss512k -Xmx384m}"
 
 # without GROUP:ARTIFACT...
 without() {

@@ -48,7 +48,7 @@ fetch() {
 
 launch_in() {
   mkdir -p "$1/data"
-  launch "$1" java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xmx512m -Djava.net.preferIPv4Stack=true -Duser.timezone=UTC \
+  launch "$1" java "${QUICK_JVM[@]}" -Xmx512m -Djava.net.preferIPv4Stack=true -Duser.timezone=UTC \
     -Dfile.encoding=UTF-8 -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp "$SERVERS/$CLASSES:$JARS/*" Rest "$1/data" "$PORT"
 }
 

@@ -19,14 +19,15 @@
 # FLOTT_CACHE            where Kafka is kept; default ~/.cache/flott
 
 set -euo pipefail
+# shellcheck source=jvm.sh
+. "$(dirname "${BASH_SOURCE[0]}")/jvm.sh"
 
 VERSION=${KAFKA_VERSION:-4.4.0}
 CACHE=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}
 JARS=$CACHE/kafka-$VERSION
 PORT=${KAFKA_PORT:-9092}
 CONTROLLER_PORT=${KAFKA_CONTROLLER_PORT:-$((PORT + 1))}
-# Tuned for startup time, not throughput.
-JAVA=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xss512k -Xmx256m -Djava.net.preferIPv4Stack=true)
+JAVA=(java "${QUICK_JVM[@]}" -Xss512k -Xmx256m -Djava.net.preferIPv4Stack=true)
 
 # Allows for a loaded machine.
 START_SECONDS=180

@@ -23,7 +23,7 @@
 PRODUCT=${SEARCH_SERVER:-opensearch}
 PORT=${SEARCH_PORT:-9200}
 OPTIONS=${SEARCH_OPTIONS:-}
-read -ra JAVA <<<"${SEARCH_JAVA:--XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xss512k -Xms384m -Xmx384m}"
+read -ra JAVA <<<"${SEARCH_JAVA:-${QUICK_JVM[*]} -Xss512k -Xms384m -Xmx384m}"
 case $PRODUCT in
   opensearch) VERSION=${SEARCH_VERSION:-2.19.6} MAIN=OpenSearch PROPERTY=opensearch LOG4J=2.25.4 REINDEX=index.reindex ;;
   elasticsearch) VERSION=${SEARCH_VERSION:-7.17.29} MAIN=Elasticsearch PROPERTY=es LOG4J=2.17.1 REINDEX=reindex ;;

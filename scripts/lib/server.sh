@@ -9,6 +9,8 @@
 # It may set KILL_SIGNAL and STOP_SIGNAL, and ends with `main "$@"`.
 
 set -euo pipefail
+# shellcheck source=jvm.sh
+. "$(dirname "${BASH_SOURCE[0]}")/jvm.sh"
 
 SERVERS=${FLOTT_CACHE:-${HOME:-/tmp}/.cache/flott}/servers
 NAME=$(basename "$0" .sh)
