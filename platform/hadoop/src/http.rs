@@ -13,10 +13,8 @@ use ureq::{Agent, Body, BodyReader, SendBody};
 
 use crate::credentials::Token;
 use crate::kerberos::Login;
-use crate::site::Site;
+use crate::site::{Site, TRUSTSTORE};
 
-/// Names a PEM file; the default is the host's authorities.
-const TRUSTSTORE: &str = "ssl.client.truststore.location";
 /// Maximum response size.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 

@@ -187,7 +187,7 @@ impl Site {
     /// The properties needed to reach the clusters' files.
     pub fn of_files(&self) -> Result<Vec<(String, String)>> {
         const KEYS: [&str; 10] = [
-            crate::trust::TRUSTSTORE,
+            super::TRUSTSTORE,
             "dfs.namenode.https-address",
             "fs.defaultFS",
             "dfs.http.policy",

@@ -15,6 +15,9 @@ use flott_schema::{Error, Result};
 
 pub use addresses::{FileSystem, Manager, OTHER_FILE_SYSTEMS};
 
+/// Names a PEM file; the default is the host's authorities.
+pub(crate) const TRUSTSTORE: &str = "ssl.client.truststore.location";
+
 /// Later files override earlier ones.
 const FILES: [&str; 3] = ["core-site.xml", "hdfs-site.xml", "yarn-site.xml"];
 
