@@ -261,7 +261,7 @@ impl Binder<'_> {
         let refuse = |what: &str| {
             Err(ErrorCode::InvalidArguments
                 .error(format!("{name} is a scalar function and takes no {what}"))
-                .about(&name))
+                .about(name))
         };
         if call.over.is_some()
             || call.filter.is_some()
