@@ -1,5 +1,7 @@
 //! The hash of values in bags and sketches. Stored states depend on it.
 
+use super::words::i64_at;
+
 const PRIMES: [u64; 5] = [
     0x9e37_79b1_85eb_ca87,
     0xc2b2_ae3d_27d4_eb4f,

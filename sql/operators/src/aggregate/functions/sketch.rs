@@ -11,7 +11,7 @@ use flott_types::Type;
 
 use super::hash::xxh64;
 use super::numbers::DistinctCount;
-use super::words::{i64_at, set_u32, u32_at};
+use super::words::{set_u32, u32_at};
 use crate::aggregate::Aggregate;
 use crate::aggregate::function::{Definition, Empty, Growth, Retraction};
 use crate::row::float_of;
