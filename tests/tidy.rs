@@ -1,6 +1,7 @@
 //! Project rules that the compiler does not check. See docs/ARCHITECTURE.md for the reasons.
 
 mod arrows;
+mod cycles;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -228,6 +229,14 @@ fn dependencies_between_crates_run_one_way() {
     }
     found.extend(arrows.keys().filter(|name| !crates.contains(*name)).map(|name| format!("{name} is gone")));
     refuse("arrows that run the wrong way", found);
+}
+
+#[test]
+fn no_import_cycle_has_more_than_three_files() {
+    let files = source_files();
+    let all = cycles::cycles(files.iter().map(|(path, text)| (path.as_str(), without_tests(text))));
+    let long = all.iter().filter(|cycle| cycle.len() > 3).map(|cycle| cycle.join(", "));
+    refuse("files that import each other; move what they share into a file below them", long.collect());
 }
 
 #[test]

@@ -4,10 +4,11 @@
 //! this process.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flott_schema::control::ToWorker;
 use flott_schema::ids::WorkerId;
+use flott_schema::sync::lock;
 use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
@@ -94,19 +95,14 @@ impl InMemoryLink {
     /// coordinator drops the worker.
     pub fn attach(&self, worker: WorkerId, capacity: usize) -> mpsc::Receiver<ToWorker> {
         let (sender, receiver) = mpsc::channel(capacity.max(1));
-        self.lock().insert(worker, sender);
+        lock(&self.queues).insert(worker, sender);
         receiver
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<WorkerId, mpsc::Sender<ToWorker>>> {
-        // The map is always consistent, even after a panic.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl WorkerLink for InMemoryLink {
     fn send(&mut self, worker: WorkerId, message: ToWorker) -> Result<(), LinkError> {
-        let queues = self.lock();
+        let queues = lock(&self.queues);
         let queue = queues.get(&worker).ok_or(LinkError::Unknown(worker))?;
         queue.try_send(message).map_err(|error| match error {
             TrySendError::Full(_) => LinkError::Full { worker, capacity: queue.max_capacity() },
@@ -115,10 +111,10 @@ impl WorkerLink for InMemoryLink {
     }
 
     fn forget(&mut self, worker: WorkerId) {
-        self.lock().remove(&worker);
+        lock(&self.queues).remove(&worker);
     }
 
     fn is_behind(&self, worker: WorkerId) -> bool {
-        self.lock().get(&worker).is_some_and(|queue| is_behind(queue.capacity(), queue.max_capacity()))
+        lock(&self.queues).get(&worker).is_some_and(|queue| is_behind(queue.capacity(), queue.max_capacity()))
     }
 }

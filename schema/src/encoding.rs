@@ -1,4 +1,4 @@
-//! Writes hexadecimal digits and varints.
+//! Hexadecimal digits and varints.
 
 /// Two lower-case digits for each byte.
 pub fn hex(bytes: &[u8]) -> String {
@@ -12,6 +12,20 @@ pub fn hex(bytes: &[u8]) -> String {
 pub fn write_hex(bytes: &[u8], out: &mut String) {
     let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
     out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+}
+
+/// Reads what [`write_varint`] wrote. `None` if the bytes end early, or after ten of them.
+#[inline]
+pub fn read_varint(mut next_byte: impl FnMut() -> Option<u8>) -> Option<u64> {
+    let mut number = 0;
+    for shift in (0..64).step_by(7) {
+        let byte = next_byte()?;
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
 }
 
 /// Appends a number in groups of seven bits, lowest first.

@@ -31,6 +31,8 @@ pub mod stable_hash;
 pub mod stats;
 #[doc(hidden)]
 pub mod stored_plans;
+#[doc(hidden)]
+pub mod sync;
 pub mod uids;
 pub mod variables;
 pub mod wire;

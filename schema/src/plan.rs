@@ -1,10 +1,8 @@
-//! The plan of a job as text and as the JSON that Flink's REST API returns.
-
-use std::fmt::Write as _;
+//! The plan of a job as the JSON that Flink's REST API returns.
 
 use serde::Serialize;
 
-use crate::graph::{JobGraph, Partitioning};
+use crate::graph::JobGraph;
 use crate::ids::JobId;
 
 /// Flink's `plan` object.
@@ -95,27 +93,4 @@ impl Plan {
 
 fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
-}
-
-/// The human-readable plan: one line per vertex, with its inputs.
-pub fn plan_text(graph: &JobGraph) -> String {
-    let mut text = format!("{} ({}, {} slots)\n", graph.name, graph.mode.word(), graph.slots_needed());
-    for vertex in &graph.vertices {
-        let _ = write!(text, "  {} (parallelism {}", vertex.name, vertex.parallelism);
-        if vertex.slot_sharing_group != "default" {
-            let _ = write!(text, ", slot sharing group {}", vertex.slot_sharing_group);
-        }
-        text.push_str(")\n");
-        for (_, edge) in graph.inputs(vertex.id) {
-            let source = graph.vertex(edge.source).map_or("?", |source| source.name.as_str());
-            let input = if edge.input > 0 { format!(", input {}", edge.input) } else { String::new() };
-            let _ =
-                writeln!(text, "    <- {source} [{}, {}{input}]", words(edge.partitioning), edge.exchange);
-        }
-    }
-    text
-}
-
-fn words(partitioning: Partitioning) -> String {
-    partitioning.word().to_lowercase()
 }

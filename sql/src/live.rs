@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flott_dataflow::columnar::{Kinds, RowKind};
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
-use crate::output::lock;
 use crate::printer::{border, pad, widen};
 use crate::settings::RESULT_MODE;
 

@@ -1,12 +1,13 @@
 //! Where the rows of a statement go.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arrow_array::Array;
 use flott_dataflow::batch::Batch;
 use flott_dataflow::columnar::{ChangeBatch, RowKind};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 use flott_types::text::write_value;
 use flott_types::{Column, ZoneId};
@@ -44,11 +45,6 @@ pub trait Output: Send {
 }
 
 pub type SharedOutput = Arc<Mutex<dyn Output>>;
-
-/// A panic fails its own statement, and `begin` starts afresh.
-pub fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 pub fn is_null(values: &dyn Array, row: usize) -> bool {
     values.is_null(row) || values.data_type().is_null()

@@ -12,9 +12,10 @@ use flott_dataflow::columnar::ChangeBatch;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
 use flott_schema::control::LAST_SNAPSHOT;
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 
-use crate::output::{Heading, SharedOutput, lock};
+use crate::output::{Heading, SharedOutput};
 
 /// How often the sink checks that it still has a client.
 const CHECK_INTERVAL_MS: i64 = 1000;

@@ -13,11 +13,12 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use flott::client::{Addresses, COORDINATOR_VARIABLE};
 use flott::internal::{Launch, ProcessRole, known};
 use flott_schema::config::options;
+use flott_schema::sync::lock;
 use flott_schema::{Context, Error, ErrorKind, Result, variables};
 use flott_syntax::{Action, MAX_SCRIPT_BYTES, decode, substitute};
 
 use crate::check::{Check, Script};
-use crate::output::{SharedOutput, lock};
+use crate::output::SharedOutput;
 use crate::printer::{Format, Printer, report};
 use crate::session::{Session, on_large_stack};
 use crate::{prompt, settings, shipment};

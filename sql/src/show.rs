@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, StringViewArray};
 use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::sync::lock;
 use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::{Ident, ObjectName, Spanned};
 use flott_syntax::{ColumnKind, Listing, NameFilter, ObjectKind, located};
@@ -14,7 +15,7 @@ use flott_types::{Column, Type};
 use crate::catalog::{
     Catalogs, Database, Definition, Entry, Properties, Resolver, Space, extras, refusal, with_clauses,
 };
-use crate::output::{Heading, SharedOutput, lock};
+use crate::output::{Heading, SharedOutput};
 use crate::secrets;
 use crate::settings::{Pairs, Resolved};
 

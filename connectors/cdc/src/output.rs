@@ -1,13 +1,14 @@
 //! The way from a capture's threads to its task.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flott_connector_base::feed::Feeder;
 use flott_connector_base::retry::Stop;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
+use flott_schema::sync::lock;
 
 use crate::Progress;
 
@@ -53,7 +54,7 @@ impl<P: Progress> Output<P> {
         mut keep_alive: impl FnMut(),
     ) -> Result<()> {
         // Held to the end, so that both copies see the steps in one order.
-        let mut sent = locked(&self.sent);
+        let mut sent = lock(&self.sent);
         step(&mut sent);
         let mut item = Item::Rows(batches, Box::new(step));
         while let Some(refused) = self.feeder.send_within(item, KEEP_ALIVE)? {
@@ -70,12 +71,12 @@ impl<P: Progress> Output<P> {
 
     /// The progress after all that was sent. A new connection goes on from here.
     pub fn progress(&self) -> P {
-        locked(&self.sent).clone()
+        lock(&self.sent).clone()
     }
 
     /// Looks at the progress in the last checkpoint that has completed during this attempt.
     pub fn completed<T>(&self, look: impl FnOnce(&P) -> T) -> Option<T> {
-        locked(&self.completed).as_ref().map(look)
+        lock(&self.completed).as_ref().map(look)
     }
 
     /// Whether a checkpoint has begun during this attempt.
@@ -87,8 +88,4 @@ impl<P: Progress> Output<P> {
     pub fn stop(&self) -> &Stop {
         self.feeder.stop()
     }
-}
-
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -13,8 +13,9 @@ use flott_dataflow::context::{OperatorContext, count};
 use flott_dataflow::notices;
 use flott_dataflow::source::{Assignment, Boundedness, ReadBatch, Source, SourceReader, SplitEnumerator};
 use flott_schema::Result;
+use flott_schema::sync::lock;
 
-use crate::output::{Item, Output, Tagged, locked};
+use crate::output::{Item, Output, Tagged};
 use crate::{Capture, Database, Startup, Table, decode_progress, encode_progress};
 
 /// Items that the threads may be ahead of the task.
@@ -175,7 +176,7 @@ impl<D: Database> SourceReader for Reader<D> {
 
     fn checkpoint_completed(&mut self, _checkpoint: u64, splits: &[Split]) -> Result<()> {
         if let (Some(running), [split]) = (&self.running, splits) {
-            *locked(&running.completed) = Some(decode_progress(split)?);
+            *lock(&running.completed) = Some(decode_progress(split)?);
         }
         Ok(())
     }

@@ -1,13 +1,14 @@
 //! What the file source and sink ask of the metastore while a job runs.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use flott_connector_base::retry::{Retry, Stop};
 use flott_connectors::files::Compression;
 use flott_filesystem::warehouse::{FileFormat, Partition, Values, Warehouse};
 use flott_metastore::names::{self, DEFAULT_PARTITION};
 use flott_metastore::{self as metastore, Client, Field, Parameters, Storage, Table};
+use flott_schema::sync::lock;
 use flott_schema::{Context, Error, Result};
 use flott_types::ZoneId;
 
@@ -96,13 +97,9 @@ impl Partitions {
         format!("Hive's table {}.{}", self.planned.database, self.planned.name)
     }
 
-    fn client(&self) -> MutexGuard<'_, Client> {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The table as it is now. It may have more columns than planned.
     fn current(&self) -> Result<(MutexGuard<'_, Client>, Table)> {
-        let (mut client, planned) = (self.client(), &self.planned);
+        let (mut client, planned) = (lock(&self.client), &self.planned);
         let table = client.table(&planned.database, &planned.name)?;
         let table = table.ok_or_else(|| Error::configuration("it no longer exists; create it again"))?;
         let begins_with = |now: &[Field], then: &[Field]| {
@@ -214,7 +211,7 @@ impl Warehouse for Partitions {
     fn has(&self, values: &Values) -> Result<bool> {
         let Table { database, name, .. } = &self.planned;
         Ok(values.is_empty()
-            || self.client().partition(database, name, &stored(values)).at(|| self.place())?.is_some())
+            || lock(&self.client).partition(database, name, &stored(values)).at(|| self.place())?.is_some())
     }
 
     fn format(&self, description: &str) -> Result<FileFormat> {

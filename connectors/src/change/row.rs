@@ -12,6 +12,7 @@ use super::members::{Members, find};
 use super::value::Value;
 use crate::alike::read_lists;
 use crate::bad_record::Undecodable;
+use crate::json::without_place;
 
 /// The text of a row.
 #[derive(Clone, Copy)]
@@ -49,13 +50,6 @@ impl<'a> Row<'a> {
     fn list<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
         visitor.visit_seq(self.cells()?)
     }
-}
-
-/// An error's message without its position, which is relative to the single value.
-fn without_place(error: &Error) -> String {
-    let place = format!(" at line {} column {}", error.line(), error.column());
-    let text = error.to_string();
-    text.strip_suffix(&place).unwrap_or(&text).to_string()
 }
 
 #[cold]

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flott_dataflow::snapshot::Background;
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::folders::{failed, sync_folder};
@@ -90,11 +91,6 @@ fn sync_all(files: Vec<(OutputFile, PathBuf)>) -> Result<()> {
     }
     // The directory entries must be durable too.
     folders.iter().try_for_each(|folder| sync_folder(folder))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The guarded data is always consistent, even after a panic.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -254,7 +254,8 @@ fn column(error: &serde_json::Error) -> String {
     format!("{line}column {}", error.column())
 }
 
-fn without_place(error: &serde_json::Error) -> String {
+/// An error's message without its line and column.
+pub(crate) fn without_place(error: &serde_json::Error) -> String {
     let (text, place) = (error.to_string(), format!(" at line {} column {}", error.line(), error.column()));
     text.strip_suffix(&place).unwrap_or(&text).to_string()
 }

@@ -23,7 +23,7 @@ pub use encoder::JsonEncoder;
 #[doc(hidden)]
 pub use flott_schema::json::{Parser, compact, whole_number};
 pub use message::JsonMessages;
-pub(crate) use message::{without_mark, write as write_json};
+pub(crate) use message::{without_mark, without_place, write as write_json};
 pub(crate) use numbers::Lenient;
 pub use parse::{ParseJson, Rejected};
 

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flott_schema::config::{Configuration, options};
 use flott_schema::error::{Error, ErrorKind, Result};
 use flott_schema::ids::JobId;
 use flott_schema::snapshot::SnapshotFile;
+use flott_schema::sync::lock;
 use flott_storage::{Entry, Storage};
 use serde_json::Value;
 
@@ -145,19 +146,14 @@ impl Shelf {
         self.0.options.refresh_interval
     }
 
-    fn lock(&self) -> MutexGuard<'_, ShelfIndex> {
-        // The index is always consistent, even after a panic.
-        self.0.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether a job is archived. Does not block.
     pub fn has(&self, job: JobId) -> bool {
-        self.lock().jobs.contains_key(&job)
+        lock(&self.0.known).jobs.contains_key(&job)
     }
 
     /// The matching jobs, most recently ended first. Does not block.
     pub fn listed(&self, is_wanted: impl Fn(JobId) -> bool) -> Vec<(JobId, Listed)> {
-        let known = self.lock();
+        let known = lock(&self.0.known);
         let wanted = known.jobs.iter().filter(|(job, _)| is_wanted(**job));
         let mut listed: Vec<_> = wanted.map(|(job, (_, listed))| (*job, listed.clone())).collect();
         listed.sort_by_key(|(_, listed)| std::cmp::Reverse(listed.ended_ms));
@@ -168,7 +164,7 @@ impl Shelf {
     pub fn missing(&self, mut ended: Vec<(u64, JobId)>, now_ms: u64) -> Vec<JobId> {
         ended.sort_unstable();
         ended.drain(..ended.len().saturating_sub(self.0.options.jobs_max));
-        let known = self.lock();
+        let known = lock(&self.0.known);
         let is_missing =
             |(ended_ms, job): &(u64, JobId)| !self.is_old(*ended_ms, now_ms) && !known.jobs.contains_key(job);
         ended.into_iter().filter(is_missing).map(|(_, job)| job).collect()
@@ -185,7 +181,7 @@ impl Shelf {
         let Some(folder) = self.0.folders.first() else { return Ok(()) };
         folder.create()?;
         folder.put_atomic(&job.to_string(), &format::write(parts))?;
-        self.lock().jobs.insert(job, (0, listed));
+        lock(&self.0.known).jobs.insert(job, (0, listed));
         Ok(())
     }
 
@@ -200,7 +196,7 @@ impl Shelf {
                 .filter_map(|entry| Some((entry.name.parse().ok()?, entry)))
                 .collect();
             {
-                let known = &mut *self.lock();
+                let known = &mut *lock(&self.0.known);
                 known.jobs.retain(|job, (of, _)| *of != number || files.contains_key(job));
                 known.others.retain(|(of, job), _| *of != number || files.contains_key(job));
                 known.surplus.retain(|(of, job)| *of != number || files.contains_key(job));
@@ -210,7 +206,7 @@ impl Shelf {
                     continue;
                 }
                 let looked = self.look(folder, file);
-                let mut known = self.lock();
+                let mut known = lock(&self.0.known);
                 match looked {
                     Ok(listed) => drop(known.jobs.insert(job, (number, listed))),
                     Err(error) if error.kind() == ErrorKind::Io => {
@@ -228,7 +224,7 @@ impl Shelf {
     }
 
     fn is_seen(&self, folder: usize, job: JobId, size: u64) -> bool {
-        let known = self.lock();
+        let known = lock(&self.0.known);
         let file = (folder, job);
         known.jobs.contains_key(&job)
             || known.others.get(&file) == Some(&size)
@@ -237,7 +233,7 @@ impl Shelf {
 
     /// Expires archives over the age or count limit, oldest first.
     fn sort_out(&self, now_ms: u64) {
-        let known = &mut *self.lock();
+        let known = &mut *lock(&self.0.known);
         let mut ended: Vec<(u64, JobId)> =
             known.jobs.iter().map(|(job, (_, listed))| (listed.ended_ms, *job)).collect();
         ended.sort_unstable();
@@ -280,7 +276,7 @@ impl Shelf {
     /// A job's archived responses, if any.
     pub fn answers(&self, job: JobId) -> Result<Option<Answers>> {
         let place = {
-            let mut known = self.lock();
+            let mut known = lock(&self.0.known);
             if let Some(at) = known.open.iter().position(|(open, ..)| *open == job) {
                 let found = known.open.remove(at).expect("it was there a moment ago");
                 known.open.push_back(found.clone());
@@ -292,7 +288,7 @@ impl Shelf {
         let bytes = folder.get(&job.to_string())?;
         let answers = format::read(&bytes).map_err(|error| error.at(format!("the archive of job {job}")))?;
         let answers = Arc::new(answers);
-        let mut known = self.lock();
+        let mut known = lock(&self.0.known);
         known.open.push_back((job, bytes.len(), answers.clone()));
         while known.open.len() > 1
             && (known.open.len() > OPEN_MAX
@@ -308,11 +304,11 @@ impl Shelf {
     pub fn tidy(&self, now_ms: u64) -> Result<usize> {
         let Some(folder) = self.0.folders.first().filter(|_| self.0.options.deletes) else { return Ok(0) };
         self.sort_out(now_ms);
-        let surplus = self.lock().surplus.clone();
+        let surplus = lock(&self.0.known).surplus.clone();
         let own = surplus.into_iter().filter(|(folder, _)| *folder == 0);
         let jobs: BTreeMap<String, JobId> = own.map(|(_, job)| (job.to_string(), job)).collect();
         let kept = folder.delete_all(&jobs.keys().map(String::as_str).collect::<Vec<_>>());
-        let mut known = self.lock();
+        let mut known = lock(&self.0.known);
         let mut deleted = 0;
         for (name, job) in &jobs {
             if kept.as_ref().is_none_or(|(kept, _)| !kept.contains(&name.as_str())) {

@@ -148,22 +148,6 @@ impl JobLedger {
         self.settle(actions);
     }
 
-    /// The decisions that lead from this ledger to `record`, for the deprecated `Ledger::look`.
-    pub(super) fn inferred(&self, record: &JobRecord) -> Vec<CheckpointEffect> {
-        use CheckpointEffect::*;
-        let all = record.checkpoints();
-        let changed = self.pending.iter().filter_map(|(&id, one)| match all.pending_one(id) {
-            Some(_) => (one.awaits_its_turn && !record.awaits_its_turn(id)).then_some(Started(id)),
-            None if all.is_retained(id) || all.find(id).is_some_and(|one| one.is_completed()) => {
-                Some(Completed(id))
-            }
-            None => Some(Aborted(id)),
-        });
-        let subsumed = self.retained.iter().copied().filter(|id| !all.is_retained(*id)).map(Subsumed);
-        let new = all.pending().map(|one| one.id).filter(|id| !self.pending.contains_key(id));
-        changed.chain(subsumed).chain(new.map(Accepted)).collect()
-    }
-
     fn release_claim(&mut self, actions: &mut Vec<Action>) {
         if self.retained.len() >= (self.settings.num_retained as usize).max(1)
             && let Some(folder) = self.claimed.take()

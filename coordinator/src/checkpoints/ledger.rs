@@ -1,11 +1,10 @@
 //! The ledger of all jobs.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use flott_schema::control::SnapshotReport;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
-use flott_schema::snapshot::{Alignment, SnapshotKind, TaskSnapshot};
+use flott_schema::snapshot::{Alignment, SnapshotKind};
 
 use super::action::{Action, Deletion, Now, Surveyed};
 use super::details::CheckpointDetails;
@@ -84,31 +83,12 @@ impl Ledger {
         ledger.look(record, now);
     }
 
-    /// For callers of `apply`, which returns no decisions: infers them from the job.
-    #[deprecated = "use `follow` and `job_changed`"]
-    pub fn look(&mut self, record: &JobRecord, now: Now) {
-        if let Some(ledger) = self.jobs.get_mut(&record.id()) {
-            for effect in ledger.inferred(record) {
-                ledger.follow(record, effect, now, &mut self.actions);
-            }
-        }
-        self.job_changed(record, now);
-    }
-
     /// Follows the machine's decisions. Call it after each event, with the state that the event left.
     pub fn follow(&mut self, state: &ClusterState, effects: &[(JobId, CheckpointEffect)], now: Now) {
         for (job, effect) in effects {
             if let (Some(ledger), Some(record)) = (self.jobs.get_mut(job), state.job(*job)) {
                 ledger.follow(record, *effect, now, &mut self.actions);
             }
-        }
-    }
-
-    /// A request has been applied, whatever its outcome.
-    #[deprecated = "use `follow`"]
-    pub fn answered(&mut self, job: JobId) {
-        if let Some(ledger) = self.jobs.get_mut(&job) {
-            ledger.trigger.asked = false;
         }
     }
 
@@ -123,14 +103,6 @@ impl Ledger {
     pub fn last_comes(&mut self, job: JobId, attempt: AttemptId, handed_in: u64) {
         if let Some(ledger) = self.jobs.get_mut(&job) {
             ledger.last_comes(attempt, handed_in);
-        }
-    }
-
-    /// A task's final part, for all future snapshots, is committed.
-    #[deprecated = "use `follow`"]
-    pub fn last(&mut self, job: JobId, attempt: AttemptId, part: &Arc<TaskSnapshot>, now: Now) {
-        if let Some(ledger) = self.jobs.get_mut(&job) {
-            ledger.last(attempt, part, now, &mut self.actions);
         }
     }
 

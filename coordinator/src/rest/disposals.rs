@@ -2,7 +2,9 @@
 //! not know them.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use flott_schema::sync::lock;
 
 use crate::machine::OperationId;
 
@@ -19,7 +21,7 @@ pub(super) struct Disposals(Arc<Mutex<VecDeque<(OperationId, Disposal)>>>);
 impl Disposals {
     /// Records a request; false if it is already known.
     pub(super) fn begin(&self, operation: OperationId) -> bool {
-        let mut known = self.lock();
+        let mut known = lock(&self.0);
         if known.iter().any(|(other, _)| *other == operation) {
             return false;
         }
@@ -31,19 +33,14 @@ impl Disposals {
     }
 
     pub(super) fn end(&self, operation: OperationId, result: Result<(), String>) {
-        if let Some((_, found)) = self.lock().iter_mut().find(|(other, _)| *other == operation) {
+        if let Some((_, found)) = lock(&self.0).iter_mut().find(|(other, _)| *other == operation) {
             *found = Some(result);
         }
     }
 
     /// The result of a request; `None` if the request is unknown.
     pub(super) fn result(&self, operation: OperationId) -> Option<Disposal> {
-        self.lock().iter().find(|(other, _)| *other == operation).map(|(_, result)| result.clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<(OperationId, Disposal)>> {
-        // The queue is always consistent, even if a lock holder panicked.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).iter().find(|(other, _)| *other == operation).map(|(_, result)| result.clone())
     }
 }
 

@@ -1,10 +1,11 @@
 //! Delivers orders to the workers registered at the control port.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flott_schema::control::{Order, ToWorker};
 use flott_schema::ids::WorkerId;
+use flott_schema::sync::lock;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 
@@ -79,7 +80,7 @@ impl RpcLink {
         capacity: usize,
         returning: bool,
     ) -> Option<Attached> {
-        let mut queues = self.lock();
+        let mut queues = lock(&self.queues);
         if queues.term != Some(term) {
             return None;
         }
@@ -94,7 +95,7 @@ impl RpcLink {
     /// Disconnects a worker unless it has reconnected since. Returns whether this session was the current
     /// one.
     pub(super) fn detach(&self, worker: WorkerId, session: u64) -> bool {
-        let mut queues = self.lock();
+        let mut queues = lock(&self.queues);
         match queues.of.get(&worker) {
             Some(queue) if queue.session == session => queues.of.remove(&worker).is_some(),
             _ => false,
@@ -103,18 +104,13 @@ impl RpcLink {
 
     /// The term in which this coordinator leads.
     pub(super) fn term(&self) -> Option<u64> {
-        self.lock().term
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queues> {
-        // The queues are always consistent, even if a lock holder panicked.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queues).term
     }
 }
 
 impl WorkerLink for RpcLink {
     fn send(&mut self, worker: WorkerId, message: ToWorker) -> Result<(), LinkError> {
-        let queues = self.lock();
+        let queues = lock(&self.queues);
         let (Some(term), Some(queue)) = (queues.term, queues.of.get(&worker)) else {
             tracing::debug!(worker = worker.0, "an order is dropped: the worker is not connected");
             return Ok(());
@@ -129,11 +125,11 @@ impl WorkerLink for RpcLink {
     }
 
     fn forget(&mut self, worker: WorkerId) {
-        self.lock().of.remove(&worker);
+        lock(&self.queues).of.remove(&worker);
     }
 
     fn returned(&mut self, worker: WorkerId) -> bool {
-        match self.lock().of.get_mut(&worker) {
+        match lock(&self.queues).of.get_mut(&worker) {
             Some(queue) => {
                 queue.returning = false;
                 true
@@ -143,11 +139,11 @@ impl WorkerLink for RpcLink {
     }
 
     fn is_connected(&self, worker: WorkerId) -> bool {
-        self.lock().of.contains_key(&worker)
+        lock(&self.queues).of.contains_key(&worker)
     }
 
     fn is_behind(&self, worker: WorkerId) -> bool {
-        let queues = self.lock();
+        let queues = lock(&self.queues);
         queues
             .of
             .get(&worker)
@@ -155,7 +151,7 @@ impl WorkerLink for RpcLink {
     }
 
     fn lead(&mut self, term: Option<u64>) {
-        let mut queues = self.lock();
+        let mut queues = lock(&self.queues);
         queues.term = term;
         // Every worker has to register with the leader of the new term.
         queues.of.clear();

@@ -1,10 +1,11 @@
 //! Statistics from heartbeats, kept while they are useful.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flott_schema::ids::{JobId, TaskId, WorkerId};
 use flott_schema::stats::{TaskStats, WorkerStats, WorkerUsage};
+use flott_schema::sync::lock;
 
 use crate::live::{ReadStats, Sample, TaskSamples};
 
@@ -38,7 +39,7 @@ impl LiveStats {
 
     /// Records the statistics of a heartbeat.
     pub(super) fn note(&self, worker: WorkerId, stats: WorkerStats, at_ms: u64) {
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         tables.workers.insert(worker, Sample { at_ms, value: stats.usage });
         for task in stats.tasks {
             let job = tables.jobs.entry(task.job).or_default();
@@ -54,12 +55,7 @@ impl LiveStats {
 
     /// Drops a worker's statistics. Those of its tasks stay, since their jobs may have finished.
     pub(super) fn forget(&self, worker: WorkerId) {
-        self.lock().workers.remove(&worker);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Tables> {
-        // Each entry is consistent, even if a lock holder panicked.
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.tables).workers.remove(&worker);
     }
 }
 
@@ -76,15 +72,15 @@ impl Job {
 
 impl ReadStats for LiveStats {
     fn worker(&self, worker: WorkerId) -> Option<Sample<WorkerUsage>> {
-        self.lock().workers.get(&worker).cloned()
+        lock(&self.tables).workers.get(&worker).cloned()
     }
 
     fn tasks(&self, job: JobId) -> BTreeMap<TaskId, TaskSamples> {
-        self.lock().jobs.get(&job).map(|job| job.tasks.clone()).unwrap_or_default()
+        lock(&self.tables).jobs.get(&job).map(|job| job.tasks.clone()).unwrap_or_default()
     }
 
     fn look(&self, job: JobId, reader: &mut dyn FnMut(&BTreeMap<TaskId, TaskSamples>)) {
-        if let Some(job) = self.lock().jobs.get(&job) {
+        if let Some(job) = lock(&self.tables).jobs.get(&job) {
             reader(&job.tasks);
         }
     }

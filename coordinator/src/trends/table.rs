@@ -1,11 +1,12 @@
 //! The trends of all jobs, within a budget.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::{JobId, TaskId, VertexId};
 use flott_schema::samples::TaskSamples;
+use flott_schema::sync::lock;
 use serde::{Deserialize, Serialize};
 
 use super::ring::{COLUMN_BYTES, Line, Ring};
@@ -43,11 +44,6 @@ struct TrackedJob {
 }
 
 impl Trends {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<JobId, TrackedJob>> {
-        // The map is always consistent, even if a lock holder panicked.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records the task statistics of a running job.
     pub fn note(&self, job: JobId, graph: &JobGraph, tasks: &BTreeMap<TaskId, TaskSamples>, now_ms: u64) {
         self.push(job, graph, now_ms / 1_000, &row(graph, tasks, now_ms));
@@ -55,7 +51,7 @@ impl Trends {
 
     /// The last rows of recently sampled jobs.
     pub fn recent(&self, now_ms: u64) -> Vec<Recent> {
-        let jobs = self.lock();
+        let jobs = lock(&self.0);
         let sampled = jobs.iter().filter(|(_, known)| known.last + RECENT_SECONDS as u64 >= now_ms / 1_000);
         sampled
             .map(|(job, known)| {
@@ -76,7 +72,7 @@ impl Trends {
     }
 
     fn push(&self, job: JobId, graph: &JobGraph, second: u64, numbers: &[f32]) {
-        let mut jobs = self.lock();
+        let mut jobs = lock(&self.0);
         // A job whose graph changes starts a new history.
         let is_same = |known: &TrackedJob| {
             known.vertices.is_empty()
@@ -100,7 +96,7 @@ impl Trends {
 
     /// The last `span` seconds of a job or vertex, in at most `points` buckets; `None` without data.
     pub fn of(&self, job: JobId, vertex: Option<VertexId>, span: u64, points: usize) -> Option<Trend> {
-        let jobs = self.lock();
+        let jobs = lock(&self.0);
         let known = jobs.get(&job)?;
         let (first, names) = match vertex {
             None => (0, &OF_JOB[..]),

@@ -10,10 +10,11 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use flott_schema::snapshot::{RestoreFrom, SnapshotFile};
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use crate::files::{self, discard};
-use crate::sync::{lock, wait_until};
+use crate::sync::wait_until;
 
 /// How long a snapshot waits for the check.
 const DEADLINE: Duration = Duration::from_secs(3_600);

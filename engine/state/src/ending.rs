@@ -9,7 +9,9 @@
 use std::sync::{Condvar, Mutex, Once};
 use std::time::{Duration, Instant};
 
-use crate::sync::{lock, wait_until};
+use flott_schema::sync::lock;
+
+use crate::sync::wait_until;
 
 /// Maximum wait at exit.
 const WAIT: Duration = Duration::from_secs(5);

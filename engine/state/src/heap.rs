@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use flott_schema::snapshot::{KeyedSnapshot, SnapshotFile, TableSnapshot};
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 
 use crate::files;
@@ -17,7 +18,6 @@ use crate::place::{OperatorFiles, put_own};
 use crate::pool::guarded;
 use crate::rows::{ROWS_FORMAT, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
-use crate::sync::lock;
 
 /// Maximum number of superseded snapshots to track: an abort notification arrives soon or never.
 const SUPERSEDED_MAX: usize = 16;

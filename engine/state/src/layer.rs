@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use flott_dataflow::snapshot::{FrozenRows, RowSink};
 use flott_schema::Result;
 use flott_schema::snapshot::TableSnapshot;
+use flott_schema::sync::lock;
 
 use crate::pool::guarded;
 use crate::rows::{RowBuffer, RowRef, Run, merge};
 use crate::snapshot::Pending;
-use crate::sync::lock;
 
 /// Buffered rows that are stored as a group.
 pub(crate) struct Layer {

@@ -4,9 +4,8 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use flott_schema::snapshot::{MANIFEST_FILE, Manifest, RestoreFrom};
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
-
-use crate::sync::lock;
 
 /// Maximum concurrent reader threads: one active, plus earlier ones stuck on unresponsive storage.
 const READERS_MAX: usize = 4;

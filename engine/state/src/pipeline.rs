@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use flott_dataflow::snapshot::{FrozenRows, FrozenSink, RowSink};
 use flott_schema::snapshot::TableSnapshot;
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use crate::layer::{Layer, Spares};
@@ -19,7 +20,7 @@ use crate::memory::StateMemory;
 use crate::pool::{Pool, guarded};
 use crate::rows::Run;
 use crate::snapshot::{Part, Pending};
-use crate::sync::{lock, wait_until};
+use crate::sync::wait_until;
 
 /// When a buffer reaches this fraction of the budget it is sorted, and a layer of evicted rows is flushed.
 /// The next one fills in the meantime.

@@ -9,9 +9,8 @@ use flott_schema::ids::{OperatorId, TaskId};
 use flott_schema::snapshot::{
     Barrier, ChannelSnapshot, KeyedSnapshot, ListSnapshot, OperatorSnapshot, SnapshotTimes, TaskSnapshot,
 };
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
-
-use crate::sync::lock;
 
 /// Where the files of a snapshot go.
 #[derive(Clone, Debug, PartialEq, Eq)]

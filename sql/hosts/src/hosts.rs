@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::ThreadId;
 use std::time::SystemTime;
 
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_types::{Column, Type};
 use flott_udf::{Code, Declared, Definition, Function, Kind, Language, Outline};
@@ -19,10 +20,6 @@ use crate::signature::{Signature, choose, parse_type};
 use crate::{Settings, launch};
 
 pub(crate) type Shared = Arc<Mutex<Child>>;
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// What a child says about a class.
 struct Description {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Int32Array};
 use arrow_buffer::BooleanBuffer;
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_types::Type;
 use flott_udf::{Aggregator, Code, Definition, Evaluator};
 
-use crate::hosts::{Hosts, Shared, lock};
+use crate::hosts::{Hosts, Shared};
 use crate::wire::{Batch, request};
 
 pub struct Remote(pub Arc<Hosts>);

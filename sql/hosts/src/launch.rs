@@ -6,12 +6,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use flott_schema::sync::lock;
 use flott_schema::{Context, Error, Result};
 use flott_udf::Language;
 use sha2::{Digest, Sha256};
 
 use crate::child::Child;
-use crate::hosts::lock;
 use crate::{Settings, cache};
 
 const COMPILE_TIMEOUT: Duration = Duration::from_secs(300);

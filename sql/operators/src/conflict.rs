@@ -146,11 +146,7 @@ struct Choosing {
 }
 
 impl Spec for FirstWins {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let (opened_ms, budget) = (ctx.task.now_ms(), Budget::default());
         // A restored conflict gets its whole time again.
         let first_check_ms = |refusal: &Refusal| opened_ms.saturating_add(refusal.timeout_ms);

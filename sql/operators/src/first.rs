@@ -36,11 +36,7 @@ struct Waiting {
 }
 
 impl Spec for FirstRow {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let (budget, mut expired) = (Budget::default(), [0]);
         let mut operator = Waiting {
             ctx: ctx.clone(),

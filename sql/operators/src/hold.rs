@@ -19,7 +19,7 @@ use flott_types::Type;
 
 use crate::row::token::{put_bytes, take_bytes};
 use crate::row::{Encoder, Output};
-use crate::state::{Keys, TimeLog};
+use crate::state::{Keys, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// A step ends after about so many bytes.
@@ -69,7 +69,7 @@ struct Holding {
 }
 
 impl Spec for Hold {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let completed = Rc::<RefCell<Completed>>::default();
         ctx.task.snapshots.listen(completed.clone());
         if !ctx.task.snapshots.last_commit_waits() && ctx.task.subtask == 0 {

@@ -61,11 +61,7 @@ impl Rank {
 }
 
 impl Spec for Rank {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let ttl_ms = self.emit.ttl_ms(ttl);
         Ok(match self.retracts || self.limit > SHORT_ROWS_MAX && !self.sorts_when_due() {
             true => Box::new(LongTops::open(ctx, self, ttl_ms)?),

@@ -42,11 +42,7 @@ struct Recalling {
 }
 
 impl Spec for Recall {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         Ok(Box::new(Recalling {
             ctx: ctx.clone(),
             spec: self.clone(),

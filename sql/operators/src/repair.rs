@@ -116,11 +116,7 @@ struct Repairing {
 }
 
 impl Spec for Repair {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let mut joined_late = [-1];
         let saved = Maxima::open(ctx, "joined-late".into(), &mut joined_late)?;
         let is_restored = ctx.state.as_ref().is_some_and(|state| state.is_restored());

@@ -31,11 +31,7 @@ struct Restamping {
 }
 
 impl Spec for Restamp {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let [stable, types] =
             [&self.stable, &self.varying].map(|all| Vec::from_iter(all.iter().map(|(_, ty)| ty.clone())));
         Ok(Box::new(Restamping {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::row::token::{put_int, take_int};
 use crate::row::{BATCH_ROWS, Encoder, Output, SortKey};
-use crate::state::{Clock, Emit, Keys, Maxima, open_ordered};
+use crate::state::{Clock, Emit, Keys, Maxima, Ttl, open_ordered};
 use crate::stateful::{Spec, Stateful};
 
 /// Sorts insert-only rows: at the end, or by the watermark if the order starts with event time.
@@ -36,7 +36,7 @@ struct Sorting {
 }
 
 impl Spec for Sort {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let mut arrived = [0];
         Ok(Box::new(Sorting {
             spec: self.clone(),

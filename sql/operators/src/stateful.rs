@@ -55,12 +55,8 @@ pub trait Stateful {
 
 /// The plan of a stateful operator.
 pub trait Spec: std::fmt::Debug + Send + Sync {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>>;
-
-    /// Like `open`, with state that expires. Operators whose state is bounded by time ignore that.
-    fn open_expiring(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        self.open(ctx)
-    }
+    /// Operators whose state is bounded by time ignore `ttl`.
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>>;
 
     /// Whether a job may go on from a snapshot that lacks this operator.
     fn may_start_empty(&self) -> bool {
@@ -234,7 +230,7 @@ impl ColumnarOperator for Runner {
         if let Some(signature) = &self.signature {
             signature.check_heir(ctx, self.spec.may_start_empty(), self.inherited.as_ref())?;
         }
-        self.operator = Some(self.spec.open_expiring(ctx, self.ttl)?);
+        self.operator = Some(self.spec.open(ctx, self.ttl)?);
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use flott_schema::{Error, Result};
 use crate::join::Condition;
 use crate::join::pairs::PADDING;
 use crate::row::{BATCH_ROWS, Encoder, arrow_error, integers};
+use crate::state::Ttl;
 use crate::stateful::{Spec, Stateful};
 
 /// A batch ends when it has repeated so many items of the arrays and maps that pass by.
@@ -48,7 +49,7 @@ pub struct Unnest {
 }
 
 impl Spec for Unnest {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         Ok(Box::new(Unnesting { ctx: ctx.clone(), spec: self.clone(), current: None }))
     }
 }

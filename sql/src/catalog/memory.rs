@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use flott_schema::Result;
+use flott_schema::sync::lock;
 use flott_syntax::ObjectKind;
 
 use super::entry::Entry;
 use super::names::{Database, Path, Space};
 use super::store::{Lock, Properties, Store};
-use crate::output::lock;
 
 #[derive(Default)]
 pub struct Memory {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use flott_dataflow::key::stable_hash;
 use flott_planner::{Catalog, Object, Planner};
+use flott_schema::sync::lock;
 use flott_schema::{Context, Error, Result};
 use flott_syntax::ast::{ObjectName, Spanned};
 use flott_syntax::{ObjectKind, located};
@@ -17,7 +18,6 @@ use super::catalogs::Catalogs;
 use super::entry::Entry;
 use super::inferred;
 use super::names::{Database, Path, Space};
-use crate::output::lock;
 use crate::secrets;
 use crate::settings::Resolved;
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_syntax::{Command, Sources};
 
 use super::entry::Entry;
 use super::names::{Database, Path};
-use crate::output::lock;
 
 pub struct Statements {
     sources: Arc<Mutex<Sources>>,

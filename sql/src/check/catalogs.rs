@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use flott_planner::OPAQUE;
 use flott_schema::Result;
+use flott_schema::sync::lock;
 use flott_syntax::ast::{Ident, ObjectName};
 use flott_syntax::{ColumnDefinition, ColumnKind, Notes, ObjectKind, TableDefinition};
 use flott_types::Type;
@@ -14,7 +15,6 @@ use crate::catalog::{
     Catalogs, Database, Definition, Entry, Files, Folder, Lock, Memory, Opened, Path, Properties, Space,
     Store, is_folder,
 };
-use crate::output::lock;
 use crate::secrets;
 
 const MEMORY: &str = "generic_in_memory";

@@ -7,6 +7,7 @@ use arrow_array::ArrayRef;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::columnar::ChangeBatch;
 use flott_planner::{OPAQUE, Planner, reworded};
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_types::catalog::ExternalCatalog;
 use flott_types::connector::{
@@ -15,8 +16,6 @@ use flott_types::connector::{
 use flott_types::lookup::KeyLookup;
 use flott_types::options::OptionSpec;
 use flott_types::pushdown::Pushdown;
-
-use crate::output::lock;
 
 /// The connector of a table that cannot be known. It accepts anything.
 pub const UNKNOWN: &str = "(unknown)";

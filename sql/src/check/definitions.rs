@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::{ObjectName, Spanned};
 use flott_syntax::{
@@ -15,7 +16,6 @@ use super::connectors::{Complaint, Lenient, UNKNOWN};
 use super::dry_run::{DryRun, Origin};
 use super::finding::Kind;
 use crate::catalog::{Database, Definition, Entry, Path, Properties, Resolver, Space};
-use crate::output::lock;
 use crate::secrets;
 use crate::settings::Resolved;
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use flott_planner::{OPAQUE, Survey};
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_syntax::{
     Action, Command, NewObject, Position, Salvaged, Span, StatementKind, Write, substitute, unset_variables,
@@ -15,7 +16,7 @@ use super::finding::{Finding, Kind, Severity};
 use super::{Script, catalogs, excerpts};
 use crate::catalog::{Definition, Path, Resolver, Space};
 use crate::ddl::{NewTables, first_insert};
-use crate::output::{Collector, SharedOutput, lock};
+use crate::output::{Collector, SharedOutput};
 use crate::session::Session;
 use crate::settings::Resolved;
 use crate::statement::Statement;

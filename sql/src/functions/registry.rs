@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 
 use flott_hosts::{Descriptions, Hosts, local_path};
 use flott_planner::function_of_class;
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_udf::{Declared, Language, Linker};
 
 use super::function::{Function, Named};
 use crate::catalog::{Definition, Entry};
 use crate::jars::is_needless;
-use crate::output::lock;
 use crate::settings::{Pairs, Settings};
 
 /// The language of the catalog's entry for a registered function. No statement can create one.

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use flott::internal::JobControl;
 use flott_dataflow::columnar::ChangeBatch;
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, Result};
 use serde::Serialize;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
 use super::pages::{self, About, RowFormat, size_of_batch};
 use super::{Answer, Refusal, Reply, refusal};
-use crate::output::{Heading, Output, lock};
+use crate::output::{Heading, Output};
 
 /// Beyond this, the job gets backpressure.
 const BUFFER_BYTES: usize = 4 << 20;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use flott::internal::storage;
 use flott_dataflow::function::catch_panic;
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_syntax::{Action, Command, StatementKind, Write, is_complete, located};
 use serde::Deserialize;
@@ -15,7 +16,7 @@ use tokio::sync::oneshot;
 
 use super::operation::{Buffer, Operation, Status};
 use super::{Answer, Refusal, refusal};
-use crate::output::{Collector, SharedOutput, lock};
+use crate::output::{Collector, SharedOutput};
 use crate::session::{ReadyJob, Session, is_client};
 use crate::settings::{DML_SYNC, Pairs};
 use crate::show;

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use flott_schema::Result;
 use flott_schema::config::{Configuration, options};
+use flott_schema::sync::lock;
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use super::operation::{Operation, Status};
 use super::runner::{Mailbox, Request, Template};
 use super::{Answer, Refusal};
-use crate::output::lock;
 use crate::settings::Pairs;
 
 /// Statements of one session that run or have unread rows.

@@ -3,9 +3,10 @@
 use flott::internal::JobControl;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::Result;
+use flott_schema::sync::lock;
 use flott_syntax::ast::{LimitClause, Query, SetExpr};
 
-use crate::output::{Heading, Output, SharedOutput, lock};
+use crate::output::{Heading, Output, SharedOutput};
 
 /// The number in the query's own `LIMIT` or `FETCH`.
 pub fn of(query: &Query) -> Option<usize> {

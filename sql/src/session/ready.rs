@@ -5,9 +5,10 @@ use std::sync::Arc;
 use flott::internal::{JobControl, Launch, PreparedJob, ProcessRole};
 use flott_hosts::Hosts;
 use flott_schema::Result;
+use flott_schema::sync::lock;
 
 use crate::catalog::inferred;
-use crate::output::{Heading, SharedOutput, lock};
+use crate::output::{Heading, SharedOutput};
 use crate::remote;
 
 pub struct ReadyJob {

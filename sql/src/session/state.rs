@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use flott::internal::ProcessRole;
 use flott_dataflow::notices::printable;
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_syntax::{Action, Command, Notes, StatementKind, located};
 use flott_types::connector::TableConnector;
@@ -12,7 +13,7 @@ use super::ReadyJob;
 use crate::catalog::{Catalogs, Database, Definition, Entry, Space};
 use crate::functions::{Function, RUST};
 use crate::jars::Jars;
-use crate::output::{Collector, Outcome, SharedOutput, lock};
+use crate::output::{Collector, Outcome, SharedOutput};
 use crate::secrets;
 use crate::settings::Settings;
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use flott::internal::ProcessRole;
 use flott_dataflow::api::StreamEnv;
 use flott_schema::config::{ConfigValue, Configuration, options};
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_syntax::{Action, Command, Lifetime, Management, NewObject, StatementKind, Write};
 
@@ -17,7 +18,7 @@ use super::shared::Shared;
 use super::step::{Step, Text, quoted_path};
 use crate::catalog::Space;
 use crate::functions::Function;
-use crate::output::{Collector, Outcome, SharedOutput, lock};
+use crate::output::{Collector, Outcome, SharedOutput};
 use crate::session::{Session, on_large_stack};
 use crate::settings::Resolved;
 

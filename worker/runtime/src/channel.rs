@@ -5,13 +5,14 @@
 //! until half of the credit is returned.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
 use std::time::Instant;
 
 use flott_dataflow::batch::ErasedBatch;
 use flott_dataflow::element::{Element, Signal};
 use flott_dataflow::exchange::ChannelWriter;
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 
 use crate::exchange::remote_frame::RemoteFrame;
@@ -57,13 +58,8 @@ impl GateQueue {
         GateQueue { inner: Mutex::default(), meter: Arc::new(meter) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, ChannelQueue> {
-        // The queue is always consistent, even if a lock holder panicked.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn push(&self, channel: u32, item: Item) {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         if inner.closed {
             return;
         }
@@ -92,7 +88,7 @@ impl GateQueue {
 
     /// Moves all queued items into `items` (which must be empty), or registers the waker if there are none.
     pub fn take(&self, items: &mut VecDeque<(u32, Item)>, cx: &mut Context<'_>) -> bool {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         if inner.items.is_empty() {
             inner.waker = Some(cx.waker().clone());
             return false;
@@ -103,14 +99,14 @@ impl GateQueue {
 
     /// Appends all queued items to `items` and registers the waker.
     pub fn append_to(&self, items: &mut VecDeque<(u32, Item)>, cx: &mut Context<'_>) {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         inner.waker = Some(cx.waker().clone());
         items.append(&mut inner.items);
     }
 
     /// Marks the receiver as gone.
     pub fn close(&self) {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         inner.closed = true;
         inner.items.clear();
         inner.waker = None;

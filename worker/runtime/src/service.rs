@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::Addr;
@@ -21,6 +21,7 @@ use flott_schema::ids::{AttemptId, JobId, VertexId};
 use flott_schema::job::{JobSpec, RestartStrategy};
 use flott_schema::snapshot::RestoreFrom;
 use flott_schema::stats::WorkerProfile;
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 use tokio::sync::mpsc;
 
@@ -55,23 +56,19 @@ pub struct WorkerHandle {
 }
 
 impl WorkerHandle {
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<JobId, (Arc<Program>, Arc<JobMetrics>)>> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Gives the worker the program of a job, before the job is submitted.
     pub fn add_program(&self, job: JobId, program: Arc<Program>) -> Arc<JobMetrics> {
         let metrics = Arc::<JobMetrics>::default();
-        self.lock().insert(job, (program, metrics.clone()));
+        lock(&self.jobs).insert(job, (program, metrics.clone()));
         metrics
     }
 
     fn program(&self, job: JobId) -> Option<(Arc<Program>, Arc<JobMetrics>)> {
-        self.lock().get(&job).cloned()
+        lock(&self.jobs).get(&job).cloned()
     }
 
     fn remove(&self, job: JobId) {
-        self.lock().remove(&job);
+        lock(&self.jobs).remove(&job);
     }
 }
 

@@ -4,11 +4,12 @@
 //! before it. The end takes one offset, so that it is acknowledged too.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use flott_schema::answer::ResultPiece;
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 /// The writer waits once this much is unacknowledged. Its last write may exceed the bound.
@@ -19,10 +20,6 @@ const CLIENT_SILENCE_MAX: Duration = Duration::from_secs(300);
 
 /// An executor runs one job, which has at most one result.
 static SERVED: Mutex<Weak<Mutex<State>>> = Mutex::new(Weak::new());
-
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The piece at `token` of this process's result; empty if there is no result now.
 pub fn fetch(token: u64) -> ResultPiece {

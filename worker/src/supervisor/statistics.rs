@@ -1,13 +1,14 @@
 //! Heartbeat statistics: process resource usage, and the task statistics that executors report.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::{AttemptId, JobId, TaskId};
 use flott_schema::samples::TaskSamples;
 use flott_schema::stats::{TaskStats, WorkerStats, WorkerUsage};
+use flott_schema::sync::lock;
 
 use crate::supervisor::machine::ExecutorNumber;
 
@@ -92,13 +93,9 @@ impl Numbers {
 }
 
 impl Statistics {
-    fn lock(&self) -> MutexGuard<'_, Numbers> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records an executor's statistics for some or all of its tasks.
     pub fn note_tasks(&self, executor: ExecutorNumber, tasks: Vec<TaskStats>) {
-        let mut numbers = self.lock();
+        let mut numbers = lock(&self.0);
         let at_ms = numbers.now_ms();
         numbers.reported.insert(executor);
         let known = numbers.tasks.entry(executor).or_default();
@@ -112,17 +109,17 @@ impl Statistics {
 
     /// Registers a job whose tasks will run here.
     pub fn note_job(&self, job: JobId, graph: Arc<JobGraph>) {
-        self.lock().jobs.insert(job, graph);
+        lock(&self.0).jobs.insert(job, graph);
     }
 
     /// Removes a job that has ended.
     pub fn forget_job(&self, job: JobId) {
-        self.lock().jobs.remove(&job);
+        lock(&self.0).jobs.remove(&job);
     }
 
     /// Updates resource usage and the number of slots in use.
     pub fn set_usage(&self, usage: WorkerUsage, executors: Vec<ExecutorUsage>, slots_used: u32) {
-        let mut numbers = self.lock();
+        let mut numbers = lock(&self.0);
         numbers.usage = usage;
         numbers.executors = executors;
         numbers.slots_used = slots_used;
@@ -130,7 +127,7 @@ impl Statistics {
 
     /// Returns all statistics, for metrics.
     pub fn snapshot(&self) -> Snapshot {
-        let numbers = self.lock();
+        let numbers = lock(&self.0);
         let mut by_job: BTreeMap<JobId, Vec<TaskSamples>> = BTreeMap::new();
         for samples in numbers.tasks.values().flat_map(BTreeMap::values) {
             by_job.entry(samples.latest.value.job).or_default().push(samples.clone());
@@ -147,7 +144,7 @@ impl Statistics {
 
     /// Removes an executor that is gone.
     pub fn forget(&self, executor: ExecutorNumber) {
-        let mut numbers = self.lock();
+        let mut numbers = lock(&self.0);
         numbers.reported.remove(&executor);
         if let Some(tasks) = numbers.tasks.remove(&executor) {
             numbers.ended.extend(tasks.into_values().map(|samples| samples.latest.value));
@@ -158,7 +155,7 @@ impl Statistics {
     /// Takes the statistics for a heartbeat. A report is forwarded once: the leader dates it by its arrival,
     /// so a repetition would make a frozen executor look alive.
     pub fn take(&self) -> WorkerStats {
-        let mut numbers = self.lock();
+        let mut numbers = lock(&self.0);
         let mut tasks = std::mem::take(&mut numbers.ended);
         let reported = std::mem::take(&mut numbers.reported);
         let known =
@@ -169,7 +166,7 @@ impl Statistics {
 
     /// The known statistics of the given tasks.
     pub fn of(&self, tasks: &[(JobId, AttemptId)]) -> WorkerStats {
-        let numbers = self.lock();
+        let numbers = lock(&self.0);
         let of_task = |(job, attempt): &(JobId, AttemptId)| {
             let of_executors = numbers.tasks.values().filter_map(|tasks| tasks.get(&attempt.task));
             let mut known = of_executors.map(|samples| &samples.latest.value).chain(&numbers.ended);

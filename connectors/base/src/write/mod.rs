@@ -19,10 +19,11 @@ use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{NothingToCommit, Sink};
 use flott_schema::{Error, Result};
 use flott_types::Column;
+use flott_types::connector::{Delivery, TableInfo};
 pub use sender::reject;
 pub use writer::Writer;
 
-use crate::options::OptionSpec;
+use crate::options::{OptionSpec, Options};
 use crate::retry::Retry;
 
 /// For [`Options::on_bad_row`](crate::options::Options::on_bad_row).
@@ -58,6 +59,21 @@ pub struct Refused {
 /// Whether a row of a request removes its key. Its other columns may be null.
 pub fn is_delete(kind: RowKind) -> bool {
     matches!(kind, RowKind::Delete | RowKind::UpdateBefore)
+}
+
+/// Reads `sink.delivery-guarantee`, for a store without transactions.
+#[doc(hidden)]
+pub fn delivery(table: &TableInfo, options: &Options<'_>) -> Result<Delivery> {
+    let (key, has_key) = ("sink.delivery-guarantee", !table.primary_key.is_empty());
+    match &*options.required(key)?.trim().to_ascii_lowercase().replace('_', "-") {
+        "exactly-once" if has_key => Ok(Delivery::AfterCheckpoint),
+        "exactly-once" => Err(options.invalid(
+            key,
+            "'at-least-once' unless the table has a PRIMARY KEY, which makes repeats harmless",
+        )),
+        "none" | "at-least-once" => Ok(if has_key { Delivery::Immediate } else { Delivery::Unstated }),
+        _ => Err(options.invalid(key, "'none', 'at-least-once' or 'exactly-once'")),
+    }
 }
 
 /// When a request is sent.

@@ -3,6 +3,8 @@
 
 use std::io::{BufRead, BufReader, Read};
 
+use flott_schema::encoding::read_varint;
+
 /// An integer encoding.
 #[derive(Clone, Copy, Debug)]
 pub struct Encoding {
@@ -172,15 +174,7 @@ impl<R: Read> Bytes<R> {
 
     /// Reads a base-128 varint.
     fn integer(&mut self) -> Option<u64> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.next()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(value);
-            }
-        }
-        None
+        read_varint(|| self.next())
     }
 
     /// `count` integers of `width` bits each.

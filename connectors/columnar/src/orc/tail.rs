@@ -10,6 +10,7 @@ use bytes::Bytes;
 use orc_rust::compression::{Compression, Decompressor};
 use orc_rust::reader::metadata::read_metadata;
 
+use flott_schema::encoding::read_varint;
 use flott_schema::{Error, Result};
 use orc_rust::error::OrcError;
 
@@ -195,16 +196,7 @@ fn each_field(mut message: &[u8], mut with: impl FnMut(u64, u64, &[u8]) -> Optio
 }
 
 fn varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let (byte, rest) = bytes.split_first()?;
-        *bytes = rest;
-        value |= u64::from(byte & 0x7f) << shift;
-        if *byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
+    read_varint(|| bytes.split_off_first().copied())
 }
 
 /// Wraps a library error.

@@ -5,6 +5,8 @@
 //! (<https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md>), with the fields of
 //! `parquet.thrift` (<https://github.com/apache/parquet-format>).
 
+use flott_schema::encoding::read_varint;
+
 /// Maximum struct nesting; deeper than any real footer.
 const DEPTH_MAX: u32 = 64;
 
@@ -146,15 +148,7 @@ impl<'a> Input<'a> {
     }
 
     fn unsigned(&mut self) -> Option<u64> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.byte()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(value);
-            }
-        }
-        None
+        read_varint(|| self.byte())
     }
 
     fn number(&mut self) -> Option<i64> {

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicUsize;
 
 use flott_connector_base::options::{Node, Options};
 use flott_connector_base::retry::Retry;
-use flott_connector_base::write::{Buffering, UpsertSink};
+use flott_connector_base::write::{Buffering, UpsertSink, delivery};
 use flott_connectors::OnBadRecord;
 use flott_dataflow::api::ChangeStream;
 use flott_dataflow::columnar::KeyColumn;
@@ -105,20 +105,6 @@ impl Write for IndexWrite {
 /// Flink's enumerations come with `_` or `-`, in any case.
 fn word(text: &str) -> String {
     text.trim().to_ascii_lowercase().replace('_', "-")
-}
-
-fn delivery(table: &TableInfo, options: &Options<'_>) -> Result<Delivery> {
-    let key = "sink.delivery-guarantee";
-    match word(options.required(key)?).as_str() {
-        "exactly-once" if table.primary_key.is_empty() => Err(options.invalid(
-            key,
-            "'at-least-once' unless the table has a PRIMARY KEY, which makes repeats harmless",
-        )),
-        "exactly-once" => Ok(Delivery::AfterCheckpoint),
-        "none" | "at-least-once" if table.primary_key.is_empty() => Ok(Delivery::Unstated),
-        "none" | "at-least-once" => Ok(Delivery::Immediate),
-        _ => Err(options.invalid(key, "'none', 'at-least-once' or 'exactly-once'")),
-    }
 }
 
 fn operation(table: &TableInfo, options: &Options<'_>) -> Result<Operation> {

@@ -1,11 +1,12 @@
 //! The lifecycle of one task's transactions, shared by the writer and the committer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::cleanup::{Cleanup, Written};
@@ -93,11 +94,6 @@ struct Pool {
     /// Unused id slots below `slots`.
     free: Vec<u32>,
     slots: u32,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The data is always consistent, so poisoning is ignored.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Transactions {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flott_connector_base::options::{Node, Options};
 use flott_connector_base::retry::Retry;
-use flott_connector_base::write::{Buffering, UpsertSink};
+use flott_connector_base::write::{Buffering, UpsertSink, delivery};
 use flott_dataflow::api::ChangeStream;
 use flott_schema::{Error, Result};
 use flott_types::connector::{Changelog, Delivery, TableInfo, Write};
@@ -98,19 +98,6 @@ fn check_columns(table: &TableInfo, merges: bool) -> Result<()> {
         return Err(Error::configuration(format!("the column '{name}' {problem}")));
     }
     Ok(())
-}
-
-fn delivery(table: &TableInfo, options: &Options<'_>) -> Result<Delivery> {
-    let (key, has_key) = ("sink.delivery-guarantee", !table.primary_key.is_empty());
-    match &*options.required(key)?.trim().to_ascii_lowercase().replace('_', "-") {
-        "exactly-once" if has_key => Ok(Delivery::AfterCheckpoint),
-        "exactly-once" => Err(options.invalid(
-            key,
-            "'at-least-once' unless the table has a PRIMARY KEY, which makes repeats harmless",
-        )),
-        "none" | "at-least-once" => Ok(if has_key { Delivery::Immediate } else { Delivery::Unstated }),
-        _ => Err(options.invalid(key, "'none', 'at-least-once' or 'exactly-once'")),
-    }
 }
 
 fn buffering(options: &Options<'_>) -> Result<Buffering> {

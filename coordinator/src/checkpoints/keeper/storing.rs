@@ -1,7 +1,9 @@
 //! In-flight manifests, and the deletions that wait for them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
+
+use flott_schema::sync::lock;
 
 use crate::checkpoints::action::Deletion;
 
@@ -15,18 +17,18 @@ pub(super) struct Storing {
 impl Storing {
     /// A manifest will be written into the folder.
     pub(super) fn begin(&self, folder: &str) {
-        self.lock().insert(folder.to_string(), None);
+        lock(&self.folders).insert(folder.to_string(), None);
     }
 
     /// The write finished or failed. Returns the deferred deletion.
     pub(super) fn end(&self, folder: &str) -> Option<Deletion> {
-        self.lock().remove(folder).flatten()
+        lock(&self.folders).remove(folder).flatten()
     }
 
     /// Defers the part of a deletion that would race with a manifest, and returns the rest.
     pub(super) fn without(&self, mut deletion: Deletion) -> Deletion {
         let job = deletion.job;
-        for (folder, kept_back) in self.lock().iter_mut() {
+        for (folder, kept_back) in lock(&self.folders).iter_mut() {
             let meets_tree = deletion.trees.iter().any(|tree| tree == folder);
             let above = deletion.empty_folder.as_deref();
             let meets_empty = above
@@ -42,11 +44,6 @@ impl Storing {
             }
         }
         deletion
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Option<Deletion>>> {
-        // The map is always consistent, even after a panic.
-        self.folders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,9 +5,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use flott_schema::error::Result as SchemaResult;
+use flott_schema::sync::lock;
 use flott_schema::wire::generated::raft_capnp as form;
 use openraft::EntryPayload;
 use tokio::sync::{oneshot, watch};
@@ -183,7 +184,7 @@ impl Store {
             batch.push(sealed(LOG, &key, &message));
             self.log_bytes.fetch_add((key.len() + message.len()) as u64, Ordering::Relaxed);
         }
-        let mut awaited = self.awaited();
+        let mut awaited = lock(&self.awaited);
         if awaited.up_to.is_some() {
             if let Some(reason) = &awaited.failed {
                 return Err(self.refused(reason));
@@ -205,7 +206,7 @@ impl Store {
         let mut entries = Vec::new();
         let mut bytes = 0;
         // To openraft, entries awaiting a purge are already gone.
-        let from = start.max(self.awaited().up_to.map_or(0, |last| last.index + 1)).to_be_bytes();
+        let from = start.max(lock(&self.awaited).up_to.map_or(0, |last| last.index + 1)).to_be_bytes();
         for record in self.disk.scan(LOG, &from) {
             let (key, value) = record.map_err(|error| self.refused(error))?;
             bytes += value.len();
@@ -237,7 +238,7 @@ impl Store {
     /// Removes the entries up to `last` (inclusive), and records that. If no stored snapshot covers them yet,
     /// the purge waits for the next one: otherwise a crash would lose both.
     pub(super) fn purge(&self, last: &LogId) -> Result<()> {
-        let mut awaited = self.awaited();
+        let mut awaited = lock(&self.awaited);
         let mut batch = Vec::new();
         if self.snapshot_meta()?.is_none_or(|meta| meta.last_log_id < Some(*last)) {
             awaited.up_to = Some(*last);
@@ -259,12 +260,12 @@ impl Store {
 
     /// The last entry that is purged or awaiting a purge.
     pub(super) fn purged(&self) -> Result<Option<LogId>> {
-        Ok(self.awaited().up_to.max(self.log_id(PURGED_KEY)?))
+        Ok(lock(&self.awaited).up_to.max(self.log_id(PURGED_KEY)?))
     }
 
     /// Runs the work that waited for a snapshot covering the log up to `covered`.
     fn end_wait(&self, covered: Option<LogId>) -> Result<()> {
-        let mut awaited = self.awaited();
+        let mut awaited = lock(&self.awaited);
         let Some(up_to) = awaited.up_to.filter(|last| Some(*last) <= covered) else { return Ok(()) };
         let mut batch = Vec::new();
         self.purge_in(&mut batch, &up_to)?;
@@ -280,16 +281,11 @@ impl Store {
     /// Fails the waiters when a leader's snapshot will not arrive: openraft handles nothing else until an
     /// append completes.
     pub(super) fn fail_wait(&self, reason: &str) {
-        let mut awaited = self.awaited();
+        let mut awaited = lock(&self.awaited);
         let first = awaited.failed.get_or_insert_with(|| reason.to_string()).clone();
         for done in awaited.appended.drain(..) {
             done.tell(Err(std::io::Error::other(first.clone())));
         }
-    }
-
-    fn awaited(&self) -> MutexGuard<'_, Awaited> {
-        // Consistent even after a panic.
-        self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Bytes appended since the latest snapshot, roughly.

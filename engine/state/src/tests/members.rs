@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, mpsc};
 use flott_dataflow::snapshot::TaskState;
 use flott_schema::ErrorKind;
 use flott_schema::snapshot::{Barrier, KeyedSnapshot, SnapshotKind};
+use flott_schema::sync::lock;
 
 use super::kit::*;
-use crate::sync::lock;
 use crate::{Backend, TaskBackend};
 
 fn keyed(taken: &Taken) -> Vec<&KeyedSnapshot> {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flott_schema::Result;
+use flott_schema::sync::lock;
 
 use super::kit::Frozen;
 use crate::layer::Layer;
@@ -12,7 +13,6 @@ use crate::memory::StateMemory;
 use crate::pipeline::{Pipeline, Store};
 use crate::pool::Pool;
 use crate::rows::Run;
-use crate::sync::lock;
 
 const WAIT: Duration = Duration::from_secs(60);
 

@@ -53,22 +53,14 @@ struct Grouping {
 }
 
 impl Spec for Group {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         self.start(ctx, false, ttl)
     }
 }
 
 /// Only upserts are repeated.
 impl Spec for Repeating<Group> {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         self.0.start(ctx, self.0.emit == Emit::Changes { with_before: false }, ttl)
     }
 }

@@ -8,6 +8,7 @@ use flott_schema::Result;
 use super::interval::Expiry;
 use super::streaming::StreamingJoin;
 use crate::row::narrow;
+use crate::state::Ttl;
 use crate::stateful::{Spec, Stateful};
 
 /// How often rows expire.
@@ -26,8 +27,8 @@ struct Clocked {
 }
 
 impl Spec for ClockedJoin {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        let (join, expiry, now_ms) = (self.0.open(ctx)?, self.0.expiry, ctx.task.now_ms());
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
+        let (join, expiry, now_ms) = (self.0.open(ctx, Ttl::default())?, self.0.expiry, ctx.task.now_ms());
         Ok(Box::new(Clocked { ctx: ctx.clone(), join, expiry, now_ms, next_tick_ms: now_ms }))
     }
 }

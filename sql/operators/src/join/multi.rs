@@ -87,11 +87,7 @@ impl Products {
 }
 
 impl Spec for MultiJoin {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let budget = Budget::default();
         let input = |(at, types): (usize, &Vec<Type>)| {
             let rows = Side::open(ctx, &format!("input-{at}"), &budget, ttl.of(at), Layout::Log)?;

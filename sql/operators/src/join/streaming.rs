@@ -109,11 +109,7 @@ struct Joining {
 }
 
 impl Spec for StreamingJoin {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let (budget, shape) = (Budget::default(), &self.shape);
         let side = |side: usize, name: &str| Side::open(ctx, name, &budget, ttl.of(side), self.layout(side));
         let idle = ["left", "right"].into_iter().filter(|_| self.expiry.is_none());

@@ -79,11 +79,7 @@ struct Due {
 }
 
 impl Spec for TemporalJoin {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let budget = Budget::default();
         Ok(Box::new(Joining {
             ctx: ctx.clone(),

@@ -9,7 +9,7 @@ use super::hashed::{HashBuilder, Hashed};
 use super::pairs::{Probe, Shape};
 use crate::row::token::{pairs, put_bytes, take_bytes};
 use crate::row::{BATCH_ROWS, Encoder, Output};
-use crate::state::{Clock, Emit, Keys, TimeLog};
+use crate::state::{Clock, Emit, Keys, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// Both inputs are insert-only. With [`Emit::AtEnd`] the whole input is one window.
@@ -40,7 +40,7 @@ struct Firing {
 }
 
 impl Spec for WindowJoin {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let rows = [TimeLog::open(ctx, "left")?, TimeLog::open(ctx, "right")?];
         Ok(Box::new(Joining {
             ctx: ctx.clone(),

@@ -3,7 +3,7 @@
 use flott_types::Type;
 
 use super::format::Entry;
-use crate::row::token::{skip, take_int, take_null};
+use crate::row::token::skip_value;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Rule {
@@ -21,23 +21,6 @@ pub struct Identity {
     /// The first columns, and whether each is chosen. Without them the whole row is hashed.
     columns: Option<Vec<(Type, bool)>>,
     rule: Rule,
-}
-
-fn skip_value(ty: &Type, from: &mut &[u8]) {
-    if take_null(from) {
-        return;
-    }
-    match ty {
-        Type::Decimal(..) => _ = (skip(from), skip(from)),
-        Type::Array(item) => (0..take_int(from)).for_each(|_| skip_value(item, from)),
-        Type::Map(key, value) => {
-            (0..take_int(from)).for_each(|_| [key, value].into_iter().for_each(|ty| skip_value(ty, from)))
-        }
-        Type::Row(fields) => {
-            (0..take_int(from)).for_each(|_| fields.iter().for_each(|field| skip_value(&field.ty, from)))
-        }
-        _ => _ = skip(from),
-    }
 }
 
 /// The encoded values of the chosen columns.

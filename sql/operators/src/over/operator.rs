@@ -10,11 +10,7 @@ use crate::state::Ttl;
 use crate::stateful::{Spec, Stateful};
 
 impl Spec for Over {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
         Ok(match self.pace {
             Pace::Changes => Box::new(Revising::open(ctx, self, ttl)?),
             _ => Box::new(Streaming::open(ctx, self, ttl)?),

@@ -3,13 +3,12 @@
 use std::cell::RefCell;
 use std::ops::Range;
 
-use flott_types::Type;
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::spec::{Recognize, Row};
-use crate::row::token::{NULL, put_bytes, put_int, skip, take_bytes, take_int, take_null};
+use crate::row::token::{NULL, put_bytes, put_int, skip, skip_value, take_bytes, take_int};
 
 /// Serializes a `SmallVec` as a sequence.
 mod small {
@@ -117,27 +116,6 @@ impl Log {
         while !from.is_empty() {
             let (row, end) = (take_bytes(&mut from), self.bytes.len() - from.len());
             self.rows.push((end - row.len(), end));
-        }
-    }
-}
-
-#[inline]
-fn skip_value(ty: &Type, from: &mut &[u8]) {
-    match ty {
-        Type::Array(_) | Type::Map(..) | Type::Row(_) => skip_nested(ty, from),
-        Type::Decimal(..) => _ = skip(from).map(|_| skip(from)),
-        _ => _ = skip(from),
-    }
-}
-
-#[inline(never)]
-fn skip_nested(ty: &Type, from: &mut &[u8]) {
-    for _ in 0..if take_null(from) { 0 } else { take_int(from) } {
-        match ty {
-            Type::Array(item) => skip_value(item, from),
-            Type::Map(key, value) => [key, value].into_iter().for_each(|part| skip_value(part, from)),
-            Type::Row(fields) => fields.iter().for_each(|field| skip_value(&field.ty, from)),
-            _ => {}
         }
     }
 }

@@ -12,7 +12,7 @@ use super::sorter::{Sorter, Waiting};
 use super::spec::{Recognize, Timing};
 use crate::row::token::{NULL, items, put_bytes, put_int};
 use crate::row::{Encoder, times};
-use crate::state::{Clock, KeyList, Keys, RowsByKey, TimeLog};
+use crate::state::{Clock, KeyList, Keys, RowsByKey, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// A timer that only frees state is late by up to this, so that many keys share a chunk of timers.
@@ -35,7 +35,7 @@ struct Recognizing {
 }
 
 impl Spec for Recognize {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         let mut timers = TimeLog::open(ctx, "matches.timers")?;
         // The states of a page of keys are in memory together.
         timers.page_bytes = 32 << 10;

@@ -2,6 +2,8 @@
 //!
 //! Readers panic on truncated input. They only see what this crate wrote, under the backend's checksums.
 
+use flott_types::Type;
+
 pub const NULL: u8 = 0;
 /// The tag of an integer is this plus its byte count, or for a negative one this minus one minus the count.
 const ZERO: u8 = 0x10;
@@ -119,6 +121,28 @@ pub fn take_item(list: &mut Vec<u8>, is_wanted: impl Fn(&[u8]) -> bool) -> Optio
 /// Splits a sequence of pairs of byte strings.
 pub fn pairs(mut from: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     std::iter::from_fn(move || (!from.is_empty()).then(|| (take_bytes(&mut from), take_bytes(&mut from))))
+}
+
+/// Skips all tokens of one value.
+#[inline]
+pub fn skip_value(ty: &Type, from: &mut &[u8]) {
+    match ty {
+        Type::Array(_) | Type::Map(..) | Type::Row(_) => skip_nested(ty, from),
+        Type::Decimal(..) => _ = skip(from).map(|_| skip(from)),
+        _ => _ = skip(from),
+    }
+}
+
+#[inline(never)]
+fn skip_nested(ty: &Type, from: &mut &[u8]) {
+    for _ in 0..if take_null(from) { 0 } else { take_int(from) } {
+        match ty {
+            Type::Array(item) => skip_value(item, from),
+            Type::Map(key, value) => [key, value].into_iter().for_each(|part| skip_value(part, from)),
+            Type::Row(fields) => fields.iter().for_each(|field| skip_value(&field.ty, from)),
+            _ => {}
+        }
+    }
 }
 
 #[cfg(test)]

@@ -57,12 +57,8 @@ impl Table {
 struct Switch<T>(T, Arc<AtomicUsize>);
 
 impl Spec for Switch<Arc<dyn Spec>> {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
-        self.open_expiring(ctx, Ttl::default())
-    }
-
-    fn open_expiring(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
-        Ok(Box::new(Switch(self.0.open_expiring(ctx, ttl)?, self.1.clone())))
+    fn open(&self, ctx: &OperatorContext, ttl: Ttl) -> Result<Box<dyn Stateful>> {
+        Ok(Box::new(Switch(self.0.open(ctx, ttl)?, self.1.clone())))
     }
 }
 

@@ -15,7 +15,7 @@ use super::shift::{Shift, WallClock};
 use crate::aggregate::{Accumulators, Call};
 use crate::row::token::{items, put_bytes, put_int, take_bytes, take_int};
 use crate::row::{Encoder, Output, times};
-use crate::state::{Budget, Clock, Deadlines, Keys, RecordTable, RowsByKey};
+use crate::state::{Budget, Clock, Deadlines, Keys, RecordTable, RowsByKey, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// Emits the keys, the results or else the other columns of each row, and the window columns.
@@ -70,7 +70,7 @@ struct Merging {
 }
 
 impl Spec for Sessions {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         if let Some(calls) = &self.calls
             && (self.is_processing_time
                 || calls.iter().any(|call| call.is_distinct || !call.function.is_basic()))

@@ -21,7 +21,7 @@ use super::shift::{Shift, WallClock};
 use crate::aggregate::{Accumulators, Call};
 use crate::row::token::{pairs, put_bytes, take_int};
 use crate::row::{Output, times};
-use crate::state::{Clock, Keys, TimeLog};
+use crate::state::{Clock, Keys, TimeLog, Ttl};
 use crate::stateful::{Spec, Stateful};
 
 /// A key group's slice is compacted when it has grown by this factor, from this size on.
@@ -69,13 +69,13 @@ struct Slicing {
 }
 
 impl Spec for Sliced {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         self.start(ctx, Accumulators::merging(&self.calls), None)
     }
 }
 
 impl Spec for CountingDistinct {
-    fn open(&self, ctx: &OperatorContext) -> Result<Box<dyn Stateful>> {
+    fn open(&self, ctx: &OperatorContext, _ttl: Ttl) -> Result<Box<dyn Stateful>> {
         self.0.start(ctx, Accumulators::new(&self.0.calls, false), Some(DistinctValues::open(ctx, &self.0)?))
     }
 }

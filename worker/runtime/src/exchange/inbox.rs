@@ -5,10 +5,11 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flott_dataflow::element::Signal;
 use flott_schema::ids::{AttemptId, WorkerId};
+use flott_schema::sync::lock;
 use tracing::warn;
 
 use super::header::{ABANDONED, ChannelId, RECEIVED};
@@ -79,11 +80,6 @@ impl CurrentAttempt {
 }
 
 impl Inbox {
-    fn lock(&self) -> MutexGuard<'_, HashMap<ChannelId, InboxEntry>> {
-        // The map is always consistent, even if a lock holder panicked.
-        self.channels.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Frames dropped because they belonged to an older job epoch.
     pub fn stale_frames(&self) -> u64 {
         self.stale_frames.load(Ordering::Relaxed)
@@ -101,7 +97,7 @@ impl Inbox {
 
     /// Delivers an item to its task, or buffers it until the task exists. Never waits.
     pub fn deliver(&self, channel: ChannelId, epoch: u32, item: Item) {
-        let mut channels = self.lock();
+        let mut channels = lock(&self.channels);
         let entry = channels.entry(channel).or_default();
         if let Some(current) = &mut entry.current {
             let known = current.attempt.job_epoch;
@@ -134,7 +130,7 @@ impl Inbox {
             peer: None,
             ended: false,
         };
-        let mut channels = self.lock();
+        let mut channels = lock(&self.channels);
         let entry = channels.entry(plan.channel).or_default();
         match entry.early.take() {
             Some((early, items)) if early == epoch => {
@@ -159,7 +155,7 @@ impl Inbox {
     /// Notifies the sender that the receiver is gone, unless the channel has ended. If no frame has arrived
     /// yet, the first one triggers the notification.
     fn close(&self, channel: ChannelId, epoch: u32) {
-        let mut channels = self.lock();
+        let mut channels = lock(&self.channels);
         let current = channels.get_mut(&channel).and_then(|entry| entry.current.as_mut());
         let Some(current) = current.filter(|current| current.attempt.job_epoch == epoch) else { return };
         current.queue = None;
@@ -173,7 +169,7 @@ impl Inbox {
 
     /// The tasks that still read from a worker.
     pub fn readers_from(&self, worker: WorkerId) -> Vec<AttemptId> {
-        let channels = self.lock();
+        let channels = lock(&self.channels);
         let current = channels.values().filter_map(|entry| entry.current.as_ref());
         current
             .filter(|current| current.from == worker && !current.ended)

@@ -4,8 +4,9 @@
 //! for them, and watermarks because a newer one replaces an older one of its channel.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use flott_schema::sync::lock;
 use tokio::sync::Notify;
 
 use super::header::ChannelId;
@@ -28,14 +29,9 @@ struct OutboxQueue {
 }
 
 impl Outbox {
-    fn lock(&self) -> MutexGuard<'_, OutboxQueue> {
-        // The queue is always consistent, even if a lock holder panicked.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Appends a frame that belongs to `channel`; once closed, drops it.
     pub fn push(&self, job_epoch: u32, channel: ChannelId, frame: Vec<u8>) {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         if !inner.watermarks.is_empty() {
             inner.watermarks.remove(&(job_epoch, channel));
         }
@@ -44,7 +40,7 @@ impl Outbox {
 
     /// Appends a watermark, or replaces the channel's last queued frame if that is a watermark.
     pub fn push_watermark(&self, job_epoch: u32, channel: ChannelId, frame: Vec<u8>) {
-        let mut guard = self.lock();
+        let mut guard = lock(&self.inner);
         let inner = &mut *guard;
         let at = inner.watermarks.entry((job_epoch, channel)).or_insert(usize::MAX);
         if let Some(older) = inner.frames.get_mut(*at) {
@@ -70,7 +66,7 @@ impl Outbox {
     pub async fn take(&self, frames: &mut VecDeque<Vec<u8>>) -> bool {
         loop {
             {
-                let mut inner = self.lock();
+                let mut inner = lock(&self.inner);
                 if inner.closed {
                     return false;
                 }
@@ -87,7 +83,7 @@ impl Outbox {
 
     /// Drops all queued and future frames.
     pub fn close(&self) {
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         inner.closed = true;
         inner.frames.clear();
         inner.watermarks.clear();
@@ -96,7 +92,7 @@ impl Outbox {
     }
 
     pub fn is_closed(&self) -> bool {
-        self.lock().closed
+        lock(&self.inner).closed
     }
 }
 

@@ -2,9 +2,10 @@
 //! requests.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use flott_schema::ids::{AttemptId, WorkerId};
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
 
 use super::header::{ABANDONED, ChannelId, FrameHeader, Kind, RECEIVED, frame_of};
@@ -34,11 +35,6 @@ struct Sender {
     credit: Arc<Credit>,
     /// The sending task; `None` for a spooled result.
     attempt: Option<AttemptId>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The maps are always consistent, even if a lock holder panicked.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Peer {

@@ -1,9 +1,10 @@
 //! The calls of the Hive catalog.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use flott_connector_base::retry::transient;
 use flott_metastore::{Client, Database, Parameters, Settings, Table};
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use uuid::Uuid;
 
@@ -32,12 +33,8 @@ impl Hive {
         Ok(Hive { client: Client::new(settings).into(), warehouse, io: FileIo::new(options) })
     }
 
-    fn client(&self) -> MutexGuard<'_, Client> {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn entry(&self, name: &TableName) -> Result<Option<Table>> {
-        match self.client().table(&name.database, &name.table)? {
+        match lock(&self.client).table(&name.database, &name.table)? {
             Some(table) if !is_iceberg(&table) => Err(Error::configuration(format!(
                 "{name} is not an Iceberg table; use a catalog of the type 'hive'"
             ))),
@@ -73,11 +70,11 @@ fn context() -> Parameters {
 
 impl Backend for Hive {
     fn databases(&self) -> Result<Vec<String>> {
-        self.client().databases()
+        lock(&self.client).databases()
     }
 
     fn database(&self, database: &str) -> Result<Option<Properties>> {
-        Ok(self.client().database(database)?.map(
+        Ok(lock(&self.client).database(database)?.map(
             |Database { mut parameters, description, location, .. }| {
                 let own = [("comment", description), ("location", location)];
                 parameters.extend(own.into_iter().filter_map(|(key, value)| Some((key.into(), value?))));
@@ -91,22 +88,22 @@ impl Backend for Hive {
         let (location, owner) = (location.transpose()?, Some(flott_hadoop::user()));
         let mut database = Database { name: name.into(), location, owner, ..Database::default() };
         set_properties(&mut database, properties)?;
-        self.client().create_database(&database).map(drop)
+        lock(&self.client).create_database(&database).map(drop)
     }
 
     fn alter_database(&self, name: &str, _: &Properties, after: &Properties) -> Result<()> {
-        let mut database = self.client().database(name)?.ok_or_else(|| gone(name))?;
+        let mut database = lock(&self.client).database(name)?.ok_or_else(|| gone(name))?;
         set_properties(&mut database, after)?;
-        self.client().alter_database(&database)
+        lock(&self.client).alter_database(&database)
     }
 
     fn drop_database(&self, database: &str) -> Result<()> {
-        self.client().drop_database(database, false).map(drop)
+        lock(&self.client).drop_database(database, false).map(drop)
     }
 
     fn tables(&self, database: &str) -> Result<Vec<String>> {
-        let names = self.client().table_names(database)?;
-        let tables = self.client().tables(database, &names)?;
+        let names = lock(&self.client).table_names(database)?;
+        let tables = lock(&self.client).tables(database, &names)?;
         Ok(tables.into_iter().filter(is_iceberg).map(|table| table.name).collect())
     }
 
@@ -121,7 +118,8 @@ impl Backend for Hive {
         let location = match &table.location {
             Some(location) => absolute(location)?,
             None => {
-                let database = self.client().database(&name.database)?.and_then(|database| database.location);
+                let database =
+                    lock(&self.client).database(&name.database)?.and_then(|database| database.location);
                 folder_below(&database.ok_or_else(|| gone(&name.database))?, &name.table)?
             }
         };
@@ -135,7 +133,7 @@ impl Backend for Hive {
             ..Table::default()
         };
         describe(&mut entry, None, &metadata, &file);
-        let mut client = self.client();
+        let mut client = lock(&self.client);
         // As in a commit, the metastore may refuse what it has just done.
         let is_ours = |found: Table| found.parameters.get(METADATA) == Some(&file);
         let is_created =
@@ -178,8 +176,8 @@ impl Backend for Hive {
             }
         };
         let is_swapped = match base.flag("engine.hive.lock-enabled", true) {
-            true => locked(&mut self.client(), name, |client, lock| swap(client, Some(lock)))?,
-            false => swap(&mut self.client(), None)?,
+            true => locked(&mut lock(&self.client), name, |client, lock| swap(client, Some(lock)))?,
+            false => swap(&mut lock(&self.client), None)?,
         };
         if !is_swapped {
             // The metastore repeats a call whose database did not answer, and may then refuse what it has just done.
@@ -192,7 +190,7 @@ impl Backend for Hive {
 
     fn rename(&self, name: &TableName, to: &TableName) -> Result<()> {
         // Without the lock, this would undo a commit between its two calls.
-        locked(&mut self.client(), name, |client, _| {
+        locked(&mut lock(&self.client), name, |client, _| {
             let entry =
                 client.table(&name.database, &name.table)?.filter(is_iceberg).ok_or_else(|| gone(name))?;
             let renamed = Table { database: to.database.clone(), name: to.table.clone(), ..entry };
@@ -201,6 +199,6 @@ impl Backend for Hive {
     }
 
     fn drop_table(&self, name: &TableName, _: bool) -> Result<bool> {
-        self.client().drop_table(&name.database, &name.table, false)
+        lock(&self.client).drop_table(&name.database, &name.table, false)
     }
 }

@@ -11,7 +11,7 @@ use flott_types::Type;
 
 use super::SortedBags;
 use super::page::sort;
-use crate::row::token::{skip, take_int, take_null};
+use crate::row::token::{skip_value, take_int};
 use crate::state::KeyList;
 use crate::state::stored::{open_ordered, split_group};
 
@@ -22,23 +22,6 @@ pub struct FormerBags {
     /// The key groups that may have rows left, and where to go on in the first.
     groups: Range<u32>,
     from: Vec<u8>,
-}
-
-fn skip_value(ty: &Type, from: &mut &[u8]) {
-    if take_null(from) {
-        return;
-    }
-    let parts = match ty {
-        Type::Decimal(..) => return (0..2).for_each(|_| _ = skip(from)),
-        Type::Array(item) => vec![&**item],
-        Type::Map(key, value) => vec![&**key, &**value],
-        Type::Row(fields) => fields.iter().map(|field| &field.ty).collect(),
-        _ => {
-            skip(from);
-            return;
-        }
-    };
-    (0..take_int(from)).for_each(|_| parts.iter().for_each(|part| skip_value(part, from)));
 }
 
 impl FormerBags {
