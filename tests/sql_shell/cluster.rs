@@ -98,11 +98,12 @@ fn a_list_of_50_000_ids_is_optimized_and_outlasts_a_failover_and_a_savepoint() {
     let ids = run(&mut sql(&["-Dexecution.runtime-mode=batch", "--output", "csv", "-e", &ids])).succeeded();
     let ids = Vec::from_iter(ids.lines().skip(1));
     assert_eq!((ids.len(), ids[0].len()), (50_000, 32));
-    // Files take no updates, so the job runs only if the optimizer makes this an inner join.
+    // The source of the values carries the plan, and finishes at once.
     let (tables, _) = JOB.split_once("INSERT INTO").unwrap();
     let script = format!(
         "{tables} INSERT INTO firsts SELECT n FROM (VALUES (0), (1), (2)) AS thirds (third)
-         LEFT JOIN (SELECT n, MOD(n, 3) AS rest, MD5(CAST(n AS STRING)) AS id FROM numbers) AS hashed ON third = rest
+         JOIN (SELECT n, MOD(n, 3) AS rest, MD5(CAST(n AS STRING)) AS id FROM numbers) AS hashed
+           ON third = rest AND n < 100 OR third = rest AND n >= 100
          WHERE id IN ('{}')",
         ids.join("', '")
     );
@@ -120,6 +121,8 @@ fn a_list_of_50_000_ids_is_optimized_and_outlasts_a_failover_and_a_savepoint() {
     submit(&["-d", "-p", "1", "--var", "RATE=200"]);
     advance();
     let (job, executor) = (running(&cluster), cluster.executors()[0]);
+    // Only the optimizer finds the key in the OR.
+    assert!(http_get(&cluster.address, &format!("/jobs/{job}/config")).contains("on=[third = MOD(n, 3)]"));
     kill(executor);
     cluster.until("no new executor", |cluster| cluster.executors().iter().any(|other| *other != executor));
     // The first rows may be those of the restored checkpoint.
