@@ -8,8 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use flott_dataflow::memory::{Lease, MemoryPool};
-
-use crate::pool::lock;
+use flott_schema::sync::lock;
 
 /// Shares of the memory: one each for the cache and the write buffers, the rest for tables.
 const PARTS: usize = 8;

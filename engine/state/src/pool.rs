@@ -7,12 +7,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 
 use crate::ending;
 use crate::sync::wait_until;
-
-pub(crate) use crate::sync::lock;
 
 /// Queue capacity.
 const QUEUE_MAX: usize = 16 << 10;

@@ -3,6 +3,7 @@
 use std::rc::{Rc, Weak};
 
 use flott_planner::{Outline, STEP};
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 use flott_syntax::{Action, Sources, StatementKind, ast};
 
@@ -157,7 +158,7 @@ impl Step {
                 "the table has more than {STEPS_MAX} operations; split the job"
             )));
         }
-        let query = as_query(&mut crate::output::lock(&session.catalogs.sources), operation, &sql)?;
+        let query = as_query(&mut lock(&session.catalogs.sources), operation, &sql)?;
         let resolver = Resolver::new(&session.catalogs);
         let outlines = inputs.iter().map(|input| (input.name.clone(), input.outline.clone())).collect();
         let outline = match resolver.planner(settings).outline(&query, outlines) {

@@ -9,11 +9,10 @@ use std::ffi::CStr;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use flott_schema::sync::lock;
 use rocksdb::CompactionDecision;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
-
-use crate::pool::lock;
 
 const NAME: &CStr = c"flott-expiry";
 /// Size of a timestamp between 1970 and 2039: a zigzag varint from 2^35 up to 2^42.

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use flott_schema::key_group::KeyGroupRange;
 use flott_schema::snapshot::{KeyedSnapshot, SavepointFormat, SnapshotFile, SnapshotKind, TableSnapshot};
+use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
 
 use super::ROCKSDB_FORMAT;
@@ -18,7 +19,7 @@ use crate::files;
 use crate::layer::Layer;
 use crate::pipeline::{Store, nothing_to_write};
 use crate::place::{OperatorFiles, discard, put_own};
-use crate::pool::{guarded, lock};
+use crate::pool::guarded;
 use crate::rows::{ROWS_FORMAT, RowRef, RowsWriter, Run, merge};
 use crate::snapshot::{Part, Pending, SnapshotTarget};
 

@@ -8,10 +8,10 @@ use rocksdb::{
 };
 
 use flott_dataflow::snapshot::ScanRange;
+use flott_schema::sync::lock;
 
 use super::deferral::Urgency;
 use crate::options::StateOptions;
-use crate::pool::lock;
 
 /// Initial cache size, which gives 16 shards. With more, a shard of a small budget would hold hardly a block.
 const CACHE_BYTES: usize = 8 << 20;
