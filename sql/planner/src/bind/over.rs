@@ -112,7 +112,7 @@ impl Clause<'_, '_> {
             // LAG and LEAD ignore a frame.
             if spec.window_frame.is_some() && !matches!(name, "ROW_NUMBER" | "LAG" | "LEAD") {
                 return Err(miscalled(span, format!("{name} takes no frame"))
-                    .about(&name)
+                    .about(name)
                     .with_remedy("remove ROWS or RANGE"));
             }
             if skips_nulls(name, call)? == Some(true) || call.filter.is_some() {
@@ -187,7 +187,7 @@ impl Clause<'_, '_> {
                 (Pick::Nth(whole_number("a position of NTH_VALUE", n, 1, span)?), value.clone())
             }
             ("NTH_VALUE", _) => return Err(error(span, "NTH_VALUE is called as NTH_VALUE(column, 2)")),
-            _ => return Err(miscalled(span, format!("{name} with OVER takes one argument")).about(&name)),
+            _ => return Err(miscalled(span, format!("{name} with OVER takes one argument")).about(name)),
         };
         let filter = call.filter.as_ref().map(|one| boolean(self.inside_window(one)?, one)).transpose()?;
         let skips_nulls = skips_nulls(name, call)?.unwrap_or(name != "NTH_VALUE");
