@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use crate::client::snapshots::{Operation, Outcome};
 use crate::client::{Client, ClientError};
 use crate::schema::config::options;
-use crate::{Error, ErrorKind, Result};
+use crate::{Error, ErrorCode, ErrorKind, Result};
 
 /// Initial and later poll intervals.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(25), Duration::from_millis(250)];
