@@ -35,7 +35,7 @@ pub enum Severity {
 impl Kind {
     /// `otherwise` is what the stage that found the error says of it.
     pub fn of(error: &Error, otherwise: Kind) -> Kind {
-        use ErrorCode::*;
+        use flott_schema::ErrorCode::*;
         match error.code() {
             Unsupported => Kind::MissingFeature,
             UnboundedState => Kind::UnboundedState,

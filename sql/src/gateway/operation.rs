@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use flott::internal::JobControl;
 use flott_dataflow::columnar::ChangeBatch;
 use flott_schema::sync::lock;
-use flott_schema::{Error, ErrorCode, Result};
+use flott_schema::{ErrorCode, Result};
 use serde::Serialize;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
