@@ -9,7 +9,6 @@ use flott::internal::PreparedJob;
 use flott::internal::coordinator::sql_description::{DESCRIPTION_KEY, SQL_KEY};
 use flott_planner::Plan;
 use flott_schema::config::Configuration;
-use flott_schema::config::options::RECOVERY_PATH;
 use flott_schema::{Error, Result};
 use flott_syntax::{Action, NewObject};
 use serde::{Deserialize, Serialize};
