@@ -161,10 +161,9 @@ impl Restore {
         for state::OperatorPlan { uid, name, states, .. } in checked.operators {
             let known = verdicts.iter().position(|one| one.uid == uid);
             // Lists have a size, and operators read them without declaring them.
-            let dropped = states
-                .iter()
-                .find(|one| one.outcome == state::RestoreOutcome::Dropped && one.bytes.is_none());
-            let refused = states.iter().find(|one| one.outcome == state::RestoreOutcome::Refused);
+            let dropped =
+                states.iter().find(|one| one.fate == state::RestoreOutcome::Dropped && one.bytes.is_none());
+            let refused = states.iter().find(|one| one.fate == state::RestoreOutcome::Refused);
             if declared.iter().all(|one| one.operator.uid != uid) {
                 verdicts.extend(known.is_none().then(|| Verdict::unclaimed(&uid, name, snapshot.may_drop)));
             } else if let Some(lost) = refused.or(dropped)

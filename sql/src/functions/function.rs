@@ -144,7 +144,7 @@ impl Function {
         Function { is_deterministic: self.is_deterministic && other.is_deterministic, ..self }
     }
 
-    pub(super) fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         let kind = std::mem::discriminant(&self.overloads[0].kind);
         for one in &self.overloads {
             let has_rows = matches!(&one.result, Type::Array(item) if matches!(**item, Type::Row(_)));

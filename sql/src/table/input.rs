@@ -11,7 +11,7 @@ use flott_dataflow::columnar::{ChangeBatch, KeyColumn, Kinds, RowKind};
 use flott_dataflow::program::Upstream;
 use flott_schema::{Error, Result};
 use flott_syntax::Action;
-use flott_types::connector::{Changelog, ScanRequest, TableConnector};
+use flott_types::connector::{Changelog, ScanRequest};
 use flott_types::{Column, Type};
 
 use super::connector::{CONNECTOR, StreamScan, is_bounded};
