@@ -89,7 +89,7 @@ has_python_checkers() {
 lint_python() {
   local checkers folder
   has_python_checkers || return 0
-  for folder in benches/availability benches/clients benches/databases benches/sql examples/apps/* scripts/lib/clickhouse sql/hosts/python/flott_host tests/api tests/runner; do
+  for folder in benches/availability benches/clients benches/databases benches/sql examples/apps/* scripts/lib/{clickhouse,release} sql/hosts/python/flott_host tests/api tests/runner; do
     compgen -G "$folder/*.py" >/dev/null || continue
     "$checkers/bin/ruff" check --quiet --isolated --no-cache --line-length 140 --target-version py310 --select E,F,W,I,B,UP \
       --config "src = ['$folder']" "$folder"

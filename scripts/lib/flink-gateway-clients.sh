@@ -22,7 +22,7 @@ install_jars() {
 "$(dirname "${BASH_SOURCE[0]}")/flink-sql.sh" fetch
 once "flink-gateway-clients-$VERSION" install_jars
 export FLINK_CONF_DIR=$SERVERS/flink-gateway-clients-$VERSION
-java=(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dfile.encoding=UTF-8 -Duser.timezone=UTC -Dlog4j2.level=OFF
+java=(java "${QUICK_JVM[@]}" -Dfile.encoding=UTF-8 -Duser.timezone=UTC -Dlog4j2.level=OFF
   -cp "$FLINK_CONF_DIR/*:$SERVERS/../flink-sql-$VERSION/*")
 case $1 in
   sql-client) exec "${java[@]}" org.apache.flink.table.client.SqlClient "${@:2}" ;;
