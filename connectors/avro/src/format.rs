@@ -4,6 +4,7 @@ use std::any::{Any, TypeId};
 use std::marker::PhantomData;
 use std::task::{Context, Poll};
 
+use derive_where::derive_where;
 use flott_connectors::bad_record::Undecodable;
 use flott_connectors::message::{MessageDecoder, MessageFormat, Taken};
 use flott_dataflow::batch::Record;
@@ -31,6 +32,7 @@ pub(crate) const SINGLE_OBJECT: [u8; 2] = [0xc3, 0x01];
 /// let anything = AvroMessages::<Value>::from_registry(&registry);
 /// # let _ = (orders, anything);
 /// ```
+#[derive_where(Clone)]
 #[must_use]
 pub struct AvroMessages<T> {
     schemas: Schemas,
@@ -95,12 +97,6 @@ impl AvroMessages<Value> {
     pub fn project(mut self, projection: Projection) -> Self {
         self.reader.projection = Some(projection);
         self
-    }
-}
-
-impl<T> Clone for AvroMessages<T> {
-    fn clone(&self) -> Self {
-        AvroMessages { schemas: self.schemas.clone(), reader: self.reader.clone(), record: PhantomData }
     }
 }
 

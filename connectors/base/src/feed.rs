@@ -5,6 +5,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use derive_where::derive_where;
 use flott_dataflow::function::catch_panic;
 use flott_schema::{Error, Result};
 
@@ -14,6 +15,7 @@ use crate::retry::{Stop, cancelled};
 pub struct Feed<T>(Feeder<T>);
 
 /// A thread's end.
+#[derive_where(Clone)]
 pub struct Feeder<T>(Arc<Shared<T>>);
 
 struct Shared<T> {
@@ -61,12 +63,6 @@ impl<T> Drop for Feed<T> {
         self.0.0.stop.set();
         self.0.state().is_closed = true;
         self.0.0.has_room.notify_all();
-    }
-}
-
-impl<T> Clone for Feeder<T> {
-    fn clone(&self) -> Self {
-        Feeder(self.0.clone())
     }
 }
 

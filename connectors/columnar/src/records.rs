@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, BooleanArray, NullArray, RecordBatch, RecordBatchOptions};
 use arrow_schema::{ArrowError, Field, Fields, Schema};
 use arrow_select::filter::filter_record_batch;
+use derive_where::derive_where;
 
 use flott_connectors::bad_record::Undecodable;
 use flott_connectors::files::Rejects;
@@ -66,21 +67,10 @@ pub struct Rows<'a> {
 }
 
 /// Records of the type `T`, which is a struct or a tuple.
+#[derive_where(Clone, Default)]
 pub struct Typed<T> {
     shape: Option<Arc<Shape>>,
     record: PhantomData<fn() -> T>,
-}
-
-impl<T> Default for Typed<T> {
-    fn default() -> Self {
-        Typed { shape: None, record: PhantomData }
-    }
-}
-
-impl<T> Clone for Typed<T> {
-    fn clone(&self) -> Self {
-        Typed { shape: self.shape.clone(), record: PhantomData }
-    }
 }
 
 impl<T: Record> Records for Typed<T> {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use derive_where::derive_where;
 use flott_connectors::OnBadRecord;
 use flott_connectors::files::{
     BlockFiles, BlockFormat, BlockReader, FileEnumerator, FileSplit, FolderFilter,
@@ -23,6 +24,7 @@ use crate::records::{InColumns, Records, TableColumn};
 ///
 /// Directories are read recursively in path order, skipping names that start with `.` or `_`. Large files are
 /// split across tasks by block (row group or stripe).
+#[derive_where(Clone; K: Kind, R: Records)]
 pub struct ColumnFiles<K, R> {
     files: BlockFiles<ColumnFormat<K, R>>,
 }
@@ -47,12 +49,6 @@ impl<K: Kind, R: Records> BlockFormat for ColumnFormat<K, R> {
             self.filters.clone(),
             self.sieve.clone(),
         ))
-    }
-}
-
-impl<K: Kind, R: Records> Clone for ColumnFiles<K, R> {
-    fn clone(&self) -> Self {
-        ColumnFiles { files: self.files.clone() }
     }
 }
 

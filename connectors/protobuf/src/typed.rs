@@ -4,6 +4,7 @@ use std::any::type_name;
 use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut};
 
+use derive_where::derive_where;
 use prost::Message;
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType};
@@ -29,6 +30,7 @@ use crate::front::split_front;
 /// let registered = ProtobufMessages::<Plain<Click>>::from_registry(&Registry::new("http://localhost:8081"));
 /// # let _ = (bare, registered);
 /// ```
+#[derive_where(Clone)]
 #[must_use]
 pub struct ProtobufMessages<M> {
     frame: Option<Frame>,
@@ -46,12 +48,6 @@ impl<M: Message + Default + Record> ProtobufMessages<M> {
     /// fields.
     pub fn from_registry(registry: &Registry) -> Self {
         ProtobufMessages { frame: Some(registry.frame_of_messages()), message: PhantomData }
-    }
-}
-
-impl<M> Clone for ProtobufMessages<M> {
-    fn clone(&self) -> Self {
-        ProtobufMessages { frame: self.frame, message: PhantomData }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -42,6 +43,7 @@ use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 /// assert_eq!(changes[0].before, Some(Product { id: 111, weight: 5.15 }));
 /// assert_eq!(changes[0].after, Some(Product { id: 111, weight: 5.18 }));
 /// ```
+#[derive_where(Clone)]
 pub struct ChangeMessages<T> {
     tool: Tool,
     tables: Vec<String>,
@@ -93,13 +95,6 @@ impl<T> ChangeMessages<T> {
     pub fn decimal(mut self, column: &str, digits: u16) -> Self {
         self.columns.insert(column.to_string(), Kind::Decimal(digits.into()));
         self
-    }
-}
-
-impl<T> Clone for ChangeMessages<T> {
-    fn clone(&self) -> Self {
-        let (tables, columns) = (self.tables.clone(), self.columns.clone());
-        ChangeMessages { tool: self.tool, tables, columns, row: PhantomData }
     }
 }
 

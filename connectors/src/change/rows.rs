@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -28,15 +29,10 @@ use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 /// RowMessages::<(u32,)>::new().decoder().unwrap().decode(key, &mut keys).unwrap();
 /// assert_eq!(keys, [(1001,)]);
 /// ```
+#[derive_where(Clone, Default)]
 pub struct RowMessages<T> {
     columns: Columns,
     row: PhantomData<fn() -> T>,
-}
-
-impl<T> Default for RowMessages<T> {
-    fn default() -> Self {
-        RowMessages { columns: Columns::new(), row: PhantomData }
-    }
 }
 
 impl<T> RowMessages<T> {
@@ -49,12 +45,6 @@ impl<T> RowMessages<T> {
     pub fn decimal(mut self, column: &str, digits: u16) -> Self {
         self.columns.insert(column.to_string(), Kind::Decimal(digits.into()));
         self
-    }
-}
-
-impl<T> Clone for RowMessages<T> {
-    fn clone(&self) -> Self {
-        RowMessages { columns: self.columns.clone(), row: PhantomData }
     }
 }
 

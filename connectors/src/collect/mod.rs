@@ -6,6 +6,7 @@
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use derive_where::derive_where;
 use flott_dataflow::batch::{Batch, Record};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
@@ -19,6 +20,7 @@ pub const DEFAULT_LIMIT: usize = 10_000_000;
 /// Records are visible as soon as they are written, in the order in which tasks wrote their batches. A job
 /// that restarts from a checkpoint writes the later records again (at least once). On a multi-process cluster
 /// each process has its own records.
+#[derive_where(Clone)]
 pub struct Collected<T> {
     shared: Arc<CollectedRecords<T>>,
     limit: usize,
@@ -27,12 +29,6 @@ pub struct Collected<T> {
 struct CollectedRecords<T> {
     records: Mutex<Vec<T>>,
     grown: Condvar,
-}
-
-impl<T> Clone for Collected<T> {
-    fn clone(&self) -> Self {
-        Collected { shared: self.shared.clone(), limit: self.limit }
-    }
 }
 
 impl<T> Default for Collected<T> {
@@ -104,13 +100,8 @@ impl<T: Clone> Collected<T> {
 }
 
 /// The sink of a [`Collected`].
+#[derive_where(Clone)]
 pub struct Collect<T>(Collected<T>);
-
-impl<T> Clone for Collect<T> {
-    fn clone(&self) -> Self {
-        Collect(self.0.clone())
-    }
-}
 
 impl<T: Record> Sink<T> for Collect<T> {
     type Committable = ();

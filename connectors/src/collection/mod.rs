@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
+use derive_where::derive_where;
 use serde::{Deserialize, Serialize};
 
 use flott_dataflow::batch::{Batch, NO_TIMESTAMP, Record};
@@ -28,16 +29,11 @@ const SPLITS_PER_READER: usize = 4;
 /// let clicks = Collection::with_timestamps(vec![("home", 1_000), ("basket", 2_500)]);
 /// # let _: (Collection<String>, Collection<&str>) = (words, clicks);
 /// ```
+#[derive_where(Clone)]
 pub struct Collection<T> {
     /// Locked when an enumerator is made. The lock lets `T` be `Send` without being `Sync`.
     records: Arc<Mutex<Vec<T>>>,
     timestamps: Arc<[i64]>,
-}
-
-impl<T> Clone for Collection<T> {
-    fn clone(&self) -> Self {
-        Collection { records: self.records.clone(), timestamps: self.timestamps.clone() }
-    }
 }
 
 impl<T> Collection<T> {

@@ -17,6 +17,7 @@ mod tests;
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use flott_dataflow::batch::Record;
 use flott_schema::{Error, Result};
 
@@ -102,6 +103,7 @@ impl<T: Record> CsvFiles<T> {
 }
 
 /// Settings of a CSV dialect.
+#[derive_where(Clone)]
 pub struct CsvFormat<T> {
     /// `None` here and below: detected from the first lines of each file.
     has_header: Option<bool>,
@@ -139,12 +141,6 @@ fn dialect(delimiter: u8, quote: u8, is_spaced: bool) -> Dialect {
         escape: None,
         is_spaced,
         is_flinks: false,
-    }
-}
-
-impl<T> Clone for CsvFormat<T> {
-    fn clone(&self) -> Self {
-        CsvFormat { ..*self }
     }
 }
 

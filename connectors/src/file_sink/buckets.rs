@@ -3,6 +3,7 @@
 use std::path::{Component, Path};
 use std::sync::Arc;
 
+use derive_where::derive_where;
 use flott_dataflow::batch::{NO_TIMESTAMP, Timestamps};
 use flott_schema::calendar::date_text;
 use flott_schema::{Error, Result};
@@ -11,6 +12,7 @@ const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
 /// Partitions records into subfolders of the sink's folder.
+#[derive_where(Clone)]
 pub enum Buckets<T> {
     /// All in the sink's folder.
     None,
@@ -26,17 +28,6 @@ pub enum Buckets<T> {
     },
     /// A folder named by a function of the record; `a/b` is a nested folder.
     Custom(Arc<dyn Fn(&T) -> String + Send + Sync>),
-}
-
-impl<T> Clone for Buckets<T> {
-    fn clone(&self) -> Self {
-        match self {
-            Buckets::None => Buckets::None,
-            Buckets::EventTime { hourly } => Buckets::EventTime { hourly: *hourly },
-            Buckets::ProcessingTime { hourly } => Buckets::ProcessingTime { hourly: *hourly },
-            Buckets::Custom(name) => Buckets::Custom(name.clone()),
-        }
-    }
 }
 
 impl<T> Buckets<T> {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use derive_where::derive_where;
 use flott_dataflow::batch::Record;
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::function::Function;
@@ -42,6 +43,7 @@ use crate::json::JsonEncoder;
 ///     .roll_at_bytes(64 << 20)
 ///     .roll_after(Duration::from_secs(600));
 /// ```
+#[derive_where(Clone; E)]
 pub struct FileSink<T, E> {
     folder: PathBuf,
     encoder: E,
@@ -51,18 +53,6 @@ pub struct FileSink<T, E> {
     rolling: Rolling,
     commit_when_rolled: bool,
     manifests: bool,
-}
-
-impl<T, E: Clone> Clone for FileSink<T, E> {
-    fn clone(&self) -> Self {
-        FileSink {
-            folder: self.folder.clone(),
-            encoder: self.encoder.clone(),
-            suffix: self.suffix.clone(),
-            buckets: self.buckets.clone(),
-            ..*self
-        }
-    }
 }
 
 impl<T> FileSink<T, LineEncoder> {

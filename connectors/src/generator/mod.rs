@@ -9,6 +9,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use derive_where::derive_where;
 use flott_dataflow::batch::{Batch, Record, Timestamps};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::function::Function;
@@ -29,17 +30,12 @@ const BACKLOG: Duration = Duration::from_secs(1);
 /// ```
 ///
 /// Tasks share the numbers: task `i` of `p` generates `i`, `i + p`, `i + 2 p` and so on.
+#[derive_where(Clone; F)]
 pub struct Generator<T, F> {
     make: F,
     count: Option<u64>,
     per_second: Option<f64>,
     timestamp: Option<Arc<dyn Fn(u64, &T) -> i64 + Send + Sync>>,
-}
-
-impl<T, F: Clone> Clone for Generator<T, F> {
-    fn clone(&self) -> Self {
-        Generator { make: self.make.clone(), timestamp: self.timestamp.clone(), ..*self }
-    }
 }
 
 impl<T: Record, F: Fn(u64) -> T + Function> Generator<T, F> {

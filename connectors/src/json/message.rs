@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 
@@ -26,6 +27,7 @@ use crate::respelled::refused_text;
 /// let clicks = JsonMessages::<(u64, String)>::new();
 /// let batches_of_clicks = JsonMessages::<(u64, String)>::arrays();
 /// ```
+#[derive_where(Clone)]
 pub struct JsonMessages<T> {
     holds: Holds,
     record: PhantomData<fn() -> T>,
@@ -63,12 +65,6 @@ impl<T> JsonMessages<T> {
 impl<T> Default for JsonMessages<T> {
     fn default() -> Self {
         Self::new()
-    }
-}
-
-impl<T> Clone for JsonMessages<T> {
-    fn clone(&self) -> Self {
-        JsonMessages { ..*self }
     }
 }
 

@@ -4,6 +4,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use flott_dataflow::batch::Record;
 use flott_schema::Result;
 
@@ -46,13 +47,8 @@ impl<T: Record> JsonLines<T> {
 }
 
 /// One JSON value per line.
+#[derive_where(Clone)]
 pub struct JsonFormat<T>(PhantomData<fn() -> T>);
-
-impl<T> Clone for JsonFormat<T> {
-    fn clone(&self) -> Self {
-        JsonFormat(PhantomData)
-    }
-}
 
 impl<T: Record> LineFormat for JsonFormat<T> {
     type Record = T;

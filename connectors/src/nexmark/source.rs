@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use flott_dataflow::batch::{Batch, Record, Timestamps};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::source::{Boundedness, Source};
@@ -25,16 +26,11 @@ use crate::lanes::{Lane, LaneEnumerator, LaneFill, LaneReader, LaneSource, Pace}
 /// let all = NexmarkSource::new(config.clone());
 /// let bids = NexmarkSource::bids_only(config).in_real_time();
 /// ```
+#[derive_where(Clone)]
 pub struct NexmarkSource<T = Event> {
     config: NexmarkConfig,
     real_time: bool,
     kind: PhantomData<fn() -> T>,
-}
-
-impl<T> Clone for NexmarkSource<T> {
-    fn clone(&self) -> Self {
-        NexmarkSource { config: self.config.clone(), real_time: self.real_time, kind: PhantomData }
-    }
 }
 
 impl NexmarkSource<Event> {

@@ -7,6 +7,7 @@ use std::fmt::{Debug, Display, Write as _};
 use std::io::{self, Write};
 use std::sync::Arc;
 
+use derive_where::derive_where;
 use flott_dataflow::batch::{Batch, Record};
 use flott_dataflow::context::OperatorContext;
 use flott_dataflow::sink::{NothingToCommit, Sink, SinkWriter};
@@ -17,16 +18,11 @@ type Format<T> = fn(&T, &mut String) -> std::fmt::Result;
 /// Prints one line per record: `record`, or `3> record` in task 3 of several, or `name:3> record` with a
 /// prefix, as Flink does. Records are printed on arrival: a job restored from a checkpoint prints the later
 /// records again (at least once).
+#[derive_where(Clone)]
 pub struct Print<T> {
     format: Format<T>,
     prefix: Arc<str>,
     to_stderr: bool,
-}
-
-impl<T> Clone for Print<T> {
-    fn clone(&self) -> Self {
-        Print { format: self.format, prefix: self.prefix.clone(), to_stderr: self.to_stderr }
-    }
 }
 
 impl<T: Display> Print<T> {

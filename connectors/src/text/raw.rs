@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use flott_dataflow::batch::Record;
 use flott_schema::Result;
 
@@ -16,6 +17,7 @@ use crate::message::{MessageDecoder, MessageEncoder, MessageFormat, Taken};
 /// let pictures = RawMessages::<Vec<u8>>::new();
 /// let readings = RawMessages::<f32>::new().little_endian(true);
 /// ```
+#[derive_where(Clone)]
 pub struct RawMessages<T> {
     little_endian: bool,
     value: PhantomData<fn() -> T>,
@@ -37,12 +39,6 @@ impl<T> RawMessages<T> {
 impl<T> Default for RawMessages<T> {
     fn default() -> Self {
         Self::new()
-    }
-}
-
-impl<T> Clone for RawMessages<T> {
-    fn clone(&self) -> Self {
-        RawMessages { ..*self }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 
+use derive_where::derive_where;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -76,17 +77,12 @@ impl Default for Timestamps {
 
 /// Typed records with their timestamps.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[derive_where(Default)]
 pub struct Batch<T> {
     /// The records.
     pub records: Vec<T>,
     /// Their timestamps.
     pub timestamps: Timestamps,
-}
-
-impl<T> Default for Batch<T> {
-    fn default() -> Self {
-        Batch { records: Vec::new(), timestamps: Timestamps::default() }
-    }
 }
 
 impl<T> Batch<T> {

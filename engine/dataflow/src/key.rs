@@ -3,6 +3,7 @@
 use std::borrow::Borrow;
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -34,9 +35,11 @@ pub trait KeySelector<T>: Clone + Send + 'static {
 }
 
 /// A selector that computes the key.
+#[derive_where(Clone; F)]
 pub struct ByValue<F, K>(F, PhantomData<fn() -> K>);
 
 /// A selector that borrows the key from the record.
+#[derive_where(Clone; F)]
 pub struct ByRef<F, K>(F, PhantomData<fn() -> K>);
 
 impl<F, K> ByValue<F, K> {
@@ -50,18 +53,6 @@ impl<F, K> ByRef<F, K> {
     /// Wraps `Fn(&T) -> &K`.
     pub fn new(f: F) -> Self {
         ByRef(f, PhantomData)
-    }
-}
-
-impl<F: Clone, K> Clone for ByValue<F, K> {
-    fn clone(&self) -> Self {
-        ByValue(self.0.clone(), PhantomData)
-    }
-}
-
-impl<F: Clone, K> Clone for ByRef<F, K> {
-    fn clone(&self) -> Self {
-        ByRef(self.0.clone(), PhantomData)
     }
 }
 

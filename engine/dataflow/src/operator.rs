@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::task::Context;
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 use crate::batch::{Batch, NO_TIMESTAMP};
@@ -78,6 +79,7 @@ pub trait Operator {
 }
 
 /// Names a side output and the type of its records.
+#[derive_where(Clone)]
 pub struct OutputTag<T> {
     name: Arc<str>,
     record: PhantomData<fn() -> T>,
@@ -92,12 +94,6 @@ impl<T> OutputTag<T> {
     /// The name.
     pub fn name(&self) -> &str {
         &self.name
-    }
-}
-
-impl<T> Clone for OutputTag<T> {
-    fn clone(&self) -> Self {
-        OutputTag { name: self.name.clone(), record: PhantomData }
     }
 }
 

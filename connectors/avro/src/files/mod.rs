@@ -15,6 +15,7 @@ mod tests;
 use std::marker::PhantomData;
 use std::path::PathBuf;
 
+use derive_where::derive_where;
 use flott_connectors::files::{BlockFiles, BlockFormat};
 use flott_dataflow::batch::Record;
 use flott_registry::value::{Projection, Value};
@@ -53,6 +54,7 @@ pub fn avro_files<T: Record>(path: impl Into<PathBuf>) -> AvroFiles<T> {
 
 /// The Avro container file format.
 #[derive(Debug)]
+#[derive_where(Clone)]
 pub struct AvroContainer<T> {
     reader: Reader,
     record: PhantomData<fn() -> T>,
@@ -72,12 +74,6 @@ impl AvroContainer<Value> {
     pub fn project(mut self, projection: Projection) -> Self {
         self.reader.projection = Some(projection);
         self
-    }
-}
-
-impl<T> Clone for AvroContainer<T> {
-    fn clone(&self) -> Self {
-        AvroContainer { reader: self.reader.clone(), record: PhantomData }
     }
 }
 

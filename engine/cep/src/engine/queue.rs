@@ -3,6 +3,7 @@
 //! In an ambiguous pattern several matches start with one event, and the first to be emitted discards the others.
 //! Flink leaves that choice to the layout of Java's `PriorityQueue`, so this heap sifts and iterates as that one does.
 
+use derive_where::derive_where;
 use serde::{Deserialize, Serialize};
 
 pub(super) trait Started {
@@ -10,13 +11,8 @@ pub(super) trait Started {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive_where(Default)]
 pub(super) struct Queue<T>(pub Vec<T>);
-
-impl<T> Default for Queue<T> {
-    fn default() -> Self {
-        Queue(Vec::new())
-    }
-}
 
 impl<T: Started> Queue<T> {
     pub fn first_position(&self) -> u64 {

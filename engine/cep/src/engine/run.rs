@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use derive_where::derive_where;
 use flott_schema::Result;
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
@@ -65,16 +66,11 @@ impl<T: Default> Partial<T> {
 }
 
 /// Buffers that all runs can share.
+#[derive_where(Default)]
 pub struct Scratch<T> {
     partials: Vec<Partial<T>>,
     ended: Queue<Attempt<T>>,
     moves: Vec<Move>,
-}
-
-impl<T> Default for Scratch<T> {
-    fn default() -> Self {
-        Scratch { partials: Vec::new(), ended: Queue::default(), moves: Vec::new() }
-    }
 }
 
 /// The matching of one pattern for one key, with trails of type `T`. Its serialized form is frozen.

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use derive_where::derive_where;
+
 use super::buffer::Earlier;
 use crate::Pattern;
 
@@ -19,6 +21,7 @@ pub trait Condition<T>: Clone + Send + Sync + 'static {
 }
 
 /// A closure as a condition.
+#[derive_where(Clone)]
 pub struct Predicate<T> {
     test: Arc<dyn Fn(&T, &Earlier<'_, T>) -> bool + Send + Sync>,
     is_simple: bool,
@@ -33,12 +36,6 @@ impl<T> Predicate<T> {
     /// A condition that also reads the earlier events of its partial match.
     pub fn iterative(test: impl Fn(&T, &Earlier<'_, T>) -> bool + Send + Sync + 'static) -> Self {
         Predicate { test: Arc::new(test), is_simple: false }
-    }
-}
-
-impl<T> Clone for Predicate<T> {
-    fn clone(&self) -> Self {
-        Predicate { test: self.test.clone(), is_simple: self.is_simple }
     }
 }
 

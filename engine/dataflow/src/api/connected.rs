@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 use super::env::StreamEnv;
@@ -21,16 +22,11 @@ use crate::program::Upstream;
 use crate::two_input::TwoInputOperator;
 
 /// The two inputs of the next operator.
+#[derive_where(Clone)]
 pub(super) struct TwoInputs<L, R> {
     env: StreamEnv,
     inputs: Vec<Upstream>,
     records: PhantomData<fn() -> (L, R)>,
-}
-
-impl<L, R> Clone for TwoInputs<L, R> {
-    fn clone(&self) -> Self {
-        TwoInputs { env: self.env.clone(), inputs: self.inputs.clone(), records: PhantomData }
-    }
 }
 
 impl<L: Record, R: Record> TwoInputs<L, R> {

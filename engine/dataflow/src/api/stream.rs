@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use derive_where::derive_where;
 use flott_schema::graph::Partitioning;
 use flott_schema::{Error, Result};
 
@@ -24,16 +25,11 @@ use crate::source::Source;
 use crate::time::WatermarkStrategy;
 
 /// Records of type `T`. Reading a stream twice is fine: every reader gets all records.
+#[derive_where(Clone)]
 pub struct DataStream<T> {
     env: StreamEnv,
     upstreams: Vec<Upstream>,
     record: PhantomData<fn() -> T>,
-}
-
-impl<T> Clone for DataStream<T> {
-    fn clone(&self) -> Self {
-        DataStream { env: self.env.clone(), upstreams: self.upstreams.clone(), record: PhantomData }
-    }
 }
 
 impl<T: Record> DataStream<T> {

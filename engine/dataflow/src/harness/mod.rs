@@ -24,6 +24,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 use crate::batch::{Batch, Record};
@@ -50,15 +51,10 @@ pub struct Harness<L, R, O> {
 const SNAPSHOT_POLLS: usize = 1_000_000;
 
 /// An operator's captured output.
+#[derive_where(Default)]
 struct Captured<O> {
     records: Vec<(O, i64)>,
     signals: Vec<Signal>,
-}
-
-impl<O> Default for Captured<O> {
-    fn default() -> Self {
-        Captured { records: Vec::new(), signals: Vec::new() }
-    }
 }
 
 struct Capture<O>(Rc<RefCell<Captured<O>>>);

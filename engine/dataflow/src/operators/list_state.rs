@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 use crate::batch::Record;
@@ -19,6 +20,7 @@ const PREFIX: &str = "operator.";
 /// A function's list state, registered in `open` with [`OpenContext::operator_list_state`] or
 /// [`OpenContext::union_list_state`]. The function reads the restored items in `open` and sets the items in
 /// `snapshot`; a list that is not set is empty in that snapshot.
+#[derive_where(Clone)]
 pub struct ListStateHandle<T> {
     name: Arc<str>,
     mode: ListMode,
@@ -28,12 +30,6 @@ pub struct ListStateHandle<T> {
 impl<T> Default for ListStateHandle<T> {
     fn default() -> Self {
         ListStateHandle { name: "".into(), mode: ListMode::Split, items: PhantomData }
-    }
-}
-
-impl<T> Clone for ListStateHandle<T> {
-    fn clone(&self) -> Self {
-        ListStateHandle { name: self.name.clone(), mode: self.mode, items: PhantomData }
     }
 }
 

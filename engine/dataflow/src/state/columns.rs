@@ -7,6 +7,7 @@
 
 use std::any::Any;
 
+use derive_where::derive_where;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -69,15 +70,10 @@ impl<E: Serialize + Send> FrozenColumn for Vec<Option<E>> {
 }
 
 /// A column's marks, and the copy-on-write copies of its frozen cells.
+#[derive_where(Default)]
 pub(super) struct Marks<E> {
     marks: Vec<u8>,
     copied: Vec<(u32, Option<E>)>,
-}
-
-impl<E> Default for Marks<E> {
-    fn default() -> Self {
-        Marks { marks: Vec::new(), copied: Vec::new() }
-    }
 }
 
 impl<E> Marks<E> {

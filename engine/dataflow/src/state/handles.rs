@@ -3,6 +3,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use flott_schema::Result;
@@ -126,15 +127,10 @@ impl<V: Record> ValueState<V> {
 
 /// Entries with the time they were last renewed, 0 without time to live.
 #[derive(Clone, Serialize, Deserialize)]
+#[derive_where(Default)]
 #[serde(transparent)]
 pub(super) struct Stamped<V> {
     entries: Vec<(V, i64)>,
-}
-
-impl<V> Default for Stamped<V> {
-    fn default() -> Self {
-        Stamped { entries: Vec::new() }
-    }
 }
 
 impl<V: Record> Container for Stamped<V> {
@@ -227,14 +223,9 @@ impl<V: Record> ListState<V> {
 
 /// A map whose entries expire individually. Allocated on first write, so that an empty one costs nothing.
 #[derive(Clone)]
+#[derive_where(Default)]
 pub(super) struct StampedMap<MK, V> {
     table: Option<KeyTable<MK, (V, i64)>>,
-}
-
-impl<MK, V> Default for StampedMap<MK, V> {
-    fn default() -> Self {
-        StampedMap { table: None }
-    }
 }
 
 impl<MK: Key, V: Record> Serialize for StampedMap<MK, V> {
@@ -392,15 +383,10 @@ impl<MK: Key, V: Record> MapState<MK, V> {
 }
 
 /// One value per key, into which added values are reduced.
+#[derive_where(Clone)]
 pub struct ReducingState<V> {
     value: ValueState<V>,
     reduce: fn(&mut V, V),
-}
-
-impl<V> Clone for ReducingState<V> {
-    fn clone(&self) -> Self {
-        ReducingState { value: self.value.clone(), reduce: self.reduce }
-    }
 }
 
 impl<V: Record> ReducingState<V> {
@@ -436,15 +422,10 @@ impl<V: Record> ReducingState<V> {
 }
 
 /// One accumulator per key, into which added values are aggregated.
+#[derive_where(Clone)]
 pub struct AggregatingState<A: AggregateFunction> {
     value: ValueState<A::Accumulator>,
     function: A,
-}
-
-impl<A: AggregateFunction> Clone for AggregatingState<A> {
-    fn clone(&self) -> Self {
-        AggregatingState { value: self.value.clone(), function: self.function.clone() }
-    }
 }
 
 impl<A: AggregateFunction> AggregatingState<A> {

@@ -1,5 +1,6 @@
 //! The keys of one operator in one task: their slots, states and timers.
 
+use derive_where::derive_where;
 use flott_schema::Result;
 
 use super::key_table::KeyTable;
@@ -11,6 +12,7 @@ use crate::codec::encode_value;
 use crate::key::{Key, stable_hash};
 
 /// Keys, states and timers. A key gets a slot when it is first seen and loses it when it has no state and no timer.
+#[derive_where(Default; K: Key)]
 pub struct KeyedState<K> {
     pub(super) slots: KeyTable<K, u32>,
     /// The key of each slot in use.
@@ -27,22 +29,6 @@ pub struct KeyedState<K> {
     pub(super) found: Vec<u32>,
     /// Set if keys can be evicted and fetched.
     pub(super) fetching: Option<Fetching>,
-}
-
-impl<K: Key> Default for KeyedState<K> {
-    fn default() -> Self {
-        KeyedState {
-            slots: KeyTable::default(),
-            keys: Vec::new(),
-            free: Vec::new(),
-            maybe_empty: Vec::new(),
-            store: StateStore::default(),
-            timers: Default::default(),
-            backing: None,
-            found: Vec::new(),
-            fetching: None,
-        }
-    }
 }
 
 impl<K: Key> KeyedState<K> {

@@ -6,6 +6,7 @@
 
 use std::rc::Rc;
 
+use derive_where::derive_where;
 use flott_schema::Result;
 use flott_schema::key_group::KeyGroupRange;
 
@@ -29,18 +30,11 @@ const DRAINED_A_RECORD: usize = if cfg!(test) { 0 } else { 4 };
 const LOOKED_AT_A_ROW: usize = 32;
 
 /// How keys are spread over key groups.
+#[derive_where(Clone, Copy)]
 pub(super) struct Groups<K> {
     hash: fn(&K) -> u64,
     max_parallelism: u32,
 }
-
-impl<K> Clone for Groups<K> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<K> Copy for Groups<K> {}
 
 impl<K: Key> Groups<K> {
     /// The key group of a key.

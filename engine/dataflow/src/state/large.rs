@@ -7,6 +7,7 @@
 use std::marker::PhantomData;
 use std::ops::ControlFlow;
 
+use derive_where::derive_where;
 use serde::Serialize;
 
 use flott_schema::{Error, Result};
@@ -21,15 +22,10 @@ use crate::types::Shape;
 
 /// A map per key that spills entry by entry. Every access serializes, and entries have no time to live.
 #[derive(Clone)]
+#[derive_where(Default)]
 pub struct LargeMapState<MK, V> {
     table: Option<usize>,
     entry: PhantomData<fn() -> (MK, V)>,
-}
-
-impl<MK, V> Default for LargeMapState<MK, V> {
-    fn default() -> Self {
-        LargeMapState { table: None, entry: PhantomData }
-    }
 }
 
 impl<MK: Key, V: Record> LargeMapState<MK, V> {
@@ -96,15 +92,10 @@ impl<MK: Key, V: Record> LargeMapState<MK, V> {
 
 /// A list per key that spills element by element; see [`LargeMapState`].
 #[derive(Clone)]
+#[derive_where(Default)]
 pub struct LargeListState<V> {
     elements: LargeMapState<[u8; 8], V>,
     len: ValueState<u64>,
-}
-
-impl<V> Default for LargeListState<V> {
-    fn default() -> Self {
-        LargeListState { elements: LargeMapState::default(), len: ValueState::default() }
-    }
 }
 
 impl<V: Record> LargeListState<V> {

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use derive_where::derive_where;
+
 use crate::function::{Function, Prototype};
 
 /// Extracts a record's event time in epoch milliseconds; the second argument is its current timestamp.
@@ -76,22 +78,12 @@ pub struct Alignment {
 type Make<X> = Arc<dyn Fn() -> Box<X> + Send + Sync>;
 
 /// How a stream gets timestamps and watermarks.
+#[derive_where(Clone)]
 pub struct WatermarkStrategy<T> {
     generator: Make<dyn WatermarkGenerator<T>>,
     assigner: Option<Make<dyn TimestampAssigner<T>>>,
     pub(crate) idleness_ms: Option<i64>,
     pub(crate) alignment: Option<Alignment>,
-}
-
-impl<T> Clone for WatermarkStrategy<T> {
-    fn clone(&self) -> Self {
-        WatermarkStrategy {
-            generator: self.generator.clone(),
-            assigner: self.assigner.clone(),
-            idleness_ms: self.idleness_ms,
-            alignment: self.alignment.clone(),
-        }
-    }
 }
 
 impl<T: 'static> WatermarkStrategy<T> {

@@ -1,5 +1,6 @@
 //! Window assigners: which windows a record belongs to.
 
+use derive_where::derive_where;
 use flott_schema::Result;
 
 use super::Window;
@@ -51,16 +52,9 @@ pub trait WindowAssigner<T>: Function {
 
 /// An assigner's slice layout and window constructor.
 #[derive(Debug)]
+#[derive_where(Clone, Copy)]
 pub struct Slices<W> {
     pub(super) layout: SliceLayout,
     /// Builds a window from its start and end.
     pub(super) window: fn(i64, i64) -> W,
 }
-
-impl<W> Clone for Slices<W> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<W> Copy for Slices<W> {}

@@ -3,6 +3,8 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use derive_where::derive_where;
+
 use crate::batch::NO_TIMESTAMP;
 use crate::function::Function;
 use crate::time::millis;
@@ -115,6 +117,7 @@ impl TimeEvictor {
 evict_once!([T, W] TimeEvictor);
 
 /// Keeps the records whose delta to the last one is below a threshold.
+#[derive_where(Clone; F)]
 pub struct DeltaEvictor<T, F> {
     threshold: f64,
     delta: F,
@@ -139,17 +142,6 @@ impl<T, F: Fn(&T, &T) -> f64> DeltaEvictor<T, F> {
             elements.iter().map(|(record, _)| (self.delta)(record, last) < self.threshold).collect();
         let mut keep = keep.into_iter();
         elements.retain(|_| keep.next().expect("one verdict a record"));
-    }
-}
-
-impl<T, F: Clone> Clone for DeltaEvictor<T, F> {
-    fn clone(&self) -> Self {
-        DeltaEvictor {
-            threshold: self.threshold,
-            delta: self.delta.clone(),
-            when: self.when,
-            record: PhantomData,
-        }
     }
 }
 

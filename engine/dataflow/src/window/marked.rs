@@ -1,5 +1,6 @@
 //! A key table whose rows are included in snapshots.
 
+use derive_where::derive_where;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -22,6 +23,7 @@ pub(crate) enum Victims {
 
 /// A [`KeyTable`] plus, if snapshots are taken, one mark per entry. Marks are stored separately to keep the
 /// entries dense.
+#[derive_where(Default; K: Key)]
 pub(crate) struct MarkedTable<K, V> {
     keys: KeyTable<K, V>,
     marks: Vec<u8>,
@@ -30,12 +32,6 @@ pub(crate) struct MarkedTable<K, V> {
     below: usize,
     /// The hand of the eviction clock.
     hand: ClockHand,
-}
-
-impl<K: Key, V> Default for MarkedTable<K, V> {
-    fn default() -> Self {
-        MarkedTable { keys: KeyTable::default(), marks: Vec::new(), below: 0, hand: ClockHand::default() }
-    }
 }
 
 impl<K: Key, V> MarkedTable<K, V> {

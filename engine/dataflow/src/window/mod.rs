@@ -65,21 +65,18 @@ pub use triggers::{
     PurgingTrigger, TimeoutState,
 };
 
+use derive_where::derive_where;
+
 use crate::context::count;
 use crate::operator::{Collector, OutputTag};
 
 /// How to handle records that arrive behind the watermark.
+#[derive_where(Clone)]
 pub(crate) struct LateRule<T> {
     /// Allowed lateness after the end of a window, milliseconds.
     pub lateness_ms: i64,
     /// The side output for later records; without it they are dropped and counted.
     pub output: Option<OutputTag<T>>,
-}
-
-impl<T> Clone for LateRule<T> {
-    fn clone(&self) -> Self {
-        LateRule { lateness_ms: self.lateness_ms, output: self.output.clone() }
-    }
 }
 
 impl<T: 'static> LateRule<T> {

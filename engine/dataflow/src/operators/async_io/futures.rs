@@ -8,9 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
+use derive_where::derive_where;
 use futures_util::task::AtomicWaker;
 
 /// Futures of type `T` in slots.
+#[derive_where(Default)]
 pub struct Futures<T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,
@@ -65,12 +67,6 @@ impl Wake for SlotWaker {
         if self.queue() {
             self.woken.task.wake();
         }
-    }
-}
-
-impl<T> Default for Futures<T> {
-    fn default() -> Self {
-        Futures { slots: Vec::new(), free: Vec::new(), woken: Arc::default(), polling: Vec::new() }
     }
 }
 

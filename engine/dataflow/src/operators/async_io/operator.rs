@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::task::Context;
 use std::time::Duration;
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 use super::function::{AsyncFunction, CallTimedOut};
@@ -21,18 +22,13 @@ use crate::operators::open::OpenContext;
 use crate::stage::Flow;
 
 /// Order, limits and retries of asynchronous calls.
+#[derive_where(Clone)]
 pub struct AsyncOptions<O> {
     order: Order,
     /// `i64::MAX` for none.
     timeout_ms: i64,
     capacity: usize,
     retry: Option<RetryStrategy<O>>,
-}
-
-impl<O> Clone for AsyncOptions<O> {
-    fn clone(&self) -> Self {
-        AsyncOptions { retry: self.retry.clone(), ..*self }
-    }
 }
 
 impl<O> AsyncOptions<O> {

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 /// The number, delays and conditions of retries.
+#[derive_where(Clone)]
 pub struct RetryStrategy<O> {
     retries: u32,
     initial_ms: f64,
@@ -13,12 +15,6 @@ pub struct RetryStrategy<O> {
     multiplier: f64,
     if_result: Option<Arc<dyn Fn(&[O]) -> bool + Send + Sync>>,
     if_error: Option<Arc<dyn Fn(&Error) -> bool + Send + Sync>>,
-}
-
-impl<O> Clone for RetryStrategy<O> {
-    fn clone(&self) -> Self {
-        RetryStrategy { if_result: self.if_result.clone(), if_error: self.if_error.clone(), ..*self }
-    }
 }
 
 fn ms(duration: Duration) -> f64 {

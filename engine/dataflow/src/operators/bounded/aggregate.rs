@@ -3,6 +3,7 @@
 use std::borrow::Borrow;
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use flott_schema::Result;
 
 use super::ending::{Ending, Pace, holds_input};
@@ -36,19 +37,8 @@ impl<K: Key, V: 'static> KeySelector<(K, V)> for KeyOfPair {
 }
 
 /// Counts records.
+#[derive_where(Clone, Default)]
 pub struct CountRecords<T>(PhantomData<fn(T)>);
-
-impl<T> Default for CountRecords<T> {
-    fn default() -> Self {
-        CountRecords(PhantomData)
-    }
-}
-
-impl<T> Clone for CountRecords<T> {
-    fn clone(&self) -> Self {
-        Self::default()
-    }
-}
 
 impl<T: 'static> AggregateFunction for CountRecords<T> {
     type In = T;

@@ -3,6 +3,8 @@
 use std::cmp::Ordering;
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
+
 use crate::function::Function;
 
 /// Sort direction.
@@ -54,6 +56,7 @@ impl<E, F: Fn(&E, &E) -> Ordering + Function> Comparator<E> for ByFunction<F> {
 }
 
 /// Orders by a value computed from the record.
+#[derive_where(Clone; F)]
 pub struct ByValueOf<F, N> {
     value: F,
     order: Order,
@@ -64,12 +67,6 @@ impl<F, N> ByValueOf<F, N> {
     /// Orders by `value`.
     pub fn new(value: F, order: Order) -> Self {
         ByValueOf { value, order, compared: PhantomData }
-    }
-}
-
-impl<F: Clone, N> Clone for ByValueOf<F, N> {
-    fn clone(&self) -> Self {
-        ByValueOf::new(self.value.clone(), self.order)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::collections::VecDeque;
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 use crate::batch::NO_TIMESTAMP;
@@ -26,16 +27,11 @@ pub struct Records<'a, T> {
 }
 
 /// Read state kept between function calls.
+#[derive_where(Default)]
 pub(super) struct Reading<T> {
     ready: VecDeque<(T, i64)>,
     /// Why the records ended early.
     failure: Option<Error>,
-}
-
-impl<T> Default for Reading<T> {
-    fn default() -> Self {
-        Reading { ready: VecDeque::new(), failure: None }
-    }
 }
 
 impl<T> Reading<T> {

@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use serde::Serialize;
 
 use crate::codec::encode_value;
@@ -49,17 +50,12 @@ pub fn mean_owned_bytes_of<'a, T: Serialize + 'a>(values: impl Iterator<Item = &
 
 /// Estimates the memory of values: inline size, plus heap size from the encoded size of a sample. Types
 /// without heap memory are never sampled.
+#[derive_where(Default)]
 pub struct SizeEstimate<T> {
     owned_bytes: usize,
     until_sample: u32,
     encoded: Vec<u8>,
     value: PhantomData<fn(T)>,
-}
-
-impl<T> Default for SizeEstimate<T> {
-    fn default() -> Self {
-        SizeEstimate { owned_bytes: 0, until_sample: 0, encoded: Vec::new(), value: PhantomData }
-    }
 }
 
 impl<T: Serialize> SizeEstimate<T> {

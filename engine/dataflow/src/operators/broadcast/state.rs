@@ -5,6 +5,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use derive_where::derive_where;
 use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
 
@@ -18,6 +19,7 @@ use crate::types::Shape;
 
 /// Names a map of broadcast state and the types of its entries (Flink's `MapStateDescriptor`). A function holds a
 /// clone of it as field.
+#[derive_where(Clone)]
 pub struct BroadcastState<K, V> {
     name: Arc<str>,
     entries: PhantomData<fn() -> (K, V)>,
@@ -37,12 +39,6 @@ impl<K: Key, V: Record> BroadcastState<K, V> {
     /// Declares the map for each task to create.
     pub fn declare(&self) -> DeclaredState {
         DeclaredState { name: self.name.clone(), make: || Box::new(BroadcastMap::<K, V>::default()) }
-    }
-}
-
-impl<K, V> Clone for BroadcastState<K, V> {
-    fn clone(&self) -> Self {
-        BroadcastState { name: self.name.clone(), entries: PhantomData }
     }
 }
 
@@ -67,14 +63,9 @@ impl DeclaredState {
 }
 
 /// The entries of one map.
+#[derive_where(Default; K: Key)]
 pub struct BroadcastMap<K, V> {
     table: KeyTable<K, V>,
-}
-
-impl<K: Key, V> Default for BroadcastMap<K, V> {
-    fn default() -> Self {
-        BroadcastMap { table: KeyTable::default() }
-    }
 }
 
 impl<K: Key, V> BroadcastMap<K, V> {

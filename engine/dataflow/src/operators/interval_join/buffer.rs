@@ -2,21 +2,17 @@
 
 use std::collections::VecDeque;
 
+use derive_where::derive_where;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// Records sorted by timestamp, then by arrival. In-order records are appended; inserting an out-of-order one
 /// shifts the later records.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive_where(Default)]
 #[serde(transparent, bound(serialize = "T: Serialize", deserialize = "T: DeserializeOwned"))]
 pub struct Buffer<T> {
     records: VecDeque<(i64, T)>,
-}
-
-impl<T> Default for Buffer<T> {
-    fn default() -> Self {
-        Buffer { records: VecDeque::new() }
-    }
 }
 
 impl<T> Buffer<T> {

@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use flott_schema::Result;
 
 use crate::function::Function;
@@ -25,6 +26,7 @@ pub trait ProcessJoinFunction<L, R, O>: Function {
 }
 
 /// Maps each pair to one record with a closure.
+#[derive_where(Clone; F)]
 pub struct JoinWith<O, F> {
     join: F,
     out: PhantomData<fn() -> O>,
@@ -34,12 +36,6 @@ impl<O, F> JoinWith<O, F> {
     /// Emits `join(left, right)`.
     pub fn new(join: F) -> Self {
         JoinWith { join, out: PhantomData }
-    }
-}
-
-impl<O, F: Clone> Clone for JoinWith<O, F> {
-    fn clone(&self) -> Self {
-        JoinWith { join: self.join.clone(), out: PhantomData }
     }
 }
 

@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::marker::PhantomData;
 use std::task::Context;
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 use super::Interval;
@@ -27,6 +28,7 @@ const STATES: &str = "join/";
 const STEP_SHARE: i64 = 8;
 
 /// The join interval, and where late records go.
+#[derive_where(Clone)]
 pub struct JoinOptions<L, R> {
     /// The bounds.
     pub interval: Interval,
@@ -34,16 +36,6 @@ pub struct JoinOptions<L, R> {
     pub left_late: Option<OutputTag<L>>,
     /// Late records of the second input; dropped and counted if not given.
     pub right_late: Option<OutputTag<R>>,
-}
-
-impl<L, R> Clone for JoinOptions<L, R> {
-    fn clone(&self) -> Self {
-        JoinOptions {
-            interval: self.interval,
-            left_late: self.left_late.clone(),
-            right_late: self.right_late.clone(),
-        }
-    }
 }
 
 /// Joins the records of two inputs by key and interval, in event time.

@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
 use serde::{Deserialize, Serialize};
 
 use flott_schema::Result;
@@ -37,6 +38,7 @@ pub(crate) struct Rules<T, A, Tr, L> {
 
 /// The state of a key and window. Serialized as is in snapshots.
 #[derive(Clone, Serialize, Deserialize)]
+#[derive_where(Default)]
 pub(crate) struct Kept<S, TS> {
     /// The logic's state; none after a purge.
     pub(super) contents: Option<S>,
@@ -44,12 +46,6 @@ pub(crate) struct Kept<S, TS> {
     pub(super) trigger: Option<TS>,
     /// The trigger's timers, except one that the engine keeps for the whole window.
     pub(super) timers: OwnTimers,
-}
-
-impl<S, TS> Default for Kept<S, TS> {
-    fn default() -> Self {
-        Kept { contents: None, trigger: None, timers: OwnTimers::default() }
-    }
 }
 
 impl<T, A, Tr, L> Rules<T, A, Tr, L>

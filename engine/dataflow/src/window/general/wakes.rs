@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use derive_where::derive_where;
 use flott_schema::Result;
 
 use crate::key::{Key, stable_hash};
@@ -14,17 +15,12 @@ const PAGE_MIN: usize = if cfg!(test) { 2 } else { 128 };
 const PAGE_SHARE: usize = 32;
 
 /// Keys by time and key group. An entry may be stale: its key is no longer due, or is in memory.
+#[derive_where(Default)]
 pub(super) struct Wakes<K> {
     keys: BTreeMap<Horizon, Vec<K>>,
     count: usize,
     /// Entries from here on are only in the backend.
     horizon: Option<Horizon>,
-}
-
-impl<K> Default for Wakes<K> {
-    fn default() -> Self {
-        Wakes { keys: BTreeMap::new(), count: 0, horizon: None }
-    }
 }
 
 /// Reads a page of keys starting at a horizon; returns the next horizon.

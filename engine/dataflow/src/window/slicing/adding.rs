@@ -7,6 +7,7 @@
 use std::borrow::Borrow;
 use std::vec::{Drain, IntoIter};
 
+use derive_where::derive_where;
 use flott_schema::Result;
 
 use super::SlicingWindows;
@@ -26,17 +27,12 @@ const PIECE: usize = 128;
 const SHORT_RUN: usize = 4;
 
 /// Records of one slice.
+#[derive_where(Default)]
 pub(super) struct Pile<T> {
     table: u32,
     records: Vec<T>,
     hashes: Vec<u64>,
     times: Vec<i64>,
-}
-
-impl<T> Default for Pile<T> {
-    fn default() -> Self {
-        Pile { table: 0, records: Vec::new(), hashes: Vec::new(), times: Vec::new() }
-    }
 }
 
 /// An iterator over owned records that exposes the remaining ones.

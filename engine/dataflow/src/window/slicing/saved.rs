@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use derive_where::derive_where;
 use flott_schema::key_group::key_group_of;
 use flott_schema::{Error, Result};
 
@@ -20,6 +21,7 @@ use crate::window::saving::{LOOKED_AT_ONCE, Outgoing, Row};
 
 /// Keys whose windows have fired further than the others'. They occur after restoring a snapshot taken during
 /// a firing, or by tasks with unequal progress.
+#[derive_where(Default; K: Key)]
 pub(super) struct Ahead<K> {
     /// The end of the last window that has fired.
     keys: KeyTable<K, i64>,
@@ -28,17 +30,6 @@ pub(super) struct Ahead<K> {
     stored: Vec<K>,
     /// The same per key group, for restored keys that are not in memory. Saved with the clocks.
     groups: BTreeMap<u16, i64>,
-}
-
-impl<K: Key> Default for Ahead<K> {
-    fn default() -> Self {
-        Ahead {
-            keys: KeyTable::default(),
-            rows: Outgoing::default(),
-            stored: Vec::new(),
-            groups: BTreeMap::new(),
-        }
-    }
 }
 
 impl<K: Key> Ahead<K> {

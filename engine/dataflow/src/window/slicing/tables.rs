@@ -1,5 +1,7 @@
 //! The tables of slices.
 
+use derive_where::derive_where;
+
 use crate::batch::Record;
 use crate::key::Key;
 use crate::state::KeyTable;
@@ -25,16 +27,11 @@ pub(super) struct SliceTable<K, V> {
 pub(super) type SliceRows<K, V> = Outgoing<i64, K, V>;
 
 /// Tables indexed by number, for cheap lookup.
+#[derive_where(Default)]
 pub(super) struct Tables<K, V> {
     tables: Vec<Option<SliceTable<K, V>>>,
     free: Vec<u32>,
     spare: Vec<MarkedTable<K, V>>,
-}
-
-impl<K, V> Default for Tables<K, V> {
-    fn default() -> Self {
-        Tables { tables: Vec::new(), free: Vec::new(), spare: Vec::new() }
-    }
 }
 
 impl<K, V> Tables<K, V>

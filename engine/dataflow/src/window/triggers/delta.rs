@@ -2,12 +2,15 @@
 
 use std::marker::PhantomData;
 
+use derive_where::derive_where;
+
 use crate::batch::Record;
 use crate::function::Function;
 use crate::window::{Trigger, TriggerContext, TriggerResult};
 
 /// Fires when `delta(last record that fired, record)` is above a threshold. The first record of a key and
 /// window is the initial baseline.
+#[derive_where(Clone; F)]
 pub struct DeltaTrigger<T, F> {
     threshold: f64,
     delta: F,
@@ -18,12 +21,6 @@ impl<T, F: Fn(&T, &T) -> f64> DeltaTrigger<T, F> {
     /// Fires above `threshold`.
     pub fn of(threshold: f64, delta: F) -> Self {
         DeltaTrigger { threshold, delta, record: PhantomData }
-    }
-}
-
-impl<T, F: Clone> Clone for DeltaTrigger<T, F> {
-    fn clone(&self) -> Self {
-        DeltaTrigger { threshold: self.threshold, delta: self.delta.clone(), record: PhantomData }
     }
 }
 

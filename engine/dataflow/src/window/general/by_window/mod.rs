@@ -8,6 +8,7 @@ use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use derive_where::derive_where;
 use serde::{Deserialize, Serialize};
 
 use flott_schema::Result;
@@ -40,6 +41,7 @@ fn no_slot() -> u32 {
 }
 
 /// Windows with their keys. `S` is the logic's state per key and window, `TS` the trigger's.
+#[derive_where(Default; W: Ord)]
 pub(crate) struct ByWindow<K, W, S, TS> {
     rows: Rows<K, W, S, TS>,
     paging: Paging,
@@ -97,22 +99,6 @@ pub(crate) struct Entry<S, TS> {
 impl<S, TS> Default for Entry<S, TS> {
     fn default() -> Self {
         Entry { kept: Kept::default(), slot: NO_SLOT, has_fired: false, is_large: false }
-    }
-}
-
-impl<K, W: Ord, S, TS> Default for ByWindow<K, W, S, TS> {
-    fn default() -> Self {
-        ByWindow {
-            rows: Outgoing::default(),
-            windows: Vec::new(),
-            free: Vec::new(),
-            numbers: BTreeMap::new(),
-            latest: None,
-            due: BTreeSet::new(),
-            sweep: None,
-            paging: Paging::default(),
-            timers: EntryTimers::default(),
-        }
     }
 }
 

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use derive_where::derive_where;
 use flott_schema::Result;
 use flott_schema::key_group::KeyGroupRange;
 
@@ -25,17 +26,12 @@ const LISTS: &str = "windows-of-keys";
 const INDEXED: &str = "indexed";
 
 /// The tables are always registered, so that an operator without an index can read a snapshot that has one.
+#[derive_where(Default)]
 pub(super) struct Index<K, W> {
     pub(super) lists: Outgoing<(), K, Vec<W>>,
     pub(super) timers: Outgoing<OfTimer<W>, K, ()>,
     /// Whether rows may exist only in the backend.
     is_kept: bool,
-}
-
-impl<K, W> Default for Index<K, W> {
-    fn default() -> Self {
-        Index { lists: Outgoing::default(), timers: Outgoing::default(), is_kept: false }
-    }
 }
 
 impl<K: Key, W: Window> Index<K, W> {

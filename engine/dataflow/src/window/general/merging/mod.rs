@@ -10,6 +10,7 @@ mod paging;
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
+use derive_where::derive_where;
 use flott_schema::Result;
 use flott_schema::key_group::key_group_of;
 
@@ -32,6 +33,7 @@ use crate::window::{Window, WindowAssigner};
 const NONE: u32 = u32::MAX;
 
 /// Windows by key. `S` is the logic's state per key and window, `TS` the trigger's.
+#[derive_where(Default; K: Key)]
 pub(crate) struct Merging<K, W, S, TS> {
     rows: Outgoing<OfWindow<W>, K, Kept<S, TS>>,
     index: Index<K, W>,
@@ -70,22 +72,6 @@ struct OpenWindow<K, W, S, TS> {
     ended: bool,
     /// The snapshot mark of the window's row.
     mark: u8,
-}
-
-impl<K: Key, W, S, TS> Default for Merging<K, W, S, TS> {
-    fn default() -> Self {
-        Merging {
-            rows: Outgoing::default(),
-            index: Index::default(),
-            paging: None,
-            frozen: (0, 0),
-            windows: Vec::new(),
-            free: Vec::new(),
-            keys: KeyTable::default(),
-            due: BTreeMap::new(),
-            met: Vec::new(),
-        }
-    }
 }
 
 impl<K: Key, W: Window, S: Record, TS: Record + Default> Merging<K, W, S, TS> {
