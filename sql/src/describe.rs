@@ -66,8 +66,8 @@ pub fn fitted(mut description: SqlDescription, room: usize) -> Result<Option<Str
 #[cfg(test)]
 mod tests {
     use flott_planner::Catalog;
+    use flott_syntax::Action;
     use flott_syntax::ast::{Ident, ObjectName};
-    use flott_syntax::{Action, StatementKind};
 
     use super::*;
     use crate::session::{Session, on_large_stack};
@@ -79,7 +79,7 @@ mod tests {
         session.execute(&format!("{TABLE} {definitions}")).unwrap();
         let work = move || {
             let command = session.parse("query", query)?.remove(0);
-            let Action::Plain(StatementKind::Query(query)) = &command.action else { panic!("{query}") };
+            let Action::Query(query) = &command.action else { panic!("{query}") };
             let (settings, resolver) = (session.settings.resolve()?, Resolver::new(&session.catalogs));
             let plan = resolver.planner(&settings).query(query)?;
             // Also describe a table that could not be read.

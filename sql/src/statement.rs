@@ -8,7 +8,7 @@ use flott_dataflow::notices::printable;
 use flott_dataflow::sink::Sink;
 use flott_planner::{Bound, Plan, Planner, PlannerSettings};
 use flott_schema::{Error, Result};
-use flott_syntax::{Action, StatementKind, Write, canonical};
+use flott_syntax::{Action, Write, canonical};
 
 use crate::catalog::{Database, Definition, Resolver, Space};
 use crate::ddl;
@@ -25,7 +25,7 @@ impl Statement<'_> {
     pub fn bind(&self, settings: &PlannerSettings) -> Result<Bound> {
         let planner = Planner { catalog: self.resolver, connectors: self.resolver.connectors(), settings };
         match self.action {
-            Action::Plain(StatementKind::Query(query)) => planner.bind_query(query),
+            Action::Query(query) => planner.bind_query(query),
             Action::Writes(writes) => ddl::bind(writes, &planner),
             _ => Err(unsupported()),
         }

@@ -7,7 +7,7 @@ use flott_schema::{Error, ErrorCode, Result};
 use flott_syntax::ast::{ObjectName, Spanned};
 use flott_syntax::{
     Action, Command, Creation, Defined, Existing, Lifetime, Listing, Management, NewObject, ObjectKind,
-    Position, StatementKind, TableChange, TableDefinition, Write,
+    Position, TableChange, TableDefinition, Write,
 };
 use flott_types::options::find;
 
@@ -29,9 +29,8 @@ fn subject(action: &Action) -> Option<&ObjectName> {
         | Action::Call(name, _)
         | Action::Analyze(name)
         | Action::DescribeFunction(name)
-        | Action::Plain(
-            StatementKind::ShowCreate(_, name) | StatementKind::Show(Listing::Columns(name), _),
-        ) => Some(name),
+        | Action::ShowCreate(_, name)
+        | Action::Show(Listing::Columns(name), _) => Some(name),
         _ => None,
     }
 }
@@ -41,10 +40,8 @@ fn container(action: &Action) -> Option<&ObjectName> {
     match action {
         Action::Database(name, _)
         | Action::ShowIn(Listing::Functions | Listing::UserFunctions, name, _)
-        | Action::Plain(
-            StatementKind::UseDatabase(name)
-            | StatementKind::Show(Listing::Tables(Some(name)) | Listing::Views(Some(name)), _),
-        ) => Some(name),
+        | Action::UseDatabase(name)
+        | Action::Show(Listing::Tables(Some(name)) | Listing::Views(Some(name)), _) => Some(name),
         _ => None,
     }
 }
@@ -83,7 +80,7 @@ impl DryRun {
             self.assume_database(&database);
         }
         let keys = || BTreeMap::from_iter(command.option_keys());
-        let keys = if matches!(command.action, Action::Plain(_)) { BTreeMap::new() } else { keys() };
+        let keys = if command.action.is_plain() { BTreeMap::new() } else { keys() };
         let creations: Vec<&mut Creation> = match &mut command.action {
             Action::Create(creation) => vec![creation],
             Action::Writes(writes) => writes
@@ -198,14 +195,12 @@ impl DryRun {
                 self.obstacle(&error, Kind::BadOption);
                 self.stand_in(Defined::Catalog, &ObjectName::from(vec![name.clone()]));
             }
-            Action::Plain(StatementKind::Set(Some((_, value)))) if value.contains("${") => {}
-            Action::Plain(StatementKind::Set(_) | StatementKind::Reset(_)) => {
-                self.obstacle(&error, Kind::BadOption)
-            }
+            Action::Set(Some((_, value))) if value.contains("${") => {}
+            Action::Set(_) | Action::Reset(_) => self.obstacle(&error, Kind::BadOption),
             // What follows would look for its tables in the wrong place.
-            Action::Plain(StatementKind::UseCatalog(name) | StatementKind::UseDatabase(name)) => {
+            Action::UseCatalog(name) | Action::UseDatabase(name) => {
                 self.obstacle(&error, Kind::InvalidStatement);
-                let is_catalog = matches!(action, Action::Plain(StatementKind::UseCatalog(_)));
+                let is_catalog = matches!(action, Action::UseCatalog(_));
                 if error.suggestion().is_none() {
                     self.stand_in(if is_catalog { Defined::Catalog } else { Defined::Database }, name);
                     let _ = self.dispatch(command);

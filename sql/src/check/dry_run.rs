@@ -7,7 +7,7 @@ use flott_planner::{OPAQUE, Survey};
 use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_syntax::{
-    Action, Command, NewObject, Position, Salvaged, Span, StatementKind, Write, substitute, unset_variables,
+    Action, Command, NewObject, Position, Salvaged, Span, Write, substitute, unset_variables,
 };
 use flott_types::connector::TableConnector;
 
@@ -200,10 +200,8 @@ impl DryRun {
         lock(&self.log).is_batch = settings.planner.is_batch;
         self.prepare(&mut command);
         match &command.action {
-            Action::Plain(StatementKind::Quit) => self.has_quit = true,
-            Action::Plain(StatementKind::Query(_)) | Action::Writes(_) => {
-                self.job(&command.action, &settings, Some(has_next))
-            }
+            Action::Quit => self.has_quit = true,
+            Action::Query(_) | Action::Writes(_) => self.job(&command.action, &settings, Some(has_next)),
             Action::Explain(inner) | Action::ExplainRestore(_, inner) => self.job(inner, &settings, None),
             _ => self.manage(&command, &settings),
         }
@@ -294,7 +292,7 @@ impl DryRun {
                 });
             }
             tables.filter(|_| has_next.is_some()).map(NewTables::keep).transpose()?;
-            if let Action::Plain(StatementKind::Query(query)) = action {
+            if let Action::Query(query) = action {
                 surveys.push(planner.survey_query(query));
             }
             let bind = || Statement { action, text: "", resolver: &resolver }.bind(&settings.planner);

@@ -10,7 +10,7 @@ use flott::internal::storage;
 use flott_dataflow::function::catch_panic;
 use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
-use flott_syntax::{Action, Command, StatementKind, Write, is_complete, located};
+use flott_syntax::{Action, Command, Write, is_complete, located};
 use serde::Deserialize;
 use tokio::sync::oneshot;
 
@@ -117,14 +117,14 @@ pub struct Runner {
 }
 
 fn is_query(command: &Command) -> bool {
-    matches!(command.action, Action::Plain(StatementKind::Query(_)))
+    matches!(command.action, Action::Query(_))
 }
 
 /// Whether later errors may point into its text.
 fn is_definition(command: &Command) -> bool {
     match &command.action {
         Action::Writes(writes) => writes.iter().any(|write| matches!(write, Write::Create(_))),
-        action => !matches!(action, Action::Plain(_) | Action::Explain(_)),
+        action => !action.is_plain() && !matches!(action, Action::Explain(_)),
     }
 }
 
@@ -285,15 +285,15 @@ impl Runner {
         output: &SharedOutput,
     ) -> Result<Option<ReadyJob>> {
         match &command.action {
-            Action::Plain(StatementKind::Quit) => {
+            Action::Quit => {
                 return Err(located(command.span, Error::user("QUIT is a command of the shell; remove it")));
             }
-            Action::Plain(StatementKind::Set(Some((key, _)))) => {
+            Action::Set(Some((key, _))) => {
                 self.check_key(key).map_err(|error| located(command.span, error))?
             }
             _ => {}
         }
-        if matches!(command.action, Action::Plain(StatementKind::Set(_) | StatementKind::Reset(_))) {
+        if matches!(command.action, Action::Set(_) | Action::Reset(_)) {
             return self.session.prepare(command, output, false);
         }
         let mut own = self.session.settings.clone();

@@ -2,7 +2,7 @@
 
 use flott_schema::{ErrorCode, Result};
 use flott_syntax::ast::Spanned;
-use flott_syntax::{Action, Command, ObjectKind, StatementKind, TableChange, located};
+use flott_syntax::{Action, Command, ObjectKind, TableChange, located};
 
 use super::{ReadyJob, Session, cluster};
 use crate::catalog::inferred;
@@ -24,16 +24,11 @@ impl Session {
         let settings = self.settings.resolve()?;
         self.catalogs.configure(self.settings.pairs()?);
         // Catalogs need these too. Between two SETs they may be incomplete.
-        if !matches!(
-            command.action,
-            Action::Plain(StatementKind::Set(_) | StatementKind::Reset(_) | StatementKind::Quit)
-        ) {
+        if !matches!(command.action, Action::Set(_) | Action::Reset(_) | Action::Quit) {
             settings.configure_storage()?;
         }
         match &command.action {
-            Action::Plain(StatementKind::Query(query)) => {
-                self.select(query, command, settings, output, has_next).map(Some)
-            }
+            Action::Query(query) => self.select(query, command, settings, output, has_next).map(Some),
             Action::Writes(writes) => self.write(writes, command, settings, has_next).map(Some),
             _ => self.dispatch_without_job(command, settings, output).map(|()| None),
         }
@@ -46,7 +41,30 @@ impl Session {
         output: &SharedOutput,
     ) -> Result<()> {
         match &command.action {
-            Action::Plain(statement) => self.dispatch_plain(statement, &settings, output),
+            Action::Set(Some((key, value))) => {
+                self.settings.set(key, value)?;
+                self.warn_of(settings::warning(key, value));
+                Ok(())
+            }
+            Action::Set(None) => show::settings(self.settings.pairs()?, output),
+            Action::Reset(key) => self.settings.reset(key.as_deref()),
+            Action::Show(listing, filter) => {
+                show::list(&self.catalogs, &settings, listing, None, filter.as_ref(), output)
+            }
+            Action::ShowCreate(kind, name) => {
+                show::document(&show::definition(&self.catalogs.named_of_kind(*kind, name)?)?, output)
+            }
+            Action::UseCatalog(name) => {
+                self.catalogs.current = self.catalogs.default_database(name)?;
+                Ok(())
+            }
+            Action::UseDatabase(name) => {
+                let database = self.catalogs.current.other(name)?;
+                self.catalogs.database(&database).map_err(|error| located(name.span(), error))?;
+                self.catalogs.current = database;
+                Ok(())
+            }
+            Action::Help => show::document(show::HELP, output),
             Action::DescribeFiles(..) | Action::ShowJobs | Action::StopJob { .. }
                 if self.catalogs.dry_run.is_some() =>
             {
@@ -109,41 +127,6 @@ impl Session {
             Action::UnloadModule(name) => self.jars.unload(name),
             Action::UseModules(names) => self.jars.select(names),
             Action::ShowModules { is_full } => show::modules(&self.jars.modules, *is_full, output),
-            _ => Err(unsupported()),
-        }
-    }
-
-    fn dispatch_plain(
-        &mut self,
-        statement: &StatementKind,
-        settings: &Resolved,
-        output: &SharedOutput,
-    ) -> Result<()> {
-        match statement {
-            StatementKind::Set(Some((key, value))) => {
-                self.settings.set(key, value)?;
-                self.warn_of(settings::warning(key, value));
-                Ok(())
-            }
-            StatementKind::Set(None) => show::settings(self.settings.pairs()?, output),
-            StatementKind::Reset(key) => self.settings.reset(key.as_deref()),
-            StatementKind::Show(listing, filter) => {
-                show::list(&self.catalogs, settings, listing, None, filter.as_ref(), output)
-            }
-            StatementKind::ShowCreate(kind, name) => {
-                show::document(&show::definition(&self.catalogs.named_of_kind(*kind, name)?)?, output)
-            }
-            StatementKind::UseCatalog(name) => {
-                self.catalogs.current = self.catalogs.default_database(name)?;
-                Ok(())
-            }
-            StatementKind::UseDatabase(name) => {
-                let database = self.catalogs.current.other(name)?;
-                self.catalogs.database(&database).map_err(|error| located(name.span(), error))?;
-                self.catalogs.current = database;
-                Ok(())
-            }
-            StatementKind::Help => show::document(show::HELP, output),
             _ => Err(unsupported()),
         }
     }

@@ -6,7 +6,7 @@ use flott::internal::ProcessRole;
 use flott_dataflow::notices::printable;
 use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
-use flott_syntax::{Action, Command, Notes, StatementKind, located};
+use flott_syntax::{Action, Command, Notes, located};
 use flott_types::connector::TableConnector;
 
 use super::ReadyJob;
@@ -47,7 +47,7 @@ pub(crate) fn on_large_stack<T: Send>(work: impl FnOnce() -> Result<T> + Send) -
 
 /// The commands before `QUIT`.
 fn wanted(commands: &[Command]) -> &[Command] {
-    let end = commands.iter().position(|command| command.action == Action::Plain(StatementKind::Quit));
+    let end = commands.iter().position(|command| command.action == Action::Quit);
     &commands[..end.unwrap_or(commands.len())]
 }
 
@@ -95,8 +95,7 @@ impl Session {
     pub(crate) fn run_all(&mut self, all: &[Command], output: &SharedOutput) -> Result<bool> {
         let commands = wanted(all);
         if matches!(ProcessRole::of_this_process()?, ProcessRole::Client(target) if target.is_detached())
-            && let Some(query) =
-                commands.iter().find(|one| matches!(one.action, Action::Plain(StatementKind::Query(_))))
+            && let Some(query) = commands.iter().find(|one| matches!(one.action, Action::Query(_)))
         {
             let message =
                 "-d does not wait for the rows of a SELECT: run it without -d, or INSERT them into a table";

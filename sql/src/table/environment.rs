@@ -9,7 +9,7 @@ use flott_dataflow::api::StreamEnv;
 use flott_schema::config::{ConfigValue, Configuration, options};
 use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorCode, ErrorKind, Result};
-use flott_syntax::{Action, Command, Lifetime, Management, NewObject, StatementKind, Write};
+use flott_syntax::{Action, Command, Lifetime, Management, NewObject, Write};
 
 use super::connector::StreamConnector;
 use super::expr::Expr;
@@ -160,10 +160,8 @@ impl TableEnvironment {
         for command in self.work(NAME, |session, _| session.parse(NAME, sql))? {
             self.work(NAME, |session, _| refuse_lasting_change(session, &command))?;
             outcome = match &command.action {
-                Action::Plain(StatementKind::Quit) => break,
-                Action::Plain(StatementKind::Query(_)) => {
-                    self.sql_query(&command.text)?.execute()?.collect()?
-                }
+                Action::Quit => break,
+                Action::Query(_) => self.sql_query(&command.text)?.execute()?.collect()?,
                 Action::Writes(writes) => {
                     self.write(NAME, (writes, &command.text), true).map(|_| Outcome::default())?
                 }
@@ -176,10 +174,8 @@ impl TableEnvironment {
     fn command(&self, session: &mut Session, command: &Command) -> Result<Outcome> {
         let collector = Arc::new(Mutex::new(Collector::default()));
         match &command.action {
-            Action::Plain(StatementKind::Set(Some((key, value)))) => self.apply(session, key, value)?,
-            Action::Plain(StatementKind::Reset(key))
-                if !key.as_ref().is_some_and(|key| key.starts_with("table.")) =>
-            {
+            Action::Set(Some((key, value))) => self.apply(session, key, value)?,
+            Action::Reset(key) if !key.as_ref().is_some_and(|key| key.starts_with("table.")) => {
                 return Err(ErrorCode::Unsupported
                     .error("RESET is supported only for a key that begins with 'table.'")
                     .with_remedy("SET the value"));

@@ -5,7 +5,7 @@ use std::rc::{Rc, Weak};
 use flott_planner::{Outline, STEP};
 use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
-use flott_syntax::{Action, Sources, StatementKind, ast};
+use flott_syntax::{Action, Sources, ast};
 
 use super::shared::Shared;
 use crate::catalog::{Database, Path, Resolver, Space, quoted};
@@ -118,7 +118,7 @@ fn in_order(inputs: &[Rc<Step>]) -> Vec<&Step> {
 fn as_query(sources: &mut Sources, name: &str, sql: &str) -> Result<Box<ast::Query>> {
     let mut commands = sources.commands(name, sql)?;
     match commands.pop().map(|command| command.action) {
-        Some(Action::Plain(StatementKind::Query(query))) if commands.is_empty() => Ok(query),
+        Some(Action::Query(query)) if commands.is_empty() => Ok(query),
         _ => Err(Error::user("this is not one query; give other statements to execute_sql")),
     }
 }

@@ -5,7 +5,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use crate::cursor::{Cursor, Parsed};
-use crate::{Action, Management, StatementKind};
+use crate::{Action, Management};
 
 /// Parses `CATALOG name` or `DATABASE name` with what `before` and `after` the name belongs to a statement.
 pub(crate) fn managed(
@@ -56,8 +56,8 @@ pub(crate) fn use_object(p: &mut Parser) -> Parsed<Action> {
     let has_name = matches!(p.peek_nth_token_ref(1).token, Token::Word(_));
     Ok(match () {
         _ if has_name && p.eat("MODULES") => Action::UseModules(p.parse_comma_separated(Parser::name)?),
-        _ if has_name && p.eat("CATALOG") => Action::Plain(StatementKind::UseCatalog(p.object()?)),
-        _ => Action::Plain(StatementKind::UseDatabase(p.object()?)),
+        _ if has_name && p.eat("CATALOG") => Action::UseCatalog(p.object()?),
+        _ => Action::UseDatabase(p.object()?),
     })
 }
 

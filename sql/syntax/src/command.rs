@@ -1,12 +1,12 @@
-//! All statements of a script, including those that manage catalogs. [`StatementKind`] is a fixed part of them.
+//! The statements of a script.
 
 use std::collections::BTreeMap;
 
 use flott_types::catalog::Argument;
-use sqlparser::ast::{Ident, ObjectName};
+use sqlparser::ast::{Ident, ObjectName, Query};
 use sqlparser::tokenizer::Location;
 
-use crate::{Insert, Listing, NameFilter, NewObject, ObjectKind, Span, StatementKind, TableDefinition};
+use crate::{Insert, Listing, NameFilter, NewObject, ObjectKind, Span, TableDefinition};
 
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
@@ -21,10 +21,20 @@ pub struct Command {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Action {
-    /// A query, `SET`, `RESET`, `SHOW`, `USE`, `HELP` or `QUIT`.
-    Plain(StatementKind),
+    Query(Box<Query>),
+    /// Without a key and value, lists the settings.
+    Set(Option<(String, String)>),
+    /// Without a key, resets all.
+    Reset(Option<String>),
+    Show(Listing, Option<NameFilter>),
+    ShowCreate(ObjectKind, ObjectName),
+    UseCatalog(ObjectName),
+    UseDatabase(ObjectName),
+    Help,
+    Quit,
     /// One `INSERT`, one `CREATE TABLE ... AS`, or a statement set of them.
     Writes(Vec<Write>),
+    /// Flink's options are accepted; there is one form of plan.
     Explain(Box<Action>),
     /// `EXPLAIN RESTORE FROM` the snapshot at this path.
     ExplainRestore(String, Box<Action>),
@@ -226,29 +236,23 @@ impl Creation {
             _ => ObjectKind::Table,
         }
     }
-
-    fn into_statement(self) -> Option<StatementKind> {
-        let if_not_exists = self.existing == Existing::Keep;
-        ((if_not_exists || self.existing == Existing::Refuse) && self.notes.order.is_empty())
-            .then(|| StatementKind::Create { object: Box::new(self.object), if_not_exists })
-    }
 }
 
 impl Action {
-    pub(crate) fn into_statement(self) -> Option<StatementKind> {
-        match self {
-            Action::Plain(kind) => Some(kind),
-            Action::Writes(ref writes) if let [Write::Create(creation)] = &writes[..] => {
-                creation.clone().into_statement()
-            }
-            Action::Writes(writes) => {
-                let insert = |write| if let Write::Insert(insert) = write { Some(insert) } else { None };
-                writes.into_iter().map(insert).collect::<Option<_>>().map(StatementKind::Inserts)
-            }
-            Action::Explain(inner) => Some(StatementKind::Explain(Box::new(inner.into_statement()?))),
-            Action::Create(creation) => creation.into_statement(),
-            Action::Drop { kind, name, if_exists, .. } => Some(StatementKind::Drop { kind, name, if_exists }),
-            _ => None,
-        }
+    /// Whether this is a query, `SET`, `RESET`, `USE`, `HELP`, `QUIT` or a simple `SHOW`.
+    pub fn is_plain(&self) -> bool {
+        use Action::*;
+        matches!(
+            self,
+            Query(_)
+                | Set(_)
+                | Reset(_)
+                | Show(..)
+                | ShowCreate(..)
+                | UseCatalog(_)
+                | UseDatabase(_)
+                | Help
+                | Quit
+        )
     }
 }

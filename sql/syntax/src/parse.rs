@@ -16,8 +16,8 @@ use crate::script::{Piece, pieces};
 use crate::tokens::{ON_CONFLICT, tokenize};
 use crate::types::data_type;
 use crate::{
-    Action, Command, Insert, OnConflict, Span, StatementKind, Write, alter, catalogs, create, hints, located,
-    missing, show, values,
+    Action, Command, Insert, OnConflict, Span, Write, alter, catalogs, create, hints, located, missing, show,
+    values,
 };
 
 /// The words offered for typos and completion, separated by spaces.
@@ -98,7 +98,7 @@ pub(crate) fn command(text: &str, at: Location) -> Result<Command> {
         let with_bare_rows = || whole(&values::parenthesized(&tokens)?, statement).ok();
         attempt(&tokens).or_else(|error| with_bare_rows().map_or_else(|| advise(&tokens, error), Ok))
     };
-    let bare = bare_setting(text).map(Action::Plain).or_else(|| bare_jar(text));
+    let bare = bare_setting(text).or_else(|| bare_jar(text));
     let mut action = bare.map_or_else(parse, Ok).map_err(|error| located(span, to_error(error)))?;
     if let Action::Create(creation) = &mut action
         && let Some(start) = creation.notes.query_start.take()
@@ -115,7 +115,7 @@ pub(crate) fn command(text: &str, at: Location) -> Result<Command> {
 }
 
 /// `SET key = value` and `RESET key` with some quotes missing, which are not made of SQL tokens.
-fn bare_setting(text: &str) -> Option<StatementKind> {
+fn bare_setting(text: &str) -> Option<Action> {
     fn unquoted(text: &str) -> &str {
         let text = text.trim();
         text.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')).unwrap_or(text)
@@ -123,14 +123,14 @@ fn bare_setting(text: &str) -> Option<StatementKind> {
     let (verb, rest) = text.split_once(char::is_whitespace)?;
     let is_key = |key: &str| key.trim().chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
     if verb.eq_ignore_ascii_case("RESET") && is_key(rest) {
-        return Some(StatementKind::Reset(Some(rest.trim().into())));
+        return Some(Action::Reset(Some(rest.trim().into())));
     }
     let (written, value) = rest.split_once('=').filter(|_| verb.eq_ignore_ascii_case("SET"))?;
     let key = unquoted(written);
     // After a quoted key, only a plain word or number can go without quotes.
     let is_bare = is_key(written) || is_key(key) && !value.trim().is_empty() && is_key(value);
     let value = unquoted(value);
-    (is_bare && !value.contains(['\n', '\''])).then(|| StatementKind::Set(Some((key.into(), value.into()))))
+    (is_bare && !value.contains(['\n', '\''])).then(|| Action::Set(Some((key.into(), value.into()))))
 }
 
 /// `ADD JAR path` and `REMOVE JAR path` without quotes.
@@ -253,22 +253,22 @@ fn statement(p: &mut Parser) -> Parsed<Action> {
             }
             Action::Explain(Box::new(job(p)?))
         }
-        "SET" if is_alone => Action::Plain(StatementKind::Set(None)),
+        "SET" if is_alone => Action::Set(None),
         "SET" => {
             let key = p.string()?;
             p.expect_token(&Token::Eq)?;
-            Action::Plain(StatementKind::Set(Some((key, p.string()?))))
+            Action::Set(Some((key, p.string()?)))
         }
-        "RESET" if is_alone => Action::Plain(StatementKind::Reset(None)),
-        "RESET" => Action::Plain(StatementKind::Reset(Some(p.string()?))),
+        "RESET" if is_alone => Action::Reset(None),
+        "RESET" => Action::Reset(Some(p.string()?)),
         "CALL" => catalogs::call(p)?,
         "USE" => catalogs::use_object(p)?,
         "ADD" => Action::AddJar(p.need("JAR").and_then(|()| p.string())?),
         "REMOVE" => Action::RemoveJar(p.need("JAR").and_then(|()| p.string())?),
         "LOAD" => catalogs::load(p)?,
         "UNLOAD" => Action::UnloadModule(p.need("MODULE").and_then(|()| p.name())?),
-        "HELP" => Action::Plain(StatementKind::Help),
-        "QUIT" | "EXIT" => Action::Plain(StatementKind::Quit),
+        "HELP" => Action::Help,
+        "QUIT" | "EXIT" => Action::Quit,
         "ANALYZE" => analyze(p)?,
         "%" => return fail(first.span, "this line is for a notebook such as Zeppelin: remove it"),
         _ => {
@@ -301,7 +301,7 @@ fn job(p: &mut Parser) -> Parsed<Action> {
     if is_word(p.peek_token_ref(), &["INSERT", "CREATE", "REPLACE"]) {
         return write(p).map(Action::Writes);
     } else if starts_query(p.peek_token_ref()) {
-        return Ok(Action::Plain(StatementKind::Query(p.parse_query()?)));
+        return Ok(Action::Query(p.parse_query()?));
     } else if p.eat("BEGIN") {
         p.need("STATEMENT SET")?;
         p.expect_token(&Token::SemiColon)?;

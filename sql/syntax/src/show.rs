@@ -7,7 +7,7 @@ use sqlparser::tokenizer::Token;
 
 use crate::catalogs::managed;
 use crate::cursor::{Cursor, Parsed, fail_with};
-use crate::{Action, Listing, Management, NameFilter, ObjectKind, StatementKind, partitions};
+use crate::{Action, Listing, Management, NameFilter, ObjectKind, partitions};
 
 pub(crate) fn describe(p: &mut Parser) -> Parsed<Action> {
     if matches!(p.peek_token_ref().token, Token::SingleQuotedString(_)) {
@@ -37,7 +37,7 @@ pub(crate) fn describe(p: &mut Parser) -> Parsed<Action> {
     if matches!(p.peek_nth_token_ref(1).token, Token::Word(_)) {
         p.eat("TABLE");
     }
-    Ok(Action::Plain(StatementKind::Show(Listing::Columns(p.object()?), None)))
+    Ok(Action::Show(Listing::Columns(p.object()?), None))
 }
 
 fn container(p: &mut Parser) -> Parsed<Option<ObjectName>> {
@@ -48,7 +48,7 @@ pub(crate) fn show(p: &mut Parser) -> Parsed<Action> {
     if p.eat("CREATE") {
         let kind = [ObjectKind::Table, ObjectKind::View].into_iter().find(|kind| p.eat(kind.word()));
         return match kind {
-            Some(kind) => Ok(Action::Plain(StatementKind::ShowCreate(kind, p.object()?))),
+            Some(kind) => Ok(Action::ShowCreate(kind, p.object()?)),
             None => managed(p, "", |_, _| Ok(Management::ShowCreate))?
                 .map_or_else(|| p.wanted("TABLE, VIEW, CATALOG or DATABASE"), Ok),
         };
@@ -78,7 +78,7 @@ pub(crate) fn show(p: &mut Parser) -> Parsed<Action> {
     {
         return Ok(Action::ShowIn(listing, name, filter(p)?));
     }
-    Ok(Action::Plain(StatementKind::Show(listing, filter(p)?)))
+    Ok(Action::Show(listing, filter(p)?))
 }
 
 fn filter(p: &mut Parser) -> Parsed<Option<NameFilter>> {

@@ -3,23 +3,14 @@
 use flott_schema::{Error, Result};
 use sqlparser::tokenizer::Location;
 
-use crate::position::{LINE_BITS, Position, located};
-use crate::{Command, Salvaged, Statement, is_secret_option, mask_options, parse, recover, script};
+use crate::position::{LINE_BITS, Position};
+use crate::{Command, Salvaged, is_secret_option, mask_options, parse, recover, script};
 
 /// The texts that were parsed, with their names.
 #[derive(Default)]
 pub struct Sources(Vec<(String, String)>);
 
 impl Sources {
-    /// Like [`Sources::commands`], for scripts that have only the statements of [`crate::StatementKind`].
-    pub fn parse(&mut self, name: &str, text: &str) -> Result<Vec<Statement>> {
-        let statement = |Command { action, span, text }| match action.into_statement() {
-            Some(kind) => Ok(Statement { kind, span, text }),
-            None => Err(located(span, Error::user("this statement needs Sources::commands"))),
-        };
-        self.commands(name, text)?.into_iter().map(statement).collect()
-    }
-
     /// Parses a whole script. Errors call it `name`.
     pub fn commands(&mut self, name: &str, text: &str) -> Result<Vec<Command>> {
         parse::script(text, self.add(name, text)?)

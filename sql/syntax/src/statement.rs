@@ -1,45 +1,8 @@
-//! The statements of a script.
+//! What `CREATE`, `DROP` and `SHOW` refer to.
 
 use sqlparser::ast::{ObjectName, Query};
 
-use crate::{Insert, Span, TableDefinition, ViewDefinition};
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Statement {
-    pub kind: StatementKind,
-    /// Its first word.
-    pub span: Span,
-    /// As written, without leading comments and the last semicolon.
-    pub text: String,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum StatementKind {
-    Query(Box<Query>),
-    /// One `INSERT`, or a statement set.
-    Inserts(Vec<Insert>),
-    /// Of a query or inserts. Flink's options are accepted; there is one form of plan.
-    Explain(Box<StatementKind>),
-    Create {
-        object: Box<NewObject>,
-        if_not_exists: bool,
-    },
-    Drop {
-        kind: ObjectKind,
-        name: ObjectName,
-        if_exists: bool,
-    },
-    /// Without a key and value, lists the settings.
-    Set(Option<(String, String)>),
-    /// Without a key, resets all.
-    Reset(Option<String>),
-    Show(Listing, Option<NameFilter>),
-    ShowCreate(ObjectKind, ObjectName),
-    UseCatalog(ObjectName),
-    UseDatabase(ObjectName),
-    Help,
-    Quit,
-}
+use crate::{TableDefinition, ViewDefinition};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum NewObject {

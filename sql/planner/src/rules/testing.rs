@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_expr::Expr;
 use flott_schema::{Error, Result};
-use flott_syntax::{NewObject, Sources, StatementKind, TableDefinition, ast};
+use flott_syntax::{Action, NewObject, Sources, TableDefinition, ast};
 use flott_types::connector::{Scan, ScanRequest, TableConnector, TableInfo};
 use flott_types::statistics::{ColumnStatistics, Statistics};
 
@@ -87,12 +87,12 @@ fn bound(query: &str, is_batch: bool) -> Rel {
         )
     };
     let (mut tables, mut found) = (Vec::new(), None);
-    for statement in Sources::default().parse("test", &(TABLES.map(create).concat() + query)).unwrap() {
-        match statement.kind {
-            StatementKind::Create { ref object, .. } if let NewObject::Table(table) = &**object => {
+    for command in Sources::default().commands("test", &(TABLES.map(create).concat() + query)).unwrap() {
+        match command.action {
+            Action::Create(ref creation) if let NewObject::Table(table) = &creation.object => {
                 tables.push(table.clone())
             }
-            StatementKind::Query(query) => found = Some(query),
+            Action::Query(query) => found = Some(query),
             _ => panic!("expected a query"),
         }
     }

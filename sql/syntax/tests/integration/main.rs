@@ -43,28 +43,24 @@ fn commands(text: &str) -> Result<Vec<Action>, String> {
     Ok(parsed.into_iter().map(|command| command.action).collect())
 }
 
-fn parse(text: &str) -> Result<Vec<StatementKind>, String> {
-    let mut sources = Sources::default();
-    let parsed = sources.parse("f", text).map_err(|error| sources.annotate(error).to_string())?;
-    Ok(parsed.into_iter().map(|statement| statement.kind).collect())
-}
-
 fn query(text: &str) -> String {
-    let [StatementKind::Query(query)] = &parse(text).unwrap()[..] else { panic!("{text}") };
+    let [Action::Query(query)] = &commands(text).unwrap()[..] else { panic!("{text}") };
     query.to_string()
 }
 
 #[test]
 fn statements_keep_their_parts() {
-    let statements = parse(SCRIPT).unwrap();
+    let statements = commands(SCRIPT).unwrap();
     assert_eq!(statements.len(), 8);
-    let StatementKind::Create { object, if_not_exists: true } = &statements[0] else { panic!() };
-    let NewObject::Table(table) = &**object else { panic!() };
+    let Action::Create(creation) = &statements[0] else { panic!() };
+    assert_eq!(creation.existing, Existing::Keep);
+    let NewObject::Table(table) = &creation.object else { panic!() };
     assert_eq!((table.columns.len(), &*table.primary_key[0].value), (4, "key"));
     assert_eq!(table.options["connector"], "filesystem");
-    let StatementKind::Inserts(inserts) = &statements[3] else { panic!() };
-    assert_eq!((&*inserts[0].options["a"], inserts[0].columns.len(), inserts[1].columns.len()), ("b", 1, 0));
-    assert_eq!(statements[5], StatementKind::Set(Some(("a.b-c".into(), "1 s".into()))));
+    let Action::Writes(writes) = &statements[3] else { panic!() };
+    let [Write::Insert(first), Write::Insert(second)] = &writes[..] else { panic!() };
+    assert_eq!((&*first.options["a"], first.columns.len(), second.columns.len()), ("b", 1, 0));
+    assert_eq!(statements[5], Action::Set(Some(("a.b-c".into(), "1 s".into()))));
 }
 
 #[test]
@@ -75,15 +71,14 @@ fn definitions_keep_the_text_of_their_expressions() {
     assert_eq!((&*added.notes.expressions["a"], &added.places[0]), ("- - b || 'é'", &Some(Place::First)));
     let Action::Create(view) = &actions[9] else { panic!() };
     assert_eq!(view.notes.query, "SELECT 1 /* a */ + 2");
-    assert!(parse(CATALOG_SCRIPT).unwrap_err().contains("needs Sources::commands"));
 }
 
 #[test]
 fn two_slashes_begin_a_comment_but_not_in_a_url() {
     assert_eq!(query("// it's one;\nSELECT 4 / 2, // it's two;\n '//' // end"), "SELECT 4 / 2, '//'");
-    let set = |value: &str| StatementKind::Set(Some(("a".into(), value.into())));
+    let set = |value: &str| Action::Set(Some(("a".into(), value.into())));
     assert_eq!(
-        parse("SET a = file:///b//c; SET a = hdfs://d").unwrap(),
+        commands("SET a = file:///b//c; SET a = hdfs://d").unwrap(),
         [set("file:///b//c"), set("hdfs://d")]
     );
 }
@@ -157,12 +152,10 @@ fn on_conflict_ends_any_query() {
         "SELECT * FROM a JOIN b ON conflict",
         "SELECT 1 LIMIT 1",
     ] {
-        let parsed = parse(&format!("INSERT INTO t {query} on conflict do error")).unwrap();
-        let [StatementKind::Inserts(inserts)] = &parsed[..] else { panic!("{query}") };
-        assert_eq!(
-            (&*inserts[0].query.to_string(), inserts[0].on_conflict),
-            (query, Some(OnConflict::Error))
-        );
+        let parsed = commands(&format!("INSERT INTO t {query} on conflict do error")).unwrap();
+        let [Action::Writes(writes)] = &parsed[..] else { panic!("{query}") };
+        let [Write::Insert(insert)] = &writes[..] else { panic!("{query}") };
+        assert_eq!((&*insert.query.to_string(), insert.on_conflict), (query, Some(OnConflict::Error)));
     }
 }
 
@@ -228,7 +221,7 @@ fn errors_name_the_place_and_the_remedy() {
         ("INSERT INTO t SELECT * FROM u ON CONFLICT (a) DO NOTHING", "1:43: expected DO ERROR"),
         ("BEGIN STATEMENT SET; INSERT INTO t VALUES (1);", "1:1: the statement set has no END"),
     ] {
-        let error = parse(text).unwrap_err();
+        let error = commands(text).unwrap_err();
         assert!(error.starts_with(&format!("f:{wanted}")), "{error}");
     }
 }
@@ -236,7 +229,7 @@ fn errors_name_the_place_and_the_remedy() {
 #[test]
 fn the_first_position_stays_and_knows_its_file() {
     let mut sources = Sources::default();
-    let [one, other] = ["one", "other"].map(|name| sources.parse(name, "\n HELP").unwrap()[0].span);
+    let [one, other] = ["one", "other"].map(|name| sources.commands(name, "\n HELP").unwrap()[0].span);
     let error = located(other, located(one, located(Span::empty(), Error::user("no"))));
     assert_eq!(sources.annotate(error).to_string(), "one:2:2: no\n     HELP\n     ^");
 }
@@ -257,7 +250,7 @@ fn errors_show_no_secrets() {
             format!("CREATE TABLE t (a INT) WITH ({options})"),
             format!("SELECT * FROM t /*+ OPTIONS({options}) */"),
         ] {
-            let error = parse(&text).unwrap_err();
+            let error = commands(&text).unwrap_err();
             assert!(!error.contains("hunter2") && error.contains("*******"), "{error}");
         }
     }
@@ -279,12 +272,12 @@ fn depth_is_limited_but_length_is_not() {
             ("CASE WHEN a THEN ", " END"),
             ("", " BETWEEN 1 AND 2"),
         ] {
-            let nested = |n| parse(&format!("SELECT {}a{}", before.repeat(n), after.repeat(n)));
+            let nested = |n| commands(&format!("SELECT {}a{}", before.repeat(n), after.repeat(n)));
             assert!(nested(5000).is_err(), "{before}{after}");
             assert!(nested(60).is_ok() || before == "INTERVAL ", "{before}{after}");
         }
-        assert!(parse(&format!("SELECT {}", "FLOOR(".repeat(60))).is_err());
-        assert!(parse(&format!("SELECT a IN ({}1)", "-1, ".repeat(5000))).is_ok());
+        assert!(commands(&format!("SELECT {}", "FLOOR(".repeat(60))).is_err());
+        assert!(commands(&format!("SELECT a IN ({}1)", "-1, ".repeat(5000))).is_ok());
     };
     std::thread::Builder::new().stack_size(STACK_BYTES).spawn(check).unwrap().join().unwrap();
 }
@@ -336,7 +329,7 @@ proptest! {
         edits.iter().for_each(|(at, word)| *at.get_mut(&mut words) = word);
         let text = words.join(" ");
         prop_assert_eq!(mask_secrets(&text).chars().count(), text.chars().count());
-        if let Err(error) = parse(&substitute(&text, &BTreeMap::new()).unwrap_or(text)) {
+        if let Err(error) = commands(&substitute(&text, &BTreeMap::new()).unwrap_or(text)) {
             prop_assert!(error.starts_with("f:") && error.ends_with('^'), "{}", error);
         }
     }
