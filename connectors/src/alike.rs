@@ -2,44 +2,6 @@
 //!
 //! Used by formats. Must contain nothing specific to one type.
 
-/// For a `Deserializer`: reads sequences and tuples with one method, and newtype structs as their inner
-/// value.
-macro_rules! read_lists {
-    ($lifetime:lifetime, $read:ident) => {
-        fn deserialize_seq<V: serde::de::Visitor<$lifetime>>(
-            self,
-            visitor: V,
-        ) -> Result<V::Value, Self::Error> {
-            self.$read(visitor)
-        }
-
-        fn deserialize_tuple<V: serde::de::Visitor<$lifetime>>(
-            self,
-            _len: usize,
-            visitor: V,
-        ) -> Result<V::Value, Self::Error> {
-            self.$read(visitor)
-        }
-
-        fn deserialize_tuple_struct<V: serde::de::Visitor<$lifetime>>(
-            self,
-            _name: &'static str,
-            _len: usize,
-            visitor: V,
-        ) -> Result<V::Value, Self::Error> {
-            self.$read(visitor)
-        }
-
-        fn deserialize_newtype_struct<V: serde::de::Visitor<$lifetime>>(
-            self,
-            _name: &'static str,
-            visitor: V,
-        ) -> Result<V::Value, Self::Error> {
-            visitor.visit_newtype_struct(self)
-        }
-    };
-}
-
 /// For a `Serializer`: writes enum variants by name, rejects variants with fields, and treats wrappers as
 /// transparent.
 macro_rules! write_names_of_variants {
@@ -106,4 +68,4 @@ macro_rules! write_names_of_variants {
     };
 }
 
-pub(crate) use {read_lists, write_names_of_variants};
+pub(crate) use write_names_of_variants;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use flott_dataflow::deserializer_methods;
 use serde::de::value::{BorrowedStrDeserializer, StringDeserializer};
 use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::forward_to_deserialize_any;
@@ -10,7 +11,6 @@ use serde_json::Error;
 use super::columns::{Columns, Kind};
 use super::members::{Members, find};
 use super::value::Value;
-use crate::alike::read_lists;
 use crate::bad_record::Undecodable;
 use crate::json::without_place;
 
@@ -60,15 +60,12 @@ pub fn malformed(why: Undecodable) -> Error {
 impl<'a> Deserializer<'a> for Row<'a> {
     type Error = Error;
 
-    #[inline]
-    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_map(self.cells()?)
-    }
-
-    read_lists! { 'a, list }
-
-    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_some(self)
+    deserializer_methods! {
+        'a, self, visitor;
+        deserialize_seq | deserialize_tuple(_) | deserialize_tuple_struct(_, _) => self.list(visitor),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_any => visitor.visit_map(self.cells()?),
+        deserialize_option => visitor.visit_some(self),
     }
 
     forward_to_deserialize_any! {

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
+use flott_dataflow::deserializer_methods;
 use serde::Deserialize;
 use serde::de::value::SeqDeserializer;
 use serde::de::{Deserializer, Error as _, IntoDeserializer, Visitor};
@@ -170,6 +171,24 @@ macro_rules! numbers {
 impl<'a> Deserializer<'a> for Value<'a> {
     type Error = Error;
 
+    deserializer_methods! {
+        'a, self, visitor;
+        deserialize_bool => visitor.visit_bool(self.boolean().ok_or_else(|| self.refused("bool"))?),
+        deserialize_string | deserialize_char | deserialize_identifier => self.deserialize_str(visitor),
+        deserialize_byte_buf => self.deserialize_bytes(visitor),
+        deserialize_option => if self.is_null() { visitor.visit_none() } else { visitor.visit_some(self) },
+        deserialize_unit => if self.is_null() { visitor.visit_unit() } else { Err(self.refused("null")) },
+        deserialize_unit_struct(_) => self.deserialize_unit(visitor),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_map => self.nested(visitor, Map {}),
+        deserialize_tuple(len) => self.nested(visitor, Tuple { len }),
+        deserialize_tuple_struct(name, len) => self.nested(visitor, TupleStruct { name, len }),
+        deserialize_struct(name, fields) => self.nested(visitor, Struct { name, fields }),
+        deserialize_enum(name, variants) =>
+            serde_json::Deserializer::from_str(self.raw).deserialize_enum(name, variants, visitor),
+        deserialize_ignored_any => visitor.visit_unit(),
+    }
+
     numbers! {
         deserialize_i8 visit_i8 i8, deserialize_i16 visit_i16 i16, deserialize_i32 visit_i32 i32,
         deserialize_i64 visit_i64 i64, deserialize_i128 visit_i128 i128, deserialize_u8 visit_u8 u8,
@@ -189,10 +208,6 @@ impl<'a> Deserializer<'a> for Value<'a> {
         serde_json::Deserializer::from_str(self.raw).deserialize_any(visitor)
     }
 
-    fn deserialize_bool<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_bool(self.boolean().ok_or_else(|| self.refused("bool"))?)
-    }
-
     #[inline]
     fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
         if self.is_null() {
@@ -206,51 +221,9 @@ impl<'a> Deserializer<'a> for Value<'a> {
         }
     }
 
-    #[inline]
-    fn deserialize_string<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_str(visitor)
-    }
-
-    fn deserialize_char<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_str(visitor)
-    }
-
-    fn deserialize_identifier<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_str(visitor)
-    }
-
     fn deserialize_bytes<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
         let bytes = from_base64(&self.plain()?).filter(|_| self.raw.starts_with('"'));
         visitor.visit_byte_buf(bytes.ok_or_else(|| self.refused("text in base64"))?)
-    }
-
-    fn deserialize_byte_buf<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_bytes(visitor)
-    }
-
-    #[inline]
-    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        if self.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
-    }
-
-    fn deserialize_unit<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        if self.is_null() { visitor.visit_unit() } else { Err(self.refused("null")) }
-    }
-
-    fn deserialize_unit_struct<V: Visitor<'a>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        self.deserialize_unit(visitor)
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'a>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        visitor.visit_newtype_struct(self)
     }
 
     fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -263,46 +236,6 @@ impl<'a> Deserializer<'a> for Value<'a> {
             items.push(Value { raw, ..self });
         }
         visitor.visit_seq(SeqDeserializer::new(items.into_iter()))
-    }
-
-    fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.nested(visitor, Map {})
-    }
-
-    fn deserialize_tuple<V: Visitor<'a>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
-        self.nested(visitor, Tuple { len })
-    }
-
-    fn deserialize_tuple_struct<V: Visitor<'a>>(
-        self,
-        name: &'static str,
-        len: usize,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        self.nested(visitor, TupleStruct { name, len })
-    }
-
-    fn deserialize_struct<V: Visitor<'a>>(
-        self,
-        name: &'static str,
-        fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        self.nested(visitor, Struct { name, fields })
-    }
-
-    fn deserialize_enum<V: Visitor<'a>>(
-        self,
-        name: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        serde_json::Deserializer::from_str(self.raw).deserialize_enum(name, variants, visitor)
-    }
-
-    #[inline]
-    fn deserialize_ignored_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_unit()
     }
 }
 

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
+use flott_dataflow::deserializer_methods;
 use serde::de::{
     Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess,
     VariantAccess, Visitor,
@@ -108,16 +109,16 @@ macro_rules! forward {
     };
 }
 
-macro_rules! as_number {
-    ($rule:expr, $($method:ident)*) => {
-        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-            self.0.deserialize_any(Meant(visitor, $rule, self.2))
-        })*
-    };
-}
-
 impl<'de, D: Deserializer<'de>> Deserializer<'de> for Meant<'_, D> {
     type Error = D::Error;
+
+    deserializer_methods! {
+        'de, self, visitor;
+        deserialize_f32 | deserialize_f64 => self.0.deserialize_any(Meant(visitor, Rule::Float, self.2)),
+        deserialize_i8 | deserialize_i16 | deserialize_i32 | deserialize_i64 | deserialize_u8
+        | deserialize_u16 | deserialize_u32 | deserialize_u64 =>
+            self.0.deserialize_any(Meant(visitor, Rule::Integer, self.2)),
+    }
 
     forward! {
         deserialize_any() deserialize_bool() deserialize_i128() deserialize_u128() deserialize_char() deserialize_str()
@@ -127,13 +128,6 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Meant<'_, D> {
         deserialize_struct(name: &'static str, fields: &'static [&'static str])
         deserialize_enum(name: &'static str, variants: &'static [&'static str])
         deserialize_identifier() deserialize_ignored_any()
-    }
-
-    as_number! { Rule::Float, deserialize_f32 deserialize_f64 }
-    as_number! {
-        Rule::Integer,
-        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
-        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
     }
 
     fn is_human_readable(&self) -> bool {

@@ -3,12 +3,12 @@
 use std::cell::RefCell;
 use std::fmt;
 
+use flott_dataflow::deserializer_methods;
 use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::forward_to_deserialize_any;
 use serde_json::{Error, Value};
 
-use crate::alike::read_lists;
 use crate::dates::{DateOrder, iso_date};
 
 /// The part of a value that a type rejects.
@@ -170,15 +170,16 @@ impl<'a> Traced<'a> {
 impl<'a> Deserializer<'a> for Traced<'a> {
     type Error = Error;
 
-    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.value.deserialize_any(visitor)
+    deserializer_methods! {
+        'a, self, visitor;
+        deserialize_seq | deserialize_tuple(_) | deserialize_tuple_struct(_, _) => self.list(visitor),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_any => self.value.deserialize_any(visitor),
+        deserialize_option =>
+            if self.value.is_null() { visitor.visit_none() } else { visitor.visit_some(self) },
+        deserialize_enum(name, variants) => self.value.deserialize_enum(name, variants, visitor),
+        deserialize_map => self.value.deserialize_map(visitor),
     }
-
-    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        if self.value.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
-    }
-
-    read_lists! { 'a, list }
 
     fn deserialize_struct<V: Visitor<'a>>(
         self,
@@ -192,19 +193,6 @@ impl<'a> Deserializer<'a> for Traced<'a> {
             }
             _ => self.list(visitor),
         }
-    }
-
-    fn deserialize_enum<V: Visitor<'a>>(
-        self,
-        name: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        self.value.deserialize_enum(name, variants, visitor)
-    }
-
-    fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.value.deserialize_map(visitor)
     }
 
     forward_to_deserialize_any! {

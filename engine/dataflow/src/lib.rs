@@ -11,6 +11,7 @@ pub mod codec;
 pub mod columnar;
 pub mod context;
 pub mod declared;
+mod deserializers;
 pub mod element;
 pub mod exchange;
 pub mod function;

@@ -1,5 +1,6 @@
 //! Deserializes messages into records.
 
+use flott_dataflow::deserializer_methods;
 use serde::de::value::{BorrowedStrDeserializer, StrDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
@@ -88,6 +89,13 @@ macro_rules! float {
 impl<'de> Deserializer<'de> for Take<'de, '_> {
     type Error = Fault;
 
+    deserializer_methods! {
+        'de, self, visitor;
+        deserialize_byte_buf => self.deserialize_bytes(visitor),
+        deserialize_string => self.deserialize_str(visitor),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+    }
+
     fn deserialize_any<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Fault> {
         match self.step() {
             Step::Refuse(why, _) => Err(self.input.fault(why.as_str())),
@@ -174,19 +182,11 @@ impl<'de> Deserializer<'de> for Take<'de, '_> {
         }
     }
 
-    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
-        self.deserialize_bytes(visitor)
-    }
-
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
         match self.step() {
             Step::Text { .. } | Step::Bytes(None) => visitor.visit_borrowed_str(self.input.text()?),
             _ => self.deserialize_any(visitor),
         }
-    }
-
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
-        self.deserialize_str(visitor)
     }
 
     #[inline]
@@ -207,14 +207,6 @@ impl<'de> Deserializer<'de> for Take<'de, '_> {
         }?;
         input.leave();
         Ok(value)
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Fault> {
-        visitor.visit_newtype_struct(self)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(

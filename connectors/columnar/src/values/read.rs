@@ -1,6 +1,7 @@
 //! The serde deserializer for column values.
 
 use arrow_schema::TimeUnit;
+use flott_dataflow::deserializer_methods;
 use serde::de::value::SeqDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 
@@ -144,28 +145,26 @@ fn uuid_text(bytes: &[u8]) -> String {
     text
 }
 
-macro_rules! forward {
-    ($to:ident: $($method:ident)*) => {
-        $(#[inline]
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
-            self.$to(visitor)
-        })*
-    };
-}
-
 impl<'de> Deserializer<'de> for At<'_, '_> {
     type Error = ValueError;
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
-        if self.column.is_null(self.row) { visitor.visit_unit() } else { self.plain(visitor) }
+    deserializer_methods! {
+        'de, self, visitor;
+        deserialize_bool | deserialize_bytes | deserialize_byte_buf | deserialize_map => self.plain(visitor),
+        deserialize_i8 | deserialize_i16 | deserialize_i32 | deserialize_i64 | deserialize_i128
+        | deserialize_u8 | deserialize_u16 | deserialize_u32 | deserialize_u64 | deserialize_u128 =>
+            self.integer(visitor),
+        deserialize_f32 | deserialize_f64 => self.float(visitor),
+        deserialize_string | deserialize_char | deserialize_identifier => self.deserialize_str(visitor),
+        deserialize_unit => self.deserialize_any(visitor),
+        deserialize_any =>
+            if self.column.is_null(self.row) { visitor.visit_unit() } else { self.plain(visitor) },
+        deserialize_option =>
+            if self.column.is_null(self.row) { visitor.visit_none() } else { visitor.visit_some(self) },
+        deserialize_unit_struct(_) | deserialize_ignored_any => visitor.visit_unit(),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_tuple_struct(_, count) => self.deserialize_tuple(count, visitor),
     }
-
-    forward! { plain: deserialize_bool deserialize_bytes deserialize_byte_buf deserialize_map }
-    forward! { integer: deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 }
-    forward! { integer: deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 }
-    forward! { float: deserialize_f32 deserialize_f64 }
-    forward! { deserialize_str: deserialize_string deserialize_char deserialize_identifier }
-    forward! { deserialize_any: deserialize_unit }
 
     #[inline]
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
@@ -178,27 +177,6 @@ impl<'de> Deserializer<'de> for At<'_, '_> {
             }
             _ => self.plain(visitor),
         }
-    }
-
-    #[inline]
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
-        if self.column.is_null(self.row) { visitor.visit_none() } else { visitor.visit_some(self) }
-    }
-
-    fn deserialize_unit_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, ValueError> {
-        visitor.visit_unit()
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, ValueError> {
-        visitor.visit_newtype_struct(self)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
@@ -220,15 +198,6 @@ impl<'de> Deserializer<'de> for At<'_, '_> {
             Values::Struct { fields, .. } => visitor.visit_seq(Fields { fields, row: self.row, next: 0 }),
             _ => self.deserialize_seq(visitor),
         }
-    }
-
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        count: usize,
-        visitor: V,
-    ) -> Result<V::Value, ValueError> {
-        self.deserialize_tuple(count, visitor)
     }
 
     #[inline]
@@ -260,10 +229,6 @@ impl<'de> Deserializer<'de> for At<'_, '_> {
             _ => return Err(ValueError::column_type("an enum is read from text")),
         };
         visitor.visit_enum(variant.into_deserializer())
-    }
-
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
-        visitor.visit_unit()
     }
 }
 

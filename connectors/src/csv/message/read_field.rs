@@ -2,13 +2,13 @@
 
 use std::str::FromStr;
 
+use flott_dataflow::deserializer_methods;
 use serde::de::value::StrDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, IntoDeserializer, SeqAccess, Visitor};
 use serde::forward_to_deserialize_any;
 
 use super::Rules;
 use super::refused::Refused;
-use crate::alike::read_lists;
 use crate::csv::numbers::{Marks, plain_number};
 use crate::dates::check_century;
 use crate::respelled::Texts;
@@ -85,6 +85,18 @@ macro_rules! numbers {
 impl<'a> Deserializer<'a> for Field<'a> {
     type Error = Refused;
 
+    deserializer_methods! {
+        'a, self, visitor;
+        deserialize_seq | deserialize_tuple(_) | deserialize_tuple_struct(_, _)
+        | deserialize_struct(_, _) => self.elements(visitor),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_string | deserialize_char | deserialize_identifier => self.visit_text(visitor),
+        deserialize_bytes | deserialize_byte_buf => visitor.visit_borrowed_bytes(self.text.as_bytes()),
+        deserialize_option => if self.is_null() { visitor.visit_none() } else { visitor.visit_some(self) },
+        deserialize_map => Err(Refused("a map does not fit in a column".into())),
+        deserialize_ignored_any => visitor.visit_unit(),
+    }
+
     numbers! {
         deserialize_i8 visit_i8 i8, deserialize_i16 visit_i16 i16, deserialize_i32 visit_i32 i32,
         deserialize_i64 visit_i64 i64, deserialize_i128 visit_i128 i128, deserialize_u8 visit_u8 u8,
@@ -125,47 +137,6 @@ impl<'a> Deserializer<'a> for Field<'a> {
         self.visit_text(visitor)
     }
 
-    #[inline]
-    fn deserialize_string<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.visit_text(visitor)
-    }
-
-    fn deserialize_char<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.visit_text(visitor)
-    }
-
-    fn deserialize_identifier<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.visit_text(visitor)
-    }
-
-    fn deserialize_bytes<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        visitor.visit_borrowed_bytes(self.text.as_bytes())
-    }
-
-    fn deserialize_byte_buf<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        visitor.visit_borrowed_bytes(self.text.as_bytes())
-    }
-
-    #[inline]
-    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        if self.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
-    }
-
-    read_lists! { 'a, elements }
-
-    fn deserialize_struct<V: Visitor<'a>>(
-        self,
-        _name: &'static str,
-        _fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Refused> {
-        self.elements(visitor)
-    }
-
-    fn deserialize_map<V: Visitor<'a>>(self, _visitor: V) -> Result<V::Value, Refused> {
-        Err(Refused("a map does not fit in a column".into()))
-    }
-
     fn deserialize_enum<V: Visitor<'a>>(
         self,
         _name: &'static str,
@@ -177,11 +148,6 @@ impl<'a> Deserializer<'a> for Field<'a> {
     }
 
     forward_to_deserialize_any! { <V: Visitor<'a>> unit unit_struct }
-
-    #[inline]
-    fn deserialize_ignored_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        visitor.visit_unit()
-    }
 }
 
 /// The elements of a list within a field.

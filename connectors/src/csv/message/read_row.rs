@@ -1,12 +1,12 @@
 //! Deserializes the fields of a row into a record.
 
+use flott_dataflow::deserializer_methods;
 use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
 use super::Rules;
 use super::read_field::Field;
 use super::refused::Refused;
-use crate::alike::read_lists;
 use crate::respelled::{Texts, refused_text};
 
 /// A row, split into fields.
@@ -78,61 +78,26 @@ macro_rules! only_field {
 impl<'a> Deserializer<'a> for Row<'a> {
     type Error = Refused;
 
+    deserializer_methods! {
+        'a, self, visitor;
+        deserialize_seq | deserialize_tuple(_) | deserialize_tuple_struct(_, _) => self.in_order(visitor),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_any | deserialize_map | deserialize_struct(_, _) => self.by_name(visitor),
+        deserialize_enum(name, variants) => self.only_field()?.deserialize_enum(name, variants, visitor),
+        deserialize_unit | deserialize_unit_struct(_) | deserialize_ignored_any => visitor.visit_unit(),
+    }
+
     only_field! {
         deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 deserialize_u8
         deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 deserialize_f32 deserialize_f64 deserialize_char
         deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf deserialize_identifier
     }
 
-    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.by_name(visitor)
-    }
-
-    fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.by_name(visitor)
-    }
-
-    fn deserialize_struct<V: Visitor<'a>>(
-        self,
-        _name: &'static str,
-        _fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Refused> {
-        self.by_name(visitor)
-    }
-
-    read_lists! { 'a, in_order }
-
     fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
         match self.only_field() {
             Ok(field) if field.is_null() => visitor.visit_none(),
             _ => visitor.visit_some(self),
         }
-    }
-
-    fn deserialize_enum<V: Visitor<'a>>(
-        self,
-        name: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Refused> {
-        self.only_field()?.deserialize_enum(name, variants, visitor)
-    }
-
-    fn deserialize_unit<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        visitor.visit_unit()
-    }
-
-    fn deserialize_unit_struct<V: Visitor<'a>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Refused> {
-        visitor.visit_unit()
-    }
-
-    fn deserialize_ignored_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Refused> {
-        visitor.visit_unit()
     }
 }
 

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
+use flott_dataflow::deserializer_methods;
 use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{DeserializeOwned, Deserializer, IgnoredAny, IntoDeserializer, Visitor};
 
@@ -46,36 +47,30 @@ static KEEPS_DIGITS: LazyLock<bool> = LazyLock::new(|| {
     serde_json::from_str::<serde_json::Value>("1.50").is_ok_and(|value| value.to_string().len() == 4)
 });
 
-macro_rules! numbers {
-    ($($method:ident)*) => {
-        $(#[inline]
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            match self.0.number()? {
-                Number::Positive(value) => visitor.visit_u64(value),
-                Number::Negative(value) => visitor.visit_i64(value),
-                Number::Float(value) => visitor.visit_f64(value),
-            }
-        })*
-    };
-}
-
-macro_rules! strings {
-    ($($method:ident)*) => {
-        $(#[inline]
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            match self.0.string()? {
-                Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
-                Cow::Owned(text) => visitor.visit_string(text),
-            }
-        })*
-    };
-}
-
 /// The value at a reader's position.
 struct Next<'r, 'de>(&'r mut Reader<'de>);
 
 impl<'de> Deserializer<'de> for Next<'_, 'de> {
     type Error = Unusual;
+
+    deserializer_methods! {
+        'de, self, visitor;
+        deserialize_i8 | deserialize_i16 | deserialize_i32 | deserialize_i64 | deserialize_u8
+        | deserialize_u16 | deserialize_u32 | deserialize_u64 | deserialize_f64 => match self.0.number()? {
+            Number::Positive(value) => visitor.visit_u64(value),
+            Number::Negative(value) => visitor.visit_i64(value),
+            Number::Float(value) => visitor.visit_f64(value),
+        },
+        deserialize_string | deserialize_char | deserialize_identifier => match self.0.string()? {
+            Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
+            Cow::Owned(text) => visitor.visit_string(text),
+        },
+        deserialize_unit_struct(_) => self.deserialize_unit(visitor),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_tuple(_) | deserialize_tuple_struct(_, _) => self.deserialize_seq(visitor),
+        // Rare.
+        deserialize_bytes | deserialize_byte_buf => Err(Unusual),
+    }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.0.next()? {
@@ -89,13 +84,6 @@ impl<'de> Deserializer<'de> for Next<'_, 'de> {
             _ => self.deserialize_f64(visitor),
         }
     }
-
-    numbers! {
-        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
-        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_f64
-    }
-
-    strings! { deserialize_string deserialize_char deserialize_identifier }
 
     #[inline]
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -141,19 +129,6 @@ impl<'de> Deserializer<'de> for Next<'_, 'de> {
         visitor.visit_unit()
     }
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value> {
-        self.deserialize_unit(visitor)
-    }
-
-    #[inline]
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value> {
-        visitor.visit_newtype_struct(self)
-    }
-
     #[inline]
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.0.next()? {
@@ -162,19 +137,6 @@ impl<'de> Deserializer<'de> for Next<'_, 'de> {
                 .within(b']', |reader| visitor.visit_seq(Parts { reader, is_first: true, expected: &[] })),
             _ => Err(Unusual),
         }
-    }
-
-    fn deserialize_tuple<V: Visitor<'de>>(self, _len: usize, visitor: V) -> Result<V::Value> {
-        self.deserialize_seq(visitor)
-    }
-
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        _len: usize,
-        visitor: V,
-    ) -> Result<V::Value> {
-        self.deserialize_seq(visitor)
     }
 
     #[inline]
@@ -223,14 +185,5 @@ impl<'de> Deserializer<'de> for Next<'_, 'de> {
             _ => self.deserialize_any(IgnoredAny).map(drop)?,
         }
         visitor.visit_unit()
-    }
-
-    // Rare.
-    fn deserialize_bytes<V: Visitor<'de>>(self, _visitor: V) -> Result<V::Value> {
-        Err(Unusual)
-    }
-
-    fn deserialize_byte_buf<V: Visitor<'de>>(self, _visitor: V) -> Result<V::Value> {
-        Err(Unusual)
     }
 }

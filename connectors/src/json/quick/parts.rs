@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use flott_dataflow::deserializer_methods;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
@@ -74,6 +75,14 @@ macro_rules! numeric_keys {
 impl<'de> Deserializer<'de> for Key<'_, 'de> {
     type Error = Unusual;
 
+    deserializer_methods! {
+        'de, self, visitor;
+        deserialize_bool | deserialize_bytes | deserialize_byte_buf => Err(Unusual),
+        deserialize_option => visitor.visit_some(self),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_enum(name, variants) => Next(self.0).deserialize_enum(name, variants, visitor),
+    }
+
     #[inline]
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.0.string_of(self.1)? {
@@ -85,39 +94,6 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     numeric_keys! {
         deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_f32 deserialize_f64
-    }
-
-    fn deserialize_bool<V: Visitor<'de>>(self, _visitor: V) -> Result<V::Value> {
-        Err(Unusual)
-    }
-
-    fn deserialize_bytes<V: Visitor<'de>>(self, _visitor: V) -> Result<V::Value> {
-        Err(Unusual)
-    }
-
-    fn deserialize_byte_buf<V: Visitor<'de>>(self, _visitor: V) -> Result<V::Value> {
-        Err(Unusual)
-    }
-
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        visitor.visit_some(self)
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value> {
-        visitor.visit_newtype_struct(self)
-    }
-
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value> {
-        Next(self.0).deserialize_enum(name, variants, visitor)
     }
 
     forward_to_deserialize_any! {

@@ -7,6 +7,7 @@ use serde::de::{
 };
 
 use super::lanes::{STRIDE, unzigzag};
+use crate::deserializer_methods;
 
 /// Reads the values of one row, each from its column.
 pub(super) struct RowReader<'a, 'de> {
@@ -88,18 +89,23 @@ macro_rules! values_of {
     };
 }
 
-macro_rules! refused {
-    ($($method:ident)*) => {
-        $(
-            fn $method<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Unreadable> {
-                Err(not_described())
-            }
-        )*
-    };
-}
-
 impl<'de> Deserializer<'de> for &mut RowReader<'_, 'de> {
     type Error = Unreadable;
+
+    deserializer_methods! {
+        'de, self, visitor;
+        deserialize_any | deserialize_seq | deserialize_map | deserialize_identifier
+        | deserialize_ignored_any => Err(not_described()),
+        deserialize_str =>
+            visitor.visit_borrowed_str(std::str::from_utf8(self.bytes()?).map_err(Error::custom)?),
+        deserialize_string => self.deserialize_str(visitor),
+        deserialize_unit | deserialize_unit_struct(_) => visitor.visit_unit(),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_tuple(len) => visitor.visit_seq(Parts { row: self, left: len }),
+        deserialize_tuple_struct(_, len) => self.deserialize_tuple(len, visitor),
+        deserialize_struct(_, fields) => self.deserialize_tuple(fields.len(), visitor),
+        deserialize_enum(_, _) => visitor.visit_enum(self),
+    }
 
     values_of! {
         deserialize_u8 = |row| visit_u8(row.small()?);
@@ -118,8 +124,6 @@ impl<'de> Deserializer<'de> for &mut RowReader<'_, 'de> {
         deserialize_byte_buf = |row| visit_borrowed_bytes(row.bytes()?);
     }
 
-    refused! { deserialize_any deserialize_seq deserialize_map deserialize_identifier deserialize_ignored_any }
-
     #[inline]
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
         match self.next()? {
@@ -136,78 +140,12 @@ impl<'de> Deserializer<'de> for &mut RowReader<'_, 'de> {
     }
 
     #[inline]
-    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
-        visitor.visit_borrowed_str(std::str::from_utf8(self.bytes()?).map_err(Error::custom)?)
-    }
-
-    #[inline]
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
-        self.deserialize_str(visitor)
-    }
-
-    #[inline]
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
         match self.next()? {
             0 => visitor.visit_none(),
             1 => visitor.visit_some(self),
             other => Err(out_of_range(other)),
         }
-    }
-
-    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
-        visitor.visit_unit()
-    }
-
-    fn deserialize_unit_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Unreadable> {
-        visitor.visit_unit()
-    }
-
-    #[inline]
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Unreadable> {
-        visitor.visit_newtype_struct(self)
-    }
-
-    #[inline]
-    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Unreadable> {
-        visitor.visit_seq(Parts { row: self, left: len })
-    }
-
-    #[inline]
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        len: usize,
-        visitor: V,
-    ) -> Result<V::Value, Unreadable> {
-        self.deserialize_tuple(len, visitor)
-    }
-
-    #[inline]
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Unreadable> {
-        self.deserialize_tuple(fields.len(), visitor)
-    }
-
-    #[inline]
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        _: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Unreadable> {
-        visitor.visit_enum(self)
     }
 
     fn is_human_readable(&self) -> bool {

@@ -2,8 +2,10 @@
 
 use std::fmt;
 
-use serde::de::{DeserializeOwned, Deserializer, Visitor};
+use serde::de::{DeserializeOwned, Deserializer};
 use serde::forward_to_deserialize_any;
+
+use crate::deserializer_methods;
 
 /// The form in which a type expects its fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,38 +55,12 @@ impl serde::de::Error for Asked {
 impl<'de> Deserializer<'de> for Question {
     type Error = Asked;
 
-    fn deserialize_any<V: Visitor<'de>>(self, _visitor: V) -> Result<V::Value, Asked> {
-        Err(Asked(Wanted::Any))
-    }
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        fields: &'static [&'static str],
-        _visitor: V,
-    ) -> Result<V::Value, Asked> {
-        Err(Asked(Wanted::Names(fields)))
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Asked> {
-        visitor.visit_newtype_struct(self)
-    }
-
-    fn deserialize_tuple<V: Visitor<'de>>(self, _count: usize, _visitor: V) -> Result<V::Value, Asked> {
-        Err(Asked(Wanted::Row))
-    }
-
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        _count: usize,
-        _visitor: V,
-    ) -> Result<V::Value, Asked> {
-        Err(Asked(Wanted::Row))
+    deserializer_methods! {
+        'de, self, visitor;
+        deserialize_any => Err(Asked(Wanted::Any)),
+        deserialize_struct(_, fields) => Err(Asked(Wanted::Names(fields))),
+        deserialize_newtype_struct(_) => visitor.visit_newtype_struct(self),
+        deserialize_tuple(_) | deserialize_tuple_struct(_, _) => Err(Asked(Wanted::Row)),
     }
 
     forward_to_deserialize_any! {

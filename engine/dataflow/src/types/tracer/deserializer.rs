@@ -9,6 +9,7 @@ use super::access::{ElementsAccess, EntriesAccess, VariantsAccess, visit_fields}
 use super::error::TraceError;
 use super::grammar::{Key, Kind, Target};
 use super::{Occurrence, Tracer, samples};
+use crate::deserializer_methods;
 use crate::types::shape::Shape;
 
 /// Reason for a part whose structure depends on the data.
@@ -68,6 +69,16 @@ macro_rules! numbers {
 impl<'de> Deserializer<'de> for Tracing<'_> {
     type Error = TraceError;
 
+    deserializer_methods! {
+        'de, self, visitor;
+        deserialize_bool => visitor.visit_bool(self.integer(Shape::Bool)? % 2 == 1),
+        deserialize_string => self.deserialize_str(visitor),
+        deserialize_byte_buf => self.deserialize_bytes(visitor),
+        deserialize_unit_struct(_) => self.deserialize_unit(visitor),
+        deserialize_any => self.unknown(SELF_DESCRIBING, visitor),
+        deserialize_ignored_any => self.unknown(IGNORED, visitor),
+    }
+
     /// Matches the engine's own encoding of state and keys.
     fn is_human_readable(&self) -> bool {
         false
@@ -92,10 +103,6 @@ impl<'de> Deserializer<'de> for Tracing<'_> {
         visitor.visit_i8(self.integer(Shape::I8)? as i8)
     }
 
-    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
-        visitor.visit_bool(self.integer(Shape::Bool)? % 2 == 1)
-    }
-
     fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
         let (variation, leaf) = self.leaf(Shape::Char)?;
         visitor.visit_char(samples::character(variation, leaf))
@@ -106,38 +113,14 @@ impl<'de> Deserializer<'de> for Tracing<'_> {
         visitor.visit_borrowed_str(samples::text(variation, leaf))
     }
 
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
-        self.deserialize_str(visitor)
-    }
-
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
         let (variation, leaf) = self.leaf(Shape::Bytes)?;
         visitor.visit_borrowed_bytes(samples::bytes(variation, leaf))
     }
 
-    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
-        self.deserialize_bytes(visitor)
-    }
-
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
         self.leaf(Shape::Unit)?;
         visitor.visit_unit()
-    }
-
-    fn deserialize_unit_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, TraceError> {
-        self.deserialize_unit(visitor)
-    }
-
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
-        self.unknown(SELF_DESCRIBING, visitor)
-    }
-
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
-        self.unknown(IGNORED, visitor)
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, TraceError> {
