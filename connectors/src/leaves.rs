@@ -37,10 +37,22 @@ impl<T: Serialize + ?Sized, L: Leaves> Serialize for Changed<'_, T, L> {
 struct Changing<S, L>(S, L);
 
 macro_rules! forward {
-    ($($method:ident: $type:ty),*) => {
+    ($($method:ident($($name:ident: $type:ty),*))*) => {
         $(#[inline]
-        fn $method(self, value: $type) -> Result<S::Ok, S::Error> {
-            self.0.$method(value)
+        fn $method(self, $($name: $type),*) -> Result<S::Ok, S::Error> {
+            self.0.$method($($name),*)
+        })*
+    };
+}
+
+/// Methods that begin a compound value, whose parts follow the same rules.
+macro_rules! compounds {
+    ($($method:ident($($name:ident: $type:ty),*) -> $part:ident)*) => {
+        $(type $part = Changing<S::$part, L>;
+
+        #[inline]
+        fn $method(self, $($name: $type),*) -> Result<Self::$part, S::Error> {
+            Ok(Changing(self.0.$method($($name),*)?, self.1))
         })*
     };
 }
@@ -48,18 +60,23 @@ macro_rules! forward {
 impl<S: Serializer, L: Leaves> Serializer for Changing<S, L> {
     type Ok = S::Ok;
     type Error = S::Error;
-    type SerializeSeq = Changing<S::SerializeSeq, L>;
-    type SerializeTuple = Changing<S::SerializeTuple, L>;
-    type SerializeTupleStruct = Changing<S::SerializeTupleStruct, L>;
-    type SerializeTupleVariant = Changing<S::SerializeTupleVariant, L>;
-    type SerializeMap = Changing<S::SerializeMap, L>;
-    type SerializeStruct = Changing<S::SerializeStruct, L>;
-    type SerializeStructVariant = Changing<S::SerializeStructVariant, L>;
 
     forward! {
-        serialize_bool: bool, serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64,
-        serialize_i128: i128, serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64,
-        serialize_u128: u128, serialize_bytes: &[u8], serialize_unit_struct: &'static str
+        serialize_i8(n: i8) serialize_i16(n: i16) serialize_i32(n: i32) serialize_i64(n: i64) serialize_i128(n: i128)
+        serialize_u8(n: u8) serialize_u16(n: u16) serialize_u32(n: u32) serialize_u64(n: u64) serialize_u128(n: u128)
+        serialize_bool(value: bool) serialize_bytes(bytes: &[u8])
+        serialize_none() serialize_unit() serialize_unit_struct(name: &'static str)
+        serialize_unit_variant(name: &'static str, index: u32, variant: &'static str)
+    }
+
+    compounds! {
+        serialize_seq(len: Option<usize>) -> SerializeSeq
+        serialize_tuple(len: usize) -> SerializeTuple
+        serialize_tuple_struct(name: &'static str, len: usize) -> SerializeTupleStruct
+        serialize_tuple_variant(name: &'static str, index: u32, variant: &'static str, len: usize) -> SerializeTupleVariant
+        serialize_map(len: Option<usize>) -> SerializeMap
+        serialize_struct(name: &'static str, len: usize) -> SerializeStruct
+        serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, len: usize) -> SerializeStructVariant
     }
 
     #[inline]
@@ -90,28 +107,8 @@ impl<S: Serializer, L: Leaves> Serializer for Changing<S, L> {
     }
 
     #[inline]
-    fn serialize_none(self) -> Result<S::Ok, S::Error> {
-        self.0.serialize_none()
-    }
-
-    #[inline]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
         self.0.serialize_some(&Changed(value, self.1))
-    }
-
-    #[inline]
-    fn serialize_unit(self) -> Result<S::Ok, S::Error> {
-        self.0.serialize_unit()
-    }
-
-    #[inline]
-    fn serialize_unit_variant(
-        self,
-        name: &'static str,
-        index: u32,
-        variant: &'static str,
-    ) -> Result<S::Ok, S::Error> {
-        self.0.serialize_unit_variant(name, index, variant)
     }
 
     #[inline]
@@ -132,57 +129,6 @@ impl<S: Serializer, L: Leaves> Serializer for Changing<S, L> {
         value: &T,
     ) -> Result<S::Ok, S::Error> {
         self.0.serialize_newtype_variant(name, index, variant, &Changed(value, self.1))
-    }
-
-    #[inline]
-    fn serialize_seq(self, len: Option<usize>) -> Result<Self::SerializeSeq, S::Error> {
-        Ok(Changing(self.0.serialize_seq(len)?, self.1))
-    }
-
-    #[inline]
-    fn serialize_tuple(self, len: usize) -> Result<Self::SerializeTuple, S::Error> {
-        Ok(Changing(self.0.serialize_tuple(len)?, self.1))
-    }
-
-    #[inline]
-    fn serialize_tuple_struct(
-        self,
-        name: &'static str,
-        len: usize,
-    ) -> Result<Self::SerializeTupleStruct, S::Error> {
-        Ok(Changing(self.0.serialize_tuple_struct(name, len)?, self.1))
-    }
-
-    #[inline]
-    fn serialize_tuple_variant(
-        self,
-        name: &'static str,
-        index: u32,
-        variant: &'static str,
-        len: usize,
-    ) -> Result<Self::SerializeTupleVariant, S::Error> {
-        Ok(Changing(self.0.serialize_tuple_variant(name, index, variant, len)?, self.1))
-    }
-
-    #[inline]
-    fn serialize_map(self, len: Option<usize>) -> Result<Self::SerializeMap, S::Error> {
-        Ok(Changing(self.0.serialize_map(len)?, self.1))
-    }
-
-    #[inline]
-    fn serialize_struct(self, name: &'static str, len: usize) -> Result<Self::SerializeStruct, S::Error> {
-        Ok(Changing(self.0.serialize_struct(name, len)?, self.1))
-    }
-
-    #[inline]
-    fn serialize_struct_variant(
-        self,
-        name: &'static str,
-        index: u32,
-        variant: &'static str,
-        len: usize,
-    ) -> Result<Self::SerializeStructVariant, S::Error> {
-        Ok(Changing(self.0.serialize_struct_variant(name, index, variant, len)?, self.1))
     }
 
     fn is_human_readable(&self) -> bool {
