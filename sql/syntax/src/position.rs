@@ -1,7 +1,5 @@
 //! Positions in errors.
 
-use std::fmt;
-
 use flott_schema::Error;
 use sqlparser::tokenizer::Location;
 
@@ -12,19 +10,12 @@ pub(crate) const LINE_BITS: u32 = 32;
 /// The most characters shown on each side of an error.
 const CONTEXT: usize = 80;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
 struct Located {
     at: Location,
     message: String,
 }
-
-impl fmt::Display for Located {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for Located {}
 
 pub(crate) fn position(error: &Error) -> Option<Location> {
     Some(error.source()?.downcast_ref::<Located>()?.at)

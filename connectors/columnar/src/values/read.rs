@@ -133,18 +133,6 @@ impl<'c, 'a> At<'c, 'a> {
     }
 }
 
-/// `6f1c...` with its four dashes.
-fn uuid_text(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(36);
-    for (index, byte) in bytes.iter().enumerate() {
-        if matches!(index, 4 | 6 | 8 | 10) {
-            text.push('-');
-        }
-        text.push_str(&format!("{byte:02x}"));
-    }
-    text
-}
-
 impl<'de> Deserializer<'de> for At<'_, '_> {
     type Error = ValueError;
 
@@ -172,8 +160,8 @@ impl<'de> Deserializer<'de> for At<'_, '_> {
             Values::Text(values) => visitor.visit_str(values.value(self.row)),
             Values::Bytes(values) => Self::bytes_as_text(values.value(self.row), visitor),
             Values::BytesView(values) => Self::bytes_as_text(values.value(self.row), visitor),
-            Values::FixedBytes(values) if values.value_length() == 16 => {
-                visitor.visit_string(uuid_text(values.value(self.row)))
+            Values::FixedBytes(values) if let Ok(id) = uuid::Uuid::from_slice(values.value(self.row)) => {
+                visitor.visit_string(id.to_string())
             }
             _ => self.plain(visitor),
         }

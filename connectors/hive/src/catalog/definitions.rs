@@ -2,11 +2,10 @@
 //!
 //! Many metastores keep parameters in Latin-1 columns of 4,000 characters, so the text is escaped to ASCII and cut into parts.
 
-use std::fmt::Write;
-
 use flott_metastore::Table;
 use flott_schema::{Error, Result};
 use flott_types::catalog::Definition;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 const VERSION: &str = "flott.version";
 const KIND: &str = "flott.kind";
@@ -61,13 +60,8 @@ pub fn read(table: &Table) -> Result<Definition> {
 }
 
 fn escape(text: &str) -> String {
-    text.bytes().fold(String::new(), |mut escaped, byte| {
-        match byte {
-            b' '..=b'~' if byte != b'%' => escaped.push(byte.into()),
-            _ => _ = write!(escaped, "%{byte:02X}"),
-        }
-        escaped
-    })
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 fn unescape(text: &str) -> Option<String> {

@@ -1,10 +1,10 @@
 //! How a table's rows are divided into partitions.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use flott_schema::calendar::date_of;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
-use super::transform::civil;
 use super::{Datum, Kind, Transform, Unknown};
 
 /// File systems limit a name to 255 bytes. Readers take the values from manifests, so a folder's name may be cut.
@@ -64,7 +64,7 @@ impl PartitionSpec {
 
 fn text(transform: &Transform, kind: &Kind, value: &Datum) -> String {
     let date = |days: i64| {
-        let (year, month, day) = civil(days);
+        let (year, month, day) = date_of(days);
         format!("{year:04}-{month:02}-{day:02}")
     };
     match (value, kind) {

@@ -1,5 +1,6 @@
 //! The functions from a column's value to a partition's.
 
+use flott_schema::calendar::date_of;
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +56,7 @@ impl Transform {
             Datum::Int(days) if *source == Kind::Date => Some(i64::from(*days) * 24),
             _ => None,
         };
-        let date = || hours().map(|hours| civil(hours.div_euclid(24)));
+        let date = || hours().map(|hours| date_of(hours.div_euclid(24)));
         let int = |number: i64| Datum::Int(number as i32);
         let result = match self {
             Transform::Void => return Ok(None),
@@ -82,17 +83,6 @@ fn units_per_hour(kind: &Kind) -> Option<i64> {
         Kind::TimestampNs | Kind::TimestampTzNs => Some(3_600_000_000_000),
         _ => None,
     }
-}
-
-/// The year, month and day, so many days after 1970 began. Unlike a calendar library, it covers every date of Iceberg.
-pub(super) fn civil(days: i64) -> (i64, i64, i64) {
-    // Years begin in March here, so that a leap day is the last of its year.
-    let days = days + 719_468;
-    let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    (era * 400 + year + i64::from(month >= 10), (month + 2) % 12 + 1, day - (153 * month + 2) / 5 + 1)
 }
 
 /// The lowest numbers wrap around, as in Java.

@@ -128,16 +128,9 @@ impl fmt::Debug for Decimal {
 }
 
 /// A decimal parse error.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a decimal number of up to {DIGITS_MAX} digits, such as -12.50")]
 pub struct NoDecimal(String);
-
-impl fmt::Display for NoDecimal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} is not a decimal number of up to {DIGITS_MAX} digits, such as -12.50", self.0)
-    }
-}
-
-impl std::error::Error for NoDecimal {}
 
 impl FromStr for Decimal {
     type Err = NoDecimal;

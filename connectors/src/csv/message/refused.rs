@@ -3,7 +3,8 @@
 use std::fmt;
 
 /// The error message, with the field if known.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct Refused(pub String);
 
 impl Refused {
@@ -16,14 +17,6 @@ impl Refused {
         }
     }
 }
-
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Refused {}
 
 impl serde::de::Error for Refused {
     fn custom<M: fmt::Display>(message: M) -> Self {

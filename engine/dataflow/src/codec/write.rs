@@ -1,6 +1,6 @@
 //! Serializes a row into the lanes of its block.
 
-use std::fmt::{Display, Formatter};
+use std::fmt::Display;
 
 use serde::Serialize;
 use serde::ser::{
@@ -19,16 +19,9 @@ pub(super) struct RowWriter<'a> {
 }
 
 /// The row does not fit into columns or cannot be serialised at all; the row format determines which.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the row does not fit into columns")]
 pub(super) struct NotColumns;
-
-impl Display for NotColumns {
-    fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the row does not fit into columns")
-    }
-}
-
-impl std::error::Error for NotColumns {}
 
 impl Error for NotColumns {
     fn custom<T: Display>(_: T) -> Self {

@@ -35,16 +35,9 @@ pub fn wanted<T: DeserializeOwned>() -> Wanted {
 
 struct Question;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("asked")]
 struct Asked(Wanted);
-
-impl fmt::Display for Asked {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("asked")
-    }
-}
-
-impl std::error::Error for Asked {}
 
 impl serde::de::Error for Asked {
     fn custom<M: fmt::Display>(_message: M) -> Self {
