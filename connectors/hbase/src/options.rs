@@ -17,7 +17,8 @@ const TABLE: &[OptionSpec] = &[
     ),
     OptionSpec::new("zookeeper.znode.parent", "HBase's node in ZooKeeper.").default("/hbase"),
     OptionSpec::new("null-string-literal", "The text that stands for a null string.").default("null"),
-    OptionSpec::new("properties.*", "Properties of HBase's client; see below.").secret(),
+    OptionSpec::new("properties.*", "Properties of HBase's client; see [the list](hbase.md#properties).")
+        .secret(),
     // Longer than the 90 s after which HBase replaces a dead server, or lets a blocked region go on.
     OptionSpec::new("retry-timeout", "How long writes and scans are retried without any progress.")
         .default("3 min"),

@@ -31,7 +31,10 @@ const SCAN: &[OptionSpec] = &[
 ];
 
 const SINK: &[OptionSpec] = &[
-    OptionSpec::new("sink.delivery-guarantee", "`exactly-once` or `at-least-once`; see above."),
+    OptionSpec::new(
+        "sink.delivery-guarantee",
+        "`exactly-once` or `at-least-once`; see [JDBC](jdbc.md#upserts).",
+    ),
     OptionSpec::new("sink.buffer-flush.max-rows", "The most rows in a transaction.").default("10000"),
     OptionSpec::new("sink.buffer-flush.interval", "How long a row waits for others.").default("5 ms"),
     OptionSpec::new("sink.max-retries", "Retries of a failed write, in place of the time limit."),

@@ -47,7 +47,7 @@ const SERVER: &[OptionSpec] = &[
 ];
 
 const LAYOUT: &[OptionSpec] = &[
-    OptionSpec::new("command", "See [Commands](#commands)."),
+    OptionSpec::new("command", "See [Commands](redis.md#commands)."),
     OptionSpec::new("mode", "Instead of a command: `STRING`, `HASHMAP`, `LIST`, `SET` or `SORTEDSET`."),
     OptionSpec::new("flattenHash", "With the mode `HASHMAP`, writes a row as one hash.").default("false"),
     OptionSpec::new("value.data.structure", "`row` stores all columns as the value, joined by U+0001.")
