@@ -9,6 +9,8 @@ use crate::error::{ErrorKind, Result};
 use crate::ids::{AttemptId, JobId, OperatorId, SlotId, TaskId, VertexId, WorkerId};
 
 /// Conversions between an enum and the schema enum with the same variants.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! same_words {
     ($module:ident::$name:ident { $($word:ident),+ $(,)? }) => {
         impl From<$name> for $module::$name {
@@ -28,8 +30,6 @@ macro_rules! same_words {
         }
     };
 }
-
-pub(super) use same_words;
 
 same_words! {
     common_capnp::TaskState {

@@ -1,12 +1,12 @@
 //! Wire formats of the job graph.
 
 use super::Wire;
-use super::common::same_words;
 use super::fields::{known, list, required, text, text_to_write, write_list};
 use super::generated::job_capnp;
 use super::generated::job_capnp::{edge, job_graph, operator_spec, vertex};
 use crate::error::Result;
 use crate::graph::{Edge, Exchange, ExecutionMode, JobGraph, OperatorSpec, Partitioning, Vertex};
+use crate::same_words;
 
 same_words! { job_capnp::ExecutionMode { Streaming, Batch } }
 

@@ -3,13 +3,13 @@
 use capnp::text_list;
 
 use super::Wire;
-use super::common::same_words;
 use super::fields::{known, list_length, text, text_to_write, texts};
 use super::generated::job_capnp;
 use super::generated::job_capnp::{checkpoint_settings, state_settings};
 use crate::config::options::{CheckpointRetention, CheckpointingMode, StateBackend};
 use crate::error::Result;
 use crate::job::{CheckpointSettings, StateSettings};
+use crate::same_words;
 
 same_words! {
     job_capnp::CheckpointingMode { ExactlyOnce, AtLeastOnce }

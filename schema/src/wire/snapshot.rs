@@ -1,7 +1,6 @@
 //! Wire formats of snapshots.
 
 use super::Wire;
-use super::common::same_words;
 use super::fields::{
     bytes, data_to_write, known, list, list_length, optional, pieces, required, text, text_to_write,
     write_list,
@@ -13,6 +12,7 @@ use super::generated::snapshot_capnp::{
 };
 use crate::error::Result;
 use crate::key_group::KeyGroupRange;
+use crate::same_words;
 use crate::snapshot::{
     AfterBarrier, Alignment, Barrier, ChannelSnapshot, KeyedSnapshot, ListMode, ListSnapshot, Manifest,
     ManifestOperator, ManifestVertex, OperatorSnapshot, RestoreFrom, SavepointFormat, SnapshotFile,

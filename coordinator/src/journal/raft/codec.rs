@@ -7,6 +7,7 @@ use capnp::traits::Owned;
 use openraft::{BasicNode, CommittedLeaderId, EntryPayload};
 
 use flott_schema::error::{Error, ErrorKind, Result};
+use flott_schema::same_words;
 use flott_schema::wire::broken;
 use flott_schema::wire::generated::raft_capnp as form;
 
@@ -183,15 +184,11 @@ pub(super) fn read_snapshot_meta(form: form::snapshot_meta::Reader<'_>) -> Resul
     })
 }
 
+same_words! { form::PeerRole { Waiting, Learner, Follower, Candidate, Leader } }
+
 pub(super) fn write_status(status: &PeerStatus, mut form: form::peer_status::Builder<'_>) {
     form.set_id(status.id);
-    form.set_role(match status.role {
-        PeerRole::Waiting => form::PeerRole::Waiting,
-        PeerRole::Learner => form::PeerRole::Learner,
-        PeerRole::Follower => form::PeerRole::Follower,
-        PeerRole::Candidate => form::PeerRole::Candidate,
-        PeerRole::Leader => form::PeerRole::Leader,
-    });
+    form.set_role(status.role.into());
     form.set_term(status.term);
     form.set_entries(status.entries);
     form.set_applied(status.applied);
@@ -215,13 +212,7 @@ pub(super) fn read_status(form: form::peer_status::Reader<'_>) -> Result<PeerSta
     Ok(PeerStatus {
         acknowledged: acknowledged.map(|one| (one.get_member(), one.get_entries())).collect(),
         id: form.get_id(),
-        role: match form.get_role().map_err(unknown)? {
-            form::PeerRole::Waiting => PeerRole::Waiting,
-            form::PeerRole::Learner => PeerRole::Learner,
-            form::PeerRole::Follower => PeerRole::Follower,
-            form::PeerRole::Candidate => PeerRole::Candidate,
-            form::PeerRole::Leader => PeerRole::Leader,
-        },
+        role: form.get_role().map_err(unknown)?.into(),
         term: form.get_term(),
         entries: form.get_entries(),
         applied: form.get_applied(),

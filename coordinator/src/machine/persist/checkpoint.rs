@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use flott_schema::error::Result;
 use flott_schema::ids::VertexId;
+use flott_schema::same_words;
 use flott_schema::snapshot::Alignment;
 use flott_schema::wire::generated::common_capnp::id;
 use flott_schema::wire::generated::job_capnp::vertex_parallelism;
@@ -19,28 +20,8 @@ use crate::machine::checkpoint::{
     Operation, OperationId, Purpose, Restored,
 };
 
-impl From<Purpose> for machine_capnp::Purpose {
-    fn from(purpose: Purpose) -> Self {
-        match purpose {
-            Purpose::GoOn => machine_capnp::Purpose::GoOn,
-            Purpose::Stop => machine_capnp::Purpose::Stop,
-            Purpose::Drain => machine_capnp::Purpose::Drain,
-            Purpose::Rescale => machine_capnp::Purpose::Rescale,
-            Purpose::Cancel => machine_capnp::Purpose::Cancel,
-        }
-    }
-}
-
-impl From<machine_capnp::Purpose> for Purpose {
-    fn from(purpose: machine_capnp::Purpose) -> Self {
-        match purpose {
-            machine_capnp::Purpose::GoOn => Purpose::GoOn,
-            machine_capnp::Purpose::Stop => Purpose::Stop,
-            machine_capnp::Purpose::Drain => Purpose::Drain,
-            machine_capnp::Purpose::Rescale => Purpose::Rescale,
-            machine_capnp::Purpose::Cancel => Purpose::Cancel,
-        }
-    }
+same_words! {
+    machine_capnp::Purpose { GoOn, Stop, Drain, Rescale, Cancel }
 }
 
 impl Wire for OperationId {

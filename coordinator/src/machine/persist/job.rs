@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flott_schema::error::Result;
 use flott_schema::ids::{JobId, TaskId, WorkerId};
 use flott_schema::job::JobSpec;
+use flott_schema::same_words;
 use flott_schema::snapshot::TaskSnapshot;
 use flott_schema::wire::generated::machine_capnp;
 use flott_schema::wire::generated::machine_capnp::{job_record, restart, slot_wait};
@@ -20,34 +21,8 @@ use crate::machine::job::{JobRecord, JobState, PendingRestart, SlotWait};
 use crate::machine::restart::RestartMemory;
 use crate::machine::task::{StateTimes, TaskCounts};
 
-impl From<JobState> for machine_capnp::JobState {
-    fn from(state: JobState) -> Self {
-        match state {
-            JobState::Created => machine_capnp::JobState::Created,
-            JobState::Running => machine_capnp::JobState::Running,
-            JobState::Failing => machine_capnp::JobState::Failing,
-            JobState::Failed => machine_capnp::JobState::Failed,
-            JobState::Cancelling => machine_capnp::JobState::Cancelling,
-            JobState::Canceled => machine_capnp::JobState::Canceled,
-            JobState::Finished => machine_capnp::JobState::Finished,
-            JobState::Restarting => machine_capnp::JobState::Restarting,
-        }
-    }
-}
-
-impl From<machine_capnp::JobState> for JobState {
-    fn from(state: machine_capnp::JobState) -> Self {
-        match state {
-            machine_capnp::JobState::Created => JobState::Created,
-            machine_capnp::JobState::Running => JobState::Running,
-            machine_capnp::JobState::Failing => JobState::Failing,
-            machine_capnp::JobState::Failed => JobState::Failed,
-            machine_capnp::JobState::Cancelling => JobState::Cancelling,
-            machine_capnp::JobState::Canceled => JobState::Canceled,
-            machine_capnp::JobState::Finished => JobState::Finished,
-            machine_capnp::JobState::Restarting => JobState::Restarting,
-        }
-    }
+same_words! {
+    machine_capnp::JobState { Created, Running, Failing, Failed, Cancelling, Canceled, Finished, Restarting }
 }
 
 impl Wire for SlotWait {

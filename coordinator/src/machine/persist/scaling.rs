@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use capnp::struct_list;
 use flott_schema::error::Result;
 use flott_schema::ids::VertexId;
+use flott_schema::same_words;
 use flott_schema::wire::generated::machine_capnp as form;
 use flott_schema::wire::{Wire, broken, fields};
 
@@ -34,25 +35,7 @@ pub(super) fn read_bounds(
     forms.map_err(broken)?.iter().map(read).collect()
 }
 
-macro_rules! same_causes {
-    ($from:ty => $to:ty) => {
-        impl From<$from> for $to {
-            fn from(cause: $from) -> Self {
-                match cause {
-                    <$from>::Slots => Self::Slots,
-                    <$from>::Load => Self::Load,
-                    <$from>::Advice => Self::Advice,
-                    <$from>::HotKey => Self::HotKey,
-                    <$from>::SlowSink => Self::SlowSink,
-                    <$from>::Limit => Self::Limit,
-                }
-            }
-        }
-    };
-}
-
-same_causes!(ScalingCause => form::ScalingCause);
-same_causes!(form::ScalingCause => ScalingCause);
+same_words! { form::ScalingCause { Slots, Load, Advice, HotKey, SlowSink, Limit } }
 
 impl Wire for VertexChange {
     type Form = form::vertex_change::Owned;

@@ -42,7 +42,7 @@ pub struct Sasl {
     server: String,
     weakest: Protection,
     /// The protection, and the largest token that the server takes.
-    agreed: Option<(Protection, usize)>,
+    agreed: Option<Protection>,
 }
 
 impl Sasl {
@@ -76,10 +76,11 @@ impl Sasl {
         if self.is_complete() {
             return Err("the server goes on after the last step".into());
         }
-        let (protection, limit) = choose(&self.context.open(challenge, false)?, self.weakest)?;
+        // The server's size limit is not kept: servers in Java take larger tokens too.
+        let (protection, _) = choose(&self.context.open(challenge, false)?, self.weakest)?;
         let [a, b, c] = if protection == Protection::Authentication { [0; 3] } else { RECEIVE_BYTES_MAX };
         let answer = self.context.seal(&[protection as u8, a, b, c], false)?;
-        self.agreed = Some((protection, limit));
+        self.agreed = Some(protection);
         Ok(answer)
     }
 
@@ -90,12 +91,7 @@ impl Sasl {
 
     /// Whether messages must go through [`seal`](Self::seal) and [`open`](Self::open).
     pub fn is_sealed(&self) -> bool {
-        self.agreed.is_some_and(|(protection, _)| protection > Protection::Authentication)
-    }
-
-    /// The largest token that the server has offered to take. Servers in Java take larger ones too.
-    pub fn token_bytes_max(&self) -> usize {
-        self.agreed.map_or(0, |(_, limit)| limit)
+        self.agreed.is_some_and(|protection| protection > Protection::Authentication)
     }
 
     /// The token that carries a message: `wrap` in Java.
@@ -109,7 +105,7 @@ impl Sasl {
     }
 
     fn is_secret(&self) -> bool {
-        matches!(self.agreed, Some((Protection::Privacy, _)))
+        matches!(self.agreed, Some(Protection::Privacy))
     }
 
     /// A new connection cures it, as when the ticket has expired.
