@@ -65,16 +65,7 @@ impl Planner<'_> {
         Ok(Bound { rels: vec![rel], sinks: vec![sink], settings: self.settings.clone() })
     }
 
-    /// Plans inserts as one job, which reads each table once.
-    pub fn inserts(&self, inserts: &[Insert]) -> Result<Plan> {
-        self.writes(inserts.iter().map(|insert| (insert, false)))
-    }
-
-    /// Like [`inserts`](Self::inserts). Each insert comes with whether it is an `INSERT OVERWRITE`.
-    pub fn writes<'i>(&self, writes: impl IntoIterator<Item = (&'i Insert, bool)>) -> Result<Plan> {
-        self.bind_writes(writes)?.plan()
-    }
-
+    /// Inserts as one job, which reads each table once. Each comes with whether it is an `INSERT OVERWRITE`.
     pub fn bind_writes<'i>(&self, writes: impl IntoIterator<Item = (&'i Insert, bool)>) -> Result<Bound> {
         let (mut binder, mut sinks, mut overwritten) = (Binder::new(self), Vec::new(), Vec::new());
         for (insert, overwrites) in writes {
