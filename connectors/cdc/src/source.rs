@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use derive_where::derive_where;
 use flott_connector_base::feed::Feed;
 use flott_dataflow::batch::Batch;
 use flott_dataflow::context::{OperatorContext, count};
@@ -26,6 +27,7 @@ const CLOSING: Duration = Duration::from_secs(2);
 /// The encoded progress; empty at the start.
 type Split = Vec<u8>;
 
+#[derive_where(Clone)]
 pub(crate) struct CaptureSource<D: Database> {
     tables: Vec<Table>,
     settings: Vec<D::Settings>,
@@ -35,12 +37,6 @@ pub(crate) struct CaptureSource<D: Database> {
 impl<D: Database> CaptureSource<D> {
     pub fn new(tables: Vec<Table>, settings: Vec<D::Settings>) -> Self {
         CaptureSource { tables, settings, database: PhantomData }
-    }
-}
-
-impl<D: Database> Clone for CaptureSource<D> {
-    fn clone(&self) -> Self {
-        Self::new(self.tables.clone(), self.settings.clone())
     }
 }
 

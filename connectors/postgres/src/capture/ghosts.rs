@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use derive_where::derive_where;
 use flott_cdc::RowChange;
 use flott_dataflow::notices;
 
@@ -16,6 +17,7 @@ const BYTES_MAX: usize = 64 << 20;
 const ROW_BYTES: usize = 128;
 
 /// The dropped changes of each key. It is not stored: while it is not empty, a restart must read their log again.
+#[derive_where(Default)]
 pub struct Ghosts<K, R> {
     keys: BTreeMap<K, Ghost<R>>,
     bytes: usize,
@@ -28,12 +30,6 @@ pub struct Ghost<R> {
     pub former: Vec<R>,
     /// The row that the chunk had for it.
     pub current: Option<R>,
-}
-
-impl<K, R> Default for Ghosts<K, R> {
-    fn default() -> Self {
-        Ghosts { keys: BTreeMap::new(), bytes: 0, is_full: false }
-    }
 }
 
 impl<K: Ord + Clone, R> Ghosts<K, R> {

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use derive_where::derive_where;
 use flott_schema::ids::JobId;
 
 /// A call that takes this long is reported.
@@ -43,15 +44,10 @@ pub(super) struct Bounds {
 }
 
 /// The handle to the threads. When all clones are dropped, they drain the queue and exit.
+#[derive_where(Clone)]
 pub(super) struct Pool<W: Work> {
     open: Arc<CloseOnDrop<W>>,
     executor: Option<Arc<dyn super::StorageExecutor>>,
-}
-
-impl<W: Work> Clone for Pool<W> {
-    fn clone(&self) -> Self {
-        Pool { open: self.open.clone(), executor: self.executor.clone() }
-    }
 }
 
 impl<W: Work> std::fmt::Debug for Pool<W> {

@@ -32,21 +32,10 @@ impl KeyedScope for StateStore {
 macro_rules! handle {
     ($(#[$doc:meta])* $name:ident<$($param:ident),+>) => {
         $(#[$doc])*
+        #[derive_where(Clone, Default)]
         pub struct $name<$($param),+> {
             table: Option<u32>,
             value: PhantomData<fn() -> ($($param,)+)>,
-        }
-
-        impl<$($param),+> Default for $name<$($param),+> {
-            fn default() -> Self {
-                $name { table: None, value: PhantomData }
-            }
-        }
-
-        impl<$($param),+> Clone for $name<$($param),+> {
-            fn clone(&self) -> Self {
-                $name { table: self.table, value: PhantomData }
-            }
         }
 
         impl<$($param),+> $name<$($param),+> {

@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use derive_where::derive_where;
 use flott_schema::{Error, Result};
 
 use crate::function::Function;
@@ -86,15 +87,10 @@ macro_rules! sessions {
         }
 
         #[doc = concat!("Sessions in ", $clock, " time whose gap depends on the record.")]
+        #[derive_where(Clone; F)]
         pub struct $dynamic<T, F> {
             gap: F,
             record: PhantomData<fn(T)>,
-        }
-
-        impl<T, F: Clone> Clone for $dynamic<T, F> {
-            fn clone(&self) -> Self {
-                $dynamic { gap: self.gap.clone(), record: PhantomData }
-            }
         }
 
         impl<T: 'static, F: Fn(&T) -> Duration + Function> WindowAssigner<T> for $dynamic<T, F> {

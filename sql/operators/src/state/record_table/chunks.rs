@@ -2,19 +2,16 @@
 
 use std::ops::{Index, IndexMut};
 
+use derive_where::derive_where;
+
 const SHIFT: usize = if cfg!(test) { 4 } else { 12 };
 const CHUNK: usize = 1 << SHIFT;
 
 /// Every chunk but the last is full.
+#[derive_where(Default)]
 pub struct Chunks<T> {
     chunks: Vec<Vec<T>>,
     len: usize,
-}
-
-impl<T> Default for Chunks<T> {
-    fn default() -> Self {
-        Chunks { chunks: Vec::new(), len: 0 }
-    }
 }
 
 impl<T> Chunks<T> {
