@@ -8,27 +8,47 @@ use arrow_array::{Array, ArrayRef, GenericByteViewArray, NullArray, UInt32Array}
 use arrow_schema::DataType;
 use arrow_select::concat::concat;
 use arrow_select::take::take;
-use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
+use parquet::arrow::arrow_reader::{
+    ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection, RowSelectionPolicy,
+};
+use parquet::file::reader::ChunkReader;
 
 use crate::open::ColumnReader;
 
 /// A shorter gap is decoded and dropped, since a new reader decodes the dictionary and a page again.
 const GAP_ROWS_MIN: u64 = 32_768;
+/// With fewer chosen rows than one in so many, skipping the others is cheaper than decoding them.
+const SPARSE: usize = 100;
+/// That needs a new reader, which may load the whole column. It must have at most these bytes for each skipped row.
+const RELOAD_BYTES_MAX: usize = 8;
 /// Views may keep this much in memory, however little they use of it.
 const SMALL_BYTES: usize = 8 << 10;
 
-/// The library's reader cannot skip on request, so `open` starts another at a given row.
+/// The library's reader cannot skip on request, so `open` starts another.
 pub struct LazyColumn<F> {
     open: F,
+    /// The size of the column, uncompressed.
+    bytes: usize,
     reader: Option<ParquetRecordBatchReader>,
     /// The last batch, and the row after it.
     held: ArrayRef,
     end: u64,
 }
 
-impl<F: Fn(u64) -> Option<ParquetRecordBatchReader>> LazyColumn<F> {
-    pub fn new(open: F) -> Self {
-        LazyColumn { open, reader: None, held: Arc::new(NullArray::new(0)), end: 0 }
+impl<Pages: ChunkReader + 'static, F: Fn() -> ParquetRecordBatchReaderBuilder<Pages>> LazyColumn<F> {
+    pub fn new(bytes: usize, open: F) -> Self {
+        LazyColumn { open, bytes, reader: None, held: Arc::new(NullArray::new(0)), end: 0 }
+    }
+
+    /// Decodes only the chosen of `len` rows from `start`.
+    fn selected(&self, start: usize, len: usize, chosen: &[u32]) -> Option<ArrayRef> {
+        let rows = chosen.iter().map(|row| start + *row as usize).map(|row| row..row + 1);
+        let reader = (self.open)()
+            .with_row_selection(RowSelection::from_consecutive_ranges(rows, start + len))
+            .with_row_selection_policy(RowSelectionPolicy::Selectors)
+            .with_batch_size(chosen.len());
+        let rows = reader.build().ok()?.next()?.ok()?.columns().first()?.clone();
+        (rows.len() == chosen.len()).then(|| compacted(rows))
     }
 
     /// Up to `len` rows from `row`, and at least one.
@@ -42,11 +62,19 @@ impl<F: Fn(u64) -> Option<ParquetRecordBatchReader>> LazyColumn<F> {
     }
 }
 
-impl<F: Fn(u64) -> Option<ParquetRecordBatchReader>> ColumnReader for LazyColumn<F> {
+impl<Pages: ChunkReader + 'static, F: Fn() -> ParquetRecordBatchReaderBuilder<Pages>> ColumnReader
+    for LazyColumn<F>
+{
     fn read(&mut self, start: u64, len: usize, chosen: Option<&[u32]>) -> Option<ArrayRef> {
+        if let Some(chosen) = chosen
+            && chosen.len() * SPARSE < len
+            && self.bytes <= len * RELOAD_BYTES_MAX
+        {
+            return self.selected(start as usize, len, chosen);
+        }
         // A new reader skips from the start of the row group, so the gap must also be a good part of that.
         if self.reader.is_none() || start >= self.end + GAP_ROWS_MIN.max(start / 4) {
-            (self.reader, self.end) = ((self.open)(start), start);
+            (self.reader, self.end) = ((self.open)().with_offset(start as usize).build().ok(), start);
         }
         let mut parts = Vec::new();
         if let Some(mut chosen) = chosen {
@@ -103,6 +131,9 @@ mod tests {
         let flags: ArrayRef = Arc::new(BooleanArray::from_iter(rows().map(|row| Some(row? % 3 == 0))));
         let texts: ArrayRef =
             Arc::new(StringViewArray::from_iter(rows().map(|row| Some(format!("the row number {}", row?)))));
+        let kinds: ArrayRef = Arc::new(StringViewArray::from_iter(
+            rows().map(|row| Some(format!("the kind number {}", row? % 11))),
+        ));
         for (all, encoding) in [
             (&numbers, None),
             (&numbers, Some(Encoding::DELTA_BINARY_PACKED)),
@@ -110,6 +141,7 @@ mod tests {
             (&flags, Some(Encoding::PLAIN)),
             (&flags, Some(Encoding::RLE)),
             (&texts, None),
+            (&kinds, None),
             (&texts, Some(Encoding::PLAIN)),
             (&texts, Some(Encoding::DELTA_LENGTH_BYTE_ARRAY)),
             (&texts, Some(Encoding::DELTA_BYTE_ARRAY)),
@@ -150,6 +182,15 @@ mod tests {
                 assert!(read.get_buffer_memory_size() < 20_000, "{encoding:?} keeps its page");
             }
             assert!(column.read(45_000, 1, None).is_none());
+
+            let (mut column, few) =
+                (file.column(0, 0, 100).unwrap(), UInt32Array::from(vec![0, 1, 2, 3070, 3071, 15_000]));
+            let read = column.read(1, 43_000, Some(few.values())).unwrap();
+            assert_eq!(&read, &take(&all.slice(1, 43_000), &few, None).unwrap(), "{encoding:?}");
+            // A short gap would be decoded, with its damaged page.
+            if encoding != Some(Encoding::PLAIN) {
+                assert_eq!(&column.read(43_001, 250, None).unwrap(), &all.slice(43_001, 250), "{encoding:?}");
+            }
         }
     }
 }

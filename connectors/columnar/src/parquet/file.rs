@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
 use parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
+    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReaderBuilder,
 };
 use parquet::basic::Type as PhysicalType;
 use parquet::errors::ParquetError;
@@ -301,14 +301,18 @@ impl Opened for ParquetFile {
         }
         let metadata = self.as_views.get_or_init(|| as_views(&self.metadata)).clone()?;
         let (pages, mask) = (self.pages.clone(), ProjectionMask::leaves(schema, [leaf]));
-        Some(Box::new(LazyColumn::new(move |skip| {
-            pages.reader(&metadata, &mask, block, skip, batch_rows).ok()
-        })))
+        let bytes = self.row_groups().get(block)?.columns().get(leaf)?.uncompressed_size().try_into().ok()?;
+        Some(Box::new(LazyColumn::new(bytes, move || pages.reader(&metadata, &mask, block, batch_rows))))
     }
 
     fn batches(&mut self, block: usize, skip: u64, batch_rows: usize) -> Result<Batches> {
         let open = |mask: &ProjectionMask, metadata: &ArrowReaderMetadata| -> Result<Batches> {
-            let reader = self.pages.reader(metadata, mask, block, skip, batch_rows)?;
+            let reader = self
+                .pages
+                .reader(metadata, mask, block, batch_rows)
+                .with_offset(usize::try_from(skip).unwrap_or(usize::MAX))
+                .build()
+                .map_err(|error| unreadable(&error))?;
             Ok(Box::new(reader.map(|batch| {
                 batch.map_err(|error| match error {
                     arrow_schema::ArrowError::ParquetError(text) => unreadable(&ParquetError::General(text)),
@@ -361,22 +365,18 @@ pub struct Pages {
 }
 
 impl Pages {
-    /// Reads the rows of a row group after the first `skip`.
+    /// Prepares a reader of a row group.
     fn reader(
         &self,
         metadata: &ArrowReaderMetadata,
         mask: &ProjectionMask,
         block: usize,
-        skip: u64,
         batch_rows: usize,
-    ) -> Result<ParquetRecordBatchReader> {
+    ) -> ParquetRecordBatchReaderBuilder<Pages> {
         ParquetRecordBatchReaderBuilder::new_with_metadata(self.clone(), metadata.clone())
             .with_row_groups(vec![block])
             .with_projection(mask.clone())
             .with_batch_size(batch_rows)
-            .with_offset(usize::try_from(skip).unwrap_or(usize::MAX))
-            .build()
-            .map_err(|error| unreadable(&error))
     }
 }
 

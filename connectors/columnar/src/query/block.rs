@@ -17,7 +17,9 @@ use crate::open::{Batches, ColumnReader, Opened};
 use crate::values::Binding;
 
 /// Under a selective filter, a step reads up to this many batches' rows, so that its result is not tiny.
-const WIDENING_MAX: usize = 8;
+const WIDENING_MAX: usize = 32;
+/// Limits the rows times the columns of such a step, since all its rows may pass.
+const STEP_VALUES_MAX: usize = 2 << 20;
 /// The steps that a test sits out after it has refused less than a quarter of the rows.
 const REST_STEPS: u32 = 15;
 
@@ -61,7 +63,7 @@ impl BlockRows {
             columns: columns.iter().map(|at| (*at, file.column(block, *at, batch_rows))).collect(),
             eager: None,
             batch_rows,
-            step_rows_max,
+            step_rows_max: step_rows_max.min(STEP_VALUES_MAX / columns.len().max(1)).max(batch_rows),
             step_rows: batch_rows,
             resting: vec![0; sieve.tests.len()],
         }
