@@ -22,6 +22,7 @@ pub mod notices;
 pub mod operator;
 pub mod operators;
 pub mod program;
+mod serializers;
 pub mod sink;
 pub mod snapshot;
 pub mod source;

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use flott_dataflow::serializer_methods;
 use flott_registry::value::{Decimal, Uuid, Value};
 use serde::{Serialize, Serializer};
 
@@ -241,22 +242,20 @@ impl<'a> Serializer for Put<'a> {
         Ok(())
     }
 
-    fn serialize_none(self) -> Written {
-        self.serialize_unit()
-    }
-
-    #[inline]
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
-        value.serialize(self)
+    serializer_methods! {
+        self;
+        serialize_none | serialize_unit_struct(_) => self.serialize_unit(),
+        serialize_some(value) => value.serialize(self),
+        serialize_newtype_struct(name, value) => value.serialize(self.named_branch(name)),
+        serialize_newtype_variant(_, _, variant, value) => value.serialize(self.named_branch(variant)),
+        serialize_tuple(len) | serialize_tuple_struct(_, len) => self.serialize_seq(Some(len)),
+        serialize_tuple_variant(_, _, variant, len) => self.named_branch(variant).serialize_seq(Some(len)),
+        serialize_struct_variant(_, _, variant, len) => self.serialize_struct(variant, len),
     }
 
     fn serialize_unit(self) -> Written {
         let put = self.branch(Given::Null)?;
         if matches!(put.node().shape, Shape::Null) { Ok(()) } else { Err(put.unfit("nothing")) }
-    }
-
-    fn serialize_unit_struct(self, _name: &'static str) -> Written {
-        self.serialize_unit()
     }
 
     fn serialize_unit_variant(self, _name: &'static str, _index: u32, variant: &'static str) -> Written {
@@ -272,20 +271,6 @@ impl<'a> Serializer for Put<'a> {
         }
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Written {
-        value.serialize(self.named_branch(name))
-    }
-
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _name: &'static str,
-        _index: u32,
-        variant: &'static str,
-        value: &T,
-    ) -> Written {
-        value.serialize(self.named_branch(variant))
-    }
-
     fn serialize_seq(self, len: Option<usize>) -> Result<PutItems<'a>, Fault> {
         let put = self.branch(Given::List)?.deeper()?;
         match put.node().shape {
@@ -295,24 +280,6 @@ impl<'a> Serializer for Put<'a> {
             )),
             _ => Err(put.unfit("a list")),
         }
-    }
-
-    fn serialize_tuple(self, len: usize) -> Result<PutItems<'a>, Fault> {
-        self.serialize_seq(Some(len))
-    }
-
-    fn serialize_tuple_struct(self, _name: &'static str, len: usize) -> Result<PutItems<'a>, Fault> {
-        self.serialize_seq(Some(len))
-    }
-
-    fn serialize_tuple_variant(
-        self,
-        _name: &'static str,
-        _index: u32,
-        variant: &'static str,
-        len: usize,
-    ) -> Result<PutItems<'a>, Fault> {
-        self.named_branch(variant).serialize_seq(Some(len))
     }
 
     fn serialize_map(self, len: Option<usize>) -> Result<PutEntries<'a>, Fault> {
@@ -332,15 +299,5 @@ impl<'a> Serializer for Put<'a> {
             Shape::Map(values) => Ok(PutEntries::map(put, *values, Some(len))),
             _ => Err(put.unfit(format_args!("a struct {name}"))),
         }
-    }
-
-    fn serialize_struct_variant(
-        self,
-        _name: &'static str,
-        _index: u32,
-        variant: &'static str,
-        len: usize,
-    ) -> Result<PutEntries<'a>, Fault> {
-        self.serialize_struct(variant, len)
     }
 }

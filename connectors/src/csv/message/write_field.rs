@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use flott_dataflow::serializer_methods;
 use serde::ser::{
     Impossible, Serialize, SerializeSeq, SerializeStruct, SerializeTuple, SerializeTupleStruct, Serializer,
 };
@@ -103,24 +104,11 @@ impl<'a> Serializer for FieldWriter<'a> {
 
     write_names_of_variants! {}
 
-    fn serialize_seq(self, _len: Option<usize>) -> Result<ListWriter<'a>, Refused> {
-        self.list()
-    }
-
-    fn serialize_tuple(self, _len: usize) -> Result<ListWriter<'a>, Refused> {
-        self.list()
-    }
-
-    fn serialize_tuple_struct(self, _name: &'static str, _len: usize) -> Result<ListWriter<'a>, Refused> {
-        self.list()
-    }
-
-    fn serialize_map(self, _len: Option<usize>) -> Result<Self::SerializeMap, Refused> {
-        Err(Refused("a map does not fit in a column".into()))
-    }
-
-    fn serialize_struct(self, _name: &'static str, _len: usize) -> Result<ListWriter<'a>, Refused> {
-        self.list()
+    serializer_methods! {
+        self;
+        serialize_seq(_) | serialize_tuple(_) | serialize_tuple_struct(_, _) | serialize_struct(_, _) =>
+            self.list(),
+        serialize_map(_) => Err(Refused("a map does not fit in a column".into())),
     }
 }
 

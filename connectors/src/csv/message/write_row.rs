@@ -1,5 +1,6 @@
 //! Serializes a record into the fields of a row.
 
+use flott_dataflow::serializer_methods;
 use serde::ser::{
     Impossible, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeTuple, SerializeTupleStruct,
     Serializer,
@@ -55,31 +56,14 @@ impl Serializer for RowWriter<'_> {
         serialize_bytes &[u8],
     }
 
-    fn serialize_none(self) -> Result<(), Refused> {
-        self.cells.add(None, &(), self.rules)
+    serializer_methods! {
+        self;
+        serialize_none => self.cells.add(None, &(), self.rules),
+        serialize_seq(_) | serialize_tuple(_) | serialize_tuple_struct(_, _) | serialize_map(_)
+        | serialize_struct(_, _) => Ok(self),
     }
 
     write_names_of_variants! {}
-
-    fn serialize_seq(self, _len: Option<usize>) -> Result<Self, Refused> {
-        Ok(self)
-    }
-
-    fn serialize_tuple(self, _len: usize) -> Result<Self, Refused> {
-        Ok(self)
-    }
-
-    fn serialize_tuple_struct(self, _name: &'static str, _len: usize) -> Result<Self, Refused> {
-        Ok(self)
-    }
-
-    fn serialize_map(self, _len: Option<usize>) -> Result<Self, Refused> {
-        Ok(self)
-    }
-
-    fn serialize_struct(self, _name: &'static str, _len: usize) -> Result<Self, Refused> {
-        Ok(self)
-    }
 }
 
 macro_rules! in_order {

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::mem::MaybeUninit;
 
+use flott_dataflow::serializer_methods;
 use serde::ser::{self, Serialize, Serializer};
 
 use flott_schema::json::{Result, Unusual, needs_escape, plain_ascii_end};
@@ -155,32 +156,15 @@ impl<'a> Serializer for Writer<'a> {
         serde_json::Serializer::new(self.0).collect_str(value).map_err(|_| Unusual)
     }
 
-    #[inline]
-    fn serialize_none(self) -> Result<()> {
-        self.token("null")
-    }
-
-    #[inline]
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<()> {
-        value.serialize(self)
-    }
-
-    fn serialize_unit(self) -> Result<()> {
-        self.token("null")
-    }
-
-    fn serialize_unit_struct(self, _: &'static str) -> Result<()> {
-        self.token("null")
-    }
-
-    #[inline]
-    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<()> {
-        self.serialize_str(variant)
-    }
-
-    #[inline]
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Result<()> {
-        value.serialize(self)
+    serializer_methods! {
+        self;
+        serialize_none | serialize_unit | serialize_unit_struct(_) => self.token("null"),
+        serialize_some(value) | serialize_newtype_struct(_, value) => value.serialize(self),
+        serialize_unit_variant(_, _, variant) => self.serialize_str(variant),
+        serialize_seq(_) | serialize_tuple(_) | serialize_tuple_struct(_, _) => self.open(b'['),
+        serialize_tuple_variant(_, _, variant, _) => self.variant(variant)?.open(b'['),
+        serialize_map(_) => self.open(b'{'),
+        serialize_struct_variant(_, _, variant, _) => self.variant(variant)?.open(b'{'),
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -195,49 +179,9 @@ impl<'a> Serializer for Writer<'a> {
     }
 
     #[inline]
-    fn serialize_seq(self, _: Option<usize>) -> Result<Members<'a>> {
-        self.open(b'[')
-    }
-
-    #[inline]
-    fn serialize_tuple(self, _: usize) -> Result<Members<'a>> {
-        self.open(b'[')
-    }
-
-    #[inline]
-    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Members<'a>> {
-        self.open(b'[')
-    }
-
-    fn serialize_tuple_variant(
-        self,
-        _: &'static str,
-        _: u32,
-        variant: &'static str,
-        _: usize,
-    ) -> Result<Members<'a>> {
-        self.variant(variant)?.open(b'[')
-    }
-
-    #[inline]
-    fn serialize_map(self, _: Option<usize>) -> Result<Members<'a>> {
-        self.open(b'{')
-    }
-
-    #[inline]
     fn serialize_struct(self, name: &'static str, _: usize) -> Result<Members<'a>> {
         // `serde_json` passes raw values and arbitrary-precision numbers as structs with such names.
         if name.starts_with('$') { Err(Unusual) } else { self.open(b'{') }
-    }
-
-    fn serialize_struct_variant(
-        self,
-        _: &'static str,
-        _: u32,
-        variant: &'static str,
-        _: usize,
-    ) -> Result<Members<'a>> {
-        self.variant(variant)?.open(b'{')
     }
 }
 

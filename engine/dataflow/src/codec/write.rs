@@ -9,6 +9,7 @@ use serde::ser::{
 };
 
 use super::lanes::{STRIDE, zigzag};
+use crate::serializer_methods;
 
 /// Writes the values of one row, each into its column.
 pub(super) struct RowWriter<'a> {
@@ -99,32 +100,19 @@ impl Serializer for &mut RowWriter<'_> {
         self.put(value.len() as u64)
     }
 
-    #[inline]
-    fn serialize_none(self) -> Written {
-        self.put(0)
+    serializer_methods! {
+        self;
+        serialize_none => self.put(0),
+        serialize_unit | serialize_unit_struct(_) => Ok(()),
+        serialize_unit_variant(_, index, _) => self.put(u64::from(index)),
+        serialize_newtype_struct(_, value) => value.serialize(self),
+        serialize_seq(_) | serialize_map(_) => Err(NotColumns),
+        serialize_tuple(_) | serialize_tuple_struct(_, _) | serialize_struct(_, _) => Ok(self),
     }
 
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
         self.put(1)?;
-        value.serialize(self)
-    }
-
-    fn serialize_unit(self) -> Written {
-        Ok(())
-    }
-
-    fn serialize_unit_struct(self, _: &'static str) -> Written {
-        Ok(())
-    }
-
-    #[inline]
-    fn serialize_unit_variant(self, _: &'static str, index: u32, _: &'static str) -> Written {
-        self.put(u64::from(index))
-    }
-
-    #[inline]
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Written {
         value.serialize(self)
     }
 
@@ -140,20 +128,6 @@ impl Serializer for &mut RowWriter<'_> {
         value.serialize(self)
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Self::SerializeSeq, NotColumns> {
-        Err(NotColumns)
-    }
-
-    #[inline]
-    fn serialize_tuple(self, _: usize) -> Result<Self, NotColumns> {
-        Ok(self)
-    }
-
-    #[inline]
-    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self, NotColumns> {
-        Ok(self)
-    }
-
     #[inline]
     fn serialize_tuple_variant(
         self,
@@ -163,15 +137,6 @@ impl Serializer for &mut RowWriter<'_> {
         _: usize,
     ) -> Result<Self, NotColumns> {
         self.put(u64::from(index))?;
-        Ok(self)
-    }
-
-    fn serialize_map(self, _: Option<usize>) -> Result<Self::SerializeMap, NotColumns> {
-        Err(NotColumns)
-    }
-
-    #[inline]
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Self, NotColumns> {
         Ok(self)
     }
 
