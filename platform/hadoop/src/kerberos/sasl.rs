@@ -41,7 +41,6 @@ pub struct Sasl {
     context: Context,
     server: String,
     weakest: Protection,
-    /// The protection, and the largest token that the server takes.
     agreed: Option<Protection>,
 }
 
