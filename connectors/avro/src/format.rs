@@ -52,7 +52,7 @@ pub(crate) struct Reader {
 #[derive(Clone)]
 enum Schemas {
     Given(Schema),
-    Registry(Registry),
+    Registry(Box<Registry>),
     SingleObject(Vec<Schema>),
 }
 
@@ -68,7 +68,7 @@ impl<T: Record> AvroMessages<T> {
 
     /// Messages prefixed with their schema's registry id.
     pub fn from_registry(registry: &Registry) -> Self {
-        AvroMessages::with(Schemas::Registry(registry.clone()))
+        AvroMessages::with(Schemas::Registry(Box::new(registry.clone())))
     }
 
     /// Messages in Avro's own single-object encoding, written with one of these schemas.
@@ -121,7 +121,7 @@ impl<T: Record> MessageFormat for AvroMessages<T> {
             Schemas::Given(schema) => DecoderMode::One(prepare(schema)),
             Schemas::Registry(registry) => {
                 let body = AvroBody { reader: self.reader.clone(), record: PhantomData };
-                DecoderMode::Registry(Box::new(RegistryDecoder::new(registry.clone(), body)))
+                DecoderMode::Registry(Box::new(RegistryDecoder::new(Registry::clone(registry), body)))
             }
             Schemas::SingleObject(schemas) => DecoderMode::Several(
                 schemas.iter().map(|schema| (schema.fingerprint(), prepare(schema))).collect(),
