@@ -53,7 +53,8 @@ run() {
   trap "rm -rf '$folder'" EXIT
   # Two tries, a second apart: enough for a running server.
   printf 'rest.retry.max-attempts: 2\nrest.retry.delay: 1 s\nclient.timeout: 30 s\n' >"$folder/config.yaml"
-  FLINK_CONF_DIR=$folder java "${QUICK_JVM[@]}" -cp "$CLIENT/*" org.apache.flink.client.cli.CliFrontend "$@"
+  # Unverified, the client's YARN command line loads without Hadoop, and takes the option -d.
+  FLINK_CONF_DIR=$folder java "${QUICK_JVM[@]}" -XX:+BytecodeVerificationRemote -cp "$CLIENT/*" org.apache.flink.client.cli.CliFrontend "$@"
 }
 
 dashboard() {
