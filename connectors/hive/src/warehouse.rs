@@ -9,7 +9,7 @@ use flott_filesystem::warehouse::{FileFormat, Partition, Values, Warehouse};
 use flott_metastore::names::{self, DEFAULT_PARTITION};
 use flott_metastore::{self as metastore, Client, Field, Parameters, Storage, Table};
 use flott_schema::sync::lock;
-use flott_schema::{Context, Error, Result};
+use flott_schema::{Context, Error, ErrorKind, Result};
 use flott_types::ZoneId;
 
 use crate::layout::Layout;
@@ -201,7 +201,10 @@ impl Partitions {
 
 impl Warehouse for Partitions {
     fn partitions(&self, is_wanted: &dyn Fn(&Values) -> bool) -> Result<Vec<Partition>> {
-        Retry::default().run(&Stop::default(), || self.list(is_wanted)).at(|| self.place())
+        let listed = Retry::default().run(&Stop::default(), || self.list(is_wanted));
+        // The cause may be that the table was dropped during the listing.
+        let cause = || self.current().err().filter(|cause| cause.kind() == ErrorKind::Configuration);
+        listed.map_err(|error| cause().unwrap_or(error)).at(|| self.place())
     }
 
     fn location(&self) -> Option<String> {

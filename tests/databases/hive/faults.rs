@@ -169,5 +169,6 @@ fn a_job_whose_table_is_dropped_says_so() {
     db.hive("write", "items", json!({"values": ["1"], "rows": ["1,first"]}));
     script.wait_for("first");
     db.run("DROP TABLE items");
-    assert!(script.wait().stderr.contains("it no longer exists; create it again"));
+    let said = script.wait().stderr;
+    assert!(said.contains("it no longer exists; create it again"), "{said}");
 }
