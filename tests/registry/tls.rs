@@ -137,6 +137,7 @@ impl Servers {
 
 fn acceptor(own: &Identity, clients: Option<&Identity>) -> SslAcceptor {
     let mut builder = SslAcceptor::mozilla_intermediate_v5(SslMethod::tls_server()).unwrap();
+    builder.set_security_level(0);
     builder.set_certificate(&own.certificate).and(builder.set_private_key(&own.key)).unwrap();
     if let Some(authority) = clients {
         builder.cert_store_mut().add_cert(authority.certificate.clone()).unwrap();
@@ -198,6 +199,23 @@ fn a_broker_and_its_registry_take_the_same_client_certificate() {
         let path = folder.path().join(name);
         std::fs::write(&path, content).unwrap();
         assert_eq!(servers.verdicts(&acceptor, IP, &ca, Some(&path)), expected, "{name}");
+    }
+}
+
+#[test]
+fn only_the_client_may_have_a_certificate_signed_with_sha1() {
+    let Some(server) = registry() else { return };
+    let (ca, folder) = (Identity::authority("Old"), tempfile::tempdir().unwrap());
+    let (trusted, own) = (folder.path().join("ca.pem"), folder.path().join("own.pem"));
+    std::fs::write(&trusted, ca.certificate()).unwrap();
+    std::fs::write(&own, ca.sign_with_sha1("client").whole()).unwrap();
+    for (presented, expected) in
+        [(Identity::custom("localhost", Some(&ca), |_| {}), true), (ca.sign_with_sha1("localhost"), false)]
+    {
+        let proxy = Proxy::start(&acceptor(&presented, Some(&ca)), &server.url, false);
+        let client = Registry::new(format!("https://localhost:{}/apis/ccompat/v6", proxy.port()));
+        let client = client.ca_certificates(&trusted).client_certificate(&own, "").timeout(TIMEOUT);
+        assert_eq!(passed(client.schema(1 << 30).wait()), expected);
     }
 }
 

@@ -73,6 +73,15 @@ impl Identity {
         Identity { certificate: builder.build(), key }
     }
 
+    /// Issues a certificate as old authorities do.
+    pub fn sign_with_sha1(&self, of: &str) -> Identity {
+        let key = key();
+        let mut builder = begin(of, &key, 4);
+        builder.set_issuer_name(self.certificate.subject_name()).unwrap();
+        builder.sign(&self.key, MessageDigest::sha1()).unwrap();
+        Identity { certificate: builder.build(), key }
+    }
+
     /// The certificate as PEM.
     pub fn certificate(&self) -> String {
         String::from_utf8(self.certificate.to_pem().unwrap()).unwrap()

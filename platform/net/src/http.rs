@@ -23,7 +23,7 @@ pub fn config() -> ConfigBuilder<AgentScope> {
 pub fn agent(tls: &Tls) -> Result<Agent> {
     // Unusable files are reported before the first request.
     if tls.certificate.is_some() {
-        crate::ssl::context(tls)?;
+        crate::ssl::context(tls, true)?;
     }
     tls.authorities.as_deref().map(Roots::read).transpose()?;
     let (tls, timeout) = (tls.clone(), std::time::Duration::from_secs(60));
@@ -52,7 +52,7 @@ pub fn is_tls_failure(error: &ureq::Error) -> bool {
         #[cfg(feature = "openssl")]
         ureq::Error::Other(other) => other
             .downcast_ref::<crate::dialer::NoConnection>()
-            .is_some_and(|cause| cause.0.code() != flott_schema::ErrorCode::ConnectionFailed),
+            .is_some_and(|cause| cause.0.code() == flott_schema::ErrorCode::TlsFailed),
         #[cfg(feature = "openssl")]
         ureq::Error::Io(error) if crate::ssl::refuses_client(&error.to_string()) => true,
         ureq::Error::Io(error) => error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>()),

@@ -67,7 +67,7 @@ pub type Fallback = Option<fn() -> Roots>;
 
 /// A session with these settings. With `fallback`, it also accepts what rustls does, such as an authority without `CA:TRUE`.
 pub(crate) fn configured(tls: &Tls, host: &str, fallback: Fallback) -> Result<Ssl> {
-    let mut session = session(&context(tls)?, host, tls.mode == TlsMode::VerifyFull)?;
+    let mut session = session(&context(tls, fallback.is_some())?, host, tls.mode == TlsMode::VerifyFull)?;
     let Some(default) = fallback.filter(|_| tls.mode >= TlsMode::VerifyCa) else { return Ok(session) };
     let (tls, host) = (tls.clone(), host.to_string());
     let verify = move |found: &X509StoreContextRef| {
@@ -90,9 +90,24 @@ pub(crate) fn configured(tls: &Tls, host: &str, fallback: Fallback) -> Result<Ss
     Ok(session)
 }
 
-/// Not `SslConnector`, which always reads the system's authorities: that takes 40 ms for each connection.
-pub(crate) fn context(tls: &Tls) -> Result<SslContext> {
-    let mut builder = SslContext::builder(SslMethod::tls_client())?;
+/// `like_rustls`: only the server judges the client's certificate, such as one that is signed with SHA-1.
+pub(crate) fn context(tls: &Tls, like_rustls: bool) -> Result<SslContext> {
+    // Not `SslConnector`, which always reads the system's authorities: that takes 40 ms for each connection.
+    let builder = || SslContext::builder(SslMethod::tls_client());
+    let strict = configure(tls, builder()?);
+    if strict.is_ok() || !like_rustls {
+        return strict;
+    }
+    // Level 0 lifts all limits, so those on the server and the handshake are set again.
+    let mut lenient = builder()?;
+    lenient.set_security_level(0);
+    lenient.verify_param_mut().set_auth_level(2);
+    lenient.set_cipher_list("ECDHE+AESGCM:ECDHE+CHACHA20")?;
+    lenient.set_sigalgs_list("ed25519:ECDSA+SHA256:ECDSA+SHA384:RSA-PSS+SHA256:RSA+SHA256")?;
+    configure(tls, lenient)
+}
+
+fn configure(tls: &Tls, mut builder: SslContextBuilder) -> Result<SslContext> {
     builder.set_min_proto_version(Some(SslVersion::TLS1_2))?;
     builder
         .set_mode(SslMode::AUTO_RETRY | SslMode::ACCEPT_MOVING_WRITE_BUFFER | SslMode::ENABLE_PARTIAL_WRITE);

@@ -40,8 +40,9 @@ pub fn registry(format: &Declared<'_>) -> Result<(Registry, bool)> {
     registry = text("bearer-auth.token").into_iter().fold(registry, Registry::bearer_token);
     options.choice(&key(format, "ssl.truststore.type"), &[("PEM", ())])?;
     registry = text("ssl.truststore.location").into_iter().fold(registry, Registry::ca_certificates);
-    options.choice(&key(format, "ssl.keystore.type"), &[("PEM", ()), ("PKCS12", ())])?;
-    let password = text("ssl.keystore.password").or(text("ssl.key.password")).unwrap_or_default();
+    let is_pem = options.choice(&key(format, "ssl.keystore.type"), &[("PEM", true), ("PKCS12", false)])?;
+    let (of_key, of_store) = (text("ssl.key.password"), text("ssl.keystore.password"));
+    let password = of_key.filter(|_| is_pem == Some(true)).or(of_store).or(of_key).unwrap_or_default();
     if let Some(path) = text("ssl.keystore.location") {
         registry = registry.client_certificate(path, password);
     }

@@ -37,7 +37,7 @@ pub use small::FileStatus;
 /// Leaves only alphanumerics and these characters unescaped in a path.
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-/// The initial and maximum backoff between rounds over the NameNodes.
+/// Between rounds over the NameNodes.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 
 /// The files of a cluster, as one user sees them. Calls block.

@@ -37,7 +37,7 @@ use crate::spool::SpoolStore;
 
 /// Capacity of the queue of connection-loss events.
 const EVENTS_CAPACITY: usize = 64;
-/// Initial delay between connection attempts; doubles up to the maximum.
+/// Between connection attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 /// Maximum concurrent TLS handshakes, whose peers are not yet authenticated.
 const STRANGERS_MAX: usize = 256;

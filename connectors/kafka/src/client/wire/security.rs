@@ -61,10 +61,7 @@ impl Security {
                 "`{}` is {mechanism}, which is not supported yet",
                 config.name_of("sasl.mechanisms")
             ))
-            .with_remedy(
-                "use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or use a \
-                 certificate",
-            ));
+            .with_remedy("use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or use a certificate"));
         }
         let login =
             Login { mechanism, user: get("sasl.username").into(), password: get("sasl.password").into() };
@@ -99,7 +96,7 @@ impl Security {
 impl Tls {
     fn of(config: &ClientConfig) -> Result<Self> {
         let checks_host = config.get("ssl.endpoint.identification.algorithm") != Some("none");
-        Ok(Tls { context: tls::connector(config)?, checks_host })
+        Ok(Tls { context: tls::context(config)?, checks_host })
     }
 }
 

@@ -62,7 +62,7 @@ impl<'a> Setting<'a> {
     }
 }
 
-pub(super) fn connector(config: &ClientConfig) -> Result<SslContext> {
+pub(super) fn context(config: &ClientConfig) -> Result<SslContext> {
     let mut builder = SslConnector::builder(SslMethod::tls_client())?;
     trust(config, &mut builder)?;
     let remedy = "list names that OpenSSL knows, with colons between them";
@@ -160,7 +160,7 @@ mod tests {
         ] {
             let mut properties = Properties::new();
             properties.set(key, value);
-            let error = connector(&properties.with_defaults(&[])).err().unwrap().to_string();
+            let error = context(&properties.with_defaults(&[])).err().unwrap().to_string();
             assert!(error.starts_with(&format!("cannot use `{key}`")) && error.contains(part), "{error}");
             assert!(!error.contains(".c:") && !error.contains("hidden"), "{error}");
         }
