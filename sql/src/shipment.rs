@@ -13,7 +13,7 @@ use flott_schema::{Error, Result};
 use flott_syntax::{Action, NewObject};
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::{Database, Definition, Entry, Resolver, Space};
+use crate::catalog::{Database, Definition, Entry, Path, Resolver, Space};
 use crate::remote::RemoteSink;
 use crate::session::Session;
 use crate::settings::{Pairs, Resolved};
@@ -35,22 +35,39 @@ struct Shipment {
     plan: String,
 }
 
-/// What coordinators of 0.1.1 stored. It is only read.
+/// What coordinators of 0.1.1 stored, and those of 0.1.2 for a large plan. It is only read.
 #[derive(Deserialize)]
 struct TextShipment {
     settings: Pairs,
-    /// Each has its `CREATE` statement last, after those of the tables that it is `LIKE`.
-    entries: BTreeMap<String, Vec<String>>,
+    current: Option<Database>,
+    entries: Entries,
     /// Classes by name.
+    #[serde(default)]
     functions: BTreeMap<String, String>,
     statement: String,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Entries {
+    /// 0.1.1: each has its `CREATE` statement last, after those of the tables that it is `LIKE`.
+    Named(BTreeMap<String, Vec<String>>),
+    /// 0.1.2: a view also has its home.
+    Qualified(Vec<(Path, String, Option<Database>)>),
 }
 
 impl TextShipment {
     fn open(self) -> Result<(Plan, String, Resolved)> {
         let mut session = Session::new();
-        let current = Database::initial();
-        for (name, texts) in self.entries {
+        let current = self.current.unwrap_or_else(Database::initial);
+        let (named, qualified) = match self.entries {
+            Entries::Named(named) => (named, Vec::new()),
+            Entries::Qualified(qualified) => (BTreeMap::new(), qualified),
+        };
+        for (path, text, home) in qualified {
+            session.catalogs.temporary.put(Entry::parsed(path, &session.parse("job", &text)?, home)?)?;
+        }
+        for (name, texts) in named {
             let (path, mut entry) = (current.path(Space::Relations, &name), None);
             for text in texts {
                 let commands = session.parse("job", &text)?;
@@ -76,12 +93,14 @@ impl TextShipment {
                 Default::default(),
             ))?;
         }
-        session.settings.initial = self.settings;
+        (session.catalogs.current, session.settings.initial) = (current.clone(), self.settings);
         session.catalogs.functions.configure(session.settings.pairs()?);
         let (settings, resolver) = (session.settings.resolve()?, &Resolver::offline(&session.catalogs));
         let command = session.parse("job", &self.statement)?.pop().ok_or_else(damaged)?;
         let statement = Statement { action: &command.action, text: &command.text, resolver };
-        Ok((statement.plan(&settings.planner.former())?, statement.name(&current), settings))
+        let plan = statement.plan(&settings.planner.former())?;
+        session.catalogs.functions.used_hosts().inspect(|hosts| hosts.end_planning());
+        Ok((plan, statement.name(&current), settings))
     }
 }
 

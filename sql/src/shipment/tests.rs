@@ -104,8 +104,15 @@ fn a_shipped_plan_holds_no_sql_and_a_shipped_text_gets_the_former_rules() {
     let released = serde_json::json!({
         "settings": [], "entries": { "t": [tables[0]], "o": [tables[1]] }, "functions": {}, "statement": insert,
     });
-    let explained = on_large_stack(|| Ok(open(&released.to_string())?.0.explain())).unwrap();
-    assert_eq!(explained, former.explained);
+    let current = serde_json::json!({ "catalog": "default_catalog", "name": "default_database" });
+    let entry = |name, text| serde_json::json!([{ "database": current, "name": name }, text, null]);
+    let large = serde_json::json!({
+        "settings": [], "current": current, "entries": [entry("t", tables[0]), entry("o", tables[1])], "statement": insert,
+    });
+    for shipment in [released, large] {
+        let explained = on_large_stack(|| Ok(open(&shipment.to_string())?.0.explain())).unwrap();
+        assert_eq!(explained, former.explained);
+    }
 }
 
 #[test]
