@@ -27,6 +27,8 @@ pub struct Plan {
     /// Each node with the positions of its inputs, which come before it.
     pub(super) nodes: Vec<(Node, Vec<usize>)>,
     pub(super) roots: Vec<usize>,
+    /// See [`Plan::as_part`].
+    pub(super) is_part: bool,
     pub(super) settings: PlannerSettings,
     /// What scans were told of the rows that are needed. It changes no result, so snapshots do not describe it.
     pub(super) pushed: BTreeMap<usize, String>,
@@ -94,6 +96,7 @@ impl Plan {
     /// Makes the plan a part of a job that has other operators. Each uid then begins with the name of a sink.
     #[must_use]
     pub fn as_part(mut self) -> Self {
+        self.is_part = true;
         let name = self.sink_names().min().unwrap_or("result").to_string();
         let sinks = Vec::from_iter(self.sink_names().map(|sink| format!("{sink}/")));
         for ((node, _), uid) in self.nodes.iter().zip(&mut self.uids) {

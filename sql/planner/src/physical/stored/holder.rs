@@ -25,8 +25,15 @@ impl StoredPlan {
     }
 }
 
-/// Encoded at the first snapshot, which most batch jobs never take.
-struct Held(StoredPlan, OnceLock<Vec<u8>>);
+/// A finished task's snapshot may take 2 MiB. A part of a DataStream job that would not fit is planned anew on restore.
+const PARTS_BYTES_MAX: usize = 1800 << 10;
+
+struct Held {
+    plan: StoredPlan,
+    /// Set at the first snapshot, which most batch jobs never take.
+    encoded: OnceLock<Vec<u8>>,
+    is_part: bool,
+}
 
 /// A source or its enumerator.
 struct Holding<T>(T, Arc<Held>);
@@ -69,12 +76,15 @@ impl NodeFactory for Holding<Arc<dyn NodeFactory>> {
 #[warn(clippy::missing_trait_methods)]
 impl ErasedEnumerator for Holding<Box<dyn ErasedEnumerator>> {
     fn snapshot(&self) -> Result<Vec<u8>> {
-        let Held(plan, encoded) = &*self.1;
+        let Held { plan, encoded, is_part } = &*self.1;
         if encoded.get().is_none() {
             _ = encoded.set(encode(plan)?);
         }
         let plan = encoded.get().map_or(&[][..], Vec::as_slice);
-        Ok(stored_plans::append(&self.0.snapshot()?, plan))
+        let state = self.0.snapshot()?;
+        let earlier_plans = state.len() - stored_plans::split(&state)?.0.len();
+        let fits = !is_part || earlier_plans + plan.len() <= PARTS_BYTES_MAX;
+        Ok(if fits { stored_plans::append(&state, plan) } else { state })
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<()> {
@@ -115,7 +125,8 @@ impl Plan {
             env.with_node(at, |node| {
                 next = node.inputs.first().map(|input| input.node);
                 if next.is_none() {
-                    let held = Arc::new(Held(self.stored().0, OnceLock::new()));
+                    let (plan, is_part) = (self.stored().0, self.is_part);
+                    let held = Arc::new(Held { plan, encoded: OnceLock::new(), is_part });
                     node.factory = Arc::new(Holding(node.factory.clone(), held));
                 }
             });
