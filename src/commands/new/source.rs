@@ -47,7 +47,7 @@ impl Source {
         }
         checkout.and_then(|folder| Source::folder(folder).ok()).ok_or_else(|| {
             Error::configuration(
-                "the source this command was built from no longer exists; specify it with --flott-path or --flott-git",
+                "the source this command was built from is unknown or no longer exists; specify it with --flott-path or --flott-git",
             )
         })
     }
