@@ -6,8 +6,9 @@
 #        scripts/test.sh NAME...          only the steps named: those above, api, browser, secure, peers, kubernetes, hosts
 #
 # TESTS   runs only the Rust tests whose names contain one of these words, such as kafka::
-# LONG    if set, property tests and simulations of the crates run all their cases
+# LONG    if set, long suites run their long form, and property tests all their cases
 # LANES   how many tests run at a time; default: three for each core
+# TMPDIR  for the tests' files; default: /dev/shm if it has 8 GiB free and LONG is not set
 # CI      if set, a missing server or tool is a failure; otherwise the last lines name what was skipped
 case "${1:-}" in
   -h | --help) sed -n '2,/^case/{/^#/s/^# \{0,1\}//p}' "$0"; exit 0 ;;
@@ -31,7 +32,14 @@ cd "$FLOTT_ROOT"
 # Tests compare error messages; the engine captures user backtraces itself.
 export RUST_BACKTRACE=0
 work=$(mktemp -d)
-trap 'rm -rf "$work"; share_builds seal' EXIT
+# On a disk, the syncs and deletions of temporary files take a quarter of the tests' time.
+in_memory=
+if [ -z "${TMPDIR:-}${LONG:-}" ] && [ "$(findmnt -bno AVAIL -O nonoexec /dev/shm 2>/dev/null | tail -n 1)" -ge $((8 << 30)) ] 2>/dev/null; then
+  in_memory=$(mktemp -d /dev/shm/XXX)
+  # Some servers run as another user.
+  chmod 1777 "$in_memory"
+fi
+trap 'rm -rf "$work" "$in_memory"; share_builds seal' EXIT
 export FLOTT_TEST_SKIPS=$work/skips
 : >"$FLOTT_TEST_SKIPS"
 
@@ -168,7 +176,7 @@ step_build() {
   wait
 }
 rust_tests() {
-  [ -n "${LONG:-}" ] || export PROPTEST_CASES=${PROPTEST_CASES:-40} SEEDS=${SEEDS:-40}
+  [ -z "$in_memory" ] || export TMPDIR=$in_memory
   FLOTT_TEST_PROGRAMS_BUILT=1 python3 tests/runner/run.py "$work/built" "$CARGO_TARGET_DIR/test-times.tsv" --only "${TESTS:-}" "$@"
 }
 step_test() {
@@ -240,22 +248,20 @@ if wants test || wants quick; then
   run_steps build
   require build
 fi
-# Tests often wait, so the other default steps run beside them and report afterwards.
-beside=() after=()
-for step in "${steps[@]}"; do
-  case $step in
-    format | test) ;;
-    web | doc | lint | book) if wants test; then beside+=("$step"); else after+=("$step"); fi ;;
-    *) after+=("$step") ;;
-  esac
-done
-if wants test; then
+# together STEP OTHER...: tests often wait, so the other steps run beside them and report afterwards.
+together() {
+  local step beside=()
+  for step in "${@:2}"; do ! wants "$step" || beside+=("$step"); done
+  wants "$1" || { run_steps "${beside[@]}"; return; }
   in_background run_steps "${beside[@]}" >"$work/beside" 2>&1
-  run_steps test
+  run_steps "$1"
   wait
   cat "$work/beside"
-fi
-run_steps "${after[@]}"
+}
+together test lint book
+# Beside the lanes, the browser would miss its deadlines.
+together web doc
+for step in "${steps[@]}"; do [[ " $STEPS " = *" $step "* ]] || run_steps "$step"; done
 require "${steps[@]}"
 report_skips
 say "ok: ${steps[*]} in $SECONDS s; $(sort -u "$FLOTT_TEST_SKIPS" | wc -l) skipped"

@@ -22,9 +22,8 @@ fn group(workers: u64) -> Cluster {
 #[test]
 fn simulated_clusters_keep_their_invariants() {
     // The single ones have found bugs; see the simulation's README.
-    for (first, count) in
-        [("0", "8"), ("8", "8"), ("16", "8"), ("58", "1"), ("91", "1"), ("2185", "1"), ("45311", "1")]
-    {
+    let runs = [("0", "8"), ("58", "1"), ("91", "1"), ("2185", "1"), ("45311", "1"), ("8", "8"), ("16", "8")];
+    for &(first, count) in if flott_testing::is_long() { &runs[..] } else { &runs[..5] } {
         let said =
             run(Command::new(example("simulate")).args(["--seed", first, "--seeds", count, "--jobs", "1"]))
                 .succeeded();

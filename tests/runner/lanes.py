@@ -23,7 +23,11 @@ SERVERS = {
 }
 
 # `quick` leaves out the tests that need a server, a cluster, Java or Python packages, and the slow ones.
-NOT_QUICK = r"tests (?!tidy::|documents::)|sql user_functions::(java|python)"
+NOT_QUICK = [
+    r"tests (?!tidy::|documents::)",
+    r"sql (user_functions::(java|python)|(answers|restarts|random|captures|keys|released|golden::random_joins)::|shipment::tests::every)",
+    r"engine/state (windows|operators|tests::incremental)::",
+]
 
 # A longer lane is split, or the other cores would idle at the end. Each part of a server's lane starts that server.
 LANE_SECONDS = 30
@@ -49,7 +53,7 @@ class Lane:
 
 
 def is_quick(test: Test) -> bool:
-    return not re.match(NOT_QUICK, str(test))
+    return not any(re.match(names, str(test)) for names in NOT_QUICK)
 
 
 def server_of(test: Test) -> str | None:

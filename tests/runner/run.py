@@ -12,9 +12,11 @@ from pathlib import Path
 from lanes import Lane, Test, is_quick, plan
 
 SLOWEST = 20
-# Tests mostly wait for servers and timers. Memory limits the lanes of large machines.
+# Tests often wait for servers and timers. Memory limits the lanes of large machines.
 LANES_PER_CORE = 3
 LANES_MAX = 16
+# For the crates' property tests and simulations. System tests choose their own numbers.
+SHORT_FORM = {"PROPTEST_CASES": "40", "SEEDS": "40"}
 
 Times = dict[str, tuple[float, float]]
 """Wall and CPU seconds, by test."""
@@ -41,7 +43,9 @@ def run(lane: Lane) -> Outcome:
     folder = Path(lane.tests[0].crate).resolve()
     supervisor = str(Path(__file__).resolve().with_name("supervise.py"))
     command = [sys.executable, supervisor, lane.tests[0].binary, *(test.name for test in lane.tests)]
-    return Outcome(**json.loads(subprocess.check_output(command, cwd=folder, env=os.environ | {"CARGO_MANIFEST_DIR": str(folder)})))
+    defaults = {} if os.environ.get("LONG") or lane.tests[0].crate == "tests" else SHORT_FORM
+    environment = defaults | os.environ | {"CARGO_MANIFEST_DIR": str(folder)}
+    return Outcome(**json.loads(subprocess.check_output(command, cwd=folder, env=environment)))
 
 
 def read_times(path: Path) -> Times:

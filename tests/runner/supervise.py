@@ -55,6 +55,12 @@ def reap(harness: "subprocess.Popen[bytes]") -> bool:
     return True
 
 
+def interrupt(harness: "subprocess.Popen[bytes]") -> None:
+    with suppress(OSError):
+        os.killpg(harness.pid, signal.SIGINT)
+    harness.kill()
+
+
 def clean_up(harness: "subprocess.Popen[bytes]") -> None:
     deadline = time.monotonic() + CLEANUP_SECONDS
     while reap(harness) and time.monotonic() < deadline:
@@ -76,11 +82,14 @@ def main(binary: str, names: list[str]) -> None:
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     # A handler is reset in the child. An ignored signal, as in a shell's background job, would stay ignored in the tested programs.
-    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
-        signal.signal(number, lambda *_: harness.kill())
+    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: interrupt(harness))
     reader, writer = os.pipe()
     command = [binary, "--test-threads=1", "--color=never", "--exact", *names]
-    harness: subprocess.Popen[bytes] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=writer, stderr=writer)
+    # Linux shares the processors among sessions, and each server has one. In a single session, the tests would starve.
+    harness: subprocess.Popen[bytes] = subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=writer, stderr=writer, start_new_session=True
+    )
     output, scanned, waiting = bytearray(), 0, set(names)
     starts = [("", time.monotonic(), 0.0)]
     while True:

@@ -143,6 +143,8 @@ impl Server {
         }
         client
             .args(["--no-defaults", "--batch", "--unbuffered", "--skip-column-names", "--skip-reconnect"])
+            // It would read the system's authorities each time.
+            .args((self.product == Product::Mariadb).then_some("--skip-ssl"))
             .args([
                 "--binary-as-hex",
                 "--default-character-set=utf8mb4",

@@ -19,6 +19,11 @@ pub fn crate_folder() -> &'static str {
     &FOLDER
 }
 
+/// Whether long suites run their long form, as `LONG=1 scripts/test.sh` asks.
+pub fn is_long() -> bool {
+    std::env::var_os("LONG").is_some_and(|value| !value.is_empty())
+}
+
 /// Reports that the calling test lacks a server or a tool. The test then returns.
 ///
 /// # Panics

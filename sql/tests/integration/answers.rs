@@ -70,6 +70,10 @@ fn cases_of(name: &str) -> Vec<Case> {
             });
         }
         assert!(!ways.is_empty(), "{loc} never runs");
+        if ways.len() > 2 && !flott_testing::is_long() {
+            // The first way, and the others in turn.
+            ways = vec![ways[0], ways[1 + cases.len() % (ways.len() - 1)]];
+        }
         cases.push(Case { place: loc.to_string(), setup: setup.clone(), sql, ways, wanted });
     }
     cases

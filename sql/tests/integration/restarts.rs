@@ -220,8 +220,11 @@ impl Job {
 
 #[test]
 fn a_restart_with_a_rescale_changes_no_result() {
-    check_all("restarted queries", &QUERIES, |query| {
-        in_each_way(query, &[&ROCKSDB, &HASHMAP], &|way| Job::killed(query, way)?.finish(query, way))
+    check_all("restarted queries", &Vec::from_iter(QUERIES.iter().enumerate()), |(number, query)| {
+        let backends = if flott_testing::is_long() || number % 6 == 0 { 2 } else { 1 };
+        in_each_way(query, &[&ROCKSDB, &HASHMAP][..backends], &|way| {
+            Job::killed(query, way)?.finish(query, way)
+        })
     });
 }
 
