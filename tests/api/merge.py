@@ -63,7 +63,8 @@ class Merged:
 
         for item in crate["index"].values():
             if item["id"] not in blanket and (item["crate_id"] == 0 or new_id(item["id"]) not in self.index):
-                self.index[new_id(item["id"])] = renumber(item | {"docs": None, "links": {}})
+                # A hidden item is not offered, but cargo-semver-checks would count it if it is deprecated.
+                self.index[new_id(item["id"])] = renumber(item | {"docs": None, "links": {}, "deprecation": None})
         self.paths |= {new_id(int(old)): renumber(path) for old, path in crate["paths"].items()}
         root = self.index[new_id(crate["root"])]
         root["inner"]["module"]["is_crate"] = False
