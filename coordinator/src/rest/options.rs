@@ -96,13 +96,17 @@ impl RestOptions {
             let value = masked_value(&key, &value).into_owned();
             (key, value)
         });
-        let port = configuration.get(&options::REST_PORT)?;
+        let bind_ports: Vec<u16> = configuration.get(&options::REST_BIND_PORT)?.iter().collect();
+        let port = match bind_ports[..] {
+            [only] if only != 0 && !configuration.is_set(&options::REST_PORT) => only,
+            _ => configuration.get(&options::REST_PORT)?,
+        };
         let asks = configuration.get(&options::SSL_REST_AUTHENTICATION_ENABLED)?;
         let tls = Files::rest_server(configuration)?.map(|files| Tls::rest(files, asks)).transpose()?;
         let host = configuration.get(&options::REST_ADDRESS)?;
         Ok(RestOptions {
             bind_address: configuration.get(&options::REST_BIND_ADDRESS)?,
-            bind_ports: configuration.get(&options::REST_BIND_PORT)?.iter().collect(),
+            bind_ports,
             url_prefix: configuration.get(&options::REST_URL_PREFIX)?,
             threads: configuration.get(&options::REST_SERVER_THREADS)? as usize,
             content_length_max_bytes: configuration.get(&options::REST_SERVER_MAX_CONTENT_LENGTH)?.as_usize()
@@ -140,5 +144,20 @@ impl Default for RestOptions {
     /// Flink's defaults, on loopback.
     fn default() -> Self {
         Self::from_configuration(&Configuration::new()).expect("the defaults of the options are valid")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bound_port_is_advertised_unless_another_is_set() {
+        for (more, expected) in [("", "host:8084"), ("rest.port: 80", "host:80")] {
+            let text = format!("rest.address: host\nrest.bind-port: 8084\n{more}");
+            let options =
+                RestOptions::from_configuration(&Configuration::from_yaml(&text, "f.yaml").unwrap());
+            assert_eq!(options.unwrap().advertised_address.unwrap(), expected);
+        }
     }
 }
