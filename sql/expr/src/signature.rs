@@ -28,10 +28,11 @@ pub(crate) fn check(function: &Function, args: &mut [Expr]) -> Result<Type> {
         let given: Vec<String> = given.iter().map(Type::to_string).collect();
         let name = function.name.trim_start_matches('$');
         let accepted: Vec<&str> = alternatives().map(|(parameters, _)| parameters.trim()).collect();
-        ErrorCode::TypeMismatch
-            .error(format!("'{}' cannot be applied to ({})", name, given.join(", ")))
-            .about(name)
-            .with_remedy(format!(
+        let has_arity =
+            accepted.iter().any(|parameters| for_each_argument(parameters, given.len()).is_some());
+        let code = if has_arity { ErrorCode::TypeMismatch } else { ErrorCode::InvalidArguments };
+        code.error(format!("'{}' cannot be applied to ({})", name, given.join(", "))).about(name).with_remedy(
+            format!(
                 "it accepts ({}){}",
                 accepted.join(") or ("),
                 if function.signatures.split([' ', ',', '.']).any(|word| word == "T") {
@@ -39,19 +40,28 @@ pub(crate) fn check(function: &Function, args: &mut [Expr]) -> Result<Type> {
                 } else {
                     ""
                 }
-            ))
+            ),
+        )
     })
 }
 
 /// The types that the arguments must be cast to.
 fn accept(parameters: &str, given: &[Type]) -> Option<Vec<Type>> {
+    for_each_argument(parameters, given.len())?
+        .iter()
+        .zip(given)
+        .map(|(one, ty)| accept_one(one, ty))
+        .collect()
+}
+
+/// The parameters of a call with `count` arguments, if that many are allowed.
+fn for_each_argument(parameters: &str, count: usize) -> Option<Vec<&str>> {
     let parameters: Vec<&str> = parameters.split(',').map(str::trim).filter(|one| !one.is_empty()).collect();
-    if given.len() < parameters.iter().filter(|one| !one.contains('?')).count() {
+    if count < parameters.iter().filter(|one| !one.contains('?')).count() {
         return None;
     }
     let repeated = parameters.last().filter(|last| last.ends_with("..."));
-    let each = |(at, ty)| accept_one(parameters.get(at).or(repeated)?.trim_end_matches(['?', '.']), ty);
-    given.iter().enumerate().map(each).collect()
+    (0..count).map(|at| Some(parameters.get(at).or(repeated)?.trim_end_matches(['?', '.']))).collect()
 }
 
 fn accept_one(parameter: &str, ty: &Type) -> Option<Type> {

@@ -343,6 +343,9 @@ fn what_it_accepts_runs() {
 fn a_check_and_a_run_give_the_same_code_subject_and_remedy() {
     let folder = tempfile::tempdir().unwrap();
     let read = |options: &str| format!("CREATE TABLE t (a INT) WITH ({options}); SELECT * FROM t");
+    let kafka = "'connector' = 'kafka', 'topic' = 't', 'properties.bootstrap.servers' = 'localhost:1', 'format' = 'json'";
+    let both = report(&read(&format!("{kafka}, 'value.format' = 'csv'")))["obstacles"].to_string();
+    assert!(both.contains("left out where 'value.format' is set"), "{both}");
     for (script, code, subject) in [
         ("SELECT amout FROM orders", "unknown-column", "amout"),
         ("SELECT * FROM order5", "unknown-table", "order5"),
@@ -351,6 +354,8 @@ fn a_check_and_a_run_give_the_same_code_subject_and_remedy() {
         ("CREATE TABLE t (a STRNG)", "unknown-name", "STRNG"),
         ("SELECT id FROM orders a, orders b", "ambiguous-column", "id"),
         ("SELECT SQRT(ts) FROM orders", "type-mismatch", "SQRT"),
+        ("SELECT UPPER('a', 'b')", "invalid-arguments", "UPPER"),
+        (&read(kafka), "missing-option", "properties.group.id"),
         ("INSERT INTO sink SELECT id, buyer FROM orders", "sink-column-type", "n"),
         ("CREATE TABLE sink (a INT)", "already-exists", "sink"),
         ("DELETE FROM orders", "unsupported", "DELETE"),

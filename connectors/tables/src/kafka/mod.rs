@@ -102,6 +102,9 @@ impl Kafka {
             skips_bad_keys = declared.on_bad_record()? != OnBadRecord::Fail;
             key = Some(Part { format: Format::new(&declared)?, positions: in_key });
         }
+        if !self.is_upsert && options.text("value.format").and(options.text("format")).is_some() {
+            return Err(options.invalid("format", "left out where 'value.format' is set"));
+        }
         let option =
             if self.is_upsert || options.text("value.format").is_some() { "value.format" } else { "format" };
         let declared = Declared::new(

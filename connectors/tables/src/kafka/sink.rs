@@ -12,7 +12,7 @@ use flott_dataflow::snapshot::Background;
 use flott_kafka::sink::{
     DeliveryGuarantee, KafkaCommittable, KafkaRecordSerializer, KafkaSink, KafkaWriter, ProducerRecord,
 };
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::Type;
 use flott_types::connector::{Changelog, Write};
 use flott_types::text::{to_instant, units_per_second};
@@ -55,7 +55,10 @@ impl Writing {
         if table.guarantee == DeliveryGuarantee::ExactlyOnce && table.transaction_prefix.is_empty() {
             return Err(Error::configuration(
                 "'exactly-once' needs a 'sink.transactional-id-prefix' that no other sink uses",
-            ));
+            )
+            .with_code(ErrorCode::MissingOption)
+            .about("sink.transactional-id-prefix")
+            .with_remedy("add it to WITH"));
         }
         let sink = KafkaSink::builder()
             .properties(table.properties.clone())

@@ -9,7 +9,7 @@ use flott_connectors::message::Taken;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::columnar::{ChangeBatch, ROWS_MAX, RowKind};
 use flott_kafka::source::{KafkaDecoder, KafkaFormat, KafkaSource, KafkaSourceBuilder, Message};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use flott_types::connector::{Changelog, Scan, ScanRequest};
 use flott_types::{Type, ZoneId};
 
@@ -28,8 +28,11 @@ impl Reading {
     pub fn new(mut table: Table) -> Result<Self> {
         if table.offsets.lacks_group {
             return Err(Error::configuration(
-                "'group-offsets', the default start, needs 'properties.group.id'; set it, or set 'scan.startup.mode' = 'earliest-offset'",
-            ));
+                "'group-offsets', the default start, needs 'properties.group.id'",
+            )
+            .with_code(ErrorCode::MissingOption)
+            .about("properties.group.id")
+            .with_remedy("set it, or set 'scan.startup.mode' = 'earliest-offset'"));
         }
         let mut keys = vec!["topic", "partition", "offset", "timestamp", "headers"];
         if let Format::Changes(changes) = &mut table.value.format {
