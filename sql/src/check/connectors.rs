@@ -76,7 +76,8 @@ impl Repair {
         let (options, code) = (&mut self.info.options, error.code());
         if let (ErrorCode::MissingOption, Some(key)) = (code, error.subject()) {
             let typo = error.label("typo").and_then(|typo| options.remove_entry(typo));
-            let is_new = self.spent.insert(key.into());
+            let is_follow_up = error.label("alternative").is_some_and(|other| self.spent.contains(other));
+            let is_new = self.spent.insert(key.into()) && !is_follow_up;
             if typo.is_none() {
                 self.is_altered = true;
                 self.of_lost_format.get_or_insert_with(String::new);

@@ -32,6 +32,7 @@ impl Reading {
             )
             .with_code(ErrorCode::MissingOption)
             .about("properties.group.id")
+            .with_label("alternative", Some("scan.startup.mode"))
             .with_remedy("set it, or set 'scan.startup.mode' = 'earliest-offset'"));
         }
         let mut keys = vec!["topic", "partition", "offset", "timestamp", "headers"];
