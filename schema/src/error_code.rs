@@ -74,6 +74,7 @@ codes! {
     NoEffect "no-effect" "A statement, option or setting is accepted and ignored."
     UnboundedState "unbounded-state" "The state of a query can grow without end."
     Caution "caution" "Any other warning or note."
+    StorageUnavailable "storage-unavailable" "An object store or HDFS is away or overloaded now. A retry may help."
 }
 
 impl ErrorCode {

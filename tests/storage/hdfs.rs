@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use flott_hadoop::hdfs::{Hdfs, Reader};
 use flott_hadoop::http::{Http, Method};
 use flott_hadoop::site::{FileSystem, Site};
-use flott_schema::ErrorKind;
 use flott_schema::snapshot::SnapshotFile;
+use flott_schema::{ErrorCode, ErrorKind};
 use flott_storage::{Entry, Storage, configure};
 
 use crate::servers::hadoop::{Server, hadoop, start, tool};
@@ -246,6 +246,8 @@ fn files_are_on_the_disk_and_listed_by_pages_and_safe_mode_is_named() {
     }
     tool(&server, "org.apache.hadoop.hdfs.tools.DFSAdmin", &["-safemode", "enter"]);
     let folder = Storage::open(&format!("webhdfs://{}/safe", server.web)).unwrap();
-    let error = folder.create().unwrap_err().to_string();
+    let error = folder.create().unwrap_err();
+    assert_eq!(error.code(), ErrorCode::StorageUnavailable);
+    let error = error.to_string();
     assert!(error.contains("is in safe mode") && error.contains("dfsadmin -safemode leave"), "{error}");
 }

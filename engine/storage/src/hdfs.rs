@@ -6,12 +6,14 @@ use std::fs::File;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io::{self, Read};
 use std::path::Path;
+use std::time::Instant;
 
 use flott_hadoop::hdfs::{self, Hdfs, Reader};
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 
 use crate::entry::Entry;
 use crate::local::UNFINISHED;
+use crate::patience::{PATIENCE, PAUSE_MAX};
 use crate::sum::Sum;
 
 /// Chunk size for transfers.
@@ -87,11 +89,35 @@ impl HdfsPath {
     }
 
     fn failed(&self, error: io::Error) -> Error {
-        Error::io(self.uri(), error)
+        hdfs::error_at(&self.uri(), error)
     }
 
     pub(crate) fn with<T>(&self, call: impl FnOnce(&Hdfs, &str) -> io::Result<T>) -> Result<T> {
         call(&self.files()?, self.full_path()).map_err(|error| self.failed(error))
+    }
+
+    /// Repeats a call through an outage of a cluster that has answered before. The call must do no harm if an
+    /// attempt without a response has taken effect.
+    pub(crate) fn patiently<T>(&self, mut call: impl FnMut() -> Result<T>) -> Result<T> {
+        let begun = Instant::now();
+        loop {
+            match call() {
+                Err(error)
+                    if error.code() == ErrorCode::StorageUnavailable
+                        && begun.elapsed() < PATIENCE
+                        && self.files().is_ok_and(|files| files.has_answered()) =>
+                {
+                    tracing::warn!(%error, "waiting for HDFS");
+                    std::thread::sleep(PAUSE_MAX);
+                }
+                done => return done,
+            }
+        }
+    }
+
+    /// Like `with`, through an outage.
+    pub(crate) fn with_patience<T>(&self, mut call: impl FnMut(&Hdfs, &str) -> io::Result<T>) -> Result<T> {
+        self.patiently(|| self.with(&mut call))
     }
 
     /// Creates the directory and any missing parents.
@@ -104,23 +130,31 @@ impl HdfsPath {
         self.write(root, bytes.len() as u64, &mut || Ok(Box::new(bytes)))
     }
 
-    /// Writes this file and its parents, unless it exists; returns whether it did.
+    /// Writes this file and its parents, unless it exists; returns whether it did. Each step waits out an outage
+    /// by itself: a repetition of the whole would take its own file for another writer's.
     pub(crate) fn put_new(&self, bytes: &[u8]) -> Result<bool> {
         let (files, folder) = (self.files()?, self.above());
-        folder.create()?;
+        folder.with_patience(Hdfs::make_folders)?;
         let hidden =
             format!("{}/{UNFINISHED}{:016x}", folder.path, RandomState::new().build_hasher().finish());
-        let written = files.create(&hidden, bytes.len() as u64, &mut || Ok(Box::new(bytes)));
-        let renamed =
-            written.map_err(|error| self.failed(error)).and_then(|()| files.rename(&hidden, &self.path));
-        if matches!(renamed, Ok(true)) {
-            return Ok(true);
+        let written = self
+            .with_patience(|files, _| files.create(&hidden, bytes.len() as u64, &mut || Ok(Box::new(bytes))));
+        let renamed = written.and_then(|()| self.patiently(|| files.rename(&hidden, &self.path)));
+        let remove = |files: &Hdfs, _: &str| files.remove(&hidden, false);
+        match renamed {
+            Ok(true) => Ok(true),
+            Ok(false) => {
+                // If it is gone, an attempt whose response was lost did the rename.
+                let was_left = self.with_patience(|files, _| files.exists(&hidden))?;
+                self.with_patience(remove)?;
+                self.with_patience(Hdfs::look).map(|_| !was_left)
+            }
+            Err(error) => {
+                // The first error is the one to report.
+                let _ = self.with(remove);
+                Err(error)
+            }
         }
-        let was_left = files.remove(&hidden, false).map_err(|error| self.failed(error));
-        renamed?;
-        // If it is gone, an attempt whose response was lost did the rename.
-        let was_left = was_left?;
-        self.with(Hdfs::look).map(|_| !was_left)
     }
 
     /// Whether both may be in one cluster. The default cluster has a name too.

@@ -11,7 +11,9 @@
 //!   that
 //! * [`check_places`]: whether this build supports a job's storage locations
 //! * internal: `location` parses URIs, `local`, `hdfs` and `s3` are the backends, `sum` reads and copies with
-//!   a checksum
+//!   a checksum, `patience` limits the wait for a store that is away
+//!
+//! An error of a store that is away has the code `StorageUnavailable`.
 //!
 //! Used by the state backends and the task runtime, which write and read snapshot files; by the coordinator,
 //! which writes manifests and deletes unused files; and by the command line. All calls block, so run them on
@@ -24,6 +26,7 @@ pub mod lists;
 mod local;
 mod location;
 pub mod manifest;
+mod patience;
 mod places;
 pub mod remote;
 mod s3;

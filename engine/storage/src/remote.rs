@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Seek};
 use std::path::PathBuf;
 
+use flott_hadoop::hdfs::Hdfs;
 use flott_schema::{Error, Result};
 
 use crate::hdfs::HdfsPath;
@@ -34,7 +35,7 @@ impl Target {
         Ok(match location::parse(text)? {
             Location::Local(path) => Target::Local(path),
             Location::Hdfs(place) => Target::Remote(Remote(System::Hdfs(place))),
-            Location::Bucket(object) => Target::Remote(Remote(System::S3(object))),
+            Location::Bucket(object) => Target::Remote(Remote(System::S3(object.patient()))),
         })
     }
 }
@@ -58,6 +59,8 @@ impl Status {
 }
 
 /// A file or directory in HDFS or S3. Calls block; error kinds match the local file system's.
+///
+/// Once the store has answered this process, calls wait out an outage of up to two minutes.
 #[derive(Clone, Debug)]
 pub struct Remote(System);
 
@@ -76,7 +79,7 @@ impl Remote {
     /// Its kind, length and age.
     pub fn status(&self) -> io::Result<Status> {
         as_io(match &self.0 {
-            System::Hdfs(place) => place.with(|files, path| Ok(Status::of(&files.look(path)?))),
+            System::Hdfs(place) => place.with_patience(|files, path| Ok(Status::of(&files.look(path)?))),
             System::S3(object) => object.status(),
         })
     }
@@ -84,7 +87,7 @@ impl Remote {
     /// The entries of the folder, by name.
     pub fn list(&self) -> io::Result<Vec<(String, Status)>> {
         as_io(match &self.0 {
-            System::Hdfs(place) => place.with(|files, path| {
+            System::Hdfs(place) => place.with_patience(|files, path| {
                 Ok(files.list(path)?.iter().map(|entry| (entry.name.clone(), Status::of(entry))).collect())
             }),
             System::S3(folder) => folder.statuses(),
@@ -94,7 +97,7 @@ impl Remote {
     /// Exactly `length` bytes of the file.
     pub fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         as_io(match &self.0 {
-            System::Hdfs(place) => place.with(|files, path| {
+            System::Hdfs(place) => place.with_patience(|files, path| {
                 let mut bytes = vec![0; length];
                 flott_hadoop::hdfs::Reader::new(files.clone(), path, u64::MAX)
                     .read_exact_at(&mut bytes, offset)?;
@@ -110,8 +113,8 @@ impl Remote {
         let length = source.metadata()?.len();
         source.rewind()?;
         as_io(match &self.0 {
-            System::Hdfs(place) => place.above().create().and_then(|()| {
-                place.with(|files, path| {
+            System::Hdfs(place) => place.above().with_patience(Hdfs::make_folders).and_then(|()| {
+                place.with_patience(|files, path| {
                     files.create(path, length, &mut || {
                         source.rewind()?;
                         Ok(Box::new(source))
@@ -126,7 +129,8 @@ impl Remote {
     pub fn rename(&self, to: &Remote) -> io::Result<()> {
         as_io(match (&self.0, &to.0) {
             (System::Hdfs(from), System::Hdfs(to)) if from.is_beside(to) => {
-                from.with(|files, path| files.rename_over(path, to.full_path()))
+                // A repetition of a rename that took effect finds no source, and changes nothing.
+                from.with_patience(|files, path| files.rename_over(path, to.full_path()))
             }
             (System::S3(from), System::S3(to)) if from.is_beside(to) => {
                 from.copy_to(to).and_then(|()| from.delete().map(drop))
@@ -145,13 +149,17 @@ impl Remote {
 
     /// Creates the folder and its parents. An object store has no folders.
     pub fn create_folder(&self) -> io::Result<()> {
-        if let System::Hdfs(place) = &self.0 { as_io(place.create()) } else { Ok(()) }
+        if let System::Hdfs(place) = &self.0 {
+            as_io(place.with_patience(Hdfs::make_folders))
+        } else {
+            Ok(())
+        }
     }
 
     /// Removes the folder with all that it holds, if it exists. Refuses the root.
     pub fn remove_tree(&self) -> io::Result<()> {
         let removed = match &self.0 {
-            System::Hdfs(place) if !place.is_root() => place.delete_tree(),
+            System::Hdfs(place) if !place.is_root() => place.patiently(|| place.delete_tree()),
             System::S3(folder) if !folder.is_root() => folder.delete_tree(),
             _ => return Err(io::Error::other("the root cannot be removed")),
         };
@@ -161,7 +169,7 @@ impl Remote {
     /// Removes the file, if it exists.
     pub fn remove(&self) -> io::Result<()> {
         let removed = match &self.0 {
-            System::Hdfs(place) => place.delete(),
+            System::Hdfs(place) => place.patiently(|| place.delete()),
             System::S3(object) => object.delete(),
         };
         as_io(removed.map(drop))
@@ -175,3 +183,7 @@ fn as_io<T>(result: Result<T>) -> io::Result<T> {
         None => io::Error::other(error.to_string()),
     })
 }
+
+#[cfg(test)]
+#[path = "remote_tests.rs"]
+mod tests;

@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::path::Path as LocalPath;
-use std::sync::Arc;
+use std::time::Instant;
 
 use flott_schema::{Error, Result};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use object_store::aws::AmazonS3;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
 
-use super::client::{client, run};
-use super::failure::is_unanswered;
+use super::client::{Client, client};
+use super::failure::{is_outage, is_unanswered};
 use super::transfer::{self, PutError};
 use crate::entry::Entry;
 use crate::remote::Status;
@@ -28,6 +27,8 @@ pub(crate) struct Bucket {
     bucket: String,
     /// Without a slash at either end; empty: the whole bucket.
     key: String,
+    /// Whether calls wait out an outage.
+    is_patient: bool,
 }
 
 impl Bucket {
@@ -38,7 +39,7 @@ impl Bucket {
         if !(3..=63).contains(&bucket.len()) || !bucket.bytes().all(is_letter) {
             return Err(format!("'{bucket}' is not a valid bucket name; write s3://BUCKET/PATH"));
         }
-        let root = Bucket { bucket: bucket.to_string(), key: String::new() };
+        let root = Bucket { bucket: bucket.to_string(), key: String::new(), is_patient: false };
         root.folder(key).ok_or_else(|| "its path leads out of the bucket".to_string())
     }
 
@@ -52,7 +53,12 @@ impl Bucket {
                 part => parts.push(part),
             }
         }
-        Some(Bucket { bucket: self.bucket.clone(), key: parts.join("/") })
+        Some(Bucket { key: parts.join("/"), ..self.clone() })
+    }
+
+    /// The same place, whose calls wait out an outage once the bucket has answered.
+    pub(crate) fn patient(self) -> Self {
+        Bucket { is_patient: true, ..self }
     }
 
     /// The canonical URI.
@@ -67,11 +73,11 @@ impl Bucket {
     }
 
     /// The client and the object key.
-    fn open(&self) -> Result<(Arc<AmazonS3>, Path)> {
+    fn open(&self) -> Result<(Client, Path)> {
         let key = Path::parse(&self.key).map_err(|error| {
             Error::bad_input(format!("'{}' is not a valid object name: {error}", self.uri()))
         })?;
-        Ok((client(&self.bucket)?, key))
+        Ok((client(&self.bucket, self.is_patient)?, key))
     }
 
     /// Writes this object.
@@ -83,13 +89,18 @@ impl Bucket {
         self.put_from(bytes.len() as u64, bytes)
     }
 
-    /// Writes this object unless it exists; returns whether it did.
+    /// Writes this object unless it exists; returns whether it did. A write whose response was lost counts as
+    /// that of another.
     pub(crate) fn put_new(&self, bytes: &[u8]) -> Result<bool> {
-        let ((client, key), bytes) = (self.open()?, bytes.to_vec());
-        run(&self.uri(), async move {
-            match client.put_opts(&key, bytes.into(), PutMode::Create.into()).await {
-                Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
-                put => put.map(|_| true),
+        let ((client, key), bytes) = (self.open()?, PutPayload::from(bytes.to_vec()));
+        client.run(&self.uri(), |client| async move {
+            let begun = Instant::now();
+            loop {
+                match client.store.put_opts(&key, bytes.clone(), PutMode::Create.into()).await {
+                    Err(object_store::Error::AlreadyExists { .. }) => return Ok(false),
+                    Err(error) if client.tries_again(begun, &error).await => {}
+                    put => return put.map(|_| true),
+                }
             }
         })
     }
@@ -149,7 +160,8 @@ impl Bucket {
     pub(crate) fn statuses(&self) -> Result<Vec<(String, Status)>> {
         let (client, key) = self.open()?;
         let folder = key.clone();
-        let listed = run(&self.uri(), async move { client.list_with_delimiter(Some(&key)).await })?;
+        let listed = client
+            .run(&self.uri(), |client| async move { client.store.list_with_delimiter(Some(&key)).await })?;
         let name = |path: &Path| path.filename().unwrap_or_default().to_string();
         let folders = listed.common_prefixes.iter();
         let folders = folders.map(|path| (name(path), Status::FOLDER));
@@ -164,10 +176,10 @@ impl Bucket {
             return Ok(Status::FOLDER);
         }
         let (client, key) = self.open()?;
-        run(&self.uri(), async move {
-            match client.head(&key).await {
+        client.run(&self.uri(), |client| async move {
+            match client.store.head(&key).await {
                 Err(missing @ object_store::Error::NotFound { .. }) => {
-                    client.list(Some(&key)).try_next().await?.map(|_| Status::FOLDER).ok_or(missing)
+                    client.store.list(Some(&key)).try_next().await?.map(|_| Status::FOLDER).ok_or(missing)
                 }
                 found => found.map(|object| status_of(&object)),
             }
@@ -177,13 +189,13 @@ impl Bucket {
     /// Copies the object within its bucket, on the server.
     pub(crate) fn copy_to(&self, target: &Bucket) -> Result<()> {
         let ((client, from), (_, to)) = (self.open()?, target.open()?);
-        run(&self.uri(), async move { client.copy(&from, &to).await })
+        client.run(&self.uri(), |client| async move { client.store.copy(&from, &to).await })
     }
 
     /// Whether the object exists.
     pub(crate) fn exists(&self) -> Result<bool> {
         let (client, key) = self.open()?;
-        run(&self.uri(), async move { is_object(&client, &key).await })
+        client.run(&self.uri(), |client| async move { is_object(&client, &key).await })
     }
 
     /// Deletes the object; returns whether it existed.
@@ -192,8 +204,9 @@ impl Bucket {
             return Ok(false);
         }
         let (client, key) = self.open()?;
-        let failed = run(&self.uri(), async move { Ok(delete(&client, vec![key]).await.failed) })?;
-        failed.map_or(Ok(true), |error| Err(super::failure::failed(&self.uri(), &error)))
+        client.run(&self.uri(), |client| async move {
+            delete(&client, vec![key]).await.failed.map_or(Ok(true), Err)
+        })
     }
 
     /// Deletes objects by relative name. Returns those that may remain, with the first error.
@@ -214,7 +227,13 @@ impl Bucket {
         let keys: Vec<String> = keys.collect();
         let paths: std::result::Result<Vec<Path>, _> = keys.iter().map(Path::parse).collect();
         let paths = paths.map_err(|error| all(Error::bad_input(format!("in '{}': {error}", self.uri()))))?;
-        let deleted = run(&self.uri(), async move { Ok(delete(&client, paths).await) }).map_err(all)?;
+        let deleted = client.run(&self.uri(), |client| async move {
+            match delete(&client, paths).await {
+                Deleted { gone, failed: Some(error) } if gone.is_empty() => Err(error),
+                deleted => Ok(deleted),
+            }
+        });
+        let deleted = deleted.map_err(all)?;
         let Some(error) = deleted.failed else { return Ok(()) };
         let left = names.iter().zip(&keys).filter(|(_, key)| !deleted.gone.contains(*key));
         Err((left.map(|(name, _)| *name).collect(), super::failure::failed(&self.uri(), &error)))
@@ -225,9 +244,9 @@ impl Bucket {
         let mut before = Vec::new();
         loop {
             let (client, key) = self.open()?;
-            let found = run(&self.uri(), async move {
+            let found = client.run(&self.uri(), |client| async move {
                 let some: Vec<ObjectMeta> =
-                    client.list(Some(&key)).take(DELETED_AT_ONCE).try_collect().await?;
+                    client.store.list(Some(&key)).take(DELETED_AT_ONCE).try_collect().await?;
                 let found: Vec<Path> = some.iter().map(|one| one.location.clone()).collect();
                 // An empty object may be a directory marker, which is listed without its trailing slash.
                 let empty = some.into_iter().filter(|one| one.size == 0);
@@ -259,8 +278,8 @@ fn status_of(object: &ObjectMeta) -> Status {
     Status { is_folder: false, length: object.size, modified_ms }
 }
 
-async fn is_object(client: &AmazonS3, key: &Path) -> object_store::Result<bool> {
-    match client.head(key).await {
+async fn is_object(client: &Client, key: &Path) -> object_store::Result<bool> {
+    match client.store.head(key).await {
         Ok(_) => Ok(true),
         Err(object_store::Error::NotFound { .. }) => Ok(false),
         Err(error) => Err(error),
@@ -274,25 +293,30 @@ struct Deleted {
 }
 
 /// Deletes objects in bulk; missing objects count as deleted.
-async fn delete(client: &AmazonS3, paths: Vec<Path>) -> Deleted {
-    let first = delete_once(client, paths.clone()).await;
-    if !first.failed.as_ref().is_some_and(is_unanswered) {
-        return first;
-    }
+async fn delete(client: &Client, paths: Vec<Path>) -> Deleted {
+    let (begun, mut is_first) = (Instant::now(), true);
+    let mut deleted = delete_once(client, paths.clone()).await;
     // The client does not retry this request itself, although it is idempotent.
-    let left = paths.into_iter().filter(|path| !first.gone.contains(path.as_ref())).collect();
-    let mut second = delete_once(client, left).await;
-    second.gone.extend(first.gone);
-    second
+    while let Some(error) = &deleted.failed
+        && (is_first && is_unanswered(error) || client.tries_again(begun, error).await)
+    {
+        let left = paths.iter().filter(|path| !deleted.gone.contains(path.as_ref())).cloned().collect();
+        let Deleted { gone, failed } = delete_once(client, left).await;
+        deleted.gone.extend(gone);
+        (deleted.failed, is_first) = (failed, false);
+    }
+    deleted
 }
 
-async fn delete_once(client: &AmazonS3, paths: Vec<Path>) -> Deleted {
+async fn delete_once(client: &Client, paths: Vec<Path>) -> Deleted {
     let mut deleted = Deleted { gone: BTreeSet::new(), failed: None };
-    let mut answers = client.delete_stream(stream::iter(paths.into_iter().map(Ok)).boxed());
+    let mut answers = client.store.delete_stream(stream::iter(paths.into_iter().map(Ok)).boxed());
     while let Some(answer) = answers.next().await {
         match answer {
             Ok(path) => drop(deleted.gone.insert(path.into())),
             Err(object_store::Error::NotFound { path, .. }) => drop(deleted.gone.insert(path)),
+            // The remaining requests would each fail after their own retries.
+            Err(error) if is_outage(&error) => return Deleted { failed: Some(error), ..deleted },
             Err(error) => drop(deleted.failed.get_or_insert(error)),
         }
     }

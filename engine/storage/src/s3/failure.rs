@@ -2,7 +2,7 @@
 
 use std::io;
 
-use flott_schema::Error;
+use flott_schema::{Error, ErrorCode};
 use object_store::Error as Cause;
 use object_store::client::{HttpError, HttpErrorKind};
 
@@ -26,8 +26,11 @@ pub(super) fn failed(place: &str, cause: &Cause) -> Error {
             "{place}: access is denied ({reason}); check s3.access-key and s3.secret-key, or the AWS_* variables where these are \
              not set, and the account's permissions"
         )),
+        _ if is_outage(cause) => {
+            Error::io(place, io::Error::other(reason)).with_code(ErrorCode::StorageUnavailable)
+        }
         // The requested range starts past the end of the object.
-        _ if reason.contains("InvalidRange") || reason.contains("416 ") => {
+        _ if reason.contains("InvalidRange") || status_of(cause) == Some(416) => {
             Error::io(place, io::Error::new(io::ErrorKind::UnexpectedEof, "the object is truncated"))
         }
         _ => Error::io(place, io::Error::other(reason)),
@@ -66,21 +69,62 @@ fn reason_of(cause: &Cause) -> String {
     }
 }
 
+/// Whether the store is away or overloaded, so that the same request may succeed later.
+pub(super) fn is_outage(cause: &Cause) -> bool {
+    let reason = reason_of(cause);
+    let says = |words: &[&str]| words.iter().any(|word| reason.contains(word));
+    match (transport_of(cause), status_of(cause)) {
+        (Some(HttpErrorKind::Unknown), _) => false,
+        // A refused certificate, or HTTPS to a port that speaks HTTP.
+        (Some(_), _) => !says(&["invalid peer certificate", "corrupt message"]),
+        // 501 is a feature that the server lacks.
+        (None, Some(status)) => matches!(status, 408 | 429 | 500 | 502..),
+        // S3 reports these within a successful response, too.
+        (None, None) => says(&["InternalError", "SlowDown"]),
+    }
+}
+
 /// Whether the request timed out or its connection broke, so that it may or may not have taken effect.
 pub(super) fn is_unanswered(cause: &Cause) -> bool {
-    let mut next: Option<&(dyn std::error::Error + 'static)> = Some(cause);
-    while let Some(error) = next {
-        if let Some(error) = error.downcast_ref::<HttpError>() {
-            return matches!(error.kind(), HttpErrorKind::Timeout | HttpErrorKind::Interrupted);
-        }
-        next = error.source();
-    }
-    false
+    matches!(transport_of(cause), Some(HttpErrorKind::Timeout | HttpErrorKind::Interrupted))
+}
+
+/// How the connection failed, if it did.
+fn transport_of(cause: &Cause) -> Option<HttpErrorKind> {
+    let first: &(dyn std::error::Error + 'static) = cause;
+    let mut chain = std::iter::successors(Some(first), |error| error.source());
+    chain.find_map(|error| error.downcast_ref::<HttpError>()).map(HttpError::kind)
+}
+
+/// The status of the response. The type that holds it is private, so only the text has it.
+fn status_of(cause: &Cause) -> Option<u16> {
+    let text = cause.to_string();
+    let (_, rest) = text.split_once("status code: ").or_else(|| text.split_once("code: "))?;
+    rest.get(..3)?.parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_what_passes_is_an_outage() {
+        let code = |source| failed("s3://bucket/a", &Cause::Generic { store: "S3", source }).code();
+        let broken = |kind, text: &str| code(HttpError::new(kind, io::Error::other(text)).into());
+        let status = |status| code(format!("Server returned non-2xx status code: {status} X: ").into());
+        for outage in [
+            broken(HttpErrorKind::Connect, "dns error: failed to lookup address information"),
+            broken(HttpErrorKind::Timeout, "timed out"),
+            broken(HttpErrorKind::Interrupted, "connection reset"),
+            status(500),
+            status(503),
+            status(429),
+        ] {
+            assert_eq!(outage, ErrorCode::StorageUnavailable);
+        }
+        let untrusted = broken(HttpErrorKind::Connect, "invalid peer certificate: UnknownIssuer");
+        assert_eq!([untrusted, status(400), status(501)], [ErrorCode::Io; 3]);
+    }
 
     #[test]
     fn an_error_names_the_object_and_what_the_server_says() {

@@ -1,13 +1,15 @@
 //! S3 access settings: Flink's keys, falling back to the `AWS_*` environment variables.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::{ClientConfigKey, ClientOptions, RetryConfig};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
+
+use crate::patience::PAUSE_MAX;
 
 /// Key prefixes in order of precedence; Flink passes all of them to its file systems.
 const PREFIXES: [&str; 4] = ["s3.", "s3a.", "s3p.", "fs.s3a."];
@@ -25,6 +27,8 @@ const NAMES: [&str; 7] =
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRIES_MAX: usize = 8;
+/// More than fit in the patience.
+const PATIENT_RETRIES_MAX: usize = 10_000;
 
 /// Environment settings that supply credentials or select their provider.
 const WHO_ASKS: [AmazonS3ConfigKey; 13] = [
@@ -58,6 +62,21 @@ struct Timeouts {
 impl Default for Timeouts {
     fn default() -> Self {
         Timeouts { request: Duration::from_secs(60), retry: Duration::from_secs(90) }
+    }
+}
+
+impl Timeouts {
+    /// A few retries, or as many as fit in `patience`.
+    fn retries(self, patience: Duration) -> RetryConfig {
+        if patience.is_zero() {
+            return RetryConfig {
+                max_retries: RETRIES_MAX,
+                retry_timeout: self.retry,
+                ..RetryConfig::default()
+            };
+        }
+        let backoff = BackoffConfig { max_backoff: PAUSE_MAX, ..BackoffConfig::default() };
+        RetryConfig { max_retries: PATIENT_RETRIES_MAX, retry_timeout: patience, backoff }
     }
 }
 
@@ -191,13 +210,14 @@ impl Settings {
     }
 
     /// A client of the bucket.
-    pub(super) fn client(&self, bucket: &str) -> Result<AmazonS3> {
+    pub(super) fn client(&self, bucket: &str, patience: Duration) -> Result<Arc<dyn ObjectStore>> {
         // Non-UTF-8 variables are irrelevant to S3.
         let texts = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        self.builder(bucket, &texts.collect())?
-            .build()
-            .map_err(|error| Error::configuration(format!("bucket s3://{bucket} cannot be reached: {error}")))
+        let built =
+            self.builder(bucket, &texts.collect())?.with_retry(self.timeouts.retries(patience)).build();
+        let wrong = |error| Error::configuration(format!("bucket s3://{bucket} cannot be reached: {error}"));
+        Ok(Arc::new(built.map_err(wrong)?))
     }
 
     /// The configuration overrides the environment. Credentials never mix the two: a session token from the
@@ -239,12 +259,7 @@ impl Settings {
                 builder = builder.with_token(token);
             }
         }
-        let retry = RetryConfig {
-            max_retries: RETRIES_MAX,
-            retry_timeout: self.timeouts.retry,
-            ..RetryConfig::default()
-        };
-        Ok(builder.with_retry(retry).with_client_options(options))
+        Ok(builder.with_client_options(options))
     }
 }
 

@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::io::Read;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
 
 use flott_schema::{Error, Result};
-use object_store::aws::AmazonS3;
 use object_store::path::Path;
 use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutPayload};
 
-use super::client::{Answer, run, start};
+use super::client::{Answer, Client};
 use crate::sum::Sum;
 
 /// Part size, unless that would need too many parts.
@@ -78,7 +78,7 @@ pub(super) enum PutError {
 
 /// Uploads everything from the reader, about `size` bytes.
 pub(super) fn put(
-    client: &Arc<AmazonS3>,
+    client: &Client,
     place: &str,
     key: &Path,
     size: u64,
@@ -97,23 +97,32 @@ pub(super) fn put(
         put_bytes(client, place, key, first).map_err(PutError::Target)?;
         return Ok(sum);
     }
-    let (store, at) = (client.clone(), key.clone());
-    let begun = run(place, async move { store.put_multipart(&at).await });
+    let at = key.clone();
+    let begun = client.run(place, |client| async move {
+        let begun = Instant::now();
+        loop {
+            match client.store.put_multipart(&at).await {
+                // At worst an upload without parts is left.
+                Err(error) if client.tries_again(begun, &error).await => {}
+                upload => return upload,
+            }
+        }
+    });
     let mut upload = begun.map_err(PutError::Target)?;
-    if let Err(error) = send(&mut upload, place, first, next) {
-        abort(place, async move { upload.abort().await });
+    if let Err(error) = send(client, &mut upload, place, first, next) {
+        abort(client, place, async move { upload.abort().await });
         return Err(error);
     }
     // The completion request holds the upload until it ends, even if the caller stops waiting.
     let upload = Arc::new(tokio::sync::Mutex::new(upload));
     let completing = upload.clone();
-    let completed = run(place, async move { completing.lock().await.complete().await });
+    let completed = client.run(place, |_| async move { completing.lock().await.complete().await });
     match completed {
         Ok(_) => Ok(sum),
         // Most likely already completed by a request whose response was lost.
         Err(error) if is_gone(&error) && is_there(client, place, key, sum) => Ok(sum),
         Err(error) => {
-            abort(place, async move { upload.lock().await.abort().await });
+            abort(client, place, async move { upload.lock().await.abort().await });
             Err(PutError::Target(error))
         }
     }
@@ -127,7 +136,7 @@ fn is_gone(error: &Error) -> bool {
 
 /// Whether the object matches the uploaded bytes. Reads it all: an older object may have the same name and
 /// length.
-fn is_there(client: &Arc<AmazonS3>, place: &str, key: &Path, sent: Sum) -> bool {
+fn is_there(client: &Client, place: &str, key: &Path, sent: Sum) -> bool {
     let mut found = Sum::default();
     let read = get(client, place, key, Some(sent.size), &mut |bytes| {
         found.add(bytes);
@@ -137,8 +146,12 @@ fn is_there(client: &Arc<AmazonS3>, place: &str, key: &Path, sent: Sum) -> bool 
 }
 
 /// Aborts an upload to discard its parts. If that fails too, the bucket's lifecycle rules must delete them.
-fn abort(place: &str, aborted: impl Future<Output = object_store::Result<()>> + Send + 'static) {
-    if let Err(left) = run(place, aborted)
+fn abort(
+    client: &Client,
+    place: &str,
+    aborted: impl Future<Output = object_store::Result<()>> + Send + 'static,
+) {
+    if let Err(left) = client.run(place, |_| aborted)
         && !is_gone(&left)
     {
         tracing::warn!(place, error = %left, "parts of an object that was not completed stay in the bucket");
@@ -147,6 +160,7 @@ fn abort(place: &str, aborted: impl Future<Output = object_store::Result<()>> + 
 
 /// Sends parts until `next` returns an empty one.
 fn send(
+    client: &Client,
     upload: &mut Box<dyn MultipartUpload>,
     place: &str,
     first: Vec<u8>,
@@ -161,7 +175,7 @@ fn send(
                 None => under_way.wait(place).transpose().map_err(PutError::Target)?,
             };
         };
-        under_way.push(start(upload.put_part(part.into())).map_err(PutError::Target)?, room);
+        under_way.push(client.start(|_| upload.put_part(part.into())).map_err(PutError::Target)?, room);
         part = next()?;
     }
     while let Some(put) = under_way.wait(place) {
@@ -171,15 +185,15 @@ fn send(
 }
 
 /// Puts a small object.
-pub(super) fn put_bytes(client: &Arc<AmazonS3>, place: &str, key: &Path, bytes: Vec<u8>) -> Result<()> {
-    let (store, at) = (client.clone(), key.clone());
-    run(place, async move { store.put(&at, PutPayload::from(bytes)).await.map(drop) })
+pub(super) fn put_bytes(client: &Client, place: &str, key: &Path, bytes: Vec<u8>) -> Result<()> {
+    let at = key.clone();
+    client.run(place, |client| async move { client.store.put(&at, PutPayload::from(bytes)).await.map(drop) })
 }
 
 /// Streams an object's bytes in order. `size` is the expected size, if known; the actual size takes
 /// precedence.
 pub(super) fn get(
-    client: &Arc<AmazonS3>,
+    client: &Client,
     place: &str,
     key: &Path,
     size: Option<u64>,
@@ -189,18 +203,18 @@ pub(super) fn get(
         Some(size) if size > 0 => size,
         // Range requests fail on empty objects.
         _ => {
-            let (store, at) = (client.clone(), key.clone());
-            match run(place, async move { store.head(&at).await })?.size {
+            let at = key.clone();
+            match client.run(place, |client| async move { client.store.head(&at).await })?.size {
                 0 => return Ok(()),
                 size => size,
             }
         }
     };
     let part = |from: u64, to: u64| {
-        let (store, at) = (client.clone(), key.clone());
+        let at = key.clone();
         let options = GetOptions { range: Some((from..to).into()), ..GetOptions::default() };
-        start(async move {
-            let answer = store.get_opts(&at, options).await?;
+        client.start(|client| async move {
+            let answer = client.store.get_opts(&at, options).await?;
             let total = answer.meta.size;
             Ok((answer.bytes().await?, total))
         })
@@ -231,7 +245,7 @@ pub(super) fn get(
 
 /// Reads a byte range of an object.
 pub(super) fn get_piece(
-    client: &Arc<AmazonS3>,
+    client: &Client,
     place: &str,
     key: &Path,
     offset: u64,
@@ -240,9 +254,9 @@ pub(super) fn get_piece(
     if length == 0 {
         return Ok(Vec::new());
     }
-    let (store, at) = (client.clone(), key.clone());
+    let at = key.clone();
     let range = offset..offset.saturating_add(length as u64);
-    let bytes = run(place, async move { store.get_range(&at, range).await })?;
+    let bytes = client.run(place, |client| async move { client.store.get_range(&at, range).await })?;
     if bytes.len() == length { Ok(bytes.into()) } else { Err(cut_short(place)) }
 }
 

@@ -1,13 +1,45 @@
 //! Error messages that say what to do. Error kinds match the local file system's, so that callers need not
 //! know the difference.
 
+use std::fmt;
 use std::io::{self, ErrorKind};
 
-use flott_schema::Error;
+use flott_schema::{Error, ErrorCode};
 
 use crate::http::Answer;
 
 const SAFE_MODE: &str = "is in safe mode, and rejects writes: wait for it to finish starting, or run `hdfs dfsadmin -safemode leave`";
+
+/// What a NameNode says while its DataNodes are away, or have not registered since its start.
+const NO_DATA_NODE: [&str; 2] = ["Failed to find datanode", "There are 0 datanode(s) running"];
+
+/// The message of an error that passes when the cluster is back.
+#[derive(Debug)]
+struct Outage(String);
+
+impl fmt::Display for Outage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Outage {}
+
+/// Whether the cluster is away or takes no such requests now, so that the same call may succeed later.
+pub fn is_outage(error: &io::Error) -> bool {
+    use ErrorKind::*;
+    error.get_ref().is_some_and(|cause| cause.is::<Outage>())
+        || matches!(error.kind(), ConnectionRefused | ConnectionReset | ConnectionAborted | BrokenPipe)
+        || matches!(error.kind(), TimedOut | HostUnreachable | NetworkUnreachable | NetworkDown)
+}
+
+/// The error at `uri` as the type shared between crates. An outage gets its code.
+pub fn error_at(uri: &str, error: io::Error) -> Error {
+    match is_outage(&error) {
+        true => Error::io(uri, error).with_code(ErrorCode::StorageUnavailable),
+        false => Error::io(uri, error),
+    }
+}
 
 /// Describes an unreachable NameNode.
 pub(super) fn away(address: &str, error: &Error) -> String {
@@ -40,14 +72,14 @@ pub(super) fn not_serving(address: &str, answer: &Answer) -> Option<String> {
 
 /// The error when no NameNode responds.
 pub(super) fn no_name_node(authority: &str, reasons: &[String]) -> io::Error {
-    io::Error::other(match reasons {
-        [] => "no NameNode is named in hdfs-site.xml".to_string(),
-        _ => format!(
+    match reasons {
+        [] => io::Error::other("no NameNode is named in hdfs-site.xml"),
+        _ => io::Error::other(Outage(format!(
             "HDFS does not answer ({}); is the NameNode of {authority} running, and is that its web address? HADOOP_CONF_DIR names the folder \
              with hdfs-site.xml, where dfs.namenode.http-address sets it",
             reasons.join("; ")
-        ),
-    })
+        ))),
+    }
 }
 
 /// Whether the delegation token has expired or was cancelled.
@@ -60,7 +92,7 @@ pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
     let said = answer.complaint();
     let class = answer.exception().map(|exception| exception.class).unwrap_or_default();
     if said.contains("safe mode") {
-        return io::Error::other(format!("HDFS ({authority}) {SAFE_MODE}"));
+        return io::Error::other(Outage(format!("HDFS ({authority}) {SAFE_MODE}")));
     }
     let (kind, remedy) = match class.as_str() {
         _ if is_token_rejected(answer) => (
@@ -80,6 +112,18 @@ pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
             ErrorKind::QuotaExceeded,
             "; delete what is not needed, or have the quota raised (`hdfs dfsadmin -setSpaceQuota`, `-setQuota`)",
         ),
+        // From a DataNode that misses its NameNode.
+        "ConnectException"
+        | "ConnectTimeoutException"
+        | "SocketTimeoutException"
+        | "StandbyException"
+        | "RetriableException" => return io::Error::other(Outage(said)),
+        _ if answer.status >= 500
+            || answer.status == 429
+            || NO_DATA_NODE.iter().any(|it| said.contains(it)) =>
+        {
+            return io::Error::other(Outage(said));
+        }
         _ => (ErrorKind::Other, ""),
     };
     io::Error::new(kind, format!("{said}{remedy}"))
@@ -88,7 +132,13 @@ pub(super) fn refused(authority: &str, answer: &Answer) -> io::Error {
 /// Converts a broken DataNode connection to an I/O error.
 pub(super) fn broken(error: &Error) -> io::Error {
     let cause = error.source().and_then(|source| source.downcast_ref::<io::Error>());
-    io::Error::new(cause.map_or(ErrorKind::Other, io::Error::kind), error.message())
+    let kind = cause.map_or(ErrorKind::Other, io::Error::kind);
+    // A failed name lookup has no kind of its own.
+    let is_lookup = ["lookup", "host not found"].iter().any(|word| error.message().contains(word));
+    match is_lookup || error.code() == ErrorCode::ConnectionFailed {
+        true => io::Error::new(kind, Outage(error.message().into())),
+        false => io::Error::new(kind, error.message()),
+    }
 }
 
 #[cfg(test)]
@@ -126,6 +176,24 @@ mod tests {
         assert_eq!(reason(404, "FileNotFoundException", "File does not exist: /StandbyException"), "");
         assert_eq!(reason(403, "SafeModeException", "Name node is in safe mode."), "");
         assert!(not_serving("nn", &Answer { status: 503, location: None, text: "<html>".into() }).is_some());
+    }
+
+    #[test]
+    fn only_what_passes_is_an_outage() {
+        let code = |error| error_at("hdfs:///a", error).code();
+        for outage in [
+            no_name_node("nn", &["nn:9870: refused".into()]),
+            error("SafeModeException", "Name node is in safe mode."),
+            error("IOException", "Failed to find datanode, suggest to check cluster health."),
+            refused("nn", &Answer { status: 502, location: None, text: "<html>".into() }),
+            broken(&Error::io("dn", ErrorKind::ConnectionReset.into())),
+        ] {
+            assert_eq!(code(outage), ErrorCode::StorageUnavailable);
+        }
+        assert_eq!(code(no_name_node("nn", &[])), ErrorCode::Io);
+        assert_eq!(code(error("DSQuotaExceededException", "exceeded")), ErrorCode::Io);
+        assert_eq!(code(error("AccessControlException", "denied")), ErrorCode::AccessDenied);
+        assert_eq!(code(error("FileNotFoundException", "missing")), ErrorCode::NotFound);
     }
 
     #[test]

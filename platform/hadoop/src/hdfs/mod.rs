@@ -4,6 +4,7 @@
 //!   application's processes exchange
 //! * [`Reader`]: reads a file from any available DataNode
 //! * [`client`], [`configure`]: the clusters that this process knows
+//! * [`is_outage`], [`error_at`]: whether an error passes when the cluster is back
 //! * internal: `delegation` gets and replaces tokens; `failure` builds error messages with remedies
 //!
 //! When its writer is done, a file is complete and on the DataNodes' disks. Not allowed here:
@@ -17,7 +18,7 @@ mod reader;
 mod small;
 
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,7 @@ use crate::site::FileSystem;
 
 pub use clusters::{Settings, client, configure, settings};
 pub use delegation::TOKEN_KIND;
+pub use failure::{error_at, is_outage};
 pub use files::{Entry, Source};
 pub use reader::Reader;
 pub use small::FileStatus;
@@ -49,6 +51,7 @@ pub struct Hdfs {
     patience: Duration,
     /// The NameNode that responded last.
     active: Arc<AtomicUsize>,
+    has_answered: Arc<AtomicBool>,
     lease: Arc<Mutex<Option<delegation::Lease>>>,
 }
 
@@ -60,7 +63,14 @@ impl Hdfs {
 
     /// Retries unresponsive NameNodes; for files that jobs rely on.
     pub fn patient(system: FileSystem, http: Http, patience: Duration) -> Self {
-        Hdfs { http, system, patience, active: Arc::default(), lease: Arc::default() }
+        Hdfs {
+            http,
+            system,
+            patience,
+            active: Arc::default(),
+            has_answered: Arc::default(),
+            lease: Arc::default(),
+        }
     }
 
     /// The same client, trying each NameNode only once.
@@ -71,6 +81,11 @@ impl Hdfs {
     /// A client for another cluster, with the same login.
     pub fn beside(&self, system: FileSystem) -> Self {
         Self::patient(system, self.http.clone(), self.patience)
+    }
+
+    /// Whether a NameNode has ever served this client, which shows that its address is right.
+    pub fn has_answered(&self) -> bool {
+        self.has_answered.load(Ordering::Relaxed)
     }
 
     /// The user's home folder.
@@ -121,6 +136,7 @@ impl Hdfs {
                     Some(reason) => reasons.push(reason),
                     None => {
                         self.active.store(at, Ordering::Relaxed);
+                        self.has_answered.store(true, Ordering::Relaxed);
                         return Ok(answer);
                     }
                 },
@@ -140,6 +156,6 @@ impl Hdfs {
 
     /// Converts to the error type shared between crates.
     fn error(&self, path: &str, error: io::Error) -> Error {
-        Error::io(self.uri(path), error)
+        error_at(&self.uri(path), error)
     }
 }

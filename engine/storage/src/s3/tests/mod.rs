@@ -1,5 +1,6 @@
 //! Tests with a server that drops responses, and with objects created by other programs.
 
+mod outages;
 mod server;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

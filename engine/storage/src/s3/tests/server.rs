@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A fault for the next request whose first line contains the given text.
 pub(super) enum Fault {
@@ -26,6 +26,8 @@ pub(super) struct State {
     pub(super) overwritten_by: Option<Vec<u8>>,
     /// Reports deletes as successful, but keeps the objects.
     pub(super) keeps_all: bool,
+    /// Until then it gives this status to every request, or else closes the connection.
+    pub(super) away: Option<(Instant, Option<&'static str>)>,
     /// The first line of each request, and its headers.
     pub(super) seen: Vec<(String, String)>,
 }
@@ -69,7 +71,10 @@ fn serve(connection: TcpStream, state: &Mutex<State>) {
             first.contains(text)
         };
         let fault = state.faults.iter().position(is_meant).map(|at| state.faults.remove(at));
+        let away = state.away.filter(|(until, _)| Instant::now() < *until).map(|(_, status)| status);
         let answer = match fault {
+            _ if away == Some(None) => return,
+            _ if away.is_some() => away.flatten().map(|status| (status, String::new(), Vec::new())),
             Some(Fault::Hangs(_)) => None,
             Some(Fault::AnswerIsLost(_)) => {
                 answer(&mut state, request);
