@@ -19,7 +19,7 @@ use crate::remote::Status;
 use crate::sum::Sum;
 
 /// Objects listed and deleted in one go.
-const DELETED_AT_ONCE: usize = 2_000;
+pub(super) const DELETED_AT_ONCE: usize = 2_000;
 
 /// A directory in a bucket: a key prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -260,8 +260,9 @@ impl Bucket {
                     Some(error) => Err(error),
                 }
             })?;
-            if found.is_empty() {
-                return Ok(!before.is_empty());
+            if found.len() < DELETED_AT_ONCE {
+                // The listing was complete.
+                return Ok(!found.is_empty() || !before.is_empty());
             }
             if found == before {
                 let still =

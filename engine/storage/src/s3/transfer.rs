@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use object_store::path::Path;
 use object_store::{GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutPayload};
 
@@ -199,17 +199,14 @@ pub(super) fn get(
     size: Option<u64>,
     take: &mut dyn FnMut(&[u8]) -> Result<()>,
 ) -> Result<()> {
-    let size = match size {
-        Some(size) if size > 0 => size,
-        // Range requests fail on empty objects.
-        _ => {
-            let at = key.clone();
-            match client.run(place, |client| async move { client.store.head(&at).await })?.size {
-                0 => return Ok(()),
-                size => size,
-            }
-        }
+    let is_empty = || {
+        let at = key.clone();
+        client.run(place, |client| async move { client.store.head(&at).await }).map(|found| found.size == 0)
     };
+    // Range requests fail on empty objects.
+    if size == Some(0) && is_empty()? {
+        return Ok(());
+    }
     let part = |from: u64, to: u64| {
         let at = key.clone();
         let options = GetOptions { range: Some((from..to).into()), ..GetOptions::default() };
@@ -219,8 +216,12 @@ pub(super) fn get(
             Ok((answer.bytes().await?, total))
         })
     };
-    let first_end = size.min(PART_BYTES);
-    let (bytes, total) = part(0, first_end)?.wait(place)?;
+    let first_end = size.filter(|size| *size > 0).map_or(PART_BYTES, |size| size.min(PART_BYTES));
+    let (bytes, total) = match part(0, first_end)?.wait(place) {
+        // Servers differ in how they refuse a range of an empty object.
+        Err(error) if size.is_none() && error.code() == ErrorCode::Io && is_empty()? => return Ok(()),
+        first => first?,
+    };
     take(&bytes)?;
     let mut asked = bytes.len() as u64;
     let mut taken = asked;

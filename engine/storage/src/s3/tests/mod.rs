@@ -6,6 +6,7 @@ mod server;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::Bucket;
+use super::bucket::DELETED_AT_ONCE;
 use super::settings::configure_for_tests;
 use server::{Fault, Server};
 
@@ -93,10 +94,25 @@ fn folders_with_markers_are_listed_and_deleted() {
 }
 
 #[test]
-fn what_a_server_does_not_delete_is_an_error() {
+fn a_large_folder_that_a_server_does_not_delete_is_an_error() {
     let (server, _turn) = start();
-    server.state.lock().unwrap().objects.insert("job/a".into(), b"1".to_vec());
+    let objects = (0..DELETED_AT_ONCE).map(|at| (format!("job/{at}"), b"1".to_vec()));
+    server.state.lock().unwrap().objects.extend(objects);
     server.state.lock().unwrap().keeps_all = true;
     let error = bucket("job").delete_tree().unwrap_err().to_string();
     assert!(error.contains("s3://bucket/job") && error.contains("still there"), "{error}");
+    server.state.lock().unwrap().keeps_all = false;
+    assert!(bucket("job").delete_tree().unwrap() && server.state.lock().unwrap().objects.is_empty());
+}
+
+#[test]
+fn a_small_object_is_read_in_one_request_and_its_folder_deleted_in_two() {
+    let (server, _turn) = start();
+    let storage = crate::Storage::open("s3://bucket/chk-1").unwrap();
+    storage.put_atomic("file", b"123").unwrap();
+    assert_eq!(storage.get("file").unwrap(), b"123");
+    assert!(storage.delete_tree().unwrap());
+    assert_eq!(["PUT", "HEAD", "GET", "POST"].map(|method| count(&server, method)), [1, 0, 2, 1]);
+    storage.put_atomic("empty", b"").unwrap();
+    assert_eq!(storage.get("empty").unwrap(), b"");
 }

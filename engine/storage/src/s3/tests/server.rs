@@ -197,6 +197,9 @@ fn answer(state: &mut State, request: Request) -> Answer {
             let Some(object) = state.objects.get(&key) else {
                 return ("404 Not Found", String::new(), Vec::new());
             };
+            if range.is_some_and(|(from, _)| from >= object.len()) {
+                return ("416 Range Not Satisfiable", String::new(), Vec::new());
+            }
             let (from, to) = range.map_or((0, object.len()), |(from, to)| (from, to.min(object.len())));
             let (status, head) = match range {
                 None => ("200 OK", String::new()),
