@@ -87,7 +87,7 @@ fn at_a_file_uri() {
 #[test]
 fn an_unknown_scheme_is_no_relative_path() {
     let env = env();
-    env.sequence(1, 2).write_text("gs://bucket/out");
+    env.sequence(1, 2).write_text("oss://bucket/out");
     let error = env.execute("write").unwrap_err().to_string();
-    assert!(error.contains("scheme 'gs' is not built in"), "{error}");
+    assert!(error.contains("scheme 'oss' is not built in"), "{error}");
 }

@@ -13,7 +13,7 @@ use crate::secrets;
 /// Starts of the names of jars with Flink's formats and file systems, drivers, and libraries that those need.
 const BUILT_IN: &str = "flink-json flink-csv flink-avro flink-parquet flink-orc flink-protobuf flink-compress \
     flink-connector-files flink-connector-base flink-connector-debezium flink-cdc-base flink-cdc-common \
-    flink-s3-fs flink-hadoop-fs flink-shaded flink-table flink-file-sink-common nexmark-flink \
+    flink-s3-fs flink-gs-fs flink-azure-fs flink-hadoop-fs flink-shaded flink-table flink-file-sink-common nexmark-flink \
     mysql-connector postgresql mariadb-java-client kafka-clients kafka-schema-registry-client kafka-avro-serializer \
     debezium-core debezium-connector-mysql debezium-connector-postgres avro parquet protobuf-java hadoop \
     aws-java-sdk jackson guava commons slf4j clickhouse-jdbc mongodb-driver bson jedis lettuce-core hbase-client \

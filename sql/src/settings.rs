@@ -194,7 +194,7 @@ impl Resolved {
         dialect.eq_ignore_ascii_case("hive").then_some("hive")
     }
 
-    /// Gives this process the logins and addresses of S3 and Hadoop.
+    /// Gives this process the logins and addresses of object stores and Hadoop.
     pub fn configure_storage(&self) -> Result<()> {
         storage::configure(&storage::keys_of(&self.engine))
     }

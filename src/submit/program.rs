@@ -110,7 +110,7 @@ pub fn arguments() -> Result<Vec<String>> {
 
 /// The configuration needed to rebuild this graph in another process: all of this process's settings, plus
 /// the parallelism that [`crate::env`] would otherwise derive from the host. Excludes the cluster secret and
-/// S3 access settings, which workers already have.
+/// storage access settings, which workers already have.
 pub fn configuration_of_the_job(configuration: &Configuration) -> Vec<(String, String)> {
     let mut pairs = configuration.flattened();
     // Also exclude this client's connection settings.

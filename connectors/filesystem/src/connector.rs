@@ -36,7 +36,10 @@ const FORMATS: [&str; 10] = [
 ];
 
 const OPTIONS: &[OptionSpec] = &[
-    OptionSpec::new("path", "A file or folder: a local path, or `file://`, `hdfs://` or `s3://`. Required."),
+    OptionSpec::new(
+        "path",
+        "A file or folder: a local path, or `file://`, `hdfs://`, `s3://`, `gs://` or `abfss://`. Required.",
+    ),
     OptionSpec::new("format", "The [format](sql-formats.md) of the files. Required."),
     OptionSpec::new("partition.default-name", "Stands for NULL in the name of a partition's folder.")
         .default(crate::partitions::DEFAULT_NAME),

@@ -9,7 +9,7 @@ use flott_storage::remote::{Remote, Target};
 
 use super::read_ahead::ReadAhead;
 
-/// A file that is open for reading: on this host, in HDFS or in S3.
+/// A file that is open for reading: on this host, in HDFS or in an object store.
 pub struct InputFile {
     content: Content,
     position: u64,

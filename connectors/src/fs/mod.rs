@@ -1,4 +1,4 @@
-//! File operations on local paths and on `file://`, `hdfs://` and `s3://` URIs alike.
+//! File operations on local paths and on the URIs of HDFS and object stores alike.
 //!
 //! Callers: the file sources and sinks. All calls block. Not allowed here: a URI mistaken
 //! for a relative path.
@@ -176,7 +176,7 @@ fn above(path: &Path) -> &Path {
 
 /// Creates a file and its folder, atomically and durably, unless it exists; returns whether it did.
 ///
-/// After an error the file may exist. S3 also gives `false` if its first response was lost.
+/// After an error the file may exist. An object store also gives `false` if its first response was lost.
 pub fn create_if_absent(path: &Path, bytes: &[u8]) -> io::Result<bool> {
     let path = match target(path)? {
         Target::Local(path) => path,

@@ -70,7 +70,7 @@ impl Write for OutputFile {
             None => self.file.write(bytes)?,
             Some(remote) if remote.is_object() && self.bytes + bytes.len() as u64 > OBJECT_BYTES_MAX => {
                 return Err(io::Error::other(
-                    "a file in S3 is limited to 5 GiB; write smaller part files (FileSink::roll_at_bytes)",
+                    "a file in an object store is limited to 5 GiB; write smaller part files (FileSink::roll_at_bytes)",
                 ));
             }
             Some(_) => self.file.write(bytes).map_err(staging)?,

@@ -70,8 +70,8 @@ mod tests {
         let refused = places.of_savepoint(JOB, &settings, None, 7).unwrap_err();
         assert!(refused.to_string().contains("execution.checkpointing.savepoint-dir"), "{refused}");
         settings.savepoint_directory = Some("/mine/".into());
-        let refused = places.of_savepoint(JOB, &settings, Some("gs://bucket/a"), 7).unwrap_err();
-        assert!(refused.to_string().contains("scheme 'gs' is not built in"), "{refused}");
+        let refused = places.of_savepoint(JOB, &settings, Some("oss://bucket/a"), 7).unwrap_err();
+        assert!(refused.to_string().contains("scheme 'oss' is not built in"), "{refused}");
         let folder = |target| places.of_savepoint(JOB, &settings, target, u64::MAX).unwrap();
         let here = std::path::absolute("mine").unwrap();
         let relative = folder(Some("mine"));

@@ -6,11 +6,11 @@
 //! * [`Entry`]: a directory entry
 //! * [`manifest`]: the file that makes a directory a snapshot
 //! * [`lists`]: files of list states
-//! * [`remote`]: plain files in HDFS and S3, for file sources and sinks
-//! * [`configure`]: sets up this process's access to S3 and HDFS; [`keys_of`] and [`is_key`]: the keys for
+//! * [`remote`]: plain files in HDFS and object stores, for file sources and sinks
+//! * [`configure`]: sets up this process's access to object stores and HDFS; [`keys_of`] and [`is_key`]: the keys for
 //!   that
 //! * [`check_places`]: whether this build supports a job's storage locations
-//! * internal: `location` parses URIs, `local`, `hdfs` and `s3` are the backends, `sum` reads and copies with
+//! * internal: `location` parses URIs, `local`, `hdfs` and `objects` are the backends, `sum` reads and copies with
 //!   a checksum, `patience` limits the wait for a store that is away
 //!
 //! An error of a store that is away has the code `StorageUnavailable`.
@@ -26,10 +26,10 @@ pub mod lists;
 mod local;
 mod location;
 pub mod manifest;
+mod objects;
 mod patience;
 mod places;
 pub mod remote;
-mod s3;
 mod settings;
 mod storage;
 mod sum;

@@ -6,15 +6,15 @@ use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
 
 use crate::hdfs::HdfsPath;
-use crate::s3::Bucket;
+use crate::objects::{Bucket, Provider};
 
 /// Schemes that this build can read and write.
-const SCHEMES: [&str; 6] = ["file", "hdfs", "webhdfs", "s3", "s3a", "s3p"];
+const SCHEMES: [&str; 11] =
+    ["file", "hdfs", "webhdfs", "s3", "s3a", "s3p", "gs", "abfs", "abfss", "wasb", "wasbs"];
 
 /// Flink schemes that this build does not support, listed so that they are not mistaken for typos of
 /// supported ones.
-const OTHERS: [&str; 12] =
-    ["viewfs", "swebhdfs", "gs", "oss", "abfs", "abfss", "wasb", "wasbs", "azure", "http", "https", "ftp"];
+const OTHERS: [&str; 7] = ["viewfs", "swebhdfs", "oss", "azure", "http", "https", "ftp"];
 
 /// A parsed path or URI.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(crate) enum Location {
     Local(PathBuf),
     /// A directory in HDFS.
     Hdfs(HdfsPath),
-    /// A directory in an S3 bucket.
+    /// A directory in an object store.
     Bucket(Bucket),
 }
 
@@ -35,7 +35,16 @@ pub(crate) fn parse(uri: &str) -> Result<Location> {
         return wrong("it is empty");
     }
     let Some((scheme, rest)) = scheme_of(uri) else { return local(uri, Path::new(uri)) };
-    match scheme.to_ascii_lowercase().as_str() {
+    let scheme = scheme.to_ascii_lowercase();
+    if let Some(provider) = Provider::of(&scheme) {
+        return match rest.strip_prefix("//") {
+            Some(rest) => {
+                Bucket::parse(provider, rest).map(Location::Bucket).or_else(|reason| wrong(&reason))
+            }
+            None => wrong(&format!("write {}", provider.form())),
+        };
+    }
+    match scheme.as_str() {
         "file" => match rest.strip_prefix("//") {
             // The host part may only name the local host.
             Some(rest) => match rest.split_once('/') {
@@ -53,10 +62,6 @@ pub(crate) fn parse(uri: &str) -> Result<Location> {
         scheme @ ("hdfs" | "webhdfs") => {
             HdfsPath::parse(scheme, rest).map(Location::Hdfs).or_else(|reason| wrong(&reason))
         }
-        "s3" | "s3a" | "s3p" => match rest.strip_prefix("//") {
-            Some(rest) => Bucket::parse(rest).map(Location::Bucket).or_else(|reason| wrong(&reason)),
-            None => wrong("write s3://BUCKET/PATH"),
-        },
         other => {
             let near = nearest(other, SCHEMES.iter().copied()).filter(|_| !OTHERS.contains(&other));
             let near = near.map_or_else(String::new, |near| format!(", the nearest is '{near}'"));
@@ -127,16 +132,31 @@ mod tests {
     }
 
     #[test]
+    fn all_schemes_of_azure_name_the_same_folder() {
+        for (scheme, service) in [("abfs", "dfs"), ("abfss", "dfs"), ("wasb", "blob"), ("WASBS", "Blob")] {
+            let uri = format!("{scheme}://data@one.{service}.core.windows.net/a/");
+            assert_eq!(path(&uri), "abfss://data@one.dfs.core.windows.net/a");
+        }
+        assert_ne!(parse("gs://bucket/a").unwrap(), parse("s3://bucket/a").unwrap());
+    }
+
+    #[test]
     fn what_cannot_be_reached_is_refused_with_what_can() {
-        let refusal = |uri| parse(uri).unwrap_err().to_string();
+        let refusal = |uri: &str| parse(uri).unwrap_err().to_string();
         assert!(refusal("file://data/a").contains("'data' would be a host"), "{}", refusal("file://data/a"));
         assert!(refusal("file://data").contains("three slashes"));
-        let google = refusal("gs://bucket/a");
+        let other = refusal("oss://bucket/a");
         assert!(
-            google.contains("scheme 'gs' is not built in; there are plain paths and file://, hdfs://"),
-            "{google}"
+            other.contains("scheme 'oss' is not built in; there are plain paths and file://, hdfs://"),
+            "{other}"
         );
-        assert!(refusal("abfs://bucket/a").contains("scheme 'abfs' is not built in; there"));
+        for authority in ["data", "data@one", "@one.dfs.core.windows.net", "data@one.dfs.example.com"] {
+            assert!(
+                refusal(&format!("abfs://{authority}/a")).contains("write abfss://CONTAINER@"),
+                "{authority}"
+            );
+        }
+        assert!(refusal("gs:///a").contains("write gs://BUCKET/PATH"));
         assert!(refusal("webhdfs:/a").contains("write webhdfs://HOST:PORT/PATH"));
         assert!(refusal("s3:/bucket/a").contains("write s3://BUCKET/PATH"));
         assert!(refusal("s3:///a").contains("not a valid bucket name"));

@@ -34,11 +34,11 @@ mod tests {
         check_places(&spec).unwrap();
         spec.settings.checkpoints.directory = Some("s3://bucket/checkpoints".into());
         check_places(&spec).unwrap();
-        spec.settings.checkpoints.savepoint_directory = Some("gs://bucket/savepoints".into());
+        spec.settings.checkpoints.savepoint_directory = Some("oss://bucket/savepoints".into());
         let refused = check_places(&spec).unwrap_err().to_string();
         assert!(refused.contains("execution.checkpointing.savepoint-dir"), "{refused}");
         assert!(
-            refused.contains("scheme 'gs' is not built in; there are plain paths and file://, hdfs://"),
+            refused.contains("scheme 'oss' is not built in; there are plain paths and file://, hdfs://"),
             "{refused}"
         );
     }

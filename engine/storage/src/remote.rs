@@ -1,4 +1,4 @@
-//! A file system interface to HDFS and S3, for file sources and sinks.
+//! A file system interface to HDFS and object stores, for file sources and sinks.
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -9,16 +9,17 @@ use flott_schema::{Error, Result};
 
 use crate::hdfs::HdfsPath;
 use crate::location::{self, Location};
-use crate::s3::Bucket;
+use crate::objects::Bucket;
 
-/// The largest object that S3 copies in one request, and so the largest that can be renamed.
+/// The largest object that S3 copies in one request, and so the largest that can be renamed. The other stores get
+/// the same limit.
 pub const OBJECT_BYTES_MAX: u64 = 5 << 30;
 
 /// A parsed path or URI.
 pub enum Target {
     /// A path on this host.
     Local(PathBuf),
-    /// A file or folder in HDFS or S3.
+    /// A file or folder in HDFS or an object store.
     Remote(Remote),
 }
 
@@ -35,7 +36,7 @@ impl Target {
         Ok(match location::parse(text)? {
             Location::Local(path) => Target::Local(path),
             Location::Hdfs(place) => Target::Remote(Remote(System::Hdfs(place))),
-            Location::Bucket(object) => Target::Remote(Remote(System::S3(object.patient()))),
+            Location::Bucket(object) => Target::Remote(Remote(System::Objects(object.patient()))),
         })
     }
 }
@@ -58,7 +59,7 @@ impl Status {
     }
 }
 
-/// A file or directory in HDFS or S3. Calls block; error kinds match the local file system's.
+/// A file or directory in HDFS or an object store. Calls block; error kinds match the local file system's.
 ///
 /// Once the store has answered this process, calls wait out an outage of up to two minutes.
 #[derive(Clone, Debug)]
@@ -67,20 +68,20 @@ pub struct Remote(System);
 #[derive(Clone, Debug)]
 enum System {
     Hdfs(HdfsPath),
-    S3(Bucket),
+    Objects(Bucket),
 }
 
 impl Remote {
     /// Whether it is in an object store, where a rename is a copy and a deletion.
     pub fn is_object(&self) -> bool {
-        matches!(self.0, System::S3(_))
+        matches!(self.0, System::Objects(_))
     }
 
     /// Its kind, length and age.
     pub fn status(&self) -> io::Result<Status> {
         as_io(match &self.0 {
             System::Hdfs(place) => place.with_patience(|files, path| Ok(Status::of(&files.look(path)?))),
-            System::S3(object) => object.status(),
+            System::Objects(object) => object.status(),
         })
     }
 
@@ -90,7 +91,7 @@ impl Remote {
             System::Hdfs(place) => place.with_patience(|files, path| {
                 Ok(files.list(path)?.iter().map(|entry| (entry.name.clone(), Status::of(entry))).collect())
             }),
-            System::S3(folder) => folder.statuses(),
+            System::Objects(folder) => folder.statuses(),
         })
     }
 
@@ -103,7 +104,7 @@ impl Remote {
                     .read_exact_at(&mut bytes, offset)?;
                 Ok(bytes)
             }),
-            System::S3(object) => object.get_piece(offset, length),
+            System::Objects(object) => object.get_piece(offset, length),
         })
     }
 
@@ -121,7 +122,7 @@ impl Remote {
                     })
                 })
             }),
-            System::S3(object) => object.put_from(length, source),
+            System::Objects(object) => object.put_from(length, source),
         })
     }
 
@@ -132,7 +133,7 @@ impl Remote {
                 // A repetition of a rename that took effect finds no source, and changes nothing.
                 from.with_patience(|files, path| files.rename_over(path, to.full_path()))
             }
-            (System::S3(from), System::S3(to)) if from.is_beside(to) => {
+            (System::Objects(from), System::Objects(to)) if from.is_beside(to) => {
                 from.copy_to(to).and_then(|()| from.delete().map(drop))
             }
             _ => return Err(io::ErrorKind::CrossesDevices.into()),
@@ -143,7 +144,7 @@ impl Remote {
     pub fn create_if_absent(&self, bytes: &[u8]) -> io::Result<bool> {
         as_io(match &self.0 {
             System::Hdfs(place) => place.put_new(bytes),
-            System::S3(object) => object.put_new(bytes),
+            System::Objects(object) => object.put_new(bytes),
         })
     }
 
@@ -160,7 +161,7 @@ impl Remote {
     pub fn remove_tree(&self) -> io::Result<()> {
         let removed = match &self.0 {
             System::Hdfs(place) if !place.is_root() => place.patiently(|| place.delete_tree()),
-            System::S3(folder) if !folder.is_root() => folder.delete_tree(),
+            System::Objects(folder) if !folder.is_root() => folder.delete_tree(),
             _ => return Err(io::Error::other("the root cannot be removed")),
         };
         as_io(removed.map(drop))
@@ -170,7 +171,7 @@ impl Remote {
     pub fn remove(&self) -> io::Result<()> {
         let removed = match &self.0 {
             System::Hdfs(place) => place.patiently(|| place.delete()),
-            System::S3(object) => object.delete(),
+            System::Objects(object) => object.delete(),
         };
         as_io(removed.map(drop))
     }

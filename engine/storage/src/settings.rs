@@ -6,7 +6,7 @@ use flott_schema::Result;
 use flott_schema::config::Configuration;
 use flott_schema::config::options::{HADOOP_CONF_DIR, KERBEROS_KEYTAB, KERBEROS_PRINCIPAL};
 
-use crate::s3;
+use crate::objects;
 
 /// Prefix of properties passed to Hadoop, as in Flink.
 const HADOOP: &str = "flink.hadoop.";
@@ -18,7 +18,7 @@ pub fn keys_of(configuration: &Configuration) -> Vec<(String, String)> {
 
 /// Whether the key is a storage setting.
 pub fn is_key(key: &str) -> bool {
-    s3::settings::is_key(key)
+    objects::settings::is_key(key)
         || key.starts_with(HADOOP)
         || is_folder(key)
         || [KERBEROS_KEYTAB.key(), KERBEROS_PRINCIPAL.key()].contains(&key)
@@ -31,7 +31,7 @@ pub fn is_folder(key: &str) -> bool {
 
 /// Updates this process's storage settings; a storage system that `pairs` does not mention is unchanged.
 pub fn configure(pairs: &[(String, String)]) -> Result<()> {
-    s3::settings::configure(pairs)?;
+    objects::settings::configure(pairs)?;
     let folder = pairs.iter().find(|(key, _)| is_folder(key));
     let properties = pairs.iter().filter_map(|(key, value)| Some((key.strip_prefix(HADOOP)?, value)));
     let settings = hdfs::Settings {
@@ -47,5 +47,5 @@ pub fn configure(pairs: &[(String, String)]) -> Result<()> {
 
 /// Lays S3 settings over this process's for one bucket, such as those of a table catalog.
 pub fn configure_bucket(bucket: &str, pairs: &[(String, String)]) -> Result<()> {
-    s3::settings::configure_bucket(bucket, pairs)
+    objects::settings::configure_bucket(bucket, pairs)
 }

@@ -17,6 +17,7 @@ const SECRET_PARTS: &[&str] = &[
     "secret",
     "token",
     "fs.azure.account.key",
+    "fs.azure.sas",
     "apikey",
     "api-key",
     "access-key",

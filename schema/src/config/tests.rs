@@ -395,7 +395,8 @@ fn options_without_effect_say_what_acts_instead() {
 #[test]
 fn secrets_are_never_shown() {
     let text = "s3: {access-key: KEY1, secret-key: KEY2, endpoint: http://e}\nfs.azure.account.key.x.net: KEY3\n\
-                pipeline.global-job-parameters: 'user:u,db.password:KEY4'\nsecurity.ssl.rest.key-password: KEY5";
+                pipeline.global-job-parameters: 'user:u,db.password:KEY4'\nsecurity.ssl.rest.key-password: KEY5\n\
+                fs.azure.sas.c.x.net: KEY7\nfs.azure.account.oauth2.client.secret: KEY8";
     let config = Configuration::from_yaml(text, "f.yaml").expect("it is valid");
     let shown = format!("{config}{config:?}{:?}", config.iter().collect::<Vec<_>>());
     assert!(!shown.contains("KEY"), "{shown}");

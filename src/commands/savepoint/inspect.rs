@@ -33,7 +33,7 @@ pub struct Arguments {
     #[arg(long)]
     verify: bool,
 
-    /// Sets a configuration key, for access to S3
+    /// Sets a configuration key, for access to an object store
     #[arg(short = 'D', value_name = "KEY=VALUE")]
     properties: Vec<String>,
 

@@ -162,7 +162,7 @@ fn a_catalog_that_cannot_work_is_refused_with_the_remedy() {
             "'uri' of its REST service",
         ),
         ("'catalog-type' = 'hadoop'", "'warehouse' is missing"),
-        ("'catalog-type' = 'hadoop', 'warehouse' = 'gs://a/b'", "scheme 'gs' is not built in"),
+        ("'catalog-type' = 'hadoop', 'warehouse' = 'oss://a/b'", "scheme 'oss' is not built in"),
         ("'catalog-type' = 'rest', 'url' = 'x'", "did you mean 'uri'?"),
         ("'uri' = 'http://127.0.0.1:1'", "'catalog-type' is 'hive' by default"),
     ] {

@@ -12,6 +12,7 @@ use object_store::ObjectStore;
 use tokio::runtime::{Builder, Handle};
 
 use super::failure::{failed, is_unanswered};
+use super::root::{Provider, Root};
 use super::settings::{self, Settings};
 use crate::patience::{PATIENCE, PAUSE_MAX};
 
@@ -24,6 +25,7 @@ const GRACE: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) store: Arc<dyn ObjectStore>,
+    provider: Provider,
     /// How long it waits for a store that is away; zero if it gives up after a few retries.
     patience: Duration,
     /// Shared by the bucket's clients.
@@ -38,11 +40,16 @@ struct Clients {
 }
 
 /// The client for a bucket under the current settings. It is patient only if the bucket has answered before.
-pub(super) fn client(bucket: &str, is_patient: bool) -> Result<Client> {
-    static CLIENTS: Mutex<BTreeMap<String, Clients>> = Mutex::new(BTreeMap::new());
+pub(super) fn client(bucket: &Root, is_patient: bool) -> Result<Client> {
+    static CLIENTS: Mutex<BTreeMap<Root, Clients>> = Mutex::new(BTreeMap::new());
     let settings = settings::of_bucket(bucket);
     let new = |patience, has_answered| -> Result<Client> {
-        Ok(Client { store: settings.client(bucket, patience)?, patience, has_answered })
+        Ok(Client {
+            store: settings.client(bucket, patience)?,
+            provider: bucket.provider(),
+            patience,
+            has_answered,
+        })
     };
     let mut all = CLIENTS.lock().unwrap_or_else(PoisonError::into_inner);
     let clients = match all.remove(bucket).filter(|clients| clients.settings == settings) {
@@ -51,7 +58,7 @@ pub(super) fn client(bucket: &str, is_patient: bool) -> Result<Client> {
             Clients { settings: settings.clone(), quick: new(Duration::ZERO, Arc::default())?, patient: None }
         }
     };
-    let Clients { quick, patient, .. } = all.entry(bucket.to_owned()).or_insert(clients);
+    let Clients { quick, patient, .. } = all.entry(bucket.clone()).or_insert(clients);
     if !is_patient || !quick.has_answered.load(Ordering::Relaxed) {
         return Ok(quick.clone());
     }
@@ -68,12 +75,12 @@ fn runtime() -> Result<&'static Handle> {
         let runtime =
             Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
         let handle = runtime.handle().clone();
-        let thread = std::thread::Builder::new().name("flott-s3".into());
+        let thread = std::thread::Builder::new().name("flott-objects".into());
         let run = move || runtime.block_on(std::future::pending::<()>());
         thread.spawn(run).map(|_| handle).map_err(|error| error.to_string())
     });
     let unable = |error: &String| {
-        Error::new(ErrorKind::Resources, format!("the S3 client thread cannot be started: {error}"))
+        Error::new(ErrorKind::Resources, format!("the thread for object stores cannot be started: {error}"))
     };
     started.as_ref().map_err(unable)
 }
@@ -97,7 +104,7 @@ impl Client {
                 let _ = answer.send(result);
             }
         });
-        Ok(Answer { answered, deadline })
+        Ok(Answer { answered, deadline, provider: self.provider })
     }
 
     /// Runs an operation and waits for it.
@@ -127,13 +134,14 @@ impl Client {
 pub(super) struct Answer<T> {
     answered: Receiver<object_store::Result<T>>,
     deadline: Duration,
+    provider: Provider,
 }
 
 impl<T> Answer<T> {
     /// Waits for the result. Errors name `place`: `s3://bucket/key`.
     pub(super) fn wait(self, place: &str) -> Result<T> {
         match self.answered.recv_timeout(self.deadline + GRACE) {
-            Ok(result) => result.map_err(|error| failed(place, &error)),
+            Ok(result) => result.map_err(|error| failed(self.provider, place, &error)),
             Err(RecvTimeoutError::Disconnected | RecvTimeoutError::Timeout) => {
                 let late = format!("the store has not answered within {} s", self.deadline.as_secs());
                 let late = std::io::Error::new(std::io::ErrorKind::TimedOut, late);

@@ -1,8 +1,8 @@
-//! Directories in S3 and S3-compatible stores.
+//! Directories in object stores: S3 and its likes, Google Cloud Storage, and Azure Blob Storage.
 //!
 //! * [`Bucket`]: object operations (put, get, list, delete); [`settings`]: Flink's keys and environment
 //!   variables
-//! * internal: `client` has the shared runtime and per-bucket clients, `transfer` moves large objects in
+//! * internal: `root` names a bucket, `client` has the shared runtime and per-bucket clients, `transfer` moves large objects in
 //!   parts, `failure` explains errors
 //!
 //! The server makes object writes atomic, including multipart uploads. Payloads are signed in transit, and
@@ -15,10 +15,12 @@
 mod bucket;
 mod client;
 mod failure;
+mod root;
 pub(crate) mod settings;
 mod transfer;
 
 pub(crate) use bucket::Bucket;
+pub(crate) use root::Provider;
 
 #[cfg(test)]
 mod tests;

@@ -5,9 +5,9 @@ mod server;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::Bucket;
 use super::bucket::DELETED_AT_ONCE;
 use super::settings::configure_for_tests;
+use super::{Bucket, Provider};
 use server::{Fault, Server};
 
 /// Serialises the tests: S3 settings are process-wide.
@@ -23,7 +23,7 @@ fn start() -> (Server, MutexGuard<'static, ()>) {
 }
 
 fn bucket(path: &str) -> Bucket {
-    Bucket::parse(&format!("bucket/{path}")).unwrap()
+    Bucket::parse(Provider::S3, &format!("bucket/{path}")).unwrap()
 }
 
 fn count(server: &Server, text: &str) -> usize {

@@ -1,15 +1,12 @@
 //! S3 access settings: Flink's keys, falling back to the `AWS_*` environment variables.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use flott_schema::nearest::nearest;
 use flott_schema::{Error, Result};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
 
-use crate::patience::PAUSE_MAX;
+use super::{Environment, Timeouts};
 
 /// Key prefixes in order of precedence; Flink passes all of them to its file systems.
 const PREFIXES: [&str; 4] = ["s3.", "s3a.", "s3p.", "fs.s3a."];
@@ -24,11 +21,6 @@ const ENDPOINT_REGION: &str = "endpoint.region";
 const PATH_STYLE: &str = "path.style.access";
 const NAMES: [&str; 7] =
     [ACCESS_KEY, SECRET_KEY, SESSION_TOKEN, ENDPOINT, REGION, ENDPOINT_REGION, PATH_STYLE];
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRIES_MAX: usize = 8;
-/// More than fit in the patience.
-const PATIENT_RETRIES_MAX: usize = 10_000;
 
 /// Environment settings that supply credentials or select their provider.
 const WHO_ASKS: [AmazonS3ConfigKey; 13] = [
@@ -50,98 +42,20 @@ const WHO_ASKS: [AmazonS3ConfigKey; 13] = [
 /// Endpoint variables in order of precedence, as in Amazon's own clients.
 const ENDPOINT_VARIABLES: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
 
-/// How long requests may take.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Timeouts {
-    /// Timeout for a request and its response; parts are small enough for slow links.
-    request: Duration,
-    /// Retry window. Longer than `request`, so that a hung request is retried too.
-    retry: Duration,
-}
-
-impl Default for Timeouts {
-    fn default() -> Self {
-        Timeouts { request: Duration::from_secs(60), retry: Duration::from_secs(90) }
-    }
-}
-
-impl Timeouts {
-    /// A few retries, or as many as fit in `patience`.
-    fn retries(self, patience: Duration) -> RetryConfig {
-        if patience.is_zero() {
-            return RetryConfig {
-                max_retries: RETRIES_MAX,
-                retry_timeout: self.retry,
-                ..RetryConfig::default()
-            };
-        }
-        let backoff = BackoffConfig { max_backoff: PAUSE_MAX, ..BackoffConfig::default() };
-        RetryConfig { max_retries: PATIENT_RETRIES_MAX, retry_timeout: patience, backoff }
-    }
-}
-
-/// The process-wide settings, shared by all buckets as in Flink.
-static SETTINGS: Mutex<Option<Settings>> = Mutex::new(None);
-
-/// What single buckets have instead.
-static OF_BUCKETS: Mutex<BTreeMap<String, Settings>> = Mutex::new(BTreeMap::new());
-
 /// S3 access settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Settings {
+pub(super) struct Settings {
     values: BTreeMap<&'static str, String>,
-    timeouts: Timeouts,
 }
 
 /// Whether the key is an S3 setting.
-pub(crate) fn is_key(key: &str) -> bool {
+pub(super) fn is_key(key: &str) -> bool {
     PREFIXES.iter().any(|prefix| key.starts_with(prefix))
-}
-
-/// Replaces this process's S3 settings, unless `pairs` has none.
-pub(crate) fn configure(pairs: &[(String, String)]) -> Result<()> {
-    let settings = Settings::of(pairs)?;
-    if !settings.values.is_empty() {
-        *lock() = Some(settings);
-    }
-    Ok(())
-}
-
-/// Like `configure`, for tests: divides the timeouts by `hurry`.
-#[cfg(test)]
-pub(super) fn configure_for_tests(pairs: &[(&str, &str)], hurry: u32) {
-    let pairs: Vec<_> = pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-    let Timeouts { request, retry } = Timeouts::default();
-    let timeouts = Timeouts { request: request / hurry, retry: retry / hurry };
-    *lock() = Some(Settings { timeouts, ..Settings::of(&pairs).unwrap() });
-}
-
-/// Replaces the settings of one bucket, unless `pairs` has none.
-pub(crate) fn configure_bucket(bucket: &str, pairs: &[(String, String)]) -> Result<()> {
-    let settings = Settings::of(pairs)?;
-    if !settings.values.is_empty() {
-        OF_BUCKETS.lock().unwrap_or_else(PoisonError::into_inner).insert(bucket.into(), settings);
-    }
-    Ok(())
-}
-
-/// The settings of this process for a bucket.
-pub(super) fn of_bucket(bucket: &str) -> Settings {
-    let settings = lock().clone().unwrap_or_default();
-    match OF_BUCKETS.lock().unwrap_or_else(PoisonError::into_inner).get(bucket) {
-        Some(own) => settings.with(own),
-        None => settings,
-    }
-}
-
-fn lock() -> MutexGuard<'static, Option<Settings>> {
-    // The value is replaced as a whole, so poisoning is harmless.
-    SETTINGS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Settings {
     /// Parses and validates the settings. Ignores unsupported Flink keys with a warning.
-    fn of(pairs: &[(String, String)]) -> Result<Self> {
+    pub(super) fn of(pairs: &[(String, String)]) -> Result<Self> {
         let mut values = BTreeMap::new();
         for prefix in PREFIXES {
             for (key, value) in pairs {
@@ -156,7 +70,7 @@ impl Settings {
                 }
             }
         }
-        let settings = Settings { values, timeouts: Timeouts::default() };
+        let settings = Settings { values };
         settings.path_style()?;
         if settings.get(ACCESS_KEY).is_some() != settings.get(SECRET_KEY).is_some() {
             let wrong = "only one of s3.access-key and s3.secret-key is set; set both or neither";
@@ -168,7 +82,12 @@ impl Settings {
         Ok(settings)
     }
 
-    fn with(mut self, own: &Settings) -> Self {
+    pub(super) fn is_empty(&self) -> bool {
+        self.values.is_empty()
+    }
+
+    /// Lays a bucket's own settings over these.
+    pub(super) fn with(mut self, own: &Settings) -> Self {
         // A session token belongs to its keys.
         if own.get(ACCESS_KEY).is_some() {
             self.values.remove(SESSION_TOKEN);
@@ -209,33 +128,17 @@ impl Settings {
         })
     }
 
-    /// A client of the bucket.
-    pub(super) fn client(&self, bucket: &str, patience: Duration) -> Result<Arc<dyn ObjectStore>> {
-        // Non-UTF-8 variables are irrelevant to S3.
-        let texts = std::env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        let built =
-            self.builder(bucket, &texts.collect())?.with_retry(self.timeouts.retries(patience)).build();
-        let wrong = |error| Error::configuration(format!("bucket s3://{bucket} cannot be reached: {error}"));
-        Ok(Arc::new(built.map_err(wrong)?))
-    }
-
     /// The configuration overrides the environment. Credentials never mix the two: a session token from the
     /// environment belongs to the environment's keys.
-    fn builder(&self, bucket: &str, environment: &BTreeMap<String, String>) -> Result<AmazonS3Builder> {
+    pub(super) fn builder(
+        &self,
+        bucket: &str,
+        environment: &Environment,
+        timeouts: Timeouts,
+    ) -> Result<AmazonS3Builder> {
         let keys = self.get(ACCESS_KEY).zip(self.get(SECRET_KEY));
         let mut builder = of_environment(environment, keys.is_none()).with_bucket_name(bucket);
-        let mut options = ClientOptions::new()
-            .with_timeout(self.timeouts.request)
-            .with_connect_timeout(CONNECT_TIMEOUT)
-            .with_http1_only();
-        for key in
-            [ClientConfigKey::ProxyUrl, ClientConfigKey::ProxyCaCertificate, ClientConfigKey::ProxyExcludes]
-        {
-            if let Some(value) = builder.get_config_value(&AmazonS3ConfigKey::Client(key)) {
-                options = options.with_config(key, value);
-            }
-        }
+        let mut options = timeouts.options(environment, "AWS_");
         let named = ENDPOINT_VARIABLES.iter().filter_map(|name| environment.get(*name));
         let of_environment = named.map(String::as_str).find(|endpoint| !endpoint.is_empty());
         match self.get(ENDPOINT).or(of_environment) {
@@ -265,7 +168,7 @@ impl Settings {
 
 /// Applies the `AWS_*` store settings (region, encryption, requester pays, checksums) except the endpoint,
 /// and optionally the credentials.
-fn of_environment(environment: &BTreeMap<String, String>, with_keys: bool) -> AmazonS3Builder {
+fn of_environment(environment: &Environment, with_keys: bool) -> AmazonS3Builder {
     let mut builder = AmazonS3Builder::new();
     // An empty variable counts as unset, as in Amazon's own clients.
     let is_set = |(name, value): &(&String, &String)| name.starts_with("AWS_") && !value.is_empty();
@@ -354,7 +257,8 @@ mod tests {
         ];
         let environment = environment.map(|(name, value)| (name.to_string(), value.to_string())).into();
         let said = |pairs: &[(&str, &str)], name: &str| {
-            let builder = settings(pairs).unwrap().builder("bucket", &environment).unwrap();
+            let builder =
+                settings(pairs).unwrap().builder("bucket", &environment, Timeouts::default()).unwrap();
             let said = builder.get_config_value(&name.parse().unwrap()).unwrap_or_default();
             builder.build().unwrap();
             said

@@ -1,4 +1,4 @@
-//! S3 error messages, with location and advice.
+//! Error messages of object stores, with location and advice.
 
 use std::io;
 
@@ -6,25 +6,36 @@ use flott_schema::{Error, ErrorCode};
 use object_store::Error as Cause;
 use object_store::client::{HttpError, HttpErrorKind};
 
+use super::root::Provider;
+
+/// Where a client without credentials asks for those of its machine.
+const METADATA_HOSTS: [&str; 2] = ["//169.254.169.254/", "//metadata.google.internal/"];
+
 /// The error of an operation at `place` (`s3://bucket/key`).
-pub(super) fn failed(place: &str, cause: &Cause) -> Error {
+pub(super) fn failed(provider: Provider, place: &str, cause: &Cause) -> Error {
     let reason = reason_of(cause);
+    let missing = |reason: String| Error::io(place, io::Error::new(io::ErrorKind::NotFound, reason));
     match cause {
+        _ if lacks_credentials(cause) => Error::configuration(format!(
+            "{place}: no credentials are set, and this machine's cloud gives none ({reason}); check {}",
+            credentials_of(provider)
+        )),
+        // Only some requests report these as `NotFound`.
+        _ if reason.starts_with("NoSuchBucket") => missing("there is no such bucket".into()),
+        _ if reason.starts_with("ContainerNotFound") => missing("there is no such container".into()),
         Cause::NotFound { .. } => {
-            let reason = if reason.contains("NoSuchBucket") {
-                "there is no such bucket".to_string()
-            } else if reason.contains("NoSuchUpload") {
+            let reason = if reason.contains("NoSuchUpload") {
                 format!(
                     "the upload is gone before it was complete ({reason}); a rule of the bucket may end uploads too early"
                 )
             } else {
                 "there is no such object".to_string()
             };
-            Error::io(place, io::Error::new(io::ErrorKind::NotFound, reason))
+            missing(reason)
         }
         _ if is_denied(cause, &reason) => Error::configuration(format!(
-            "{place}: access is denied ({reason}); check s3.access-key and s3.secret-key, or the AWS_* variables where these are \
-             not set, and the account's permissions"
+            "{place}: access is denied ({reason}); check {}, and the account's permissions",
+            credentials_of(provider)
         )),
         _ if is_outage(cause) => {
             Error::io(place, io::Error::other(reason)).with_code(ErrorCode::StorageUnavailable)
@@ -37,10 +48,30 @@ pub(super) fn failed(place: &str, cause: &Cause) -> Error {
     }
 }
 
+fn credentials_of(provider: Provider) -> &'static str {
+    match provider {
+        Provider::S3 => "s3.access-key and s3.secret-key, or the AWS_* variables where these are not set",
+        Provider::Google => {
+            "gs.auth.service.account.json.keyfile, or GOOGLE_APPLICATION_CREDENTIALS where that is not set"
+        }
+        Provider::Azure => {
+            "fs.azure.account.key.ACCOUNT.blob.core.windows.net and the other fs.azure keys, or the AZURE_* variables \
+             where these are not set"
+        }
+    }
+}
+
+/// Outside a cloud this looks like an outage, but is a missing setting.
+fn lacks_credentials(cause: &Cause) -> bool {
+    let text = cause.to_string();
+    METADATA_HOSTS.iter().any(|host| text.contains(host)) && !matches!(status_of(cause), Some(429 | 500..))
+}
+
 /// Whether the credentials are unknown or unauthorised. For some requests, only the response text shows this.
 fn is_denied(cause: &Cause, reason: &str) -> bool {
-    let codes = ["SignatureDoesNotMatch", "AccessDenied", "InvalidAccessKeyId"];
+    let codes = ["SignatureDoesNotMatch", "AccessDenied", "InvalidAccessKeyId", "InvalidAuthenticationInfo"];
     matches!(cause, Cause::PermissionDenied { .. } | Cause::Unauthenticated { .. })
+        || matches!(status_of(cause), Some(401 | 403))
         || codes.iter().any(|code| reason.contains(code))
 }
 
@@ -52,7 +83,8 @@ fn reason_of(cause: &Cause) -> String {
         rest.split_once(&format!("</{tag}>")).map(|(text, _)| text.trim().to_string())
     };
     match (between("Code"), between("Message")) {
-        (Some(code), Some(message)) => format!("{code}: {message}"),
+        // Azure adds lines with the request's id and time.
+        (Some(code), Some(message)) => format!("{code}: {}", message.lines().next().unwrap_or_default()),
         (Some(code), None) => code,
         _ => {
             let mut text = whole;
@@ -109,7 +141,8 @@ mod tests {
 
     #[test]
     fn only_what_passes_is_an_outage() {
-        let code = |source| failed("s3://bucket/a", &Cause::Generic { store: "S3", source }).code();
+        let code =
+            |source| failed(Provider::S3, "s3://bucket/a", &Cause::Generic { store: "S3", source }).code();
         let broken = |kind, text: &str| code(HttpError::new(kind, io::Error::other(text)).into());
         let status = |status| code(format!("Server returned non-2xx status code: {status} X: ").into());
         for outage in [
@@ -124,6 +157,8 @@ mod tests {
         }
         let untrusted = broken(HttpErrorKind::Connect, "invalid peer certificate: UnknownIssuer");
         assert_eq!([untrusted, status(400), status(501)], [ErrorCode::Io; 3]);
+        let no_role = broken(HttpErrorKind::Timeout, "PUT http://169.254.169.254/latest/api/token");
+        assert_eq!([no_role, status(403)], [ErrorCode::Configuration; 2]);
     }
 
     #[test]
@@ -131,13 +166,13 @@ mod tests {
         let answer =
             "403 Forbidden: <Error><Code>SignatureDoesNotMatch</Code><Message>wrong</Message></Error>";
         let denied = Cause::PermissionDenied { path: "a".into(), source: answer.into() };
-        let text = failed("s3://bucket/a", &denied).to_string();
+        let text = failed(Provider::S3, "s3://bucket/a", &denied).to_string();
         assert!(text.contains("s3://bucket/a: access is denied (SignatureDoesNotMatch: wrong)"), "{text}");
         let gone = Cause::NotFound { path: "a".into(), source: "404: <Code>NoSuchBucket</Code>".into() };
-        let text = failed("s3://bucket/a", &gone).to_string();
+        let text = failed(Provider::S3, "s3://bucket/a", &gone).to_string();
         assert!(text.contains("s3://bucket/a: there is no such bucket"), "{text}");
         let other = Cause::Generic { store: "S3", source: io::Error::other("no route").into() };
-        let text = failed("s3://bucket/a", &other).to_string();
+        let text = failed(Provider::S3, "s3://bucket/a", &other).to_string();
         assert!(text.contains("no route"), "{text}");
     }
 }

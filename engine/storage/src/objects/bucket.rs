@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::path::Path as LocalPath;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use flott_schema::{Error, Result};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -13,6 +13,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutPayload}
 
 use super::client::{Client, client};
 use super::failure::{is_outage, is_unanswered};
+use super::root::{Provider, Root};
 use super::transfer::{self, PutError};
 use crate::entry::Entry;
 use crate::remote::Status;
@@ -21,10 +22,13 @@ use crate::sum::Sum;
 /// Objects listed and deleted in one go.
 pub(super) const DELETED_AT_ONCE: usize = 2_000;
 
+/// Between looks at a copy that is not complete yet.
+const COPY_PAUSE: Duration = Duration::from_millis(500);
+
 /// A directory in a bucket: a key prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bucket {
-    bucket: String,
+    root: Root,
     /// Without a slash at either end; empty: the whole bucket.
     key: String,
     /// Whether calls wait out an outage.
@@ -32,14 +36,10 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    /// Parses the part of a URI after `s3://`. The error says what is wrong.
-    pub(crate) fn parse(rest: &str) -> std::result::Result<Self, String> {
-        let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
-        let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || b"-._".contains(&letter);
-        if !(3..=63).contains(&bucket.len()) || !bucket.bytes().all(is_letter) {
-            return Err(format!("'{bucket}' is not a valid bucket name; write s3://BUCKET/PATH"));
-        }
-        let root = Bucket { bucket: bucket.to_string(), key: String::new(), is_patient: false };
+    /// Parses the part of a URI after `://`. The error says what is wrong.
+    pub(crate) fn parse(provider: Provider, rest: &str) -> std::result::Result<Self, String> {
+        let (authority, key) = rest.split_once('/').unwrap_or((rest, ""));
+        let root = Bucket { root: Root::parse(provider, authority)?, key: String::new(), is_patient: false };
         root.folder(key).ok_or_else(|| "its path leads out of the bucket".to_string())
     }
 
@@ -64,7 +64,7 @@ impl Bucket {
     /// The canonical URI.
     pub(crate) fn uri(&self) -> String {
         let slash = if self.key.is_empty() { "" } else { "/" };
-        format!("s3://{}{slash}{}", self.bucket, self.key)
+        format!("{}{slash}{}", self.root, self.key)
     }
 
     /// Whether this is the bucket root.
@@ -72,12 +72,16 @@ impl Bucket {
         self.key.is_empty()
     }
 
+    fn is_azure(&self) -> bool {
+        self.root.provider() == Provider::Azure
+    }
+
     /// The client and the object key.
     fn open(&self) -> Result<(Client, Path)> {
         let key = Path::parse(&self.key).map_err(|error| {
             Error::bad_input(format!("'{}' is not a valid object name: {error}", self.uri()))
         })?;
-        Ok((client(&self.bucket, self.is_patient)?, key))
+        Ok((client(&self.root, self.is_patient)?, key))
     }
 
     /// Writes this object.
@@ -106,7 +110,7 @@ impl Bucket {
     }
 
     pub(crate) fn is_beside(&self, other: &Bucket) -> bool {
-        self.bucket == other.bucket
+        self.root == other.root
     }
 
     /// Like `put`, from `length` bytes of a reader.
@@ -167,6 +171,9 @@ impl Bucket {
         let folders = folders.map(|path| (name(path), Status::FOLDER));
         // Skip the directory marker, an empty object that other programs create under the directory's name.
         let files = listed.objects.iter().filter(|one| one.location != folder);
+        // Hadoop's driver for `wasb` marks a directory with an empty object of exactly its name.
+        let marked: BTreeSet<&Path> = listed.common_prefixes.iter().filter(|_| self.is_azure()).collect();
+        let files = files.filter(|one| one.size > 0 || !marked.contains(&one.location));
         Ok(folders.chain(files.map(|one| (name(&one.location), status_of(one)))).collect())
     }
 
@@ -175,11 +182,16 @@ impl Bucket {
         if self.is_root() {
             return Ok(Status::FOLDER);
         }
-        let (client, key) = self.open()?;
+        let ((client, key), is_azure) = (self.open()?, self.is_azure());
         client.run(&self.uri(), |client| async move {
             match client.store.head(&key).await {
                 Err(missing @ object_store::Error::NotFound { .. }) => {
                     client.store.list(Some(&key)).try_next().await?.map(|_| Status::FOLDER).ok_or(missing)
+                }
+                // It may be the marker of a directory.
+                Ok(object) if is_azure && object.size == 0 => {
+                    let inside = client.store.list(Some(&key)).try_next().await?;
+                    Ok(inside.map_or_else(|| status_of(&object), |_| Status::FOLDER))
                 }
                 found => found.map(|object| status_of(&object)),
             }
@@ -189,7 +201,18 @@ impl Bucket {
     /// Copies the object within its bucket, on the server.
     pub(crate) fn copy_to(&self, target: &Bucket) -> Result<()> {
         let ((client, from), (_, to)) = (self.open()?, target.open()?);
-        client.run(&self.uri(), |client| async move { client.store.copy(&from, &to).await })
+        let is_azure = self.is_azure();
+        client.run(&self.uri(), |client| async move {
+            client.store.copy(&from, &to).await?;
+            if is_azure {
+                // Azure may go on copying after its response. Until it is done, the copy is empty and needs its source.
+                let size = client.store.head(&from).await?.size;
+                while client.store.head(&to).await?.size != size {
+                    tokio::time::sleep(COPY_PAUSE).await;
+                }
+            }
+            Ok(())
+        })
     }
 
     /// Whether the object exists.
@@ -236,7 +259,10 @@ impl Bucket {
         let deleted = deleted.map_err(all)?;
         let Some(error) = deleted.failed else { return Ok(()) };
         let left = names.iter().zip(&keys).filter(|(_, key)| !deleted.gone.contains(*key));
-        Err((left.map(|(name, _)| *name).collect(), super::failure::failed(&self.uri(), &error)))
+        Err((
+            left.map(|(name, _)| *name).collect(),
+            super::failure::failed(self.root.provider(), &self.uri(), &error),
+        ))
     }
 
     /// Deletes all objects in the directory; returns whether there were any.
@@ -330,17 +356,17 @@ mod tests {
 
     #[test]
     fn a_folder_of_a_bucket_has_one_name() {
-        let uri = |rest: &str| Bucket::parse(rest).map(|bucket| bucket.uri());
+        let uri = |rest: &str| Bucket::parse(Provider::S3, rest).map(|bucket| bucket.uri());
         for rest in ["bucket/a/b", "bucket//a/b/", "bucket/./a/c/../b"] {
             assert_eq!(uri(rest).unwrap(), "s3://bucket/a/b", "{rest}");
         }
         assert_eq!(uri("bucket").unwrap(), "s3://bucket");
-        assert!(Bucket::parse("bucket/").unwrap().is_root());
+        assert!(Bucket::parse(Provider::S3, "bucket/").unwrap().is_root());
         assert!(uri("bucket/../other").unwrap_err().contains("out of the bucket"));
         for rest in ["", "/a", "b/a", "name of it/a", "host:80/a"] {
             assert!(uri(rest).unwrap_err().contains("not a valid bucket name"), "{rest}");
         }
-        let chk = Bucket::parse("bucket/job/chk-1").unwrap();
+        let chk = Bucket::parse(Provider::S3, "bucket/job/chk-1").unwrap();
         assert_eq!(chk.folder("../shared/x").unwrap().uri(), "s3://bucket/job/shared/x");
     }
 }

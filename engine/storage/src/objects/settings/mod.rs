@@ -1,0 +1,203 @@
+//! This process's access to object stores: Flink's keys, falling back to each provider's environment variables.
+//!
+//! `s3`, `google` and `azure` each parse one provider's keys, and prepare its client. Credentials come either from
+//! the keys or from the environment, never from both.
+
+mod azure;
+mod google;
+mod s3;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use flott_schema::{Error, Result};
+use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
+
+use super::root::Root;
+use crate::patience::PAUSE_MAX;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRIES_MAX: usize = 8;
+/// More than fit in the patience.
+const PATIENT_RETRIES_MAX: usize = 10_000;
+
+/// The variables of a process, by name.
+type Environment = BTreeMap<String, String>;
+
+/// How long requests may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Timeouts {
+    /// Timeout for a request and its response; parts are small enough for slow links.
+    request: Duration,
+    /// Retry window. Longer than `request`, so that a hung request is retried too.
+    retry: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        Timeouts { request: Duration::from_secs(60), retry: Duration::from_secs(90) }
+    }
+}
+
+impl Timeouts {
+    /// A few retries, or as many as fit in `patience`.
+    fn retries(self, patience: Duration) -> RetryConfig {
+        if patience.is_zero() {
+            return RetryConfig {
+                max_retries: RETRIES_MAX,
+                retry_timeout: self.retry,
+                ..RetryConfig::default()
+            };
+        }
+        let backoff = BackoffConfig { max_backoff: PAUSE_MAX, ..BackoffConfig::default() };
+        RetryConfig { max_retries: PATIENT_RETRIES_MAX, retry_timeout: patience, backoff }
+    }
+
+    /// The options for connections, with the proxy of variables such as `AWS_PROXY_URL`.
+    fn options(self, environment: &Environment, prefix: &str) -> ClientOptions {
+        let mut options = ClientOptions::new()
+            .with_timeout(self.request)
+            .with_connect_timeout(CONNECT_TIMEOUT)
+            .with_http1_only();
+        for key in
+            [ClientConfigKey::ProxyUrl, ClientConfigKey::ProxyCaCertificate, ClientConfigKey::ProxyExcludes]
+        {
+            if let Some(value) = environment.get(&format!("{prefix}{}", key.as_ref().to_ascii_uppercase())) {
+                options = options.with_config(key, value);
+            }
+        }
+        options
+    }
+}
+
+/// The settings of all providers.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Settings {
+    s3: s3::Settings,
+    google: google::Settings,
+    azure: azure::Settings,
+    timeouts: Timeouts,
+}
+
+#[derive(Default)]
+struct Process {
+    /// Shared by all buckets, as in Flink.
+    settings: Settings,
+    /// What single S3 buckets have instead.
+    of_buckets: BTreeMap<String, s3::Settings>,
+}
+
+fn lock() -> MutexGuard<'static, Process> {
+    static PROCESS: LazyLock<Mutex<Process>> = LazyLock::new(Mutex::default);
+    // Values are replaced as a whole, so poisoning is harmless.
+    PROCESS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Whether the key is a setting of an object store.
+pub(crate) fn is_key(key: &str) -> bool {
+    s3::is_key(key) || google::is_key(key) || azure::is_key(key)
+}
+
+/// Replaces this process's settings for each provider that `pairs` mentions.
+pub(crate) fn configure(pairs: &[(String, String)]) -> Result<()> {
+    let (s3, google, azure) =
+        (s3::Settings::of(pairs)?, google::Settings::of(pairs)?, azure::Settings::of(pairs)?);
+    let settings = &mut lock().settings;
+    if !s3.is_empty() {
+        settings.s3 = s3;
+    }
+    if google != google::Settings::default() {
+        settings.google = google;
+    }
+    if azure != azure::Settings::default() {
+        settings.azure = azure;
+    }
+    Ok(())
+}
+
+/// Like `configure`, for tests: divides the timeouts by `hurry`.
+#[cfg(test)]
+pub(super) fn configure_for_tests(keys: &[(&str, &str)], hurry: u32) {
+    configure(&owned(keys)).unwrap();
+    let Timeouts { request, retry } = Timeouts::default();
+    lock().settings.timeouts = Timeouts { request: request / hurry, retry: retry / hurry };
+}
+
+#[cfg(test)]
+fn owned(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
+    pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
+}
+
+/// Replaces the settings of one S3 bucket, unless `pairs` has none.
+pub(crate) fn configure_bucket(bucket: &str, pairs: &[(String, String)]) -> Result<()> {
+    let settings = s3::Settings::of(pairs)?;
+    if !settings.is_empty() {
+        lock().of_buckets.insert(bucket.into(), settings);
+    }
+    Ok(())
+}
+
+/// The settings of this process for a bucket. Those of other providers are left out, so that a change of them
+/// keeps the bucket's clients.
+pub(super) fn of_bucket(bucket: &Root) -> Settings {
+    let Process { settings, of_buckets } = &*lock();
+    let none = Settings { timeouts: settings.timeouts, ..Settings::default() };
+    match bucket {
+        Root::S3(name) => match of_buckets.get(name) {
+            Some(own) => Settings { s3: settings.s3.clone().with(own), ..none },
+            None => Settings { s3: settings.s3.clone(), ..none },
+        },
+        Root::Google(_) => Settings { google: settings.google.clone(), ..none },
+        Root::Azure(_) => Settings { azure: settings.azure.clone(), ..none },
+    }
+}
+
+impl Settings {
+    /// A client of the bucket, which waits for `patience` if the store is away. Sends no request.
+    pub(super) fn client(&self, bucket: &Root, patience: Duration) -> Result<Arc<dyn ObjectStore>> {
+        // Non-UTF-8 variables are irrelevant. An empty one counts as unset, as in the providers' own clients.
+        let texts = std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+        let environment = &texts.filter(|(_, value)| !value.is_empty()).collect();
+        let (timeouts, retries) = (self.timeouts, self.timeouts.retries(patience));
+        let built = match bucket {
+            Root::S3(name) => {
+                self.s3.builder(name, environment, timeouts)?.with_retry(retries).build().map(shared)
+            }
+            Root::Google(name) => {
+                self.google.builder(name, environment, timeouts)?.with_retry(retries).build().map(shared)
+            }
+            Root::Azure(container) => {
+                self.azure.builder(container, environment, timeouts)?.with_retry(retries).build().map(shared)
+            }
+        };
+        built.map_err(|error| {
+            Error::configuration(format!("{bucket} cannot be reached: {error}; check its keys and variables"))
+        })
+    }
+}
+
+fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
+    Arc::new(store)
+}
+
+/// Checks the address of a server, which may have a path. `key` is where it was set.
+fn endpoint_of(key: &str, text: &str) -> Result<String> {
+    let url = text.trim_end_matches('/');
+    let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://")).unwrap_or_default();
+    let is_plain = rest.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._:[]/".contains(letter));
+    let host = rest.split('/').next().unwrap_or_default();
+    let port = host.rsplit(']').next().and_then(|end| end.split_once(':')).map(|(_, port)| port);
+    match is_plain
+        && !host.is_empty()
+        && !host.starts_with(':')
+        && port.is_none_or(|port| port.parse::<u16>().is_ok())
+    {
+        true => Ok(url.into()),
+        // The value is not quoted, since it may end in a signature.
+        false => Err(Error::configuration(format!(
+            "{key} is not a server's address; write it as http://HOST:PORT or https://HOST"
+        ))),
+    }
+}
