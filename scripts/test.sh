@@ -97,7 +97,7 @@ has_python_checkers() {
 lint_python() {
   local checkers folder
   has_python_checkers || return 0
-  for folder in benches/availability benches/clients benches/databases benches/sql examples/apps/* scripts/lib/{clickhouse,release} sql/hosts/python/flott_host tests/api tests/runner; do
+  for folder in benches/availability benches/clients benches/databases benches/sql examples/apps/* scripts/lib/{clickhouse,gcs,release} sql/hosts/python/flott_host tests/api tests/runner; do
     compgen -G "$folder/*.py" >/dev/null || continue
     "$checkers/bin/ruff" check --quiet --isolated --no-cache --line-length 140 --target-version py310 --select E,F,W,I,B,UP \
       --config "src = ['$folder']" "$folder"
@@ -124,7 +124,7 @@ install_test_tools() {
 # Downloads wait for the network, so they run beside the build. A test that misses its server says why.
 fetch_servers() {
   local script
-  for script in kerberos kafka hadoop schema-registry flink-client flink-gateway-clients s3-server postgres mysql search clickhouse mongodb redis hbase hive iceberg; do
+  for script in kerberos kafka hadoop schema-registry flink-client flink-gateway-clients s3-server gcs azurite postgres mysql search clickhouse mongodb redis hbase hive iceberg; do
     "scripts/lib/$script.sh" fetch || true
   done
   MYSQL_SERVER=mariadb scripts/lib/mysql.sh fetch || true

@@ -1,13 +1,15 @@
-//! A cluster of real processes that stores snapshots on a real S3 server. If the server is unavailable, the
-//! test is skipped and prints why.
+//! A cluster of real processes that stores snapshots on a real S3 server, and on emulators of Google Cloud Storage
+//! and Azure. If a server is unavailable, its test is skipped and prints why.
 
 use std::path::Path;
 use std::process::Command;
 
+use flott_storage::Storage;
 use serde_json::Value;
 
 use crate::cluster_support::{Cluster, http_get, kill};
-use crate::process::{example_text, run};
+use crate::process::{example_text, flott, run};
+use crate::servers::clouds::{Emulator, azure, google};
 use crate::servers::s3::S3Server;
 
 /// Runs a command and parses its JSON output.
@@ -33,6 +35,19 @@ fn committed(folder: &Path) -> Vec<(u64, u64)> {
         }
     }
     pairs
+}
+
+/// Checks that the output of a second job goes on where that of the first ends.
+fn assert_exactly_once(first: &str, second: &str) {
+    let mut all = committed(Path::new(first));
+    all.extend(committed(Path::new(second)));
+    for digit in 0..10 {
+        let mut of_digit: Vec<(u64, u64)> = all.iter().filter(|(n, _)| n % 10 == digit).copied().collect();
+        of_digit.sort_unstable();
+        let expected = (0..of_digit.len() as u64).map(|at| (10 * at + digit, at + 1));
+        let wrong = of_digit.iter().copied().zip(expected).find(|(is, should)| is != should);
+        assert!(wrong.is_none() && of_digit.len() > 3, "lost, repeated or counted wrongly: {wrong:?}");
+    }
 }
 
 /// Counts the objects under a folder's key prefix.
@@ -106,15 +121,7 @@ fn a_job_survives_its_executor_and_goes_on_from_its_savepoint_with_all_snapshots
     let stopped = json(cluster.flott(&["stop", "--json", "-p", "s3://bucket/savepoints", &job]));
     assert_eq!(stopped["state"], "FINISHED", "{stopped}");
 
-    let mut all = committed(Path::new(&first));
-    all.extend(committed(Path::new(&second)));
-    for digit in 0..10 {
-        let mut of_digit: Vec<(u64, u64)> = all.iter().filter(|(n, _)| n % 10 == digit).copied().collect();
-        of_digit.sort_unstable();
-        let expected = (0..of_digit.len() as u64).map(|at| (10 * at + digit, at + 1));
-        let wrong = of_digit.iter().copied().zip(expected).find(|(is, should)| is != should);
-        assert!(wrong.is_none() && of_digit.len() > 3, "lost, repeated or counted wrongly: {wrong:?}");
-    }
+    assert_exactly_once(&first, &second);
 
     let name = kept.trim_start_matches("s3://bucket/");
     assert!(server.object(name).join("_metadata").exists());
@@ -124,7 +131,7 @@ fn a_job_survives_its_executor_and_goes_on_from_its_savepoint_with_all_snapshots
 
     // Inaccessible storage is rejected at submission.
     for (key, place) in
-        [("execution.checkpointing.dir", "abfs://host/a"), ("execution.checkpointing.dir", "gs://b/a")]
+        [("execution.checkpointing.dir", "viewfs://host/a"), ("execution.checkpointing.dir", "oss://b/a")]
     {
         let pair = format!("{key}={place}");
         let refused = run(&mut cluster.flott(&["run", "-d", "-D", &pair, &program, "counted", &first]));
@@ -134,4 +141,69 @@ fn a_job_survives_its_executor_and_goes_on_from_its_savepoint_with_all_snapshots
     let jobs = cluster.jobs().len();
     assert_eq!(jobs, 2, "nothing of them was submitted");
     cluster.stop();
+}
+
+/// Only the cluster has the keys.
+fn a_job_goes_on_from_its_savepoint(keys: &[&str], root: &str) {
+    let cluster = Cluster::prepare(1);
+    cluster.script("start-cluster.sh", keys).succeeded();
+    let folder = tempfile::tempdir().unwrap();
+    let [first, second] = ["first", "second"].map(|name| folder.path().join(name).display().to_string());
+    let program = example_text("test_job");
+    let place = format!("execution.checkpointing.dir={root}/checkpoints");
+    let savepoints = format!("{root}/savepoints");
+    let run_and_stop = |more: &[&str], output: &str| {
+        let flags = ["-D", "execution.checkpointing.interval=300 ms", "-D", place.as_str(), "-p", "1"];
+        let job = cluster.submit(&[&flags[..], more].concat(), &[program.as_str(), "counted", output]);
+        cluster.wait_for(&job, "RUNNING");
+        // A commit follows a completed checkpoint.
+        cluster.until("too little is committed", |_| committed(Path::new(output)).len() >= 20);
+        let stopped = json(cluster.flott(&["stop", "--json", "-p", &savepoints, &job]));
+        assert_eq!(stopped["state"], "FINISHED", "{stopped}");
+        stopped["savepoint"].as_str().unwrap().to_string()
+    };
+    let savepoint = run_and_stop(&[], &first);
+    assert!(savepoint.starts_with(&savepoints), "{savepoint}");
+    run_and_stop(&["-s", savepoint.as_str()], &second);
+    assert_exactly_once(&first, &second);
+    let checkpoints = Storage::open(&format!("{root}/checkpoints")).unwrap();
+    cluster.until("checkpoints are left", |_| checkpoints.list().unwrap().is_empty());
+    cluster.stop();
+}
+
+fn a_table_is_written_and_read(keys: &[&str], root: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let sql = |statements: &str| {
+        let table = format!(
+            "CREATE TABLE orders (amount INT, region STRING) PARTITIONED BY (region)
+             WITH ('connector' = 'filesystem', 'path' = '{root}/orders', 'format' = 'parquet');"
+        );
+        std::fs::write(folder.path().join("job.sql"), format!("{table}\n{statements}")).unwrap();
+        run(flott(&["sql", "-f", "job.sql"]).current_dir(folder.path()).args(keys)).succeeded()
+    };
+    sql("INSERT INTO orders VALUES (1, 'north'), (2, 'south'), (3, 'south');");
+    let printed = sql("CREATE TABLE shown (amount INT, region STRING) WITH ('connector' = 'print');
+        INSERT INTO shown SELECT amount, region FROM orders;");
+    let mut rows: Vec<&str> = printed.lines().filter_map(|line| Some(line.split_once("+I")?.1)).collect();
+    rows.sort_unstable();
+    assert_eq!(rows, ["[1, north]", "[2, south]", "[3, south]"], "{printed}");
+}
+
+fn holds_snapshots_and_tables(server: &Emulator) {
+    let (flags, root) = (server.flags(), server.folder());
+    let keys: Vec<&str> = flags.iter().map(String::as_str).collect();
+    a_job_goes_on_from_its_savepoint(&keys, &root);
+    a_table_is_written_and_read(&keys, &root);
+}
+
+#[test]
+fn in_google_cloud_storage() {
+    let Some(server) = google() else { return };
+    holds_snapshots_and_tables(server);
+}
+
+#[test]
+fn in_azure() {
+    let Some(server) = azure() else { return };
+    holds_snapshots_and_tables(server);
 }

@@ -11,6 +11,7 @@ SERVERS = {
     "registry": r"registry::|tables::(formats|kafka)::",
     "kafka": r"kafka::(?!faults|lost_markers)|availability::kafka_to_database::|released::.*kafka|sql_shell::.*kafka",
     "hadoop": r"yarn::|hdfs::|storage::hdfs::|remote_files::|databases::warehouse::",
+    "clouds": r"storage::clouds::|object_store::in_",
     "hive": r"databases::(hive|iceberg_catalogs)::",
     "iceberg": r"databases::iceberg_tables::",
     "hbase": r"databases::hbase::",

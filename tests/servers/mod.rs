@@ -4,6 +4,7 @@
 
 pub mod certificates;
 pub mod clickhouse;
+pub mod clouds;
 pub mod database;
 pub mod hadoop;
 pub mod hbase;

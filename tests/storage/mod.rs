@@ -1,4 +1,5 @@
 //! Snapshot files in real remote stores.
 
+mod clouds;
 mod hdfs;
 mod s3;
