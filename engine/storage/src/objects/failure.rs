@@ -124,7 +124,7 @@ pub(super) fn is_unanswered(cause: &Cause) -> bool {
 /// How the connection failed, if it did.
 fn transport_of(cause: &Cause) -> Option<HttpErrorKind> {
     let first: &(dyn std::error::Error + 'static) = cause;
-    let mut chain = std::iter::successors(Some(first), |error| error.source());
+    let mut chain = std::iter::successors(Some(first), |&error| error.source());
     chain.find_map(|error| error.downcast_ref::<HttpError>()).map(HttpError::kind)
 }
 

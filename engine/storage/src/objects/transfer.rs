@@ -101,10 +101,13 @@ pub(super) fn put(
     let begun = client.run(place, |client| async move {
         let begun = Instant::now();
         loop {
-            match client.store.put_multipart(&at).await {
-                // At worst an upload without parts is left.
-                Err(error) if client.tries_again(begun, &error).await => {}
-                upload => return upload,
+            let error = match client.store.put_multipart(&at).await {
+                Ok(upload) => return Ok(upload),
+                Err(error) => error,
+            };
+            // At worst a repetition leaves an upload without parts.
+            if !client.tries_again(begun, &error).await {
+                return Err(error);
             }
         }
     });
