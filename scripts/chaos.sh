@@ -3,6 +3,8 @@
 # writes, rescales the job and takes savepoints in between; then checks that every record was counted and written exactly once. The last line
 # reads: faults=N expected=E missing=M duplicate=D
 #
+# With --s3 the same job keeps its checkpoints and savepoints on an S3 server (Go or pip).
+#
 # With --kafka the job runs topic to topic on three real brokers with replicated topics (Java 17 and Maven). One or two brokers at a time
 # are killed too, and connections are dropped and stalled; a read_committed consumer must see each record once.
 #
@@ -21,7 +23,7 @@
 #   --sql         stops and kills processes under a SQL job from Kafka to PostgreSQL
 #   --kill-leader-every SECONDSs [--minutes M]   for 5 minutes by default; adds restarts=R to the last line
 #
-# usage: scripts/chaos.sh [--kafka | --postgres | --mysql | --mariadb | --stores [NAME] | --group | --partitions | --sql]
+# usage: scripts/chaos.sh [--s3 | --kafka | --postgres | --mysql | --mariadb | --stores [NAME] | --group | --partitions | --sql]
 #                         [--faults N] [--seed S] [--workers W] [--rows R]
 #
 # default: 200 faults, with --kafka 300, with a database 100 and a million rows, with --stores 30; seed 1; 3 workers, with --stores 1
@@ -33,7 +35,7 @@ faults='' seed=1 workers='' rows=1000000 system='' store='' period=5 minutes=5
 while [ $# -gt 0 ]; do
   case "$1" in
     -h | --help) sed -n '2,/^# shellcheck/{/^# shellcheck/d;s/^# \{0,1\}//p}' "$0"; exit 0 ;;
-    --kafka | --postgres | --mysql | --mariadb | --group | --partitions | --sql) system=${1#--}; shift ;;
+    --s3 | --kafka | --postgres | --mysql | --mariadb | --group | --partitions | --sql) system=${1#--}; shift ;;
     --kill-leader-every)
       [[ "${2:-}" =~ ^([1-9][0-9]*)\ ?s?$ ]] || { echo "flott: $1 expects seconds, such as 5s" >&2; exit 2; }
       system=leader period=${BASH_REMATCH[1]}
@@ -56,7 +58,8 @@ done
 [ "${workers:=3}" -ge 1 ] || { echo "flott: --workers must be at least 1" >&2; exit 2; }
 
 case $system in
-  '') test=(chaos:: --skip databases::) faults=${faults:-200} ;;
+  '') test=(chaos::every_record_ --skip databases::) faults=${faults:-200} ;;
+  s3) test=(chaos::with_snapshots_in_a_bucket_) faults=${faults:-200} ;;
   kafka) test=(kafka::faults::) faults=${faults:-300} ;;
   group) test=(availability::faults::stopped_) faults=${faults:-200} ;;
   partitions) test=(availability::partitions::) faults=${faults:-200} ;;

@@ -1,6 +1,7 @@
 //! Exactly-once under faults. While a job runs, executors and workers are killed at random times, executors
 //! and the coordinator are killed at chosen checkpoint steps, some file writes fail, the job is rescaled, and
 //! savepoints are taken. At the end the visible files contain every expected line once.
+//! The snapshots are in a folder, or in a bucket.
 //!
 //! `FLOTT_CHAOS="FAULTS SEED WORKERS"` configures a longer run (`scripts/chaos.sh`).
 
@@ -11,26 +12,52 @@ use crate::chaos_support::runs::{Plan, Random, kill_at, kill_worker, restart_coo
 use crate::chaos_support::{finish, judge, submit, visible};
 use crate::cluster_support::{Cluster, kill};
 use crate::process::run;
+use crate::servers::s3::S3Server;
 
 /// Some fault points are rarely hit: shared checkpoint files are only deleted occasionally.
 const PASSAGE: Duration = Duration::from_secs(5);
 
+/// Only writes to a file system pass these points.
+const LOCAL_POINTS: &[&str] = &["storage.half", "storage.link", "storage.rename"];
+
 #[test]
 fn every_record_counts_once_whatever_is_killed() {
-    let plan = Plan::or("8 7 2");
+    survives(&Plan::or("8 7 2"), None);
+}
+
+#[test]
+fn with_snapshots_in_a_bucket_every_record_counts_once() {
+    let Some(server) = S3Server::start() else { return };
+    survives(&Plan::or("3 7 2"), Some(&server));
+}
+
+fn survives(plan: &Plan, bucket: Option<&S3Server>) {
     let mut random = Random(plan.seed);
     let faults = Faults::new();
     // Some checkpoint uploads fail throughout the run.
     let environment = faults.environment_with(plan.seed, "executor/storage.link=eio:0.01");
-    let cluster = Cluster::start_with(plan.workers as usize, environment);
-    let folder = tempfile::tempdir().unwrap();
-    let started = Instant::now();
-    let settings = [
+    let mut cluster = Cluster::prepare(plan.workers as usize).with_environment(environment);
+    let mut settings = vec![
         "execution.checkpointing.interval=300 ms",
         "execution.checkpointing.tolerable-failed-checkpoints=1000",
     ];
+    let mut points = POINTS.to_vec();
+    if let Some(server) = bucket {
+        for (key, value) in server.keys() {
+            cluster = cluster.with(&[format!("{key}={value}").as_str()]);
+        }
+        settings.push("execution.checkpointing.dir=s3://bucket/checkpoints");
+        settings.push("execution.checkpointing.savepoint-dir=s3://bucket/savepoints");
+        points.retain(|line| !LOCAL_POINTS.iter().any(|point| line.contains(*point)));
+    }
+    let cluster = cluster.started();
+    let folder = tempfile::tempdir().unwrap();
+    let started = Instant::now();
     let job = submit(&cluster, folder.path(), &settings);
     cluster.wait_for(&job, "RUNNING");
+    if let Some(server) = bucket {
+        cluster.until("no checkpoint is in the bucket", |_| server.object("checkpoints").exists());
+    }
     let mut parallelism = 2;
     let mut done = 0;
     while done < plan.faults {
@@ -63,7 +90,7 @@ fn every_record_counts_once_whatever_is_killed() {
                 "savepoint"
             }
             _ => {
-                let line = random.one_of(POINTS);
+                let line = random.one_of(&points);
                 match kill_at(&cluster, &faults, line, PASSAGE) {
                     true => line,
                     false => continue,

@@ -21,7 +21,7 @@ pub const LANES: u64 = 4;
 pub const KEYS: u64 = 64;
 const WINDOW: u64 = 1000;
 
-/// Submits the job with additional settings. Its files go under `folder`.
+/// Submits the job with further or other settings. Its files go under `folder`.
 pub fn submit(cluster: &Cluster, folder: &Path, settings: &[&str]) -> String {
     submit_with(cluster, folder, settings, &[])
 }
