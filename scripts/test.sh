@@ -95,13 +95,17 @@ has_python_checkers() {
 
 # Each folder is a program of its own.
 lint_python() {
-  local checkers folder
+  local checkers folder shared
   has_python_checkers || return 0
-  for folder in benches/availability benches/clients benches/databases benches/sql examples/apps/* scripts/lib/{clickhouse,gcs,release} sql/hosts/python/flott_host tests/api tests/runner; do
+  for folder in benches/{availability,checkpoints,clients,databases,sql} examples/apps/* scripts/lib/{clickhouse,gcs,release} sql/hosts/python/flott_host tests/{api,runner,soak}; do
     compgen -G "$folder/*.py" >/dev/null || continue
+    case $folder in
+      benches/checkpoints | tests/soak) shared=benches/availability:benches/checkpoints ;;
+      *) shared=examples/apps/common ;;
+    esac
     "$checkers/bin/ruff" check --quiet --isolated --no-cache --line-length 140 --target-version py310 --select E,F,W,I,B,UP \
       --config "src = ['$folder']" "$folder"
-    MYPYPATH=examples/apps/common PYTHONPATH=$checkers python3 -m mypy --strict --exclude /test_ --no-error-summary --cache-dir "$checkers/cache/$folder" "$folder"
+    MYPYPATH=$shared PYTHONPATH=$checkers python3 -m mypy --strict --exclude /test_ --no-error-summary --cache-dir "$checkers/cache/$folder" "$folder"
   done
   (cd python && "$checkers/bin/ruff" check --quiet --no-cache && PYTHONPATH=$checkers python3 -m mypy --no-error-summary --cache-dir "$checkers/cache/python")
 }

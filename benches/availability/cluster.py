@@ -16,17 +16,30 @@ ROOT = Path(__file__).resolve().parents[2]
 PATIENCE_SECONDS = 120
 
 
-def wait(condition: Callable[[], object], pause: float = 0.01) -> None:
-    deadline = time.time() + PATIENCE_SECONDS
+def wait(condition: Callable[[], object], pause: float = 0.01, seconds: float = PATIENCE_SECONDS) -> None:
+    deadline = time.time() + seconds
     while not condition():
         if time.time() > deadline:
-            raise TimeoutError(f"nothing happened for {PATIENCE_SECONDS} s")
+            raise TimeoutError(f"nothing happened for {seconds:.0f} s")
         time.sleep(pause)
 
 
 def free_ports(count: int) -> list[int]:
     with ExitStack() as held:
         return [held.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
+def ask(port: int, path: str) -> Any:
+    """The answer, or None unless a leader serves it."""
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
+    try:
+        connection.request("GET", path)
+        answer = connection.getresponse()
+        return json.load(answer) if answer.status == 200 else None
+    except (OSError, http.client.HTTPException):
+        return None
+    finally:
+        connection.close()
 
 
 class Cluster:
@@ -60,16 +73,7 @@ class Cluster:
         return int((self.folder / f"log/flott-{name}.pid").read_text())
 
     def get(self, path: str, member: int = 0) -> Any:
-        """The answer, or None unless a leader serves it."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.rest[member], timeout=5)
-        try:
-            connection.request("GET", path)
-            answer = connection.getresponse()
-            return json.load(answer) if answer.status == 200 else None
-        except (OSError, http.client.HTTPException):
-            return None
-        finally:
-            connection.close()
+        return ask(self.rest[member], path)
 
     def of_job(self, path: str = "", member: int = 0) -> Any:
         return self.get(f"/jobs/{self.job}{path}", member)

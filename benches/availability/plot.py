@@ -3,7 +3,7 @@
 LEFT, WIDTH, HEIGHT, ROW = 60, 620, 80, 120
 
 
-def draw(seconds: list[float], series: dict[str, list[float]]) -> str:
+def draw(seconds: list[float], series: dict[str, list[float]], tick: int = 30, unit: str = " s") -> str:
     bottom = ROW * len(series)
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {LEFT + WIDTH + 20} {bottom + 30}" font-family="sans-serif" font-size="12">',
@@ -23,5 +23,6 @@ def draw(seconds: list[float], series: dict[str, list[float]]) -> str:
             f'<path d="M{LEFT} {base - HEIGHT}v{HEIGHT}h{WIDTH}" fill="none" stroke="#999"/>',
             f'<polyline points="{points}" fill="none" stroke="#1f5fbf" stroke-width="2"/>',
         ]
-    parts += [f'<text x="{x(at)}" y="{bottom + 20}" text-anchor="middle">{at} s</text>' for at in range(0, int(seconds[-1]) + 1, 30)]
+    ticks = range(0, int(seconds[-1]) + 1, tick)
+    parts += [f'<text x="{x(at)}" y="{bottom + 20}" text-anchor="middle">{at:,}{unit}</text>' for at in ticks]
     return "\n".join([*parts, "</svg>\n"])

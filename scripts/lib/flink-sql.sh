@@ -6,6 +6,8 @@
 #   scripts/lib/flink-sql.sh patterns         answers the cases of engine/cep/src/tests/flink.txt, on standard input
 #   scripts/lib/flink-sql.sh bench ARGS...    runs benches/nexmark/flink/Bench.java; see its header for arguments
 #   scripts/lib/flink-sql.sh timed ARGS...    the same for Timed.java
+#   scripts/lib/flink-sql.sh java ARGS...     runs a class or a source file with Flink's jars, such as a server of a cluster
+#   scripts/lib/flink-sql.sh plugins          fetches its plugin for S3 (Maven), once, and prints the folder of plugins
 #
 # `run`: a statement ends with a `;` at the end of a line. The session starts in streaming mode, in UTC, with one
 # task; `SET 'key' = 'value';` changes that, and `RESET;` starts a new session. Each statement prints one line of JSON:
@@ -20,7 +22,7 @@
 # Skipped (exit code 77, with the reason) if a JDK 17, pip or the network is missing.
 #
 # FLOTT_CACHE        cache directory; default ~/.cache/flott
-# FLOTT_FLINK_HEAP   heap of `bench` and `timed`; default 2g
+# FLOTT_FLINK_HEAP   heap of `bench`, `timed` and `java`; default 2g
 # FLOTT_FLINK_JARS   more entries of the class path
 
 set -euo pipefail
@@ -66,13 +68,25 @@ fetch() {
   mv -T "$work" "$CLASSES" 2>/dev/null || rm -rf "$work"
 }
 
+fetch_plugins() (
+  command -v mvn >/dev/null || left_out "there is no Maven to fetch Flink's plugin for S3"
+  work=$(mktemp -d "$CACHE/flink-sql.XXXXXX")
+  trap 'rm -rf "$work"' EXIT
+  cd "$work"
+  mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy "-Dartifact=org.apache.flink:flink-s3-fs-presto:$VERSION" \
+    "-DoutputDirectory=$work/plugins/s3" >log 2>&1 || left_out "Flink's plugin for S3 cannot be fetched: $(tail -n 3 log)"
+  mv -T plugins "$JARS/plugins" 2>/dev/null || [ -d "$JARS/plugins" ]
+)
+
 case ${1:-} in
   fetch) fetch ;;
+  plugins) fetch; [ -d "$JARS/plugins" ] || fetch_plugins; echo "$JARS/plugins" ;;
   # Short jobs never repay the optimising compiler.
   run | patterns) main=${1/run/answers}; shift; fetch; exec "${JAVA[@]}" -XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=256m -XX:+UseSerialGC -XX:MetaspaceSize=512m -Xms1g -Xmx3g \
     -cp "$CLASSES:$JARS/*:$BENCH${FLOTT_FLINK_JARS:+:$FLOTT_FLINK_JARS}" "${main^}" "$@" ;;
   # Compiler threads must stay, for the driver to subtract their CPU time.
   bench | timed) main=${1^}; shift; fetch; exec "${JAVA[@]}" -XX:+UseParallelGC -XX:-UseDynamicNumberOfCompilerThreads -XX:MetaspaceSize=512m "-Xms${FLOTT_FLINK_HEAP:-2g}" "-Xmx${FLOTT_FLINK_HEAP:-2g}" \
     -cp "$CLASSES:$JARS/*:$BENCH${FLOTT_FLINK_JARS:+:$FLOTT_FLINK_JARS}" "$main" "$@" ;;
-  *) sed -n '2,24p' "${BASH_SOURCE[0]}"; exit 2 ;;
+  java) shift; fetch; exec "${JAVA[@]}" -XX:+UseParallelGC -XX:-UseDynamicNumberOfCompilerThreads "-Xmx${FLOTT_FLINK_HEAP:-2g}" -cp "$CLASSES:$JARS/*" "$@" ;;
+  *) sed -n '2,26p' "${BASH_SOURCE[0]}"; exit 2 ;;
 esac
