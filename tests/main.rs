@@ -50,6 +50,7 @@ mod run_command;
 mod savepoints;
 mod security;
 mod snapshots_of_jobs;
+mod soak;
 mod splits;
 mod sql_gateway;
 mod sql_shell;
