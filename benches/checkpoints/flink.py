@@ -4,11 +4,9 @@ Its JIT compilers are not counted. Its `datagen` emits each second's rows at onc
 and a pause may seem up to a second too long.
 """
 
-import json
 import subprocess
 import uuid
-from contextlib import closing, suppress
-from http.client import HTTPConnection
+from contextlib import suppress
 from pathlib import Path
 
 from cluster import PATIENCE_SECONDS, ROOT, ask, free_ports, wait
@@ -105,10 +103,7 @@ class FlinkCluster(SqlCluster):
     def rescale(self, job: Job, tasks: int, seconds: float = PATIENCE_SECONDS) -> None:
         wanted = {vertex["id"]: min(tasks, vertex["maxParallelism"]) for vertex in job.get()["vertices"]}
         body = {vertex: {"parallelism": {"lowerBound": count, "upperBound": count}} for vertex, count in wanted.items()}
-        with closing(HTTPConnection("127.0.0.1", self.rest, timeout=seconds)) as connection:
-            connection.request("PUT", f"/jobs/{job.id}/resource-requirements", json.dumps(body), {"Content-Type": "application/json"})
-            if (answer := connection.getresponse()).status != 200:
-                raise Failure(answer.read().decode()[:2000])
+        self.send("PUT", f"/jobs/{job.id}/resource-requirements", body)
         wait(lambda: {vertex["id"]: vertex["parallelism"] for vertex in job.get()["vertices"]} == wanted, 0.2, seconds)
         job.await_tasks()
 

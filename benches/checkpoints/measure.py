@@ -168,7 +168,7 @@ def requests(given: Given, folder: Path) -> str:
     with with_store(given, folder, 1, 4) as (cluster, proxy):
         job = cluster.submit(jobs.three_aggregates(), {**IN_BUCKET, INTERVAL: "500 ms"}, 4)
         job.await_checkpoints(5)
-        tasks = sum(vertex["parallelism"] for vertex in job.get()["vertices"] if "Aggregate" in vertex["name"])
+        tasks = sum(vertex["parallelism"] for vertex in job.get()["vertices"] if "GroupAggregate" in vertex["name"])
         before, first, sent = proxy.requests(), job.completed(), proxy.up.total
         job.await_checkpoints(given.checkpoints, PATIENCE)
         made, count, sent = proxy.requests() - before, job.completed() - first, proxy.up.total - sent

@@ -1,6 +1,7 @@
 """A cluster on the loopback for SQL jobs: one coordinator, and workers with folders of their own. It needs only `flott`."""
 
 import argparse
+import json
 import os
 import re
 import signal
@@ -9,8 +10,9 @@ import sys
 import time
 import uuid
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
@@ -119,6 +121,14 @@ class SqlCluster:
                 raise Failure(f"no answer for {path}")
             time.sleep(0.1)
 
+    def send(self, method: str, path: str, body: object = None) -> Any:
+        with closing(HTTPConnection("127.0.0.1", self.rest, timeout=PATIENCE_SECONDS)) as connection:
+            connection.request(method, path, None if body is None else json.dumps(body), {"Content-Type": "application/json"})
+            answer = connection.getresponse()
+            if answer.status >= 300:
+                raise Failure(f"{method} {path}: {answer.read().decode()[:2000]}")
+            return json.load(answer)
+
     def command(self, *words: str, seconds: float = PATIENCE_SECONDS) -> None:
         environment = self.environment | {"FLOTT_COORDINATOR": f"127.0.0.1:{self.rest}"}
         ended = subprocess.run(
@@ -203,7 +213,23 @@ class Job:
         wait(lambda: self.state() in ENDED, pause, seconds)
 
     def cancel(self) -> None:
-        self.cluster.command("cancel", self.id)
+        self.cluster.send("PATCH", f"/jobs/{self.id}?mode=cancel")
+        self.await_end()
+
+    def stop(self, savepoints: Path) -> str:
+        """Returns the savepoint."""
+        request = self.cluster.send("POST", f"/jobs/{self.id}/stop", {"targetDirectory": str(savepoints)})["request-id"]
+        wait(lambda: self.get(f"/savepoints/{request}")["status"]["id"] == "COMPLETED", 0.05)
+        outcome = self.get(f"/savepoints/{request}")["operation"]
+        if "location" not in outcome:
+            raise Failure(f"the job has not stopped: {outcome}")
+        return str(outcome["location"])
+
+    def again(self, savepoint: str) -> "Job":
+        """A new job like this ended one. Unlike a submission, this does not hash the executable."""
+        job = Job(self.cluster, uuid.uuid4().hex)
+        self.cluster.send("POST", f"/jobs/{self.id}/resubmit", {"jobId": job.id, "savepointPath": savepoint})
+        return job
 
     def executors(self) -> list[int]:
         """Those that have working state."""
@@ -211,7 +237,7 @@ class Job:
 
     def worker(self) -> str:
         """The name of a worker that runs one of its tasks."""
-        vertex = next(one for one in self.get()["vertices"] if one["status"] == "RUNNING")
+        vertex = self.get()["vertices"][-1]
         return str(self.get(f"/vertices/{vertex['id']}")["subtasks"][0]["taskmanager-id"])
 
 

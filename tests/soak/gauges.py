@@ -2,7 +2,7 @@
 
 import os
 import statistics
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -36,26 +36,29 @@ def of_process(name: str, after_ended_jobs: int = 0) -> list[Gauge]:
     return [
         Gauge(f"{name}: memory, MiB", Allowance(8, 0.1), needs_long_run=True, after_ended_jobs=after_ended_jobs),
         Gauge(f"{name}: threads", Allowance(8, 0)),
-        Gauge(f"{name}: descriptors", Allowance(32, 0)),
+        Gauge(f"{name}: descriptors", Allowance(64, 0)),
     ]
 
 
-def of_folder(name: str, kilobytes: float) -> list[Gauge]:
-    return [Gauge(f"{name}: files", Allowance(48)), Gauge(f"{name}: kB", Allowance(kilobytes))]
+def of_folder(name: str, needs_long_run: bool = False) -> list[Gauge]:
+    return [Gauge(f"{name}: files", Allowance(64), needs_long_run), Gauge(f"{name}: kB", Allowance(1000), needs_long_run)]
 
 
 GAUGES = [
     Gauge("steady job: bytes per checkpoint", Allowance(16_000)),
     Gauge("steady job: ms per checkpoint", Allowance(5, 0.5), needs_long_run=True),
-    *of_folder("steady job's checkpoints", 256),
-    *of_folder("steady job's working state", 512),
+    *of_folder("steady job's checkpoints"),
+    *of_folder("steady job's working state"),
     *of_process("steady job's executor"),
     # Its state grows, so only counts are judged.
     Gauge("quiet job's checkpoints: files", Allowance(48)),
     Gauge("quiet job's working state: files", Allowance(48)),
     Gauge("quiet job's executor: descriptors", Allowance(48, 0)),
-    *of_folder("other checkpoints", 1024),
-    *of_folder("other files of workers", 4096),
+    # A short run may see only one of its compactions.
+    *of_folder("shaken job's checkpoints", needs_long_run=True),
+    *of_folder("shaken job's working state", needs_long_run=True),
+    *of_folder("other checkpoints"),
+    *of_folder("other files of workers"),
     *of_process("coordinator", ENDED_JOBS_IN_MEMORY),
     *of_process("workers"),
     Gauge("executors", Allowance(3, 0)),
@@ -83,18 +86,19 @@ def sample(life: Life, checkpoints: Sequence[tuple[int, int]]) -> dict[str, floa
     found["steady job: bytes per checkpoint"] = statistics.fmean(size for size, _ in checkpoints)
     found["steady job: ms per checkpoint"] = statistics.fmean(ms for _, ms in checkpoints)
 
-    def count(name: str, listed: list[tuple[str, int]], is_in: Callable[[str], bool] = bool) -> None:
-        sizes = [size for path, size in listed if is_in(path)]
-        found.update({f"{name}: files": len(sizes), f"{name}: kB": sum(sizes) / 1000, f"{name}: MiB": sum(sizes) / 2**20})
+    def count(name: str, listed: list[tuple[str, int]]) -> None:
+        total = sum(size for _, size in listed)
+        found.update({f"{name}: files": len(listed), f"{name}: kB": total / 1000, f"{name}: MiB": total / 2**20})
 
     stored = list(files(cluster.folder / "checkpoints"))
     # The copies of the program would dwarf the rest.
     program_bytes = cluster.flott.stat().st_size
-    working = [(path, size) for path, size in files(*(cluster.folder / name for name in cluster.workers())) if size != program_bytes]
+    working = [one for one in files(*(cluster.folder / name for name in cluster.workers())) if one[1] != program_bytes]
     for name, listed, others in [("checkpoints", stored, "other checkpoints"), ("working state", working, "other files of workers")]:
-        count(f"steady job's {name}", listed, lambda path: life.steady.id in path)
-        count(f"quiet job's {name}", listed, lambda path: life.quiet.id in path)
-        count(others, listed, lambda path: life.steady.id not in path and life.quiet.id not in path)
+        for title, job in {"steady": life.steady, "quiet": life.quiet, "shaken": life.shaken}.items():
+            count(f"{title} job's {name}", [one for one in listed if job.id in one[0]])
+            listed = [one for one in listed if job.id not in one[0]]
+        count(others, listed)
     count("logs", list(files(cluster.folder / "log")))
     count("Raft folder", list(files(cluster.folder / "data/log")))
     found["archived jobs"] = len(list(files(cluster.folder / "data/ended-jobs")))

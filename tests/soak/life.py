@@ -6,19 +6,19 @@ from collections.abc import Callable
 
 import jobs
 from cluster import wait
-from sql_cluster import INTERVAL, Job, SqlCluster, kill
+from sql_cluster import INTERVAL, Failure, Job, SqlCluster, kill
 
 SHORTEST = "10 ms"
-QUIET_KEYS_PER_SECOND = 20
+KEYS_PER_SECOND = 20
 KILLED_EVERY = 5
 
-# So few keys that each checkpoint has them all, however fast the machine is.
+# So few keys that most checkpoints have most of them, however fast the machine is.
 STATEFUL = (
     jobs.table(
         "events",
         "id INT, amount INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts",
         "datagen",
-        {"rows-per-second": 1000, **jobs.between("id", 1, 8), **jobs.between("amount", 1, 100)},
+        {"rows-per-second": 400, **jobs.between("id", 1, 4), **jobs.between("amount", 1, 100)},
     )
     + jobs.table("sink", "id INT, events BIGINT, peak BIGINT", "blackhole")
     + """INSERT INTO sink SELECT totals.id, totals.events, peaks.peak
@@ -28,15 +28,12 @@ STATEFUL = (
                      GROUP BY id, window_start, window_end)
                GROUP BY id) peaks ON totals.id = peaks.id;"""
 )
-
-
-def counting(keys: int, per_second: int) -> str:
-    """Each row has a new key, greater than all before."""
-    return (
-        jobs.table("events", "id BIGINT", "datagen", {"rows-per-second": per_second, **jobs.sequence("id", keys)})
-        + jobs.table("sink", "id BIGINT, events BIGINT", "blackhole")
-        + "INSERT INTO sink SELECT id, COUNT(*) FROM events GROUP BY id;"
-    )
+# Each row has a new key, greater than all before.
+COUNTING = (
+    jobs.table("events", "id BIGINT", "datagen", {"rows-per-second": KEYS_PER_SECOND, **jobs.sequence("id", 10**12)})
+    + jobs.table("sink", "id BIGINT, events BIGINT", "blackhole")
+    + "INSERT INTO sink SELECT id, COUNT(*) FROM events GROUP BY id;"
+)
 
 
 def restarting(delay: str) -> dict[str, object]:
@@ -50,17 +47,23 @@ def restarting(delay: str) -> dict[str, object]:
 class Life:
     def __init__(self, cluster: SqlCluster) -> None:
         self.cluster = cluster
-        # A restart rewrites the working state and would hide its growth, so these two must never have one.
-        undisturbed = {"restart-strategy.type": "none"}
-        self.quiet = cluster.submit(
-            counting(10**12, QUIET_KEYS_PER_SECOND), {INTERVAL: f"{1000 // QUIET_KEYS_PER_SECOND} ms", **undisturbed}
-        )
+        # It restarts too late for a new executor to take over the folder of a killed one.
+        self.last_short = cluster.submit(COUNTING, {INTERVAL: f"{1000 // KEYS_PER_SECOND} ms", **restarting("1 h")})
         self.shaken = cluster.submit(STATEFUL, {INTERVAL: "200 ms", **restarting("50 ms")})
-        self.steady = cluster.submit(STATEFUL, {INTERVAL: SHORTEST, **undisturbed})
-        for job in (self.quiet, self.shaken, self.steady):
+        for job in (self.last_short, self.shaken):
             job.await_checkpoints(1)
+        self.savepoint = self.last_short.stop(cluster.folder / "savepoints")
+        # Last, so that sampling starts while they are young.
+        self.steady = cluster.submit(STATEFUL, {INTERVAL: SHORTEST})
+        self.quiet = self.last_short.again(self.savepoint)
         wait(lambda: self.steady.executors() and self.quiet.executors(), 0.1)
         self.lasting_executors = {job.id: job.executors() for job in (self.steady, self.quiet)}
+
+    def check(self) -> None:
+        """A restart rewrites the working state, and would hide its growth."""
+        for job in (self.steady, self.quiet):
+            for failure in job.failures():
+                raise Failure(f"an undisturbed job has failed: {failure['stacktrace']}")
 
     def shake(self, number: int) -> None:
         """Rescales and kills in turn."""
@@ -72,16 +75,18 @@ class Life:
         self.shaken.await_checkpoints(1)
 
     def run_short_job(self, number: int) -> None:
-        if number % KILLED_EVERY:
-            self.cluster.submit(counting(100, 10_000), {INTERVAL: "100 ms"}).await_end()
-            return
-        # No new executor may come and take over the folder of the killed one.
-        job = self.cluster.submit(counting(10**12, 100), {INTERVAL: "100 ms", **restarting("1 h")})
-        job.await_checkpoints(2)
-        kill_executor(job)
-        job.cancel()
-        # A job that is cancelled after a failure leaves its checkpoints to the user.
-        shutil.rmtree(self.cluster.folder / "checkpoints" / job.id, ignore_errors=True)
+        # Each is a copy of the one before, which the coordinator still remembers.
+        job = self.last_short = self.last_short.again(self.savepoint)
+        job.await_checkpoints(1)
+        if number % KILLED_EVERY == 0:
+            kill_executor(job)
+            job.cancel()
+            # A job that is cancelled after a failure leaves its checkpoints to the user.
+            shutil.rmtree(self.cluster.folder / "checkpoints" / job.id, ignore_errors=True)
+        elif number % 2:
+            shutil.rmtree(job.stop(self.cluster.folder / "savepoints"))
+        else:
+            job.cancel()
 
 
 def kill_executor(job: Job) -> None:

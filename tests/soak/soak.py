@@ -1,7 +1,8 @@
 """Compresses a long life of a cluster, and fails if anything grows with age.
 
 A steady job with an aggregate, a window and a join takes checkpoints as fast as it can. A quiet one gains a key with each of its
-checkpoints. A third is rescaled and killed. Short jobs come and go, and every fifth loses its executor and is cancelled.
+checkpoints. A third is rescaled and killed. Short jobs start from a savepoint, and are stopped or cancelled; every fifth
+loses its executor first.
 
 Writes soak.tsv and soak.svg. The last line reads: checkpoints=N short_jobs=M faults=F ratio=R trends=0 leftovers=0
 The ratio is that of the steady job's bytes per checkpoint, at the end against checkpoint 1,000.
@@ -73,10 +74,11 @@ class Soak:
                     time.sleep(0.1)
                     if new := self.poll():
                         recent, heard = recent + new, time.monotonic()
-                    elif self.life.steady.state() and time.monotonic() > heard + PATIENCE_SECONDS:
+                    elif time.monotonic() > heard + PATIENCE_SECONDS:
+                        self.life.check()
                         raise Failure(f"the steady job has completed no checkpoint for {PATIENCE_SECONDS} s")
                     if recent and self.completed >= sampled + max(3, self.wanted // SAMPLES):
-                        self.life.quiet.state()
+                        self.life.check()
                         where = {"checkpoint": self.completed, "seconds": time.monotonic() - began, "short jobs": self.short_jobs.done}
                         self.rows.append(where | sample(self.life, recent))
                         print(*(f"{round(value, 2):.12g}" for value in self.rows[-1].values()), sep="\t", file=out)
