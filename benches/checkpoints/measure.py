@@ -21,7 +21,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -151,7 +151,13 @@ def drain(given: Given, folder: Path) -> str:
 def standby(given: Given, folder: Path) -> str:
     settings = {} if given.no_standby else {"coordinator.standby.enabled": "true"}
     with with_store(given, folder, 2, 1) as (cluster, proxy), trickling(cluster, proxy, given.megabytes, 1, settings) as (job, outputs):
-        size, worker, killed = job.state_megabytes(), job.worker(), time.time()
+        size = job.state_megabytes()
+        if not given.no_standby:
+            # A standby may first need the program. If it never fetches, the line shows that.
+            with suppress(TimeoutError):
+                wait(lambda: proxy.down.total / 1e6 > size / 2, 0.5, 60 + size / given.megabytes_per_second)
+            proxy.settle(5, PATIENCE)
+        worker, killed = job.worker(), time.time()
         cluster.kill(worker)
         # The worker is dead, so later lines come from the other.
         outputs.await_all(1, time.time() + 0.05, PATIENCE)
