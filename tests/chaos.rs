@@ -28,7 +28,8 @@ fn every_record_counts_once_whatever_is_killed() {
 #[test]
 fn with_snapshots_in_a_bucket_every_record_counts_once() {
     let Some(server) = S3Server::start() else { return };
-    survives(&Plan::or("3 7 2"), Some(&server));
+    // This seed kills a worker, kills the coordinator before a manifest, and takes a savepoint.
+    survives(&Plan::or("3 10 2"), Some(&server));
 }
 
 fn survives(plan: &Plan, bucket: Option<&S3Server>) {
