@@ -9,6 +9,9 @@ use std::time::SystemTime;
 
 use flott_runtime::leftovers::open_to_lock;
 
+/// A job that restarts all year keeps the logs of so many executors.
+const EXECUTORS_MAX: usize = 10;
+
 /// The log files of one job, or of one program that was run as a client.
 struct LogGroup {
     written: SystemTime,
@@ -19,18 +22,23 @@ struct LogGroup {
 /// for clients. Files in use are kept. May block on the disk.
 pub fn remove_old(folder: &Path, jobs_max: usize) {
     for of in [job_of, client_of] {
-        let mut groups: Vec<LogGroup> = groups(folder, of).into_values().collect();
-        groups.sort_by_key(|group| std::cmp::Reverse(group.written));
-        for group in groups.into_iter().skip(jobs_max) {
-            if group.files.iter().any(|file| is_written_to(file)) {
-                continue;
-            }
-            for file in &group.files {
-                // A failed removal is retried next time.
-                if let Err(error) = std::fs::remove_file(file) {
-                    tracing::debug!(file = %file.display(), %error, "an old log file could not be deleted");
-                }
-            }
+        keep_last(groups(folder, of).into_values().collect(), jobs_max);
+    }
+    let mut jobs: BTreeMap<String, Vec<LogGroup>> = BTreeMap::new();
+    for (executor, group) in groups(folder, executor_of) {
+        jobs.entry(job_of(&executor).unwrap_or_default().into()).or_default().push(group);
+    }
+    jobs.into_values().for_each(|executors| keep_last(executors, EXECUTORS_MAX));
+}
+
+fn keep_last(mut groups: Vec<LogGroup>, count: usize) {
+    groups.sort_by_key(|group| std::cmp::Reverse(group.written));
+    let old =
+        groups.into_iter().skip(count).filter(|group| !group.files.iter().any(|file| is_written_to(file)));
+    for file in old.flat_map(|group| group.files) {
+        // A failed removal is retried next time.
+        if let Err(error) = std::fs::remove_file(&file) {
+            tracing::debug!(file = %file.display(), %error, "an old log file could not be deleted");
         }
     }
 }
@@ -58,6 +66,11 @@ fn job_of(name: &str) -> Option<&str> {
     name.strip_prefix("flott-executor-")?.split_once('-').map(|(job, _)| job)
 }
 
+/// Such a name without its extensions.
+fn executor_of(name: &str) -> Option<&str> {
+    job_of(name).and(name.split('.').next())
+}
+
 /// The number in `flott-client-N.log`.
 fn client_of(name: &str) -> Option<&str> {
     name.strip_prefix("flott-client-")?.split_once('.').map(|(client, _)| client)
@@ -81,6 +94,20 @@ mod tests {
 
     use super::*;
     use crate::rotate::{RotatingFile, Rotation};
+
+    #[test]
+    fn a_job_keeps_the_files_of_its_last_executors() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |number: u64| folder.path().join(format!("flott-executor-aa-{number}.log"));
+        for number in 1..=30 {
+            File::create(path(number))
+                .unwrap()
+                .set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(number))
+                .unwrap();
+        }
+        remove_old(folder.path(), 4);
+        assert!((1..=30).all(|number| path(number).exists() == (number > 20)));
+    }
 
     #[test]
     fn the_files_of_the_last_jobs_stay_and_those_that_are_written_to() {
