@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Starts a cluster: the coordinators of conf/coordinators and the workers of conf/workers, here or over ssh. Waits until all
 # workers are registered, and prints the address of the REST API. Running processes are left alone. If one fails to
-# start, prints its last output and stops those just started.
+# start, prints its last output and stops those just started. Hosts that ssh does not reach are left out, if most
+# coordinators remain; the exit code is 3 then.
 #
 # usage: scripts/start-cluster.sh [-D key=value]...
 #
@@ -62,17 +63,26 @@ case "${launcher,,}" in
   *) [ -e "$FLOTT_CONFIG_DIR/workers" ] || workers=() ;;
 esac
 
+gateway=$(setting sql-gateway.endpoint.rest.address)
+find_down "${coordinators[@]%%:*}" "${workers[@]}" ${gateway:+"$gateway"}
+reached=0
+for host in "${coordinators[@]%%:*}"; do is_down "$host" || reached=$((reached + 1)); done
+[ $((2 * reached)) -gt ${#coordinators[@]} ] \
+  || fail "ssh does not reach ${down[*]}, and a cluster needs most of its coordinators; nothing was started"
+mapfile -t workers < <(for host in "${workers[@]}"; do is_down "$host" || echo "$host"; done)
+
 addresses=
 outputs=$(mktemp -d)
 launched=()
 coordinators_starting=()
 status_check=
+is_ready=false
 
 # On failure, stop only the processes that this run started.
 finish() {
   local code=$? index ended=()
   trap - EXIT
-  if [ "$code" -ne 0 ]; then
+  if [ "$code" -ne 0 ] && ! $is_ready; then
     [ -z "$status_check" ] || kill "$status_check" 2>/dev/null || true
     for index in "${!coordinators_starting[@]}"; do
       wait "${coordinators_starting[$index]}" || true
@@ -101,6 +111,7 @@ mapfile -t numbers < <(coordinator_instances | cut -d ' ' -f 2)
 coordinator_places=()
 for index in "${!coordinators[@]}"; do
   split_line "${coordinators[$index]}"
+  ! is_down "$host" || continue
   own=()
   after=()
   if [ ${#coordinators[@]} -gt 1 ]; then own+=(-D "coordinator.host=$host" -D "coordinator.port=${control_port:-6123}"); fi
@@ -155,6 +166,7 @@ while [ ${#coordinators_starting[@]} -gt 0 ]; do
 done
 for index in "${!coordinators[@]}"; do
   split_line "${coordinators[$index]}"
+  ! is_down "$host" || continue
   said=$(sed -n 's/^REST API: //p' "$outputs/$index" | tail -n 1)
   addresses+=${addresses:+,}$(rest_address "$host" "$said")
   cat "$outputs/$index"
@@ -173,8 +185,7 @@ if ! wait "$status_check"; then
   fail "the workers did not register; their logs are in $FLOTT_LOG_DIR"
 fi
 status_check=
-gateway=$(setting sql-gateway.endpoint.rest.address)
-if [ -n "$gateway" ]; then
+if [ -n "$gateway" ] && ! is_down "$gateway"; then
   run_on "$gateway" sql-gateway.sh start -m "$addresses" "${properties[@]}"
   is_here "$gateway" || { mkdir -p "$FLOTT_PID_DIR"; echo "$gateway" >"$FLOTT_PID_DIR/sql-gateway.host"; }
 fi
@@ -183,3 +194,5 @@ first=${addresses%%,*}
 case "$first" in https://*) ;; *) first=http://$first ;; esac
 say "the cluster is ready: ${#workers[@]} worker$s, REST API at $first"
 say "try: export FLOTT_COORDINATOR=$addresses; flott cluster status"
+is_ready=true
+[ ${#down[@]} -eq 0 ] || { echo "flott: ssh does not reach ${down[*]}; run this script again to start the processes there" >&2; exit 3; }

@@ -259,6 +259,22 @@ fn a_start_that_fails_says_why_and_stops_what_it_has_started() {
 }
 
 #[test]
+fn a_host_that_is_down_keeps_the_others_from_neither_starting_nor_stopping() {
+    let cluster = Cluster::prepare(1);
+    let ssh = cluster.conf().join("ssh");
+    std::os::unix::fs::symlink("/bin/false", ssh).unwrap();
+    std::fs::write(cluster.conf().join("workers"), "down\nlocalhost\n").unwrap();
+    let path = format!("{}:{}", cluster.conf().display(), std::env::var("PATH").unwrap());
+    let cluster = cluster.with_environment(vec![("PATH", path)]);
+    let gateway = ["-D", "sql-gateway.endpoint.rest.address=down"];
+    assert!(cluster.script("start-cluster.sh", &gateway).failed_with(3).contains("ssh does not reach down"));
+    run(&mut cluster.flott(&["cluster", "status", "--wait", "1"])).succeeded();
+    std::fs::write(cluster.logs().join("sql-gateway.host"), "down\n").unwrap();
+    assert!(cluster.script("stop-cluster.sh", &[]).failed_with(3).contains("ssh does not reach down"));
+    cluster.until("something is left", |cluster| cluster.processes().is_empty());
+}
+
+#[test]
 fn a_coordinator_that_does_not_start_is_named_with_its_reason() {
     let cluster = Cluster::prepare(1);
     let stderr = cluster.script("start-cluster.sh", &["-D", "rest.bind-address=0.0.0.0"]).failed_with(1);

@@ -197,17 +197,36 @@ instances() {
   done
 }
 
+# over_ssh HOST COMMAND
+over_ssh() {
+  # shellcheck disable=SC2206 # Options are words.
+  local options=(-o BatchMode=yes -o ConnectTimeout=10 ${FLOTT_SSH_OPTS:-})
+  # shellcheck disable=SC2029  # the caller quotes for the other host
+  ssh "${options[@]}" "$1" "$2"
+}
+
 # on HOST SCRIPT ARGUMENT...: runs a script of this project there.
 on() {
   local host=$1 command
   shift
-  # shellcheck disable=SC2206 # Options are words.
-  local options=(-o BatchMode=yes -o ConnectTimeout=10 ${FLOTT_SSH_OPTS:-})
   command=$(printf '%q ' env "FLOTT_CONFIG_DIR=$FLOTT_CONFIG_DIR" "FLOTT_LOG_DIR=$FLOTT_LOG_DIR" "FLOTT_PID_DIR=$FLOTT_PID_DIR" \
     ${FLOTT_BIN:+"FLOTT_BIN=$FLOTT_BIN"} "$FLOTT_ROOT/scripts/$1" "${@:2}")
-  # shellcheck disable=SC2029  # quoted for the other host above
-  ssh "${options[@]}" "$host" "$command" || fail "host $host: scripts/$1 failed (Flott has to be at $FLOTT_ROOT there too)"
+  over_ssh "$host" "$command" || fail "host $host: scripts/$1 failed (Flott has to be at $FLOTT_ROOT there too)"
 }
+
+# find_down HOST...: sets `down` to those that ssh does not reach. Asks all at once, since each may take ten seconds.
+down=()
+find_down() {
+  local host
+  mapfile -t down < <(
+    for host in $(printf '%s\n' "$@" | sort -u); do
+      is_here "$host" || { over_ssh "$host" true </dev/null >/dev/null || echo "$host"; } &
+    done
+    wait
+  )
+}
+
+is_down() { [[ " ${down[*]} " = *" $1 "* ]]; }
 
 # run_on HOST SCRIPT ARGUMENT...: the same, without ssh for this host.
 run_on() {
@@ -238,6 +257,7 @@ coordinator_instances() {
   local -A running=() taken=()
   mapfile -t lines < <(host_lines "$FLOTT_CONFIG_DIR/coordinators" | awk -F: '{ print $1, ($3 ? $3 : 6123) }')
   for host in $(printf '%s\n' "${lines[@]%% *}" | sort -u); do
+    ! is_down "$host" || continue
     # The scripts of an older installation cannot list them.
     while read -r instance port; do
       [[ " ${lines[*]} " = *" $host $port "* ]] || continue

@@ -154,6 +154,11 @@ impl Cluster {
 
     /// Runs a script with `properties` overriding the defaults.
     pub fn script_with(&self, name: &str, arguments: &[&str], properties: &[String]) -> Ended {
+        run(&mut self.script_command(name, arguments, properties))
+    }
+
+    /// The command for that.
+    pub fn script_command(&self, name: &str, arguments: &[&str], properties: &[String]) -> Command {
         let mut command = Command::new(root().join("scripts").join(name));
         command.args(arguments);
         if !name.starts_with("stop") && arguments.first() != Some(&"stop") {
@@ -166,7 +171,7 @@ impl Cluster {
             .env_remove("FLOTT_PID_DIR")
             .env_remove("FLOTT_COORDINATOR")
             .envs(self.environment.iter().map(|(name, value)| (name, value)));
-        run(&mut command)
+        command
     }
 
     /// `flott ARGUMENTS` against this cluster.
@@ -269,6 +274,17 @@ impl Cluster {
             .filter(|(_, line)| line.starts_with(self.tmp().as_str()))
             .map(|(id, _)| id)
             .collect()
+    }
+
+    /// The number of jobs' working folders on all workers.
+    pub fn state_folders(&self) -> usize {
+        let found = run(Command::new("find").args([&self.tmp(), "-name", "flott-state-*", "-prune"]));
+        found.stdout.lines().count()
+    }
+
+    /// The folder of the configuration.
+    pub fn conf(&self) -> PathBuf {
+        self.folder.path().join("conf")
     }
 
     fn tmp(&self) -> String {
