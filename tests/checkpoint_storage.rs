@@ -90,8 +90,8 @@ fn uploads_that_fail_are_counted_and_tolerated_as_configured() {
     cluster.wait_for(&job, "RUNNING");
     wait_for_more(&cluster, &job, (2, 0));
 
-    // Fail some files of some checkpoints; then manifests, before and during the write.
-    faults.arm("executor/storage.link=enospc:0.1");
+    // Fail the packs of some checkpoints; then manifests, before and during the write.
+    faults.arm("executor/storage.half=enospc:0.3");
     wait_for_more(&cluster, &job, (2, 3));
     wait_for_reason(&cluster, &job, &["subtask", "No space left on device", "checkpoints"]);
     faults.arm("coordinator/leader.manifest=eio:0.3,coordinator/storage.half=enospc:0.3");
@@ -196,7 +196,7 @@ fn file_of(checkpoint: &Path, which: Which) -> PathBuf {
     let (folder, part) = match which {
         Which::Manifest => return checkpoint.join("_metadata"),
         Which::Own => (checkpoint.to_path_buf(), ".rows-".to_string()),
-        Which::Shared => (checkpoint.with_file_name("shared"), format!("-{id}.")),
+        Which::Shared => (checkpoint.with_file_name("shared"), format!("-{id}.pack")),
     };
     let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let files = files.filter(|path| path.file_name().unwrap().to_str().unwrap().contains(&part));
@@ -234,7 +234,7 @@ fn a_damaged_checkpoint_fails_the_job_with_the_file_and_an_offer_of_the_one_befo
         (Which::Own, cut, "bytes where"),
         (Which::Own, flip, "checksum"),
         (Which::Own, |file| std::fs::remove_file(file).unwrap(), "missing"),
-        (Which::Shared, cut, "bytes where"),
+        (Which::Shared, cut, "cut short"),
         (Which::Shared, |file| std::fs::remove_file(file).unwrap(), "missing"),
         (Which::Manifest, flip, "the manifest cannot be read"),
     ];

@@ -301,6 +301,7 @@ fn a_job_that_is_stopped_or_drained_ends_when_its_savepoint_is_committed() {
                 target: Some(folder.path().join("savepoints").display().to_string()),
                 parallelism: BTreeMap::new(),
                 operation: OperationId(1),
+                is_urgent: false,
             };
             cluster.handle.request_snapshot(job, request).await.unwrap();
             // The savepoint is complete, but the server does not respond.

@@ -45,6 +45,7 @@ mod python;
 mod registry;
 mod released;
 mod remote_files;
+mod remote_state;
 mod restarts;
 mod run_command;
 mod savepoints;

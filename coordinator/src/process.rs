@@ -148,6 +148,7 @@ impl Process {
             // Peers know this coordinator by one address only.
             port.ports.truncate(1);
         }
+        let host_timeout = Duration::from_millis(port.host_timeout_ms);
         let programs_max = configuration.get(&options::COORDINATOR_PROGRAMS_MAX_SIZE)?.bytes();
         let programs_total = configuration.get(&options::COORDINATOR_PROGRAMS_TOTAL_SIZE)?.bytes();
         let rest_address = Arc::new(OnceLock::new());
@@ -182,6 +183,11 @@ impl Process {
                         tokio::spawn(files.keep_swept(parts.handle.clone(), programs_total));
                         let (handle, group, stats) =
                             (parts.handle.clone(), parts.group.clone(), Arc::new(rpc.stats()));
+                        tokio::spawn(rpc::hosts::watch_absent(
+                            parts.handle.clone(),
+                            rpc.stats(),
+                            host_timeout,
+                        ));
                         tokio::spawn(Driver { handle, stats, group, configuration, launcher }.run());
                         let _ = begun.send(Ok(parts));
                         coordinator.run().await;

@@ -66,6 +66,10 @@
 # Disk space on the worker for programs that no job uses any more; the least recently used are removed first.
 #worker.programs.size: 1 gb
 
+# Disk space on the worker for copies of snapshot files, beyond those that its tasks work with; 0 turns the
+# cache off.
+#worker.snapshot-cache.size: 32 gb
+
 # Name of the worker. Not set: made of its address and a random part. Also read: `taskmanager.resource-id`.
 #worker.id:
 
@@ -157,6 +161,11 @@
 # Silence after which a process is considered lost; longer than the interval. Expects a duration longer than
 # zero such as `10 s`.
 #heartbeat.timeout: 50 s
+
+# After this time a worker is considered lost if its host acknowledges no packet. An overloaded or paused
+# worker has until `heartbeat.timeout`. Not set: `heartbeat.timeout` if that is set, else 10 s. Expects a
+# duration such as `10 s`, `3 min` or `100 ms`.
+#coordinator.host-timeout:
 
 # Consecutive undeliverable heartbeats after which a process is considered lost; -1 waits for the timeout.
 # Expects -1 or a whole number of at least 1. It has no effect: a connection that ends is noticed at once, and
@@ -337,8 +346,8 @@
 # Whether the files of full snapshots are compressed.
 #execution.checkpointing.snapshot-compression: false
 
-# Whether a worker keeps its part of the last checkpoint on its own disk. Old names:
-# `state.backend.local-recovery`.
+# With `execution.state-recovery.from-local`: workers also cache checkpoints that lie on their own disk.
+# Others are always cached; see `worker.snapshot-cache.size`. Old names: `state.backend.local-recovery`.
 #execution.checkpointing.local-backup.enabled: false
 
 # Directories for these local copies. Not set: under the directories for temporary files. Expects one or more
@@ -346,8 +355,7 @@
 # copies share files with the working state, and lie beside it; see `state.backend.rocksdb.localdir`.
 #execution.checkpointing.local-backup.dirs:
 
-# Whether a task that restarts on the same worker restores from the local copy. Old names:
-# `state.backend.local-recovery`.
+# See `execution.checkpointing.local-backup.enabled`. Old names: `state.backend.local-recovery`.
 #execution.state-recovery.from-local: false
 
 # Savepoint or checkpoint from which the job starts. Old names: `execution.savepoint.path`.
@@ -483,6 +491,10 @@
 # With `REACTIVE`, the scheduler is adaptive and a job takes every free slot, up to its max parallelism.
 # Expects one of `REACTIVE`.
 #scheduler-mode:
+
+# Whether the workers that would take over a job's tasks after the loss of a worker keep copies of their
+# state.
+#coordinator.standby.enabled: false
 
 # How long an adaptive job waits for missing slots before it starts or restarts with fewer. Not set: 10 s, and
 # no time in reactive mode. Expects a duration such as `10 s`, `3 min` or `100 ms`. Also read:

@@ -1,5 +1,4 @@
-//! Fails early, with advice, if the RocksDB crate cannot be built: its own build script runs later, and
-//! panics.
+//! Compiles `native.cc`. Fails with advice if the RocksDB crate cannot be built, or is linked with another version.
 
 use std::path::Path;
 
@@ -21,6 +20,24 @@ fn main() {
     if let Some(folder) = std::env::var_os("ROCKSDB_LIB_DIR") {
         check_library(Path::new(&folder));
     }
+    compile_native();
+}
+
+fn compile_native() {
+    const SOURCE: &str = "src/rocks/native.cc";
+    println!("cargo::rerun-if-changed={SOURCE}");
+    let rocksdb = std::env::var_os("DEP_ROCKSDB_CARGO_MANIFEST_DIR")
+        .expect("librocksdb-sys tells where its sources are");
+    cc::Build::new()
+        .cpp(true)
+        .std("c++20")
+        .define("NDEBUG", "1")
+        // The library may be built without type information.
+        .flag_if_supported("-fno-rtti")
+        .warnings(false)
+        .include(Path::new(&rocksdb).join("rocksdb/include"))
+        .file(SOURCE)
+        .compile("flott_native");
 }
 
 /// A library compiled by Flott has its version in the directory name.

@@ -77,6 +77,8 @@ interface WorkerSession {
   # Parts of snapshots that are pending; never a last one. Answers when they are taken in.
   snapshotsWanted @3 (tasks :List(WaitingTask)) -> ();
   # Tasks that have ended but for what their sinks have to commit.
+  prefetched @4 (reports :List(PrefetchReport)) -> ();
+  # Older coordinators lack it.
 }
 
 struct TaskReport {
@@ -98,6 +100,18 @@ struct SnapshotReport {
   }
   handedIn @5 :UInt64;
   # Of the last one: of snapshots up to this one the task hands in parts of their own.
+  hasMarker @6 :Bool;
+  isOutage @7 :Bool;
+}
+
+struct PrefetchReport {
+  job @0 :Common.Id;
+  worker @1 :UInt64;
+  checkpoint @2 :UInt64;
+  totalBytes @3 :UInt64;
+  missingBytes @4 :UInt64;
+  isOver @5 :Bool;
+  hasFailed @6 :Bool;
 }
 
 struct Report {
@@ -119,6 +133,8 @@ struct CheckpointOrder {
   sharedFolder @3 :Text;
   # Null: none.
   attempts @4 :List(Common.AttemptId);
+  wantsMarker @5 :Bool;
+  keepsEarlyUploads @6 :Bool;
 }
 
 struct PrepareOrder {
@@ -128,6 +144,7 @@ struct PrepareOrder {
   hosts @3 :List(WorkerHost);
   restore @4 :Snapshot.RestoreFrom;
   # Null: none.
+  leaseMs @5 :UInt64;
 }
 
 interface Worker {
@@ -326,4 +343,6 @@ interface ExecutorSession {
   # The program cannot run the job: it builds another graph, or never came to the execution meant.
   snapshots @3 (reports :List(SnapshotReport)) -> ();
   snapshotsWanted @4 (tasks :List(WaitingTask)) -> ();
+  prefetched @5 (report :PrefetchReport) -> ();
+  # Older workers lack it.
 }

@@ -30,6 +30,7 @@ struct Barrier {
 
 struct SnapshotFile {
   name @0 :Text;
+  # If the path ends in .pack: NAME@OFFSET.
   path @1 :Text;
   # Relative to the folder of the manifest.
   size @2 :UInt64;

@@ -191,7 +191,7 @@ pub enum ToWorker {
         /// The deployments on the worker that took part.
         attempts: Vec<AttemptId>,
     },
-    /// Prepare for tasks that may be deployed soon. No report follows.
+    /// Prepare for tasks that may be deployed soon. Executors answer with [`PrefetchReport`]s, unless they are older.
     Prepare(PrepareOrder),
     /// Stop these tasks; each reports `Canceled` (or the terminal state it was in).
     Cancel {
@@ -230,6 +230,54 @@ pub struct PrepareOrder {
     pub hosts: Arc<[WorkerHost]>,
     /// The latest snapshot, which holds most of the state that the tasks will restore.
     pub restore: Option<Arc<RestoreFrom>>,
+    /// If not 0, the coordinators' log does not know this order. An executor that it starts ends after so many
+    /// milliseconds without another order.
+    #[serde(default)]
+    pub lease_ms: u64,
+}
+
+/// How far an executor has fetched the state of the tasks in a [`PrepareOrder`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PrefetchReport {
+    /// The job.
+    pub job: JobId,
+    /// The executor's worker.
+    pub worker: WorkerId,
+    /// The snapshot.
+    pub checkpoint: u64,
+    /// The progress.
+    pub progress: PrefetchProgress,
+}
+
+/// The progress of fetching the files of one snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PrefetchProgress {
+    /// Bytes that the tasks need.
+    pub total_bytes: u64,
+    /// Those of them that the worker lacks.
+    pub missing_bytes: u64,
+    /// Whether nothing more will be fetched: all is there, or the cache is full.
+    pub is_over: bool,
+    /// Whether the snapshot could not be read, as when a newer one has replaced it.
+    pub has_failed: bool,
+}
+
+/// What a leader asks and allows concerning a snapshot's storage. Older leaders say nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StorageHints {
+    /// The first of the tasks writes a [marker](crate::snapshot::marker_name).
+    pub wants_marker: bool,
+    /// The leader keeps [early uploads](crate::snapshot::early_upload_name).
+    pub keeps_early_uploads: bool,
+}
+
+/// What a task has learnt of a snapshot's storage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StorageFacts {
+    /// The task has written its marker.
+    pub has_marker: bool,
+    /// The task's part failed because the storage is unavailable.
+    pub is_outage: bool,
 }
 
 /// Take a snapshot.
@@ -245,6 +293,9 @@ pub struct CheckpointOrder {
     pub shared_folder: Option<String>,
     /// The deployments on the worker that take part.
     pub attempts: Vec<AttemptId>,
+    /// The leader's part in the use of the folders.
+    #[serde(default)]
+    pub storage: StorageHints,
 }
 
 /// From a worker to the coordinator.
@@ -268,6 +319,8 @@ pub enum ToCoordinator {
         /// The deployment.
         attempt: AttemptId,
     },
+    /// The progress of a prefetch.
+    Prefetch(PrefetchReport),
 }
 
 /// A report that the leader acknowledges once committed; resent in order until then.
@@ -332,6 +385,9 @@ pub struct SnapshotReport {
     pub handed_in: u64,
     /// The task's snapshot, or why it failed.
     pub result: std::result::Result<TaskSnapshot, String>,
+    /// What the task has learnt of the storage.
+    #[serde(default)]
+    pub storage: StorageFacts,
 }
 
 impl SnapshotReport {

@@ -112,7 +112,7 @@ impl Barrier {
 /// A file of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SnapshotFile {
-    /// The file's name in the state backend.
+    /// The file's name in the state backend. In a pack, `@` and the file's offset follow.
     pub name: String,
     /// The path relative to the manifest's folder (`../shared/...` for files that checkpoints share), so that
     /// a snapshot with all files under its folder can be moved.
@@ -121,6 +121,48 @@ pub struct SnapshotFile {
     pub size: u64,
     /// CRC-32C of the whole file.
     pub crc32c: u32,
+}
+
+/// Ends the name of a *pack*: an object that holds several small files, one after the other.
+pub const PACK_SUFFIX: &str = ".pack";
+
+impl SnapshotFile {
+    /// The name that a file has at `offset` in a pack. A field of its own would be dropped by the older workers
+    /// and coordinators that pass it on.
+    pub fn packed_name(name: &str, offset: u64) -> String {
+        format!("{name}@{offset}")
+    }
+
+    fn in_pack(&self) -> Option<(&str, u64)> {
+        let (name, offset) = self.name.rsplit_once('@').filter(|_| self.path.ends_with(PACK_SUFFIX))?;
+        Some((name, offset.parse().ok()?))
+    }
+
+    /// Where the file begins in the pack at its path; `None` if it is the whole object there.
+    pub fn offset(&self) -> Option<u64> {
+        self.in_pack().map(|(_, offset)| offset)
+    }
+
+    /// The name without an offset.
+    pub fn local_name(&self) -> &str {
+        self.in_pack().map_or(&self.name, |(name, _)| name)
+    }
+}
+
+/// The name of a shared file that is uploaded before a checkpoint names it. It must stay while the tasks of that
+/// epoch run.
+pub fn early_upload_name(job_epoch: u32, name: &str) -> String {
+    format!("early-{job_epoch}-{name}")
+}
+
+/// The epoch in an [`early_upload_name`].
+pub fn early_upload_epoch(name: &str) -> Option<u32> {
+    name.strip_prefix("early-")?.split_once('-')?.0.parse().ok()
+}
+
+/// The empty file by which a task shows the leader that both see the same folder.
+pub fn marker_name(task: TaskId) -> String {
+    format!("{}-{}.marker", task.vertex, task.subtask)
 }
 
 /// How the items of a list state are redistributed on restore.

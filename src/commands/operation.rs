@@ -1,11 +1,12 @@
 //! Waits for a coordinator operation and shows its progress.
 
+use std::cell::Cell;
 use std::io::IsTerminal;
 use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 
 use crate::client::snapshots::{Operation, Outcome};
 use crate::client::{Client, ClientError};
@@ -17,12 +18,17 @@ const INTERVALS: [Duration; 2] = [Duration::from_millis(25), Duration::from_mill
 /// How long the initial interval applies.
 const SOON: Duration = Duration::from_secs(1);
 
+/// The time between lines about a prefetch, where there is no terminal.
+const PRINTED: Duration = Duration::from_secs(5);
+
 /// A progress line on standard error, shown only on a terminal.
 pub struct Wait {
     what: String,
     bar: Option<ProgressBar>,
     started: Instant,
     timeout: Duration,
+    /// When the progress of a prefetch was last printed.
+    printed: Cell<Option<Instant>>,
 }
 
 impl Wait {
@@ -35,7 +41,7 @@ impl Wait {
             }
             bar
         });
-        Wait { what: what.into(), bar, started: Instant::now(), timeout }
+        Wait { what: what.into(), bar, started: Instant::now(), timeout, printed: Cell::new(None) }
     }
 
     /// Whether there is a line to draw.
@@ -64,6 +70,23 @@ impl Wait {
         let interval = if waited < SOON { INTERVALS[0] } else { INTERVALS[1] };
         std::thread::sleep(interval.min(self.timeout.saturating_sub(waited)));
         Ok(())
+    }
+
+    /// How far the state has moved that a rescale or drain waits for: of one job, or of any. Since that may take
+    /// minutes, it is printed now and then where no line is drawn.
+    pub fn prefetch(&self, client: &Client, job: Option<&str>) -> Option<String> {
+        let query = job.map_or_else(String::new, |job| format!("?jobs={job}"));
+        let health: serde_json::Value = client.get(&format!("/jobs/health{query}")).ok()?;
+        let mut prefetches = health["jobs"].as_array()?.iter().map(|job| &job["prefetch"]);
+        let prefetch = prefetches.find(|prefetch| prefetch["purpose"] == "RESCALE")?;
+        let (total, missing) = (prefetch["total-bytes"].as_u64()?, prefetch["missing-bytes"].as_u64()?);
+        let (moved, total) = (HumanBytes(total.saturating_sub(missing)), HumanBytes(total));
+        let text = format!("{moved} of {total} of state are in place, and the job keeps running");
+        if missing > 0 && !self.is_shown() && self.printed.get().is_none_or(|at| at.elapsed() >= PRINTED) {
+            self.printed.set(Some(Instant::now()));
+            eprintln!("{text}");
+        }
+        Some(text)
     }
 
     /// Whether to retry after this error.

@@ -142,7 +142,9 @@ impl Arguments {
                     return Err(Error::new(ErrorKind::UserCode, text));
                 }
                 Ok(job) if runs_with(&job, wanted) => return Ok(()),
-                Ok(job) => format!("{} of {} tasks running", job.tasks_in("RUNNING"), job.task_count()),
+                Ok(job) => wait.prefetch(client, Some(&job.jid)).unwrap_or_else(|| {
+                    format!("{} of {} tasks running", job.tasks_in("RUNNING"), job.task_count())
+                }),
                 Err(error) if wait.goes_on_after(&error) => "the leader is changing".into(),
                 Err(error) => return Err(error.into_error()),
             };

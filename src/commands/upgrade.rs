@@ -75,7 +75,8 @@ const EXAMPLES: &str = "Examples:
   flott upgrade 3f9a --savepoint-path /shared/savepoints job.sql -- -i tables.sql";
 
 /// The keys that a new job inherits begin with one of these. Without them it might commit nothing, or never restart.
-const INHERITED: [&str; 11] = [
+const INHERITED: [&str; 12] = [
+    "coordinator.standby.",
     "execution.checkpointing.",
     "coordinator.checkpointing.",
     "state.",

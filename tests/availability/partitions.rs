@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::CHECKPOINTS;
 use crate::chaos_support::runs::{Plan, Random};
-use crate::chaos_support::{await_checkpoint, finish, judge, submit};
+use crate::chaos_support::{await_checkpoint, finish, get, judge, submit};
 use crate::cluster_support::Cluster;
 use crate::process::run;
 
@@ -34,22 +34,20 @@ fn in_namespace(work: impl FnOnce(i32) + Send) {
 }
 
 /// The first hosts are coordinators. Each has a cable to the bridge `near` in the namespace of the thread `switch`.
-fn start(hosts: u64, switch: i32) -> Cluster {
+fn start(hosts: u64, switch: i32, settings: &[&str]) -> Cluster {
+    // Without an address of its own, a bridge has that of a cable, which may leave.
+    ip("link add name near address 02:00:00:00:00:01 up type bridge");
+    ip("link add name far up type bridge");
+    ip(&format!("address add {}/24 dev near", address(254)));
     let all = |port: u16| {
         Vec::from_iter((1..=COORDINATORS).map(|host| format!("{}:{port}", address(host)))).join(",")
     };
     let members = format!("coordinator.members=[{}]", all(6123));
-    let shared = [
-        "coordinator.port=6123",
-        "rest.port=8081",
-        "rest.bind-port=8081",
-        "worker.slots=1",
-        "heartbeat.interval=1 s",
-        "heartbeat.timeout=5 s",
-    ];
+    let shared = ["coordinator.port=6123", "rest.port=8081", "rest.bind-port=8081", "worker.slots=1"];
     let mut cluster = Cluster::prepare_group(0, 0, "security.token: a-secret-of-this-test-and-no-other\n")
         .with(&shared)
-        .with(&[&members]);
+        .with(&[&members])
+        .with(settings);
     cluster.address = all(8081);
     for host in 1..=hosts {
         let (script, keys) = match host <= COORDINATORS {
@@ -80,20 +78,48 @@ fn start(hosts: u64, switch: i32) -> Cluster {
     cluster
 }
 
+fn has_namespaces() -> bool {
+    let probe = Command::new("unshare").args("--net ip link add name near type bridge".split(' ')).output();
+    let has = probe.is_ok_and(|output| output.status.success());
+    if !has {
+        flott_testing::skip("network namespaces need root, and `ip` of iproute2");
+    }
+    has
+}
+
+#[test]
+fn by_default_a_dead_host_is_noticed_in_ten_seconds_and_a_frozen_worker_is_not() {
+    if !has_namespaces() {
+        return;
+    }
+    in_namespace(|switch| {
+        let cluster = start(COORDINATORS + 2, switch, &[]);
+        let workers = || get(&cluster, "/overview").and_then(|overview| overview["taskmanagers"].as_u64());
+        let signal = |signal| {
+            // SAFETY: touches no memory.
+            assert_eq!(unsafe { libc::kill(cluster.process("worker-4"), signal) }, 0);
+        };
+        signal(libc::SIGSTOP);
+        ip("link set dev cable5 master far");
+        let began = Instant::now();
+        cluster.until("the host is not missed", |_| workers() == Some(1));
+        assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
+        sleep(Duration::from_secs(4));
+        assert_eq!(workers(), Some(1));
+        signal(libc::SIGCONT);
+        cluster.stop();
+    });
+}
+
 #[test]
 fn a_split_network_loses_nothing() {
-    let probe = Command::new("unshare").args("--net ip link add name near type bridge".split(' ')).output();
-    if !probe.is_ok_and(|output| output.status.success()) {
-        return flott_testing::skip("network namespaces need root, and `ip` of iproute2");
+    if !has_namespaces() {
+        return;
     }
     let plan = Plan::or("2 1 3");
     let (mut hosts, mut random) = (Vec::from_iter(1..=COORDINATORS + plan.workers.max(2)), Random(plan.seed));
     in_namespace(|switch| {
-        // Without an address of its own, a bridge has that of a cable, which may leave.
-        ip("link add name near address 02:00:00:00:00:01 up type bridge");
-        ip("link add name far up type bridge");
-        ip(&format!("address add {}/24 dev near", address(254)));
-        let cluster = start(hosts.len() as u64, switch);
+        let cluster = start(hosts.len() as u64, switch, &["heartbeat.interval=1 s", "heartbeat.timeout=5 s"]);
         let (folder, started) = (tempfile::tempdir().unwrap(), Instant::now());
         let job = submit(&cluster, folder.path(), CHECKPOINTS);
         await_checkpoint(&cluster, &job);

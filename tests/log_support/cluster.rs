@@ -89,6 +89,7 @@ impl Cluster {
             target: Some(folder.display().to_string()),
             parallelism: BTreeMap::new(),
             operation: OperationId(0),
+            is_urgent: false,
         };
         let folder = self.request(job, request).await;
         assert_eq!(self.end_of(job).await, JobOutcome::Finished);
@@ -107,6 +108,7 @@ impl Cluster {
             target: None,
             parallelism: vertices,
             operation: OperationId(0),
+            is_urgent: false,
         };
         self.request(job, request).await;
         self.until(job, |job| job.snapshot_obstacle().is_none()).await;

@@ -6,6 +6,8 @@
 //! file `FOLDER/end`. Every number produces a line `lane number count sum` in `FOLDER/records`, with the
 //! running count and sum of its key. Each second of event time produces a line `lane start count sum` in
 //! `FOLDER/windows`. Both depend only on lane and number.
+//!
+//! If the file `FOLDER/ballast` has a number, each of the 256 keys also keeps so many bytes.
 
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -29,13 +31,15 @@ const KEYS: u64 = 64;
 pub fn run(folder: PathBuf) -> flott::Result<()> {
     let env = flott::env()?;
     let lanes = Lanes { end: folder.join("end") };
+    let ballast = std::fs::read_to_string(folder.join("ballast")).unwrap_or_default();
+    let ballast_bytes = ballast.trim().parse().unwrap_or(0);
     let numbers = env.add_source(lanes, "Lanes").uid("lanes").assign_timestamps_and_watermarks(
         WatermarkStrategy::bounded_out_of_orderness(Duration::from_secs(30))
             .with_timestamp(|n: &Number| n.index as i64),
     );
     numbers
         .key_by(|n| (n.lane, n.index % KEYS))
-        .process(Count::default())
+        .process(Count { ballast_bytes, ..Count::default() })
         .uid("count")
         .sink_to(FileSink::lines(folder.join("records")), "Records")
         .uid("records");
@@ -74,11 +78,16 @@ struct Sum {
 #[derive(Clone, Default)]
 struct Count {
     total: ValueState<(u64, u64)>,
+    ballast: ValueState<Vec<u64>>,
+    ballast_bytes: u64,
 }
 
 impl KeyedProcessFunction<(u32, u64), Number, String> for Count {
     fn open(&mut self, ctx: &mut OpenContext<'_>) -> flott::Result<()> {
         self.total = ctx.value_state("total")?;
+        if self.ballast_bytes > 0 {
+            self.ballast = ctx.value_state("ballast")?;
+        }
         Ok(())
     }
 
@@ -92,6 +101,10 @@ impl KeyedProcessFunction<(u32, u64), Number, String> for Count {
             *sum += number.index;
             (*count, *sum)
         });
+        if self.ballast_bytes > 0 && count == 1 {
+            let noise = |at| flott_schema::stable_hash::stable_hash(&(number.lane, number.index, at));
+            self.ballast.update(ctx, |ballast| ballast.extend((0..self.ballast_bytes / 8).map(noise)));
+        }
         ctx.collect(format!("{} {} {count} {sum}", number.lane, number.index));
         Ok(())
     }

@@ -2,13 +2,14 @@
 //!
 //! Callers: everything in this crate. Not allowed here: a decision.
 
-use flott_schema::ids::JobId;
+use flott_schema::control::ToWorker;
+use flott_schema::ids::{JobId, WorkerId};
 use flott_schema::snapshot::Manifest;
 
 use crate::machine::Event;
 
 /// Monotonic and wall-clock time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
     /// Milliseconds since an arbitrary start.
     pub clock_ms: u64,
@@ -28,11 +29,38 @@ pub enum Action {
         /// The snapshot's folder.
         folder: String,
         manifest: Box<Manifest>,
+        /// The markers that tasks have written. If this is set, all files are looked for in remote storage too.
+        markers: Option<Vec<String>>,
     },
+    /// Send an order that the log does not know. It is dropped if the worker is away.
+    Order(WorkerId, Box<ToWorker>),
     /// Delete unneeded files; failures are reported to [`Ledger::not_deleted`](super::Ledger::not_deleted).
     Delete(Deletion),
     /// Scan the previous leader's files; [`Ledger::surveyed`](super::Ledger::surveyed) follows.
     Survey(Survey),
+}
+
+/// Why a snapshot has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    pub reason: String,
+    pub cause: Cause,
+}
+
+/// What a failure means for the job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The storage is unavailable.
+    Outage,
+    /// The leader does not see the tasks' files.
+    Unseen,
+    Other,
+}
+
+impl From<String> for Failure {
+    fn from(reason: String) -> Self {
+        Failure { reason, cause: Cause::Other }
+    }
 }
 
 /// Files to delete.

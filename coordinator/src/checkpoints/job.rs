@@ -6,15 +6,17 @@ use std::time::Duration;
 
 use flott_net::Backoff;
 use flott_schema::config::options::CheckpointRetention;
-use flott_schema::control::SnapshotReport;
+use flott_schema::control::{SnapshotReport, StorageHints};
 use flott_schema::graph::ExecutionMode;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::CheckpointSettings;
-use flott_schema::snapshot::{Manifest, SnapshotKind, TaskSnapshot};
+use flott_schema::snapshot::{Manifest, SnapshotKind, TaskSnapshot, early_upload_epoch, marker_name};
 
-use super::action::{Action, ClaimedSnapshot, Deletion, Now, Survey, Surveyed};
+use super::action::{Action, Cause, ClaimedSnapshot, Deletion, Failure, Now, Survey, Surveyed};
 use super::details::CheckpointDetails;
+use super::outage::Outage;
 use super::pending::{Pending, Stage};
+use super::prefetch::Prefetching;
 use super::registry::{Registry, shared_name, shared_names};
 use super::request::checkpoint_request;
 use super::trigger::Trigger;
@@ -35,7 +37,7 @@ pub(super) struct JobLedger {
     job: JobId,
     settings: CheckpointSettings,
     /// The job's checkpoint folder.
-    folder: String,
+    pub(super) folder: String,
     pending: BTreeMap<u64, Pending>,
     /// Checkpoints that the job can restore from.
     retained: BTreeSet<u64>,
@@ -54,6 +56,16 @@ pub(super) struct JobLedger {
     pub(super) trigger: Trigger,
     ended: VecDeque<CheckpointDetails>,
     failed_deletions: Deletion,
+    /// The job's epoch at the last look.
+    epoch: u32,
+    /// Whether this leader has seen a checkpoint of this deployment whole.
+    is_shared: bool,
+    /// Whether the job has completed a snapshot, which shows that its storage is set up right.
+    has_worked: bool,
+    /// Whether files may be left that nobody has reported: of killed tasks, or of an outage.
+    needs_sweep: bool,
+    pub(super) outage: Option<Outage>,
+    pub(super) prefetching: Prefetching,
 }
 
 impl JobLedger {
@@ -78,6 +90,12 @@ impl JobLedger {
             trigger: Trigger::default(),
             ended: VecDeque::new(),
             failed_deletions: Deletion::default(),
+            epoch: record.epoch(),
+            is_shared: false,
+            has_worked: checkpoints.completed() > 0,
+            needs_sweep: false,
+            outage: None,
+            prefetching: Prefetching::default(),
         };
         // An earlier leader's snapshot may have left files.
         if checkpoints.pending().len() > 0 || checkpoints.latest().iter().any(Option::is_some) {
@@ -99,7 +117,9 @@ impl JobLedger {
     }
 
     fn survey(&self, record: &JobRecord, actions: &mut Vec<Action>) {
-        let retained = record.checkpoints().retained().map(|one| (one.id, one.folder.clone())).collect();
+        // A complete registry needs no manifests.
+        let retained = record.checkpoints().retained().filter(|_| !self.surveyed);
+        let retained = retained.map(|one| (one.id, one.folder.clone())).collect();
         actions.push(Action::Survey(Survey { job: self.job, folder: self.folder.clone(), retained }));
     }
 
@@ -116,7 +136,9 @@ impl JobLedger {
             CheckpointEffect::Answered => self.trigger.asked = false,
             CheckpointEffect::Accepted(id) => {
                 let Some(one) = record.checkpoints().pending_one(id) else { return };
-                self.pending.insert(id, Pending::new(record, one, deadline_ms));
+                self.look_at_epoch(record);
+                let markers = (one.kind.is_savepoint() || !self.is_shared).then(Vec::new);
+                self.pending.insert(id, Pending::new(record, one, deadline_ms, markers));
                 if one.purpose == Purpose::GoOn {
                     self.trigger.began(&self.settings, now.clock_ms);
                 }
@@ -136,6 +158,20 @@ impl JobLedger {
                 self.retained.extend(record.checkpoints().is_retained(id).then_some(id));
                 self.unconfirmed_after.take_if(|after| id > *after);
                 self.end(id, true, now, actions);
+                self.has_worked = true;
+                if record.checkpoints().is_retained(id) {
+                    self.is_shared = true;
+                    self.needs_sweep |= self.outage.take().is_some();
+                    // With a configured job id, the folder may also hold the user's snapshot that the job started from.
+                    let is_own = record
+                        .spec()
+                        .restore
+                        .as_ref()
+                        .is_none_or(|from| !from.folder.contains(&self.job.to_string()));
+                    if self.surveyed && std::mem::take(&mut self.needs_sweep) && is_own {
+                        self.survey(record, actions);
+                    }
+                }
             }
             CheckpointEffect::Aborted(id) => self.end(id, false, now, actions),
             CheckpointEffect::Subsumed(id) => {
@@ -159,10 +195,24 @@ impl JobLedger {
     /// Reschedules the next checkpoint after the job changed.
     pub(super) fn look(&mut self, record: &JobRecord, now: Now) {
         self.trigger.look(record, &self.settings, now.clock_ms);
+        self.look_at_epoch(record);
+    }
+
+    fn look_at_epoch(&mut self, record: &JobRecord) {
+        if std::mem::replace(&mut self.epoch, record.epoch()) != record.epoch() {
+            (self.is_shared, self.needs_sweep) = (false, true);
+        }
+    }
+
+    /// What the order for a snapshot says about its storage.
+    pub(super) fn hints(&self, id: u64) -> StorageHints {
+        let wants_marker = self.pending.get(&id).is_some_and(|one| one.markers.is_some());
+        StorageHints { wants_marker, keeps_early_uploads: true }
     }
 
     /// Applies the retention policy when the job ends.
     pub(super) fn close(&mut self, record: &JobRecord, actions: &mut Vec<Action>) {
+        self.prefetching.close(record, actions);
         let goes = match record.state() {
             // Nobody chose to end the job, and its checkpoints may be the only copy of its state.
             JobState::Failed => false,
@@ -194,7 +244,7 @@ impl JobLedger {
 
     /// Handles a task's acknowledgement or decline.
     pub(super) fn part(&mut self, report: SnapshotReport, now: Now, actions: &mut Vec<Action>) {
-        let SnapshotReport { attempt, checkpoint, result, .. } = report;
+        let SnapshotReport { attempt, checkpoint, result, storage, .. } = report;
         let expected = self.pending.get_mut(&checkpoint).filter(|pending| pending.waits_for(attempt));
         match (expected, result) {
             (Some(_), Err(reason)) => {
@@ -203,16 +253,20 @@ impl JobLedger {
                     u64::from(attempt.task.subtask) + 1,
                     attempt.task.vertex
                 );
-                self.fail(checkpoint, format!("{task}: {reason}"), true, now, actions);
+                let cause = if storage.is_outage { Cause::Outage } else { Cause::Other };
+                self.fail(checkpoint, Failure { reason: format!("{task}: {reason}"), cause }, now, actions);
             }
             (Some(pending), Ok(part)) => {
                 let part = Arc::new(part);
+                if let Some(markers) = pending.markers.as_mut().filter(|_| storage.has_marker) {
+                    markers.push(marker_name(attempt.task));
+                }
                 if !pending.kind.is_savepoint() {
                     shared_names(&part).for_each(|name| self.registry.need(name, checkpoint));
                 }
                 if !pending.take(attempt, part, now) {
                     let reason = "a task reported another task's snapshot part".to_string();
-                    return self.fail(checkpoint, reason, true, now, actions);
+                    return self.fail(checkpoint, reason.into(), now, actions);
                 }
                 self.advance(checkpoint, now, actions);
             }
@@ -250,7 +304,7 @@ impl JobLedger {
     pub(super) fn stored(
         &mut self,
         checkpoint: u64,
-        result: Result<u64, String>,
+        result: Result<u64, Failure>,
         now: Now,
         actions: &mut Vec<Action>,
     ) {
@@ -270,12 +324,28 @@ impl JobLedger {
                 actions.push(Action::Propose(Event::CheckpointCompleted { job, checkpoint, stats, at_ms }));
             }
             Ok(_) => {}
-            Err(reason) => self.fail(checkpoint, format!("its manifest: {reason}"), true, now, actions),
+            Err(failure @ Failure { cause: Cause::Unseen, .. }) => {
+                self.fail(checkpoint, failure, now, actions)
+            }
+            Err(Failure { reason, cause }) => {
+                self.fail(
+                    checkpoint,
+                    Failure { reason: format!("its manifest: {reason}"), cause },
+                    now,
+                    actions,
+                );
+            }
         }
     }
 
     /// Handles the result of surveying the previous leader's files.
-    pub(super) fn surveyed(&mut self, surveyed: Surveyed, last_id: u64, now: Now, actions: &mut Vec<Action>) {
+    pub(super) fn surveyed(
+        &mut self,
+        record: &JobRecord,
+        surveyed: Surveyed,
+        now: Now,
+        actions: &mut Vec<Action>,
+    ) {
         let Surveyed { manifests, files, folders, .. } = surveyed;
         let Some(manifests) = manifests else {
             let delay_ms = self.survey_backoff.next_delay().as_millis() as u64;
@@ -289,7 +359,12 @@ impl JobLedger {
             }
         }
         self.surveyed = true;
-        self.unsettled = files.into_iter().filter(|name| !self.registry.is_needed(name)).collect();
+        let last_id = record.checkpoints().last_id();
+        // The regions that a restart has spared keep their epoch.
+        let oldest = record.placements().map(|one| one.attempt.job_epoch).fold(record.epoch(), u32::min);
+        let is_early = |name: &str| early_upload_epoch(name).is_some_and(|epoch| epoch >= oldest);
+        self.unsettled =
+            files.into_iter().filter(|name| !self.registry.is_needed(name) && !is_early(name)).collect();
         let mut deletion = Deletion { job: Some(self.job), ..Deletion::default() };
         let is_over =
             |id: &u64| *id <= last_id && !self.retained.contains(id) && !self.pending.contains_key(id);
@@ -352,7 +427,9 @@ impl JobLedger {
                 Stage::Storing | Stage::Ending => "its manifest was being written".to_string(),
             };
             let timeout_ms = self.settings.timeout_ms;
-            self.fail(id, format!("it was not complete within {timeout_ms} ms; {waits}"), true, now, actions);
+            let reason = format!("it was not complete within {timeout_ms} ms; {waits}");
+            let cause = if self.outage.is_some() { Cause::Outage } else { Cause::Other };
+            self.fail(id, Failure { reason, cause }, now, actions);
         }
         if self.begins_ms().is_none_or(|begins_ms| begins_ms > now.clock_ms) {
             return;
@@ -399,23 +476,24 @@ impl JobLedger {
         if pending.stage == Stage::Collecting && pending.is_whole() {
             pending.stage = Stage::Storing;
             let manifest: Box<Manifest> = Box::new(pending.manifest(self.job));
-            let folder = pending.folder.clone();
-            actions.push(Action::Store { job: self.job, checkpoint: id, folder, manifest });
+            let (folder, markers) = (pending.folder.clone(), pending.markers.clone());
+            actions.push(Action::Store { job: self.job, checkpoint: id, folder, manifest, markers });
         }
     }
 
-    pub(super) fn fail(
-        &mut self,
-        id: u64,
-        reason: String,
-        counts: bool,
-        now: Now,
-        actions: &mut Vec<Action>,
-    ) {
+    fn fail(&mut self, id: u64, Failure { reason, cause }: Failure, now: Now, actions: &mut Vec<Action>) {
         let Some(pending) = self.pending.get_mut(&id).filter(|pending| pending.stage != Stage::Ending) else {
             return;
         };
         pending.stage = Stage::Ending;
+        let counts = match cause {
+            Cause::Outage if self.has_worked && !pending.kind.is_savepoint() => {
+                !Outage::excuse(&mut self.outage, now)
+            }
+            // The user gets the remedy, and the job goes on as before.
+            Cause::Unseen => !pending.is_requested,
+            Cause::Outage | Cause::Other => true,
+        };
         let (job, stats, at_ms) = (self.job, pending.stats, now.wall_ms);
         actions.push(Action::Propose(Event::CheckpointFailed {
             job,

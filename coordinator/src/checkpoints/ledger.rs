@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use flott_schema::control::SnapshotReport;
-use flott_schema::ids::{AttemptId, JobId, WorkerId};
+use flott_schema::control::{PrefetchProgress, PrefetchReport, SnapshotReport, StorageHints};
+use flott_schema::ids::{AttemptId, JobId, VertexId, WorkerId};
 use flott_schema::snapshot::{Alignment, SnapshotKind};
 
-use super::action::{Action, Deletion, Now, Surveyed};
+use super::action::{Action, Deletion, Failure, Now, Surveyed};
 use super::details::CheckpointDetails;
 use super::job::JobLedger;
+use super::outage::Outage;
 use super::places::Places;
 use super::request::checkpoint_request;
 use crate::machine::{
@@ -23,12 +24,20 @@ pub struct Ledger {
     jobs: BTreeMap<JobId, JobLedger>,
     actions: Vec<Action>,
     deletions_failed: u64,
+    /// The time of the last tick.
+    now: Now,
 }
 
 impl Ledger {
     /// The ledger of a coordinator that does not lead yet.
     pub fn new(places: Places) -> Self {
-        Ledger { places, jobs: BTreeMap::new(), actions: Vec::new(), deletions_failed: 0 }
+        Ledger {
+            places,
+            jobs: BTreeMap::new(),
+            actions: Vec::new(),
+            deletions_failed: 0,
+            now: Now::default(),
+        }
     }
 
     /// Where snapshots go.
@@ -115,7 +124,7 @@ impl Ledger {
     }
 
     /// Handles the result of storing a manifest: its size in bytes, or an error.
-    pub fn stored(&mut self, job: JobId, checkpoint: u64, result: Result<u64, String>, now: Now) {
+    pub fn stored(&mut self, job: JobId, checkpoint: u64, result: Result<u64, Failure>, now: Now) {
         if let Some(ledger) = self.jobs.get_mut(&job) {
             ledger.stored(checkpoint, result, now, &mut self.actions);
         }
@@ -124,7 +133,7 @@ impl Ledger {
     /// Handles a survey of the previous leader's files. A failed survey is retried after a delay.
     pub fn surveyed(&mut self, record: &JobRecord, surveyed: Surveyed, now: Now) {
         if let Some(ledger) = self.jobs.get_mut(&record.id()) {
-            ledger.surveyed(surveyed, record.checkpoints().last_id(), now, &mut self.actions);
+            ledger.surveyed(record, surveyed, now, &mut self.actions);
         }
     }
 
@@ -152,6 +161,7 @@ impl Ledger {
     /// Runs the work that is due. `is_away`: whether a worker has yet to reconnect to this leader, or has a
     /// backlog of orders; no snapshot starts without it.
     pub fn tick(&mut self, state: &ClusterState, now: Now, is_away: impl Fn(WorkerId) -> bool) {
+        self.now = now;
         for (job, ledger) in &mut self.jobs {
             if ledger.next_due_ms().is_some_and(|due_ms| due_ms <= now.clock_ms)
                 && let Some(record) = state.job(*job)
@@ -164,6 +174,53 @@ impl Ledger {
     /// When [`Ledger::tick`] is next due, in monotonic time.
     pub fn next_due_ms(&self) -> Option<u64> {
         self.jobs.values().filter_map(JobLedger::next_due_ms).min()
+    }
+
+    /// What the order for a pending snapshot says about its storage.
+    pub fn hints(&self, job: JobId, checkpoint: u64) -> StorageHints {
+        self.jobs.get(&job).map(|ledger| ledger.hints(checkpoint)).unwrap_or_default()
+    }
+
+    /// The outage that a job's checkpoints are waiting out.
+    pub fn outage(&self, job: JobId) -> Option<Outage> {
+        self.jobs.get(&job)?.outage
+    }
+
+    /// Has the state for a rescale fetched. Returns whether the job may stop now; if not, ask again soon.
+    pub fn warm_up(
+        &mut self,
+        state: &ClusterState,
+        job: JobId,
+        parallelism: &BTreeMap<VertexId, u32>,
+        now: Now,
+    ) -> bool {
+        let Some((ledger, record)) = self.jobs.get_mut(&job).zip(state.job(job)) else { return true };
+        ledger.prefetching.warm_up(
+            (record, state.slots()),
+            parallelism,
+            &ledger.folder,
+            now,
+            &mut self.actions,
+        )
+    }
+
+    /// Keeps a job's standbys up to date. Call it often, for as long as the job wants them.
+    pub fn stand_by(&mut self, state: &ClusterState, job: JobId, now: Now) {
+        if let Some((ledger, record)) = self.jobs.get_mut(&job).zip(state.job(job)) {
+            ledger.prefetching.stand_by(record, state.slots(), now, &mut self.actions);
+        }
+    }
+
+    /// An executor has reported the progress of its prefetch.
+    pub fn prefetched(&mut self, report: &PrefetchReport, now: Now) {
+        if let Some(ledger) = self.jobs.get_mut(&report.job) {
+            ledger.prefetching.report(report, now);
+        }
+    }
+
+    /// How far workers have fetched a job's state, and whether a rescale waits for that.
+    pub fn prefetch(&self, job: JobId) -> Option<(PrefetchProgress, bool)> {
+        self.jobs.get(&job)?.prefetching.progress(self.now)
     }
 
     /// Per-task details of a recent snapshot taken by this leader.

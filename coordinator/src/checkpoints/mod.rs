@@ -10,6 +10,7 @@
 //!   one job's ledger; `trigger`: when the next checkpoint is due; `request`: its parameters
 //! * `pending`: a snapshot in progress; [`registry`]: files that checkpoints share; [`details`]: per-task
 //!   details for users
+//! * `prefetch`: fetching state before tasks move; `outage`: waiting for unavailable storage
 //! * [`keeper`]: the threads that write manifests and delete files; `claimed`: deleting claimed snapshots;
 //!   [`places`]: snapshot locations
 
@@ -19,8 +20,10 @@ pub mod details;
 mod job;
 pub mod keeper;
 pub mod ledger;
+mod outage;
 mod pending;
 pub mod places;
+mod prefetch;
 pub mod registry;
 mod request;
 mod trigger;
@@ -29,7 +32,9 @@ pub use action::{Action, Now};
 pub use details::{CheckpointDetails, PartDetails};
 pub use keeper::Keeper;
 pub use ledger::Ledger;
+pub use outage::Outage;
 pub use places::Places;
+pub(crate) use prefetch::stores_changes;
 
 #[cfg(test)]
 mod tests;

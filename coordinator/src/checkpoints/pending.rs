@@ -34,6 +34,10 @@ pub(super) struct Pending {
     pub(super) stage: Stage,
     pub(super) stats: CheckpointStats,
     pub(super) details: CheckpointDetails,
+    /// The markers that tasks have written, if the leader asks for such.
+    pub(super) markers: Option<Vec<String>>,
+    /// Whether a user has requested it.
+    pub(super) is_requested: bool,
     waiting: BTreeSet<AttemptId>,
     /// Awaited tasks whose final part does not apply to this snapshot.
     with_own_part: BTreeSet<AttemptId>,
@@ -45,7 +49,12 @@ pub(super) struct Pending {
 impl Pending {
     /// Tracks a snapshot that the machine has just triggered. Running tasks must acknowledge, unless they
     /// have sent their final part.
-    pub(super) fn new(job: &JobRecord, record: &CheckpointRecord, deadline_ms: u64) -> Self {
+    pub(super) fn new(
+        job: &JobRecord,
+        record: &CheckpointRecord,
+        deadline_ms: u64,
+        markers: Option<Vec<String>>,
+    ) -> Self {
         let mut pending = Pending {
             id: record.id,
             kind: record.kind,
@@ -55,6 +64,8 @@ impl Pending {
             stage: Stage::Collecting,
             stats: CheckpointStats::default(),
             details: CheckpointDetails { id: record.id, ..CheckpointDetails::default() },
+            markers,
+            is_requested: record.operation.is_some(),
             waiting: BTreeSet::new(),
             with_own_part: BTreeSet::new(),
             parts: BTreeMap::new(),

@@ -143,7 +143,7 @@ async fn who_has_a_successor_completes_no_checkpoint_and_deletes_nothing() {
             storage.put_atomic(&successor.to_string(), b"").unwrap();
         }
         let checkpoint = format!("{path}/chk-{id}");
-        keeper.store(JOB, id, checkpoint.clone(), Box::new(manifest_of(id))).unwrap();
+        keeper.store(JOB, id, checkpoint.clone(), Box::new(manifest_of(id)), None).unwrap();
         let stored = timeout(DEADLINE, done.recv()).await.unwrap().unwrap();
         let Done::Stored { result, .. } = stored else { panic!("{stored:?}") };
         assert_eq!(result.is_ok(), successor.is_none(), "{result:?}");

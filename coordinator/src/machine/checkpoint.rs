@@ -215,7 +215,7 @@ impl CheckpointRecord {
         matches!(self.outcome, CheckpointOutcome::Completed { .. })
     }
 
-    fn to_restore(&self) -> RestoreFrom {
+    pub(crate) fn to_restore(&self) -> RestoreFrom {
         RestoreFrom {
             folder: self.folder.clone(),
             checkpoint: self.id,

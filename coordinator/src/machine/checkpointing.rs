@@ -225,7 +225,14 @@ impl Step<'_> {
             let (folder, shared_folder) = (folder.clone(), shared_folder.clone());
             Effect::Checkpoint {
                 worker,
-                order: CheckpointOrder { job, barrier, folder, shared_folder, attempts },
+                order: CheckpointOrder {
+                    job,
+                    barrier,
+                    folder,
+                    shared_folder,
+                    attempts,
+                    storage: Default::default(),
+                },
             }
         }));
     }

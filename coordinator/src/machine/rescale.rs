@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use flott_schema::control::{Placement, PrepareOrder, WorkerHost};
 use flott_schema::graph::check_parallelism;
-use flott_schema::ids::{JobId, VertexId, WorkerId};
+use flott_schema::ids::{JobId, TaskId, VertexId, WorkerId};
 use flott_schema::job::JobSpec;
 
 use super::checkpoint::{Closing, Purpose};
@@ -26,6 +26,11 @@ use super::step::Step;
 use crate::scheduler::{SlotSharing, assign};
 
 impl JobRecord {
+    /// Counts the job's restarts and rescales.
+    pub(crate) fn epoch(&self) -> u32 {
+        self.epoch
+    }
+
     /// The job's spec with a new parallelism for some vertices.
     pub(super) fn spec_with(&self, parallelism: &BTreeMap<VertexId, u32>) -> JobSpec {
         let mut spec = JobSpec::clone(&self.spec);
@@ -84,15 +89,61 @@ impl JobRecord {
         Ok((needed, self.regions.iter().map(|region| slots.usable(&region.slots)).sum()))
     }
 
+    /// For each worker that would get tasks at this parallelism, the order to prepare for them.
+    pub(crate) fn prepare_orders(
+        &self,
+        parallelism: &BTreeMap<VertexId, u32>,
+        slots: &SlotTable,
+        at_ms: u64,
+    ) -> BTreeMap<WorkerId, PrepareOrder> {
+        let Some((spec, placements)) = self.plan(parallelism, slots.clone(), at_ms) else {
+            return BTreeMap::new();
+        };
+        let hosts: Arc<[WorkerHost]> = placements.keys().filter_map(|worker| slots.host(*worker)).collect();
+        let restore = self.restore_point().map(Arc::new);
+        let order = |(worker, tasks)| {
+            let (spec, hosts, restore) = (spec.clone(), hosts.clone(), restore.clone());
+            (worker, PrepareOrder { job: self.id, spec, tasks, hosts, restore, lease_ms: 0 })
+        };
+        placements.into_iter().map(order).collect()
+    }
+
+    /// The same for the workers that would take over tasks after the loss of any one of the job's workers. A restart
+    /// places tasks by the same rule, so it finds them there.
+    pub(crate) fn standby_orders(&self, slots: &SlotTable, at_ms: u64) -> BTreeMap<WorkerId, PrepareOrder> {
+        let placed: BTreeMap<TaskId, WorkerId> =
+            self.placements().map(|one| (one.attempt.task, one.slot.worker)).collect();
+        let mut standbys: BTreeMap<WorkerId, BTreeMap<TaskId, Placement>> = BTreeMap::new();
+        for lost in placed.values().collect::<BTreeSet<_>>() {
+            let mut slots = slots.clone();
+            slots.lose(*lost);
+            for (worker, tasks) in
+                self.plan(&BTreeMap::new(), slots, at_ms).into_iter().flat_map(|(_, plan)| plan)
+            {
+                if tasks.iter().any(|one| placed.get(&one.attempt.task) != Some(&worker)) {
+                    standbys
+                        .entry(worker)
+                        .or_default()
+                        .extend(tasks.into_iter().map(|one| (one.attempt.task, one)));
+                }
+            }
+        }
+        let order = |(worker, tasks): (WorkerId, BTreeMap<TaskId, Placement>)| {
+            let (spec, tasks, hosts) = (self.spec.clone(), tasks.into_values().collect(), Arc::default());
+            (worker, PrepareOrder { job: self.id, spec, tasks, hosts, restore: None, lease_ms: 0 })
+        };
+        standbys.into_iter().map(order).collect()
+    }
+
     /// The spec at a new parallelism, and the placements if the job's slots were free now; `None` if there
     /// are too few slots.
     fn plan(
         &self,
         parallelism: &BTreeMap<VertexId, u32>,
-        slots: &SlotTable,
+        mut slots: SlotTable,
         at_ms: u64,
     ) -> Option<(Arc<JobSpec>, BTreeMap<WorkerId, Vec<Placement>>)> {
-        let (mut planned, mut slots) = (self.clone(), slots.clone());
+        let mut planned = self.clone();
         for (region, held) in self.regions.iter().enumerate() {
             held.slots.iter().for_each(|slot| slots.release(*slot, SlotOwner { job: self.id, region }));
         }
@@ -138,19 +189,10 @@ impl JobRecord {
 impl Step<'_> {
     /// Notifies the workers that would receive tasks at the new parallelism.
     pub(super) fn prepare(&mut self, job: JobId, parallelism: &BTreeMap<VertexId, u32>) {
-        let record = &self.state.jobs[&job];
-        let Some((spec, placements)) = record.plan(parallelism, &self.state.slots, self.state.now_ms) else {
-            return;
-        };
-        let hosts: Arc<[WorkerHost]> =
-            placements.keys().filter_map(|worker| self.state.slots.host(*worker)).collect();
-        let restore = record.restore_point().map(Arc::new);
+        let orders = self.state.jobs[&job].prepare_orders(parallelism, &self.state.slots, self.state.now_ms);
         let record = self.state.jobs.get_mut(&job).expect("its job is known");
-        record.workers.extend(placements.keys());
-        self.effects.extend(placements.into_iter().map(|(worker, tasks)| {
-            let (spec, hosts, restore) = (spec.clone(), hosts.clone(), restore.clone());
-            Effect::Prepare { worker, order: PrepareOrder { job, spec, tasks, hosts, restore } }
-        }));
+        record.workers.extend(orders.keys());
+        self.effects.extend(orders.into_iter().map(|(worker, order)| Effect::Prepare { worker, order }));
     }
 
     /// The job keeps its parallelism after all: releases it on workers where none of its tasks run or ran

@@ -3,6 +3,7 @@
 use super::disposals::Disposals;
 use super::flame_cache::Flames;
 use super::options::RestOptions;
+use super::rescales::Rescales;
 use super::services::Services;
 use crate::trends::Trends;
 
@@ -13,6 +14,7 @@ pub(super) struct Api {
     /// `host:port` of this server.
     pub(super) address: String,
     pub(super) disposals: Disposals,
+    pub(super) rescales: Rescales,
     pub(super) trends: Trends,
     pub(super) flames: Flames,
 }

@@ -56,6 +56,7 @@ impl Server {
             disposals: Disposals::default(),
             trends: Trends::default(),
             flames: Default::default(),
+            rescales: Default::default(),
         });
         let (shared, own) = (api.clone(), api.clone());
         let handlers: Handlers =

@@ -26,8 +26,13 @@ const PARTING_MS: u64 = 1_000;
 
 /// Serves a caller until it disconnects or is rejected.
 pub(super) async fn serve(server: Rc<Server>, stream: TcpStream, caller: Rc<Caller>) {
+    let host_lost =
+        super::hosts::watch_connection(&stream, Duration::from_millis(server.options.host_timeout_ms));
     let reason = match open(&server, stream, &caller).await {
-        Ok(stream) => converse(&server, stream.split(), &caller).await,
+        Ok(stream) => tokio::select! {
+            reason = converse(&server, stream.split(), &caller) => reason,
+            () = host_lost => "its host acknowledges no packet".into(),
+        },
         Err(reason) => {
             server.refuse(&caller, &reason);
             reason

@@ -17,6 +17,7 @@ mod cluster;
 mod connection;
 mod guard;
 mod handle;
+pub(crate) mod hosts;
 mod link;
 mod listener;
 mod refusals;

@@ -25,6 +25,10 @@ use super::refusals::Refusals;
 use super::stats::LiveStats;
 use crate::service::Handle;
 
+const HOST_TIMEOUT_MS: u64 = 10_000;
+/// Less would take a retransmission for the loss of a host.
+const HOST_TIMEOUT_MIN_MS: u64 = 1_000;
+
 /// Settings of the control port.
 #[derive(Clone, Debug)]
 pub struct RpcOptions {
@@ -40,6 +44,10 @@ pub struct RpcOptions {
     pub heartbeat_interval_ms: u64,
     /// Silence after which a worker is declared lost.
     pub heartbeat_timeout_ms: u64,
+    /// The same, if its host acknowledges no packet either.
+    pub host_timeout_ms: u64,
+    /// How long the jobs of a worker that got SIGTERM wait for their state to be prefetched.
+    pub drain_prefetch: std::time::Duration,
     /// Unread orders at which a worker is declared lost. No checkpoint starts on a worker with a sixteenth of
     /// this unread, so that checkpoints never get a worker dropped.
     pub orders_capacity: usize,
@@ -67,6 +75,8 @@ impl Default for RpcOptions {
             tls: None,
             heartbeat_interval_ms: 10_000,
             heartbeat_timeout_ms: 50_000,
+            host_timeout_ms: HOST_TIMEOUT_MS,
+            drain_prefetch: std::time::Duration::ZERO,
             orders_capacity: 8_192,
             hello_timeout_ms: 10_000,
             connections_max: 8_192,
@@ -92,7 +102,12 @@ impl RpcOptions {
                 options::HEARTBEAT_INTERVAL.key()
             )));
         }
+        let host_timeout = config.get(&options::COORDINATOR_HOST_TIMEOUT)?;
+        let host_timeout = host_timeout.or(config.is_set(&options::HEARTBEAT_TIMEOUT).then_some(timeout));
         Ok(RpcOptions {
+            drain_prefetch: config.get(&options::WORKER_DRAIN_TIMEOUT)? / 2,
+            host_timeout_ms: host_timeout
+                .map_or(HOST_TIMEOUT_MS, |time| (time.as_millis() as u64).max(HOST_TIMEOUT_MIN_MS)),
             bind_host: config.get(&options::COORDINATOR_BIND_HOST)?,
             ports: config.get(&options::COORDINATOR_PORT)?.iter().collect(),
             token,

@@ -68,6 +68,8 @@ struct Session {
     over: Rc<Cell<bool>>,
     /// Whether a leaving worker is drained; `None` while a drain step is in progress.
     drained: Cell<Option<bool>>,
+    /// When the worker first said that it is leaving.
+    leaves_since: std::cell::OnceCell<tokio::time::Instant>,
 }
 
 /// Registers a worker, or readmits it under its previous id.
@@ -192,6 +194,7 @@ fn open(
         heard: Cell::new(Instant::now()),
         over: Rc::default(),
         drained: Cell::new(Some(false)),
+        leaves_since: Default::default(),
     });
     let current =
         OpenSession { number: session.number, client: session.client.clone(), over: session.over.clone() };
@@ -327,9 +330,10 @@ impl Session {
     fn drain(self: &Rc<Self>) -> bool {
         if self.drained.get() == Some(false) {
             self.drained.set(None);
-            let session = self.clone();
+            let waited = self.leaves_since.get_or_init(tokio::time::Instant::now).elapsed();
+            let (session, is_urgent) = (self.clone(), waited >= self.server.options.drain_prefetch);
             spawn_local(async move {
-                let step = session.server.handle.drain_worker(session.worker).await;
+                let step = session.server.handle.drain_step(session.worker, is_urgent).await;
                 let step = step.inspect_err(|error| tracing::debug!(%error, "retrying a drain step"));
                 session.drained.set(Some(step.unwrap_or(false)));
             });
@@ -411,6 +415,16 @@ impl worker_session::Server for Session {
         let parts: Vec<SnapshotReport> = list("reports", params.get()?.get_reports()).map_err(failed)?;
         let messages = parts.into_iter().map(|part| ToCoordinator::Snapshot(Box::new(part))).collect();
         self.deliver(messages).await
+    }
+
+    async fn prefetched(
+        self: Rc<Self>,
+        params: worker_session::PrefetchedParams,
+        _: worker_session::PrefetchedResults,
+    ) -> capnp::Result<()> {
+        self.check()?;
+        let reports = list("reports", params.get()?.get_reports()).map_err(failed)?;
+        self.deliver(reports.into_iter().map(ToCoordinator::Prefetch).collect()).await
     }
 
     async fn snapshots_wanted(

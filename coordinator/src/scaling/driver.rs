@@ -29,7 +29,7 @@ const LAUNCH_PATIENCE: Duration = Duration::from_secs(180);
 
 type Outcome<T = ()> = Result<T, CoordinatorError>;
 
-/// Scales jobs, takes their scheduled savepoints and empties draining workers, while its coordinator leads.
+/// Scales jobs, keeps their standbys, takes their scheduled savepoints and empties draining workers, while its coordinator leads.
 pub struct Driver {
     pub handle: Handle,
     pub stats: Arc<dyn ReadStats>,
@@ -89,7 +89,9 @@ impl Driver {
                 for (job, tracked) in &mut jobs {
                     let scaled = self.scale(*job, tracked, began.elapsed()).await;
                     let saved = self.save(*job, tracked, began.elapsed()).await;
-                    if let Err(error) = scaled.and(saved) {
+                    let copied =
+                        if tracked.settings.has_standbys { self.handle.stand_by(*job).await } else { Ok(()) };
+                    if let Err(error) = scaled.and(saved).and(copied) {
                         tracing::debug!(%job, %error, "a step of scaling or of the savepoint schedule will be retried");
                     }
                 }
@@ -159,6 +161,9 @@ impl Driver {
             tracked.awaits_workers_since.get_or_insert(now);
             return Ok(());
         }
+        if let Err(CoordinatorError::AwaitsState { .. }) = outcome {
+            return Ok(());
+        }
         tracked.unserved = None;
         if rescales && outcome.is_ok() {
             (tracked.rescaled, tracked.awaits_workers_since) = (epoch.map(|epoch| (epoch, now)), None);
@@ -225,6 +230,7 @@ impl Driver {
             parallelism: BTreeMap::new(),
             // The id names the folder, and jobs with configured ids may share the other part of that name.
             operation: OperationId::scheduled(now_ms ^ flott_schema::stable_hash::stable_hash(&job)),
+            is_urgent: false,
         };
         let requested = self.handle.request_snapshot(job, request).await;
         requested.inspect_err(|error| tracing::warn!(%job, %error, "a scheduled savepoint did not start"))

@@ -21,6 +21,7 @@ pub struct ScalingSettings {
     pub(crate) adaptive: Option<AdaptiveSettings>,
     pub(crate) autoscaler: Option<AutoscalerSettings>,
     pub(super) savepoints: Option<SavepointSchedule>,
+    pub(super) has_standbys: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -86,6 +87,7 @@ impl ScalingSettings {
             adaptive: adaptive(&configuration)?,
             autoscaler: has_autoscaler.then(|| autoscaler(&configuration)).transpose()?,
             savepoints: interval.map(|interval| SavepointSchedule { interval, retained }),
+            has_standbys: configuration.get(&options::STANDBY_ENABLED)?,
         })
     }
 

@@ -166,11 +166,12 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             flott_faults::point("leader.committed");
         }
         let transition = transition(&mut self.state, event);
+        // First, since the orders for a snapshot have the ledger's hints.
+        self.ledger.follow(&self.state, &transition.checkpoints, self.now());
         for effect in transition.effects {
             self.perform(effect, leads);
         }
         self.finish_cold_start();
-        self.ledger.follow(&self.state, &transition.checkpoints, self.now());
         self.changed.extend(transition.jobs);
         if self.state.ignored() != ignored {
             tracing::debug!(event = ?shown, "event ignored");

@@ -34,6 +34,15 @@ impl Handle {
 
     /// Runs the next step of draining a worker. Returns whether it may exit.
     pub async fn drain_worker(&self, worker: WorkerId) -> Result<bool, CoordinatorError> {
+        self.drain_step(worker, false).await
+    }
+
+    /// The same. With `is_urgent`, jobs move before their state is prefetched.
+    pub(crate) async fn drain_step(
+        &self,
+        worker: WorkerId,
+        is_urgent: bool,
+    ) -> Result<bool, CoordinatorError> {
         let takes_tasks = move |state: &ClusterState| {
             state.workers().get(&worker).is_some_and(|record| !record.is_draining())
         };
@@ -42,7 +51,10 @@ impl Handle {
             self.write("drain", move |at_ms| Event::WorkerDraining { worker, at_ms }).await?;
         }
         if let Some((job, request)) = self.read("drain", move |state| next_move(state, worker)).await? {
-            self.request_snapshot(job, request).await?;
+            match self.request_snapshot(job, SnapshotRequest { is_urgent, ..request }).await {
+                Err(CoordinatorError::AwaitsState { .. }) => {}
+                requested => requested?,
+            }
         }
         self.read("drain", move |state| state.is_drained(worker)).await
     }

@@ -43,7 +43,8 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             Effect::Cancel { worker, job, attempts } => {
                 self.send(worker, ToWorker::Cancel { job, attempts });
             }
-            Effect::Checkpoint { worker, order } => {
+            Effect::Checkpoint { worker, mut order } => {
+                order.storage = self.ledger.hints(order.job, order.barrier.checkpoint);
                 flott_faults::point("leader.order");
                 self.send(worker, ToWorker::Checkpoint(order));
             }
@@ -72,7 +73,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     }
 
     /// Sends to a worker. An unreachable one is declared lost, unless that is already in progress.
-    fn send(&mut self, worker: WorkerId, message: ToWorker) {
+    pub(super) fn send(&mut self, worker: WorkerId, message: ToWorker) {
         if self.losing.contains(&worker) {
             return;
         }

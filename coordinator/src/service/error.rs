@@ -68,6 +68,9 @@ pub enum CoordinatorError {
         /// Why the workers have not arrived yet.
         reason: String,
     },
+    /// A rescale is waiting for the job's state to reach the new workers; retry it.
+    #[error("job {job} keeps running until its state has reached the workers that need it")]
+    AwaitsState { job: JobId },
     /// An error in snapshot storage or in the target location.
     #[error("{0}")]
     Storage(Error),
@@ -103,6 +106,7 @@ impl CoordinatorError {
             CoordinatorError::NotLeader { .. }
             | CoordinatorError::Busy { .. }
             | CoordinatorError::AwaitsWorkers { .. }
+            | CoordinatorError::AwaitsState { .. }
             | CoordinatorError::Stopped
             | CoordinatorError::Timeout { .. } => ErrorKind::Io,
         }

@@ -39,6 +39,8 @@ pub struct SnapshotRequest {
     pub parallelism: BTreeMap<VertexId, u32>,
     /// The request id. A request with a known id is not executed again.
     pub operation: OperationId,
+    /// Whether a rescale goes ahead before its state is prefetched.
+    pub is_urgent: bool,
 }
 
 impl SnapshotRequest {
@@ -50,6 +52,7 @@ impl SnapshotRequest {
             target: None,
             parallelism,
             operation,
+            is_urgent: false,
         }
     }
 }
@@ -81,6 +84,10 @@ pub(super) enum Command {
     Scale {
         job: JobId,
         decision: ScalingDecision,
+        reply: Reply<()>,
+    },
+    StandBy {
+        job: JobId,
         reply: Reply<()>,
     },
     NewWorker {

@@ -243,6 +243,11 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 Ok(events) => self.write_all(events, Some(reply)),
                 Err(error) => drop(reply.send(Err(error))),
             },
+            Command::StandBy { job, reply } => {
+                let now = self.now();
+                self.ledger.stand_by(&self.state, job, now);
+                let _ = reply.send(Ok(()));
+            }
             Command::Stop(ending) => {
                 self.ending = ending;
                 return std::ops::ControlFlow::Break(());
@@ -279,6 +284,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             Command::ReadLedger(question) => question(&self.state, &self.ledger),
             Command::Snapshot { .. }
             | Command::Scale { .. }
+            | Command::StandBy { .. }
             | Command::Write { .. }
             | Command::NewWorker { .. }
             | Command::FromWorker { .. }
@@ -296,7 +302,9 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
                 Event::TaskStateChanged { job, attempt, state, failure, at_ms }
             }
             // These go to the ledger.
-            ToCoordinator::Snapshot(_) | ToCoordinator::SnapshotWanted { .. } => return None,
+            ToCoordinator::Snapshot(_)
+            | ToCoordinator::SnapshotWanted { .. }
+            | ToCoordinator::Prefetch(_) => return None,
         })
     }
 

@@ -57,7 +57,14 @@ async fn work(handle: Handle, mut inbox: mpsc::Receiver<ToWorker>) {
                         times: SnapshotTimes { state_bytes: 5, ..SnapshotTimes::default() },
                     };
                     let checkpoint = barrier.checkpoint;
-                    let report = SnapshotReport { job, attempt, checkpoint, handed_in: 0, result: Ok(part) };
+                    let report = SnapshotReport {
+                        job,
+                        attempt,
+                        checkpoint,
+                        handed_in: 0,
+                        result: Ok(part),
+                        storage: Default::default(),
+                    };
                     handle.worker_message(ToCoordinator::Snapshot(Box::new(report))).await.unwrap();
                 }
             }
@@ -129,6 +136,7 @@ fn savepoint(purpose: Purpose, operation: u128) -> SnapshotRequest {
         target: None,
         parallelism: BTreeMap::new(),
         operation: OperationId(operation),
+        is_urgent: false,
     }
 }
 
@@ -219,6 +227,7 @@ async fn a_job_goes_on_with_another_parallelism_and_says_why_it_does_not() {
         target: None,
         parallelism: [(map, parallelism)].into(),
         operation: OperationId(operation),
+        is_urgent: false,
     };
     let refused = handle.request_snapshot(JOB, rescale(5, 1)).await.unwrap_err();
     assert!(
@@ -249,6 +258,7 @@ async fn what_a_rescale_leaves_to_its_own_checkpoint_is_what_has_changed_since_t
             target: None,
             parallelism: [(map, 4)].into(),
             operation: OperationId(1),
+            is_urgent: false,
         };
         handle.request_snapshot(JOB, request).await.unwrap();
         result_of(&handle, 1).await.unwrap();
@@ -270,7 +280,14 @@ async fn a_task_that_leaves_nothing_fails_where_checkpoints_have_to_follow() {
         let handle = start(folder.path(), interval_ms).await;
         let attempt = handle.status(JOB).await.unwrap().vertices()[0].tasks()[0].attempt();
         let result = Err("the enumerator keeps nothing".to_string());
-        let report = SnapshotReport { job: JOB, attempt, checkpoint: LAST_SNAPSHOT, handed_in: 0, result };
+        let report = SnapshotReport {
+            job: JOB,
+            attempt,
+            checkpoint: LAST_SNAPSHOT,
+            handed_in: 0,
+            result,
+            storage: Default::default(),
+        };
         handle.worker_message(ToCoordinator::Snapshot(Box::new(report))).await.unwrap();
         let job = until(&handle, |job| job.snapshot_obstacle().is_none() && job.restarts() == expected).await;
         let failures: Vec<String> =
@@ -299,7 +316,14 @@ async fn a_last_part_that_its_tasks_end_has_overtaken_is_kept_and_checkpoints_go
         channels: Vec::new(),
         times: SnapshotTimes::default(),
     });
-    let report = SnapshotReport { job: JOB, attempt, checkpoint: LAST_SNAPSHOT, handed_in: 0, result };
+    let report = SnapshotReport {
+        job: JOB,
+        attempt,
+        checkpoint: LAST_SNAPSHOT,
+        handed_in: 0,
+        result,
+        storage: Default::default(),
+    };
     handle.worker_message(ToCoordinator::Snapshot(Box::new(report))).await.unwrap();
     // One may have been pending already; the others started afterwards.
     until(&handle, |job| job.checkpoints().completed() >= before + 3).await;

@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flott_schema::config::options::StateBackend;
 use flott_schema::control::{SnapshotReport, TaskFailure, TaskState, ToCoordinator};
 use flott_schema::error::ErrorKind;
 use flott_schema::ids::{AttemptId, JobId};
-use flott_schema::snapshot::SnapshotKind;
 use flott_storage::{Storage, manifest};
 use tokio::time::Instant;
 
@@ -17,7 +15,7 @@ use super::error::CoordinatorError;
 use super::handle::{Command, Handle, Reply, SnapshotRequest};
 use super::run::Coordinator;
 use crate::checkpoints::keeper::Done;
-use crate::checkpoints::{Action, Ledger, Now};
+use crate::checkpoints::{Action, Ledger, Now, stores_changes};
 use crate::journal::Journal;
 use crate::link::WorkerLink;
 use crate::machine::{CheckpointRequest, ClusterState, Event, Purpose};
@@ -32,6 +30,11 @@ impl Handle {
         request: SnapshotRequest,
     ) -> Result<(), CoordinatorError> {
         self.ask("request snapshot", |reply| Command::Snapshot { job, request, reply }).await
+    }
+
+    /// Takes the next step of keeping copies of a job's state on the workers that would take its tasks over.
+    pub async fn stand_by(&self, job: JobId) -> Result<(), CoordinatorError> {
+        self.ask("stand by", |reply| Command::StandBy { job, reply }).await
     }
 
     /// Deletes a savepoint; no job restores from it afterwards.
@@ -96,7 +99,7 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
         request: SnapshotRequest,
     ) -> Result<Vec<Event>, CoordinatorError> {
         let record = self.state.job(job).ok_or(CoordinatorError::UnknownJob(job))?;
-        let SnapshotRequest { kind, purpose, target, parallelism, operation } = request;
+        let SnapshotRequest { kind, purpose, target, parallelism, operation, is_urgent } = request;
         if record.checkpoints().operation(operation).is_some() {
             return Ok(Vec::new());
         }
@@ -121,14 +124,16 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             }
             return Err(CoordinatorError::NotRescaled { job, reason: obstacle });
         }
-        let at_ms = self.now_ms();
+        let (at_ms, now) = (self.now_ms(), self.now());
+        if purpose == Purpose::Rescale
+            && !is_urgent
+            && !self.ledger.warm_up(&self.state, job, &request.parallelism, now)
+        {
+            return Err(CoordinatorError::AwaitsState { job });
+        }
         // Take a checkpoint first while tasks still run, so that the one that pauses them stores only the
         // changes since.
-        let settings = &record.spec().settings;
-        let stores_changes = settings.checkpoints.interval_ms.is_some()
-            && settings.state.backend == StateBackend::RocksDb
-            && request.kind == SnapshotKind::Checkpoint;
-        let ahead = (purpose == Purpose::Rescale && stores_changes).then(|| {
+        let ahead = (purpose == Purpose::Rescale && stores_changes(record)).then(|| {
             let (purpose, parallelism) = (Purpose::GoOn, BTreeMap::new());
             CheckpointRequest { purpose, parallelism, operation: None, ..request.clone() }
         });
@@ -213,6 +218,10 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
             match message {
                 ToCoordinator::Snapshot(report) => events.extend(self.take_part(*report)),
                 ToCoordinator::SnapshotWanted { job, attempt } => self.want_snapshot(job, attempt),
+                ToCoordinator::Prefetch(report) => {
+                    let now = self.now();
+                    self.ledger.prefetched(&report, now);
+                }
                 ToCoordinator::TaskState(mut report) => {
                     if let Some(failure) = &mut report.failure
                         && failure.kind == ErrorKind::Configuration
@@ -275,9 +284,17 @@ impl<L: WorkerLink, J: Journal> Coordinator<L, J> {
     fn act(&mut self, action: Action, now: Now) {
         match action {
             Action::Propose(event) => self.note(event),
-            Action::Store { job, checkpoint, folder, manifest } => {
-                if let Err(reason) = self.keeper.store(job, checkpoint, folder, manifest) {
-                    self.ledger.stored(job, checkpoint, Err(reason), now);
+            Action::Store { job, checkpoint, folder, manifest, markers } => {
+                if let Err(reason) = self.keeper.store(job, checkpoint, folder, manifest, markers) {
+                    self.ledger.stored(job, checkpoint, Err(reason.into()), now);
+                }
+            }
+            Action::Order(worker, order) => {
+                if self.state.workers().contains_key(&worker)
+                    && !self.timers.expects(worker)
+                    && !self.link.is_behind(worker)
+                {
+                    self.send(worker, *order);
                 }
             }
             Action::Delete(deletion) => {

@@ -86,6 +86,7 @@ impl Task {
             folder: self.folder.join(format!("chk-{}", self.checkpoint)).to_string_lossy().into_owned(),
             shared_folder: (!kind.is_savepoint())
                 .then(|| self.folder.join("shared").to_string_lossy().into_owned()),
+            storage: Default::default(),
         };
         let (send, done) = sync_channel(1);
         let told = Box::new(move |result| drop(send.send(result)));

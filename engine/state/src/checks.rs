@@ -1,8 +1,8 @@
 //! Background verification of snapshot files that a task is already using.
 //!
 //! Linking a file is instant, but reading a gigabyte is not. So a task starts immediately, and checksums are
-//! verified in the background. No snapshot is acknowledged while files are unverified, and corruption fails
-//! the task. RocksDB's block checksums cover earlier reads.
+//! verified in the background. No snapshot that depends on unverified files is acknowledged, and corruption
+//! fails the task. RocksDB's block checksums cover earlier reads.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,12 +25,12 @@ pub(crate) struct Unchecked {
     pub(crate) file: SnapshotFile,
     /// The local link to the file.
     pub(crate) local: PathBuf,
-    /// The backup that the file came from, if not from the snapshot.
-    pub(crate) backup: Option<PathBuf>,
+    /// The cache that the file came from, if not from the snapshot.
+    pub(crate) cache: Option<PathBuf>,
 }
 
 impl Unchecked {
-    /// Verifies the file. Deletes a corrupt backup, so that it is not used again.
+    /// Verifies the file. Empties a cache that has a corrupt file, so that the next attempt fetches it.
     pub(crate) fn check(&self, from: &RestoreFrom) -> Result<()> {
         files::verify(&self.file, &self.local).map_err(|error| self.refused(from, error))
     }
@@ -38,11 +38,11 @@ impl Unchecked {
     /// Classifies an error from reading the file.
     fn refused(&self, from: &RestoreFrom, error: Error) -> Error {
         let is_damage = error.kind() == ErrorKind::BadInput;
-        match &self.backup {
-            Some(backup) => {
-                discard(backup);
+        match &self.cache {
+            Some(cache) => {
+                discard(cache);
                 // The snapshot itself may be intact, so the task can be retried.
-                error.with_kind(ErrorKind::Io).at(format!("{from}, the copy in {}", backup.display()))
+                error.with_kind(ErrorKind::Io).at(format!("{from}, the copy in {}", cache.display()))
             }
             None if is_damage => error.with_kind(ErrorKind::Snapshot).at(from.to_string()),
             None => error.at(from.to_string()),
@@ -91,6 +91,15 @@ impl Checks {
     /// Skips the remaining files once the task has ended.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
+    }
+
+    /// Like `wait`, for a checkpoint. One that names the stored originals does not depend on their cached copies.
+    pub(crate) fn wait_unless_reused(&self, is_reused: impl Fn(&str) -> bool) -> Result<()> {
+        let is_copy = |file: &Unchecked| file.cache.is_some() && is_reused(&file.file.name);
+        match self.files.get() {
+            Some((_, files)) if lock(&self.result).is_none() && files.iter().all(is_copy) => Ok(()),
+            _ => self.wait(),
+        }
     }
 
     /// Waits for verification; an error names the corrupt file.

@@ -31,7 +31,7 @@ pub(crate) fn get_file(
 ) -> Result<bool> {
     let folder = Storage::open(folder)?;
     // RocksDB modifies only its manifest; its other files have per-block checksums.
-    if file.name.ends_with(".sst") {
+    if file.local_name().ends_with(".sst") {
         folder.link_file(file, local, cancelled)
     } else {
         folder.get_file(file, local, cancelled).map(|()| true)
@@ -41,9 +41,7 @@ pub(crate) fn get_file(
 /// Verifies `local` against the snapshot file. A missing file passes: whatever replaced it has read it fully
 /// and verified its blocks.
 pub(crate) fn verify(file: &SnapshotFile, local: &Path) -> Result<()> {
-    let no_text = || Error::internal(format!("{}: not a text", local.display()));
-    let folder = local.parent().and_then(Path::to_str).ok_or_else(no_text)?;
-    let name = local.file_name().and_then(|name| name.to_str()).ok_or_else(no_text)?;
+    let (folder, name) = split(local)?;
     let here = SnapshotFile { path: name.into(), ..file.clone() };
     match Storage::open(folder)?.verify(&here) {
         Err(error) if local.exists() => Err(error.at(file.path.clone())),
@@ -64,55 +62,34 @@ pub(crate) fn get_items(folder: &str, list: &ListSnapshot) -> Result<Vec<Vec<u8>
     }
 }
 
-/// Fetches the file from a local directory to `local`, if it matches the snapshot's. Returns whether it was
-/// verified.
-pub(crate) fn get_backup(
-    folder: &Path,
+/// Like [`get_file`], from a local copy of the object that holds the file.
+pub(crate) fn get_copy(
+    copy: &Path,
     file: &SnapshotFile,
     local: &Path,
     cancelled: &AtomicBool,
-) -> Option<bool> {
-    let kept = SnapshotFile { path: file.name.clone(), ..file.clone() };
-    let got = || {
-        let folder = folder.to_str().ok_or_else(|| Error::internal("not a text"))?;
-        get_file(folder, &kept, local, cancelled)
-    };
-    if folder.join(&file.name).exists() { got().ok() } else { None }
+) -> Result<bool> {
+    let (folder, path) = split(copy)?;
+    get_file(folder, &SnapshotFile { path: path.into(), ..file.clone() }, local, cancelled)
 }
 
-/// Maximum files checked at a time when each check is a request.
-const ASKED_MAX: usize = 32;
+/// The directory and name of a local file.
+fn split(local: &Path) -> Result<(&str, &str)> {
+    let parts = local.parent().and_then(Path::to_str).zip(local.file_name().and_then(|name| name.to_str()));
+    parts.ok_or_else(|| Error::internal(format!("{}: not a text", local.display())))
+}
 
-/// Finds which of these checkpoint files have been deleted from `folder`. Checks all files on a file system,
-/// but in a bucket only a subset that rotates with `turn`, so that checkpoint time does not grow with the
-/// file count.
-///
-/// # Errors
-/// If the storage cannot be queried.
-pub(crate) fn missing<'a>(
-    folder: &str,
-    files: impl ExactSizeIterator<Item = &'a SnapshotFile>,
-    turn: u64,
-) -> Result<Vec<String>> {
-    let storage = Storage::open(folder)?;
-    let turns = if storage.local_path().is_some() { 1 } else { turns_of(files.len()) };
-    let mut missing = Vec::new();
-    for file in files.skip((turn % turns as u64) as usize).step_by(turns) {
-        if !storage.exists(file.path.rsplit('/').next().unwrap_or_default())? {
-            missing.push(file.name.clone());
-        }
+/// The path by which a checkpoint names a file in the shared directory, its sibling.
+pub(crate) fn shared_path(shared: &str, name: &str) -> String {
+    format!("../{}/{name}", shared.rsplit('/').next().unwrap_or(shared))
+}
+
+/// Deletes a file that no snapshot will name.
+pub(crate) fn abandon(folder: &str, name: &str) {
+    let kept = Storage::open(folder).map(|folder| folder.delete_all(&[name]).map(|(_, error)| error));
+    if let Ok(Some(error)) | Err(error) = kept {
+        tracing::warn!("cannot delete a file of an abandoned snapshot: {error}");
     }
-    Ok(missing)
-}
-
-/// The number of rounds needed to check this many files.
-fn turns_of(files: usize) -> usize {
-    files.div_ceil(ASKED_MAX).max(1)
-}
-
-/// Deletes a file; a missing file is not an error.
-pub(crate) fn delete(folder: &str, name: &str) -> Result<()> {
-    Storage::open(folder)?.delete(name).map(drop)
 }
 
 /// The manifest of the snapshot in `folder`.
@@ -126,32 +103,5 @@ pub(crate) fn discard(folder: &std::path::Path) {
         && error.kind() != std::io::ErrorKind::NotFound
     {
         tracing::warn!("{}: cannot be deleted: {error}", folder.display());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_was_deleted_is_missed_and_a_folder_that_cannot_be_looked_into_is_an_error() {
-        let folder = tempfile::tempdir().unwrap();
-        let uri = folder.path().to_str().unwrap();
-        let put = |name: &str| put_bytes(uri, name, b"rows").unwrap();
-        let files: Vec<SnapshotFile> = (0..100).map(|number| put(&format!("{number}.sst"))).collect();
-        assert_eq!(missing(uri, files.iter(), 7).unwrap(), Vec::<String>::new());
-        std::fs::remove_file(folder.path().join("33.sst")).unwrap();
-        assert_eq!(missing(uri, files.iter(), 7).unwrap(), ["33.sst"]);
-        assert!(missing("gopher://nowhere/at/all", files.iter(), 7).is_err());
-    }
-
-    #[test]
-    fn no_turn_asks_after_more_files_than_one_may_and_all_turns_after_every_file() {
-        for files in [0, 1, 32, 33, 1_000] {
-            let turns = turns_of(files);
-            let of = |turn: usize| (0..files).skip(turn).step_by(turns);
-            assert!((0..turns).all(|turn| of(turn).count() <= ASKED_MAX));
-            assert_eq!((0..turns).flat_map(of).count(), files);
-        }
     }
 }

@@ -32,8 +32,6 @@ pub(crate) struct HeapStore {
 struct Stored {
     folder: String,
     names: Vec<String>,
-    /// Whether to keep the working files once the snapshot completes.
-    keep: bool,
     /// Whether a later snapshot has completed.
     is_superseded: bool,
 }
@@ -45,16 +43,7 @@ impl HeapStore {
 
     /// Called when a snapshot completes.
     pub(crate) fn completed(&self, checkpoint: u64) {
-        let stored = lock(&self.stored).remove(&checkpoint);
-        if stored.is_some_and(|stored| stored.keep) {
-            let place = self.place.clone();
-            // If the queue is full, no backup is kept.
-            drop(self.place.service.transfer.submit(move || {
-                if let Err(error) = place.keep_backup(checkpoint, &folder_of(&place, checkpoint)) {
-                    tracing::warn!("the local backup of checkpoint {checkpoint} is not kept: {error}");
-                }
-            }));
-        }
+        lock(&self.stored).remove(&checkpoint);
     }
 
     /// Called when a snapshot is aborted.
@@ -72,17 +61,10 @@ impl HeapStore {
     pub(crate) fn superseded(&self, checkpoint: u64) {
         let mut all = lock(&self.stored);
         let Some(stored) = all.get_mut(&checkpoint) else { return };
-        let had_backup = std::mem::take(&mut stored.keep);
         stored.is_superseded = true;
         while all.values().filter(|one| one.is_superseded).count() > SUPERSEDED_MAX {
             let oldest = all.iter().find(|(_, one)| one.is_superseded).map(|(oldest, _)| *oldest);
             oldest.and_then(|oldest| all.remove(&oldest));
-        }
-        drop(all);
-        if had_backup {
-            let place = self.place.clone();
-            // If the queue is full, the files are deleted with the task's other working files.
-            drop(self.place.service.transfer.submit(move || discard(&folder_of(&place, checkpoint))));
         }
     }
 
@@ -117,11 +99,7 @@ fn folder_of(place: &OperatorFiles, checkpoint: u64) -> PathBuf {
 fn delete(stored: &Mutex<BTreeMap<u64, Stored>>, checkpoint: u64) {
     let removed = lock(stored).remove(&checkpoint);
     let Some(Stored { folder, names, .. }) = removed else { return };
-    for name in names {
-        if let Err(error) = files::delete(&folder, &name) {
-            tracing::warn!("cannot delete a file of an abandoned snapshot: {error}");
-        }
-    }
+    names.iter().for_each(|name| files::abandon(&folder, name));
 }
 
 impl Store for HeapStore {
@@ -187,14 +165,10 @@ impl Storing {
     fn run(self, target: SnapshotTarget) {
         let files = guarded(|| self.store(&target));
         let checkpoint = self.pending.barrier.checkpoint;
-        let is_savepoint = self.pending.barrier.kind.is_savepoint();
-        let keep = self.place.service.options.local_backup && files.is_ok() && !is_savepoint;
-        if !keep {
-            discard(&self.folder);
-        }
+        discard(&self.folder);
         let part = files.map(|files| {
             let names = files.iter().map(|file| file.path.clone()).collect();
-            let stored = Stored { folder: target.folder.clone(), names, keep, is_superseded: false };
+            let stored = Stored { folder: target.folder.clone(), names, is_superseded: false };
             lock(&self.stored).insert(checkpoint, stored);
             if self.pending.is_lost() {
                 delete(&self.stored, checkpoint);
@@ -216,10 +190,10 @@ impl Storing {
             .collect();
         let mut names = names.map_err(refused)?;
         names.sort_unstable();
-        let (target, stem, folder) = (target.clone(), self.place.stem.clone(), self.folder.clone());
-        self.place
-            .service
-            .transfer
-            .for_each(names, move |name: &String| put_own(&target, &stem, name, &folder.join(name)))
+        let (target, place, folder) = (target.clone(), self.place.clone(), self.folder.clone());
+        let barrier = self.pending.barrier;
+        self.place.service.transfer.for_each(names, move |name: &String| {
+            put_own(&place, &barrier, &target, name, &folder.join(name))
+        })
     }
 }

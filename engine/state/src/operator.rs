@@ -69,7 +69,7 @@ impl Fetched {
         memory: &Arc<StateMemory>,
         operator: OperatorId,
     ) -> Result<Self> {
-        let of_operator = choose(service, task, restored, operator)?;
+        let of_operator = choose(task, restored, operator)?;
         let keyed = match of_operator.parts.is_empty() {
             true => None,
             false => {
@@ -82,14 +82,12 @@ impl Fetched {
 }
 
 fn choose(
-    service: &StateService,
     task: &TaskIdentity,
     restored: Option<&Restored>,
     operator: OperatorId,
 ) -> Result<RestoredOperator> {
     let Some(restored) = restored else { return Ok(RestoredOperator::default()) };
-    let backup = |from, key_groups| service.backup(restored.manifest.job, from, operator, key_groups);
-    restored.operator(operator, task, backup)
+    restored.operator(operator, task)
 }
 
 fn open_keyed(
@@ -165,8 +163,8 @@ impl OperatorState {
 
     /// Selects the operator's state from the snapshot.
     fn choose(&self) -> Result<RestoredOperator> {
-        let Shared { service, task, restored, .. } = &*self.shared;
-        choose(service, task, restored.as_ref(), self.operator)
+        let Shared { task, restored, .. } = &*self.shared;
+        choose(task, restored.as_ref(), self.operator)
     }
 
     fn check(&self) -> Result<()> {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use flott_schema::config::options::StateBackend;
 use flott_schema::ids::{AttemptId, JobId, OperatorId};
@@ -11,6 +12,12 @@ use flott_schema::key_group::KeyGroupRange;
 
 /// Write buffer size per operator and task.
 const BUFFER_BYTES: usize = 64 << 20;
+
+/// Name prefix of the jobs' working directories.
+pub const FOLDER_PREFIX: &str = "flott-state-";
+
+/// The default of [`StateOptions::cache_bytes`].
+pub const CACHE_BYTES: u64 = 32 << 30;
 
 /// Where tasks keep keyed state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,8 +35,8 @@ pub enum Backend {
 pub struct StateOptions {
     /// Where tasks keep keyed state.
     pub backend: Backend,
-    /// This executor's private working directory. Cleared when the service starts, except for checkpoint
-    /// backups.
+    /// This executor's private working directory. Cleared when the service starts, except for the
+    /// cache.
     pub directory: PathBuf,
     /// Threads that encode, sort and write rows; RocksDB has as many for compactions.
     pub threads: usize,
@@ -43,10 +50,18 @@ pub struct StateOptions {
     pub compress: bool,
     /// Whether a lookup checks a Bloom filter before it reads a block.
     pub bloom_filter: bool,
-    /// Whether the files of the last completed checkpoint are kept locally.
+    /// With `recover_from_local`: snapshots on the same disk are cached too.
     pub local_backup: bool,
-    /// Whether a restart uses the local backup instead of fetching files.
+    /// See `local_backup`.
     pub recover_from_local: bool,
+    /// The disk budget that the caches of all jobs beside `directory` share; 0 turns the cache off.
+    pub cache_bytes: u64,
+    /// A checkpoint's files up to this size go into packs; with 0, none do.
+    pub packed_file_bytes: u64,
+    /// How long a task's part of a checkpoint waits for other tasks to fill its pack.
+    pub pack_linger: Duration,
+    /// The time between periodic checkpoints.
+    pub checkpoint_interval: Option<Duration>,
 }
 
 impl StateOptions {
@@ -63,6 +78,10 @@ impl StateOptions {
             bloom_filter: true,
             local_backup: false,
             recover_from_local: false,
+            cache_bytes: CACHE_BYTES,
+            packed_file_bytes: 256 << 10,
+            pack_linger: Duration::from_millis(500),
+            checkpoint_interval: None,
         }
     }
 
@@ -74,15 +93,15 @@ impl StateOptions {
                 StateBackend::HashMap => Backend::HashMap,
                 StateBackend::RocksDb | StateBackend::ForSt => Backend::RocksDb,
             },
-            directory: directory.into(),
             threads: state.threads as usize,
             transfer_threads: state.transfer_threads as usize,
-            buffer_bytes: BUFFER_BYTES,
             inline_bytes: usize::try_from(checkpoints.inline_threshold_bytes).unwrap_or(usize::MAX),
             compress: checkpoints.compress,
             bloom_filter: state.bloom_filter,
             local_backup: state.local_backup,
             recover_from_local: state.recover_from_local,
+            checkpoint_interval: checkpoints.interval_ms.map(Duration::from_millis),
+            ..StateOptions::new(directory)
         }
     }
 }

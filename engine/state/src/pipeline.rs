@@ -511,7 +511,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_behind_a_failed_write_names_its_cause() {
-        let (pool, memory) = (Arc::new(Pool::start("state", 1).unwrap()), StateMemory::new(0, usize::MAX));
+        let (pool, memory) = (Arc::new(Pool::new("state", 1)), StateMemory::new(0, usize::MAX));
         let pipeline = Pipeline::new("sum".into(), Arc::new(FullDisk), pool, memory, 1 << 20);
         pipeline.write(0, Box::new(Nothing)).unwrap();
         let task = TaskId { vertex: VertexId(1), subtask: 0 };
@@ -519,7 +519,8 @@ mod tests {
         pipeline.begin(pending.clone(), Vec::new()).unwrap().close();
         pipeline.drain();
         let (sender, outcome) = std::sync::mpsc::sync_channel(1);
-        let target = SnapshotTarget { folder: String::new(), shared_folder: None };
+        let target =
+            SnapshotTarget { folder: String::new(), shared_folder: None, storage: Default::default() };
         let done = Box::new(move |result| sender.send(result).unwrap());
         pending.end(target, TaskExtras::default(), Default::default(), done);
         let error = outcome.recv().unwrap().unwrap_err().to_string();

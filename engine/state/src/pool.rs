@@ -1,10 +1,10 @@
-//! A thread pool with a bounded queue and a parallel for-each.
+//! A thread pool with a bounded queue and a parallel for-each. Threads start on demand, and end when idle.
 
 use std::any::Any;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use flott_schema::sync::lock;
@@ -19,12 +19,16 @@ const QUEUE_MAX: usize = 16 << 10;
 /// Timeout for a parallel for-each.
 const SPREAD_DEADLINE: Duration = Duration::from_secs(3_600);
 
+/// How long a thread waits for work before it ends.
+const IDLE: Duration = Duration::from_secs(3);
+
 type Job = Box<dyn FnOnce() + Send>;
 
 /// A pool whose threads exit once the last handle is dropped and the queue is drained.
 #[derive(Debug)]
 pub(crate) struct Pool {
     shared: Arc<Shared>,
+    name: &'static str,
     threads: usize,
 }
 
@@ -36,6 +40,11 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     jobs: VecDeque<Job>,
+    /// Jobs that are not due yet.
+    later: Vec<(Instant, Job)>,
+    threads: usize,
+    /// The threads that run no job.
+    idle: usize,
     is_closed: bool,
 }
 
@@ -58,24 +67,30 @@ pub(crate) fn guarded<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
 }
 
 impl Pool {
-    /// Starts `threads` threads with this name.
-    pub(crate) fn start(name: &str, threads: usize) -> Result<Self> {
+    /// A pool of at most `threads` threads with this name.
+    pub(crate) fn new(name: &'static str, threads: usize) -> Self {
         let shared = Arc::new(Shared { queue: Mutex::default(), added: Condvar::new() });
-        let pool = Pool { shared, threads: threads.max(1) };
-        for _ in 0..pool.threads {
-            let shared = pool.shared.clone();
-            std::thread::Builder::new()
-                .name(name.into())
-                .spawn(move || shared.work())
-                .map_err(|error| Error::io(format_args!("a thread '{name}' cannot be started"), error))?;
-        }
-        Ok(pool)
+        Pool { shared, name, threads: threads.max(1) }
     }
 
     /// Queues `job` for a pool thread.
     pub(crate) fn submit(&self, job: impl FnOnce() + Send + 'static) -> Result<()> {
+        self.make_room()?.jobs.push_back(Box::new(job));
+        self.shared.added.notify_one();
+        Ok(())
+    }
+
+    /// Queues `job` after `delay`, unless the pool is gone by then.
+    pub(crate) fn submit_after(&self, delay: Duration, job: impl FnOnce() + Send + 'static) -> Result<()> {
+        self.make_room()?.later.push((Instant::now() + delay, Box::new(job)));
+        self.shared.added.notify_all();
+        Ok(())
+    }
+
+    /// Makes sure that the queue has room for another job, and a thread to run it.
+    fn make_room(&self) -> Result<std::sync::MutexGuard<'_, Queue>> {
         let mut queue = lock(&self.shared.queue);
-        if queue.jobs.len() >= QUEUE_MAX {
+        if queue.jobs.len() + queue.later.len() >= QUEUE_MAX {
             return Err(Error::new(
                 ErrorKind::Resources,
                 format!(
@@ -83,10 +98,20 @@ impl Pool {
                 ),
             ));
         }
-        queue.jobs.push_back(Box::new(job));
-        drop(queue);
-        self.shared.added.notify_one();
-        Ok(())
+        // One thread stays free for the jobs that fall due.
+        if queue.jobs.len() + usize::from(!queue.later.is_empty()) >= queue.idle
+            && queue.threads < self.threads
+        {
+            let shared = self.shared.clone();
+            match std::thread::Builder::new().name(self.name.into()).spawn(move || shared.work()) {
+                Ok(_) => (queue.threads, queue.idle) = (queue.threads + 1, queue.idle + 1),
+                Err(error) if queue.threads == 0 => {
+                    return Err(Error::io(format_args!("a thread '{}' cannot be started", self.name), error));
+                }
+                Err(_) => {}
+            }
+        }
+        Ok(queue)
     }
 
     /// Runs `work` on all items in parallel, also on the calling thread. Returns the results in item order,
@@ -127,21 +152,32 @@ impl Drop for Pool {
 
 impl Shared {
     fn work(&self) {
-        loop {
-            let mut queue = lock(&self.queue);
-            let job = loop {
-                match queue.jobs.pop_front() {
-                    Some(job) => break job,
-                    None if queue.is_closed => return,
-                    // No timeout needed: only new work or shutdown matters.
-                    None => queue = self.added.wait(queue).unwrap_or_else(PoisonError::into_inner),
-                }
-            };
-            drop(queue);
+        while let Some(job) = self.next() {
             let _under_way = ending::begin();
             if let Err(panic) = catch_unwind(AssertUnwindSafe(job)) {
                 tracing::error!("a state operation panicked: {}", panic_text(&*panic));
             }
+            lock(&self.queue).idle += 1;
+        }
+    }
+
+    /// Waits for a job; `None` ends the thread.
+    fn next(&self) -> Option<Job> {
+        let patience = Instant::now() + IDLE;
+        let mut queue = lock(&self.queue);
+        loop {
+            let now = Instant::now();
+            let due = queue.later.iter().position(|(at, _)| *at <= now);
+            let job = due.map(|index| queue.later.swap_remove(index).1).or_else(|| queue.jobs.pop_front());
+            let next_due = queue.later.iter().map(|(at, _)| *at).min();
+            let is_spare = now >= patience && (next_due.is_none() || queue.idle > 1);
+            if job.is_some() || queue.is_closed || is_spare {
+                queue.idle -= 1;
+                queue.threads -= usize::from(job.is_none());
+                return job;
+            }
+            let until = next_due.into_iter().chain(Some(patience).filter(|at| *at > now)).min();
+            queue = wait_until(&self.added, queue, until.unwrap_or(now)).0;
         }
     }
 }
@@ -209,7 +245,7 @@ mod tests {
 
     #[test]
     fn results_come_in_the_order_of_the_items() {
-        let pool = Pool::start("test", 3).unwrap();
+        let pool = Pool::new("test", 3);
         let squares = pool.for_each((0..100u32).collect(), |n| Ok(n * n)).unwrap();
         assert_eq!(squares, (0..100u32).map(|n| n * n).collect::<Vec<_>>());
         assert!(pool.for_each(Vec::<u32>::new(), |n| Ok(*n)).unwrap().is_empty());
@@ -217,7 +253,7 @@ mod tests {
 
     #[test]
     fn an_error_or_a_panic_of_one_item_is_that_of_all() {
-        let pool = Pool::start("test", 3).unwrap();
+        let pool = Pool::new("test", 3);
         let error = pool
             .for_each((0..100u32).collect(), |n| if *n == 17 { Err(Error::user("no 17")) } else { Ok(()) })
             .unwrap_err();
@@ -227,8 +263,18 @@ mod tests {
     }
 
     #[test]
+    fn threads_start_on_demand_and_delayed_work_runs_after_its_delay() {
+        let pool = Pool::new("test", 4);
+        assert_eq!(lock(&pool.shared.queue).threads, 0);
+        let ((done, wait), began) = (std::sync::mpsc::sync_channel(1), Instant::now());
+        pool.submit_after(Duration::from_millis(30), move || done.send(began.elapsed()).unwrap()).unwrap();
+        assert!(wait.recv_timeout(Duration::from_secs(60)).unwrap() >= Duration::from_millis(30));
+        assert!(lock(&pool.shared.queue).threads <= 1);
+    }
+
+    #[test]
     fn work_that_was_handed_in_is_done_even_when_the_pool_goes() {
-        let pool = Pool::start("test", 1).unwrap();
+        let pool = Pool::new("test", 1);
         let (done, wait) = std::sync::mpsc::sync_channel(100);
         for n in 0..100 {
             let done = done.clone();

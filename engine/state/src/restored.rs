@@ -1,7 +1,6 @@
 //! Selects a task's share of the snapshot it restores, using only the manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -44,8 +43,6 @@ pub(crate) struct RestoredPart {
     pub(crate) key_groups: KeyGroupRange,
     /// Maps stored table numbers to current ones, where they differ.
     pub(crate) renumbered: BTreeMap<u16, u16>,
-    /// Where a local backup of the part's files may be.
-    pub(crate) backup: PathBuf,
     /// Set when the restoring task ends.
     pub(crate) cancelled: Arc<AtomicBool>,
 }
@@ -103,13 +100,8 @@ impl Restored {
         all
     }
 
-    /// The state of `operator` for `task`; `backup` locates a task's local backup.
-    pub(crate) fn operator(
-        &self,
-        operator: OperatorId,
-        task: &TaskIdentity,
-        backup: impl Fn(TaskId, KeyGroupRange) -> PathBuf,
-    ) -> Result<RestoredOperator> {
+    /// The state of `operator` for `task`.
+    pub(crate) fn operator(&self, operator: OperatorId, task: &TaskIdentity) -> Result<RestoredOperator> {
         let handed_in = self.handed_in(operator);
         let mut restored = RestoredOperator::default();
         let Some(vertex) = self.vertex_of(operator) else { return Ok(restored) };
@@ -140,7 +132,6 @@ impl Restored {
                 snapshot: keyed.clone(),
                 key_groups,
                 renumbered: keyed.tables.iter().map(number).filter(|(there, here)| there != here).collect(),
-                backup: backup(from, keyed.key_groups),
                 cancelled: task.cancelled.clone(),
             });
         }

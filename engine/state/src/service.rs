@@ -2,36 +2,39 @@
 //! restore.
 
 use std::fs;
+use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flott_schema::graph::OperatorSpec;
-use flott_schema::ids::{JobId, OperatorId, TaskId};
-use flott_schema::key_group::KeyGroupRange;
 use flott_schema::snapshot::{Manifest, RestoreFrom, SnapshotFile};
 use flott_schema::{Context, Error, Result, uids};
 
+use crate::audit::Audit;
+use crate::cache::Cache;
 use crate::checks::Unchecked;
 use crate::files;
 use crate::manifests::Manifests;
 use crate::memory::StateMemory;
 use crate::options::StateOptions;
+use crate::packs::{Packs, Ticket};
 use crate::pool::Pool;
+use crate::prefetch::{Prefetch, Prefetcher, Progressed};
 use crate::restored::RestoredPart;
 use crate::rocks::Tuning;
 
 /// Subdirectory of the executor's directory for the attempts' working files.
 const WORK: &str = "work";
-/// Files of the last completed checkpoint of each task.
-const BACKUP: &str = "backup";
+
+/// How long cached files stay that no task and no prefetch needs.
+const UNUSED: Duration = Duration::from_secs(600);
 
 /// How long a task waits for the manifest to restore. Even a large job's manifest loads within a second.
 const MANIFEST_WAIT: Duration = Duration::from_secs(120);
 
 /// State resources shared by an executor's tasks.
-#[derive(Debug)]
 pub struct StateService {
     pub(crate) options: StateOptions,
     /// Encodes, sorts, writes rows.
@@ -39,6 +42,14 @@ pub struct StateService {
     /// Transfers files. Separate from `compute`, so that slow storage does not block tables.
     pub(crate) transfer: Arc<Pool>,
     pub(crate) tuning: Tuning,
+    /// Makes this executor's file names unique.
+    pub(crate) token: u64,
+    pub(crate) packs: Arc<Packs>,
+    pub(crate) cache: Arc<Cache>,
+    pub(crate) audit: Arc<Audit>,
+    prefetcher: Prefetcher,
+    /// The last checkpoint for which the cache was swept.
+    swept: AtomicU64,
     /// Unset if each task has a budget of its own.
     memory: std::sync::OnceLock<Arc<StateMemory>>,
     manifests: Arc<Manifests>,
@@ -48,9 +59,14 @@ pub struct StateService {
     folders: AtomicUsize,
 }
 
+impl std::fmt::Debug for StateService {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StateService").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
 impl StateService {
-    /// Starts the threads and clears the working directory. The directory is deleted with the service, except
-    /// for backups of unreleased jobs.
+    /// Clears the working directory, except for the cache. The directory is deleted with the service.
     pub fn start(options: StateOptions) -> Result<Arc<Self>> {
         Self::start_for(options, Vec::new())
     }
@@ -63,9 +79,18 @@ impl StateService {
             fs::remove_dir_all(&work).map_err(|error| Error::io(work.display(), error))?;
         }
         fs::create_dir_all(&work).map_err(|error| Error::io(work.display(), error))?;
+        let transfer = Arc::new(Pool::new("state-transfer", options.transfer_threads));
+        let (cache, token) =
+            (Arc::new(Cache::open(&options)), RandomState::new().hash_one(std::process::id()));
         Ok(Arc::new(StateService {
-            compute: Arc::new(Pool::start("state", options.threads)?),
-            transfer: Arc::new(Pool::start("state-transfer", options.transfer_threads)?),
+            compute: Arc::new(Pool::new("state", options.threads)),
+            packs: Packs::new(transfer.clone(), cache.clone(), token, options.pack_linger),
+            prefetcher: Prefetcher::new(cache.clone()),
+            audit: Arc::default(),
+            swept: AtomicU64::new(0),
+            transfer,
+            cache,
+            token,
             tuning: Tuning::new(&options),
             memory: Default::default(),
             manifests: Arc::default(),
@@ -96,15 +121,40 @@ impl StateService {
         })
     }
 
-    /// Deletes the local checkpoint backups of a job that has ended.
-    pub fn release(&self, job: JobId) -> Result<()> {
-        let folder = self.options.directory.join(BACKUP).join(job.to_string());
-        match fs::remove_dir_all(&folder) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(Error::io(folder.display(), error))
-            }
-            _ => Ok(()),
+    /// Fetches the files of planned tasks into the cache, in the background. Replaces the previous plan.
+    pub fn prefetch(&self, plan: Prefetch, progressed: Progressed) {
+        self.prefetcher.start(plan, progressed);
+    }
+
+    /// Called when tasks are deployed, which fetch what they still lack.
+    pub fn stop_prefetch(&self) {
+        self.prefetcher.stop();
+    }
+
+    /// Called by each task when a checkpoint completes.
+    pub(crate) fn completed(self: &Arc<Self>, checkpoint: u64, folder: &str) {
+        if self.cache.serves(folder) && self.swept.fetch_max(checkpoint, Ordering::Relaxed) < checkpoint {
+            self.prefetcher.expire(UNUSED);
+            let cache = self.cache.clone();
+            // If the queue is full, the next checkpoint sweeps.
+            drop(self.transfer.submit(move || cache.sweep(checkpoint)));
         }
+    }
+
+    /// Called when a task ends. If the job has moved away for good, its cache goes too.
+    pub(crate) fn leave(self: &Arc<Self>, task: Ticket) {
+        self.packs.leave(task);
+        let Some(vacancy) = self.packs.vacancy().filter(|_| self.cache.folder().exists()) else { return };
+        let service = Arc::downgrade(self);
+        // If the queue is full, the cache stays until the job ends.
+        drop(self.transfer.submit_after(UNUSED, move || {
+            if let Some(service) =
+                service.upgrade().filter(|service| service.packs.vacancy() == Some(vacancy))
+            {
+                service.prefetcher.expire(UNUSED);
+                service.cache.sweep(u64::MAX);
+            }
+        }));
     }
 
     /// Creates an empty working directory; `name` is only for readability.
@@ -115,21 +165,8 @@ impl StateService {
         Ok(Arc::new(WorkDirectory(path)))
     }
 
-    /// The path of an operator's local checkpoint backup in a task, for these key groups.
-    pub(crate) fn backup(
-        &self,
-        job: JobId,
-        task: TaskId,
-        operator: OperatorId,
-        key_groups: KeyGroupRange,
-    ) -> PathBuf {
-        let task = format!("{}-{}", task.vertex, task.subtask);
-        let folder = self.options.directory.join(BACKUP).join(job.to_string()).join(task);
-        folder.join(operator.to_string()).join(range_name(key_groups))
-    }
-
-    /// Fetches a snapshot file from the local backup if that appears to match, otherwise from snapshot
-    /// storage. A returned file still needs verification. Fails once the task of `part` has ended.
+    /// Fetches a snapshot file through the cache, or else straight from snapshot storage. A returned file still
+    /// needs verification. Fails once the task of `part` has ended.
     pub(crate) fn get_file(
         &self,
         part: &RestoredPart,
@@ -139,34 +176,32 @@ impl StateService {
     ) -> Result<Option<Unchecked>> {
         flott_faults::point("restore.file");
         part.check_wanted()?;
-        let mut backup = Some(&*part.backup).filter(|_| self.options.recover_from_local);
-        let kept = backup.map(|backup| backup.join(from.checkpoint.to_string()));
-        let is_checked = match kept.and_then(|kept| files::get_backup(&kept, file, to, &part.cancelled)) {
-            Some(is_checked) => is_checked,
-            None => {
-                backup = None;
-                part.check_wanted()?;
-                files::get_file(&from.folder, file, to, &part.cancelled).at(|| from.to_string())?
+        let unchecked = |cache| Unchecked { file: file.clone(), local: to.to_owned(), cache };
+        if let Ok(Some(copy)) = self.cache.fetch(&from.folder, file, &part.cancelled) {
+            match files::get_copy(&copy.path, file, to, &part.cancelled) {
+                Ok(is_checked) => {
+                    return Ok(
+                        (!is_checked && !copy.is_fresh).then(|| unchecked(Some(self.cache.folder().into())))
+                    );
+                }
+                Err(error) => {
+                    part.check_wanted()?;
+                    tracing::warn!("{from}: a cached file is fetched again: {error}");
+                    // Another task may have removed it.
+                    let _ = fs::remove_file(&copy.path);
+                }
             }
-        };
-        let (file, local, backup) = (file.clone(), to.to_owned(), backup.map(Path::to_owned));
-        Ok(if is_checked { None } else { Some(Unchecked { file, local, backup }) })
+        }
+        part.check_wanted()?;
+        let is_checked = files::get_file(&from.folder, file, to, &part.cancelled).at(|| from.to_string())?;
+        Ok((!is_checked).then(|| unchecked(None)))
     }
-}
-
-/// The directory name for a key group range.
-pub(crate) fn range_name(key_groups: KeyGroupRange) -> String {
-    format!("{}-{}", key_groups.start, key_groups.end)
-}
-
-/// The inverse of [`range_name`].
-pub(crate) fn range_of(name: &str) -> Option<KeyGroupRange> {
-    let (start, end) = name.split_once('-')?;
-    Some(KeyGroupRange { start: start.parse().ok()?, end: end.parse().ok()? })
 }
 
 impl Drop for StateService {
     fn drop(&mut self) {
+        self.prefetcher.stop();
+        self.cache.clear();
         let directory = &self.options.directory;
         let work = directory.join(WORK);
         if let Err(error) = fs::remove_dir_all(&work)
@@ -174,8 +209,7 @@ impl Drop for StateService {
         {
             tracing::warn!("{}: cannot be deleted: {error}", work.display());
         }
-        // Leave any backups or foreign files in place.
-        let _ = fs::remove_dir(directory.join(BACKUP));
+        // Leave foreign files in place.
         let _ = fs::remove_dir(directory);
     }
 }

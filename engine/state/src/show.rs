@@ -28,7 +28,6 @@ pub fn each_row(
         snapshot: keyed.clone(),
         key_groups: keyed.key_groups,
         renumbered: BTreeMap::new(),
-        backup: scratch.join("none"),
         cancelled: Arc::default(),
     };
     let source = RowSource::fetch(service, &from, &part, scratch)?;

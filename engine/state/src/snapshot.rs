@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Instant;
 
+use flott_schema::control::StorageHints;
 use flott_schema::ids::{OperatorId, TaskId};
 use flott_schema::snapshot::{
-    Barrier, ChannelSnapshot, KeyedSnapshot, ListSnapshot, OperatorSnapshot, SnapshotTimes, TaskSnapshot,
+    Barrier, ChannelSnapshot, KeyedSnapshot, ListSnapshot, OperatorSnapshot, SnapshotKind, SnapshotTimes,
+    TaskSnapshot,
 };
 use flott_schema::sync::lock;
 use flott_schema::{Error, ErrorKind, Result};
@@ -19,6 +21,19 @@ pub struct SnapshotTarget {
     pub folder: String,
     /// Directory of files shared between checkpoints; `None` if the snapshot shares nothing.
     pub shared_folder: Option<String>,
+    /// What the leader asks and allows.
+    pub storage: StorageHints,
+}
+
+impl SnapshotTarget {
+    /// The shared directory, if a snapshot of this kind may use it. It must be a sibling of the snapshot's, so that
+    /// relative paths can refer to its files.
+    pub(crate) fn shared_by(&self, kind: SnapshotKind) -> Option<&str> {
+        let shared = self.shared_folder.as_deref().filter(|_| kind == SnapshotKind::Checkpoint)?;
+        let (parent, _) = self.folder.trim_end_matches('/').rsplit_once('/')?;
+        let shared = shared.trim_end_matches('/');
+        (shared.rsplit_once('/')?.0 == parent).then_some(shared)
+    }
 }
 
 /// Records in flight on a channel into the task.

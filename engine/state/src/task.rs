@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use flott_dataflow::snapshot::{StateBackend, TaskState};
 use flott_schema::ids::OperatorId;
-use flott_schema::snapshot::{Barrier, ChannelSnapshot, ListSnapshot, RestoreFrom, SnapshotFile};
+use flott_schema::snapshot::{
+    Barrier, ChannelSnapshot, ListSnapshot, RestoreFrom, SnapshotFile, TaskSnapshot, marker_name,
+};
 use flott_schema::{Context, Error, ErrorKind, Result};
 
 use crate::files;
@@ -16,6 +18,7 @@ use crate::layer::Layer;
 use crate::memory::StateMemory;
 use crate::operator::{Current, Fetched, OperatorState, Shared};
 use crate::options::TaskIdentity;
+use crate::packs::Ticket;
 use crate::pool::guarded;
 use crate::restored::Restored;
 use crate::service::StateService;
@@ -36,6 +39,9 @@ pub struct TaskBackend {
     given_up: RefCell<BTreeSet<u64>>,
     /// Restored in-flight records, until taken.
     channels: RefCell<Vec<ChannelFrames>>,
+    ticket: Ticket,
+    /// The directory of the last checkpoint.
+    folder: RefCell<String>,
 }
 
 /// A task's state to restore. Fetched on any thread, so that the task thread does not wait for files.
@@ -88,6 +94,8 @@ impl FetchedTask {
         let operators = RefCell::new(operators.into_iter().map(open).collect());
         let (pending, passed, given_up) = Default::default();
         Rc::new(TaskBackend {
+            ticket: shared.service.packs.enter(),
+            folder: RefCell::default(),
             shared,
             operators,
             pending,
@@ -235,16 +243,43 @@ impl TaskBackend {
         };
         let channels = std::mem::take(&mut extras.channels);
         if !channels.is_empty() {
-            self.store_channels(&pending, target.folder.clone(), channels);
+            self.store_channels(&pending, &target, channels);
+        }
+        if target.storage.wants_marker {
+            self.store_marker(&pending, target.folder.clone());
         }
         // A finished task's state goes into all later manifests, which outlive this snapshot's files.
         if !extras.finished {
             let large = self.large_lists(&mut lists);
             if !large.is_empty() {
-                self.store_lists(&pending, target.folder.clone(), large);
+                self.store_lists(&pending, &target, large);
             }
         }
-        pending.end(target, extras, lists, done);
+        let is_checkpoint = !pending.barrier.kind.is_savepoint();
+        if is_checkpoint {
+            self.folder.replace(target.folder.clone());
+        }
+        let service = &self.shared.service;
+        let (packs, cache, ticket, folder) =
+            (service.packs.clone(), service.cache.clone(), self.ticket, target.folder.clone());
+        let stored = move |part: Result<TaskSnapshot>| {
+            if let (Ok(part), true) = (&part, is_checkpoint) {
+                cache.keep(checkpoint, &folder, part.files());
+            }
+            packs.ready(checkpoint, ticket, part, done);
+        };
+        pending.end(target, extras, lists, Box::new(stored));
+    }
+
+    fn store_marker(&self, pending: &Arc<Pending>, folder: String) {
+        let (name, part_of) = (marker_name(self.shared.task.attempt.task), pending.clone());
+        self.store(pending, move || {
+            files::put_bytes(&folder, &name, b"\n")?;
+            if part_of.is_lost() {
+                files::abandon(&folder, &name);
+            }
+            Ok((Part::None, 0))
+        });
     }
 
     /// Extracts the lists that are too large to inline in the manifest.
@@ -264,22 +299,42 @@ impl TaskBackend {
         large
     }
 
-    /// A file name stem unique to this attempt within a snapshot directory.
-    fn stem(&self) -> String {
+    /// Returns a function that stores the bytes of a file with a name: in a pack, or else under a path that ends
+    /// with the given suffix.
+    fn writer(
+        &self,
+        barrier: &Barrier,
+        target: &SnapshotTarget,
+    ) -> impl Fn(&str, &str, &[u8]) -> Result<SnapshotFile> + Send + use<> {
         let task = &self.shared.task.attempt;
-        format!("{}-{}-{}.{}", task.task.vertex, task.task.subtask, task.job_epoch, task.attempt)
+        let stem = format!("{}-{}-{}.{}", task.task.vertex, task.task.subtask, task.job_epoch, task.attempt);
+        let (packs, packed_bytes) =
+            (self.shared.service.packs.clone(), self.shared.service.options.packed_file_bytes);
+        let (checkpoint, kind, target) = (barrier.checkpoint, barrier.kind, target.clone());
+        move |name, suffix, bytes| match target.shared_by(kind) {
+            Some(shared) if (1..=packed_bytes).contains(&(bytes.len() as u64)) => {
+                packs.add(checkpoint, &target, shared, name, bytes)
+            }
+            _ => {
+                let file = files::put_bytes(&target.folder, &format!("{stem}.{suffix}"), bytes)?;
+                Ok(SnapshotFile { name: name.into(), ..file })
+            }
+        }
     }
 
-    fn store_lists(&self, pending: &Arc<Pending>, folder: String, lists: Vec<(OperatorId, ListSnapshot)>) {
-        let stem = self.stem();
+    fn store_lists(
+        &self,
+        pending: &Arc<Pending>,
+        target: &SnapshotTarget,
+        lists: Vec<(OperatorId, ListSnapshot)>,
+    ) {
+        let put = self.writer(&pending.barrier, target);
         let store = move || {
             let mut written = 0;
             let mut stored = Vec::with_capacity(lists.len());
             for (number, (operator, list)) in lists.into_iter().enumerate() {
-                let path = format!("{stem}.list-{number}");
                 let bytes = flott_storage::lists::encode(&list.items)?;
-                let file = files::put_bytes(&folder, &path, &bytes)?;
-                let file = SnapshotFile { name: format!("list-{operator}-{}", list.name), ..file };
+                let file = put(&format!("list-{operator}-{}", list.name), &format!("list-{number}"), &bytes)?;
                 written += file.size;
                 stored.push((operator, ListSnapshot { items: Vec::new(), file: Some(file), ..list }));
             }
@@ -298,14 +353,13 @@ impl TaskBackend {
         }
     }
 
-    fn store_channels(&self, pending: &Arc<Pending>, folder: String, channels: Vec<ChannelFrames>) {
-        let stem = self.stem();
+    fn store_channels(&self, pending: &Arc<Pending>, target: &SnapshotTarget, channels: Vec<ChannelFrames>) {
+        let put = self.writer(&pending.barrier, target);
         let store = move |channels: Vec<ChannelFrames>| {
             let mut written = 0;
             let store = |channel: ChannelFrames| {
                 let name = format!("channel-{}-{}", channel.edge, channel.source);
-                let path = format!("{stem}.{name}");
-                let file = SnapshotFile { name, ..files::put_bytes(&folder, &path, &channel.frames)? };
+                let file = put(&name, &name, &channel.frames)?;
                 written += file.size;
                 Ok(ChannelSnapshot { edge: channel.edge, source: channel.source, file })
             };
@@ -321,8 +375,13 @@ impl TaskBackend {
         let of_user = |one: &Pending| one.barrier.kind.is_savepoint();
         let completed = self.pending.borrow_mut().remove(&checkpoint);
         self.operators.borrow().values().for_each(|operator| operator.completed(checkpoint));
-        if completed.is_some_and(|completed| of_user(&completed)) {
-            return;
+        let service = &self.shared.service;
+        service.packs.completed(checkpoint);
+        service.audit.ended(checkpoint, true, &service.transfer);
+        match completed {
+            Some(completed) if of_user(&completed) => return,
+            Some(_) => service.completed(checkpoint, &self.folder.borrow()),
+            None => {}
         }
         let pending = self.pending.borrow();
         let older = pending.range(..checkpoint).filter(|(_, one)| !of_user(one));
@@ -335,6 +394,9 @@ impl TaskBackend {
     pub fn aborted(&self, checkpoint: u64) {
         self.give_up(checkpoint);
         self.operators.borrow().values().for_each(|operator| operator.aborted(checkpoint));
+        let service = &self.shared.service;
+        service.packs.aborted(checkpoint);
+        service.audit.ended(checkpoint, false, &service.transfer);
     }
 
     /// Stops waiting for a snapshot, but keeps its files: if acknowledged, it may have completed without this
@@ -404,5 +466,6 @@ impl Drop for TaskBackend {
         for pending in self.pending.borrow().values() {
             pending.give_up();
         }
+        self.shared.service.leave(self.ticket);
     }
 }

@@ -1,5 +1,5 @@
 //! The local file system. A file is written under a temporary name, synced and renamed, so that partial files
-//! are never visible. Directories are synced too.
+//! are never visible. Directories are synced too. Downloads are working files, and are not synced.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
@@ -86,6 +86,10 @@ impl<'a> Unfinished<'a> {
         flott_faults::point("storage.renamed");
         self.target.parent().map_or(Ok(()), sync_folder)
     }
+
+    fn finish_unsynced(self) -> Result<()> {
+        fs::rename(&self.path, self.target).map_err(|error| failed(self.target, error))
+    }
 }
 
 /// Writes a file, replacing any existing one.
@@ -111,7 +115,8 @@ pub(crate) fn link(root: &Path, source: &Path, target: &Path) -> Result<Sum> {
     flott_faults::write("storage.link").map_err(|error| failed(target, error))?;
     let Ok(((), unfinished)) = Unfinished::beside(target, |path| fs::hard_link(source, path)) else {
         // Another file system, most likely, or one without links.
-        return copy_file(source, target, &AtomicBool::new(false), |_| Ok(()));
+        let (file, unfinished, sum) = copy_file(source, target, &AtomicBool::new(false))?;
+        return unfinished.finish(&file).map(|()| sum);
     };
     let file = File::open(&unfinished.path).map_err(|error| failed(source, error))?;
     let sum = sum(&file).map_err(|error| failed(source, error))?;
@@ -152,7 +157,7 @@ pub(crate) fn receive(
         file.write_all(bytes).map_err(|error| failed(target, error))
     })?;
     check(sum)?;
-    unfinished.finish(&file)
+    unfinished.finish_unsynced()
 }
 
 /// Copies a file. The copy must pass `check` before it becomes visible.
@@ -164,7 +169,9 @@ pub(crate) fn copy_checked(
     check: impl FnOnce(Sum) -> Result<()>,
 ) -> Result<()> {
     create_between(root, target)?;
-    copy_file(source, target, cancelled, check).map(drop)
+    let (_, unfinished, sum) = copy_file(source, target, cancelled)?;
+    check(sum)?;
+    unfinished.finish_unsynced()
 }
 
 /// A file reader that stops when cancelled.
@@ -186,21 +193,27 @@ fn unwanted() -> io::Error {
     io::Error::other("the operation was abandoned")
 }
 
-fn copy_file(
+fn copy_file<'a>(
     source: &Path,
-    target: &Path,
+    target: &'a Path,
     cancelled: &AtomicBool,
-    check: impl FnOnce(Sum) -> Result<()>,
-) -> Result<Sum> {
+) -> Result<(File, Unfinished<'a>, Sum)> {
     let from = open(source).map_err(|error| failed(source, error))?;
     let (to, unfinished) = Unfinished::new(target).map_err(|error| failed(target, error))?;
     let sum = copy(Watched { file: &from, cancelled }, &to).map_err(|error| match error {
         CopyError::Source(error) => failed(source, error),
         CopyError::Target(error) => failed(target, error),
     })?;
-    check(sum)?;
-    unfinished.finish(&to)?;
-    Ok(sum)
+    Ok((to, unfinished, sum))
+}
+
+/// The size of a file; `None` if it does not exist.
+pub(crate) fn size(path: &Path) -> Result<Option<u64>> {
+    match fs::metadata(path) {
+        Ok(metadata) => Ok(Some(metadata.len())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(failed(path, error)),
+    }
 }
 
 /// Size and checksum of a file.

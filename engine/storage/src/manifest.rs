@@ -1,8 +1,10 @@
 //! The manifest: the file that makes a directory a snapshot. It is written last.
 //!
-//! Format: the magic `FLOTTSNP`, the version (1, or 2 if list states are in files) and the CRC-32C of the
+//! Format: the magic `FLOTTSNP`, the version (1; 2 if list states are in files; 3 with packs) and the CRC-32C of the
 //! body (32 bits each), the length of the body (64 bits), all little-endian; then the body, a Cap'n Proto
 //! message of `schema/capnp/snapshot.capnp`.
+
+use std::collections::BTreeMap;
 
 use flott_schema::error::ErrorKind;
 use flott_schema::snapshot::{MANIFEST_FILE, Manifest};
@@ -15,7 +17,9 @@ const MAGIC: [u8; 8] = *b"FLOTTSNP";
 /// Used if all list states are inline, so that older Flott versions can read the manifest.
 const VERSION_INLINE: u32 = 1;
 /// Used if some list states are in files, which older versions would read as empty.
-const VERSION: u32 = 2;
+const VERSION_LISTS: u32 = 2;
+/// Used if some files are in packs, which older versions would call damaged.
+const VERSION: u32 = 3;
 const HEADER_BYTES: usize = 24;
 /// The magic number of Flink's manifests.
 const FLINK_MAGIC: [u8; 4] = 0x4960_672d_u32.to_be_bytes();
@@ -24,6 +28,24 @@ const FLINK_MAGIC: [u8; 4] = 0x4960_672d_u32.to_be_bytes();
 pub fn write(folder: &Storage, manifest: &Manifest) -> Result<u64> {
     let bytes = encode(manifest).map_err(|error| error.at(place(folder)))?;
     folder.put_atomic(MANIFEST_FILE, &bytes).map(|file| file.size)
+}
+
+/// The first of the snapshot's files, or of `markers`, that this process cannot see whole. Reads no content.
+pub fn first_unseen<'a>(
+    folder: &Storage,
+    manifest: &'a Manifest,
+    markers: &'a [String],
+) -> Result<Option<&'a str>> {
+    let mut ends: BTreeMap<&str, u64> = markers.iter().map(|name| (name.as_str(), 0)).collect();
+    for file in manifest.tasks.iter().flat_map(|task| task.files()) {
+        let end = ends.entry(&file.path).or_default();
+        *end = file.size.saturating_add(file.offset().unwrap_or(0)).max(*end);
+    }
+    let sizes = folder.sizes(ends.keys().copied())?;
+    Ok(ends
+        .into_iter()
+        .find(|(path, end)| sizes.get(path).is_none_or(|size| size < end))
+        .map(|(path, _)| path))
 }
 
 /// Reads the manifest of the snapshot in the folder.
@@ -81,7 +103,12 @@ pub fn encode(manifest: &Manifest) -> Result<Vec<u8>> {
     let body = to_bytes(manifest)?;
     let operators = manifest.tasks.iter().flat_map(|task| &task.operators);
     let has_files = operators.flat_map(|operator| &operator.lists).any(|list| list.file.is_some());
-    let version = if has_files { VERSION } else { VERSION_INLINE };
+    let has_packs = manifest.tasks.iter().flat_map(|task| task.files()).any(|file| file.offset().is_some());
+    let version = match (has_packs, has_files) {
+        (true, _) => VERSION,
+        (false, true) => VERSION_LISTS,
+        (false, false) => VERSION_INLINE,
+    };
     let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&version.to_le_bytes());

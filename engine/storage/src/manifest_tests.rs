@@ -84,6 +84,39 @@ fn a_manifest_that_names_files_of_lists_is_of_the_second_version_and_read_for_ev
 }
 
 #[test]
+fn a_manifest_that_names_a_pack_is_of_the_third_version_and_read_for_ever() {
+    let mut manifest = manifest();
+    let file = SnapshotFile {
+        name: "000008.sst@4".into(),
+        path: "1-7.pack".into(),
+        size: 3,
+        crc32c: crc32c::crc32c(b"two"),
+    };
+    let key_groups = flott_schema::key_group::KeyGroupRange { start: 0, end: 128 };
+    let keyed = flott_schema::snapshot::KeyedSnapshot {
+        key_groups,
+        format: "rocksdb-1".into(),
+        tables: vec![],
+        files: vec![file.clone()],
+    };
+    manifest.tasks[0].operators[0].keyed.push(keyed);
+    let path = Path::new(flott_testing::crate_folder()).join("samples/manifest-3.bin");
+    if std::env::var_os("UPDATE").is_some() && !path.exists() {
+        std::fs::write(&path, encode(&manifest).unwrap()).unwrap();
+    }
+    let stored = std::fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    assert_eq!((stored[8], &decode(&stored).unwrap()), (3, &manifest));
+
+    let (root, storage) = folder();
+    for (pack, unseen) in [("one tw", Some("1-7.pack")), ("one two three", None)] {
+        std::fs::write(root.path().join(&file.path), pack).unwrap();
+        assert_eq!(first_unseen(&storage, &manifest, &[]).unwrap(), unseen);
+    }
+    storage.get_file(&file, &root.path().join("copy"), &Default::default()).unwrap();
+    assert_eq!(std::fs::read(root.path().join("copy")).unwrap(), b"two");
+}
+
+#[test]
 fn a_snapshot_is_found_by_its_folder_and_by_its_manifest() {
     let (root, storage) = folder();
     let size = write(&storage, &manifest()).unwrap();
@@ -120,8 +153,8 @@ fn a_manifest_of_another_kind_or_version_is_refused_with_the_reason() {
     assert!(refusal(&[b'x'; 100]).contains("does not have a Flott manifest header"));
     assert!(refusal(&[&[0x49, 0x60, 0x67, 0x2d][..], &[0; 100]].concat()).contains("it is from Flink"));
     let mut newer = whole.clone();
-    newer[8] = 3;
-    assert!(refusal(&newer).contains("version 3, and this Flott reads versions 1 to 2"));
+    newer[8] = 4;
+    assert!(refusal(&newer).contains("version 4, and this Flott reads versions 1 to 3"));
     assert!(refusal(&whole[..whole.len() - 1]).contains("bytes where"));
     let mut flipped = whole;
     *flipped.last_mut().unwrap() ^= 1;

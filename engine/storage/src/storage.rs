@@ -1,12 +1,13 @@
 //! A directory in any supported storage.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Component, Path};
 use std::sync::atomic::AtomicBool;
 
 use flott_schema::error::ErrorKind;
 use flott_schema::snapshot::SnapshotFile;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 
 use crate::entry::Entry;
 use crate::local;
@@ -15,6 +16,9 @@ use crate::sum::Sum;
 
 /// An invariant of paths under a directory.
 const BELOW: &str = "what is below a folder is in the same storage";
+
+/// A packed file is read into memory.
+const PACKED_BYTES_MAX: u64 = 256 << 20;
 
 /// A directory at a path or URI. Names are relative paths separated by `/`. Cheap to clone; calls block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,16 +126,21 @@ impl Storage {
     /// Reads and verifies a whole snapshot file. The error names a missing or corrupt file.
     pub fn read(&self, file: &SnapshotFile) -> Result<Vec<u8>> {
         let place = self.place(&file.path)?;
-        let bytes = match &place {
-            Location::Local(path) => local::read(path),
-            place => bytes_of(place, Some(file.size)),
+        let bytes = match (&place, file.offset()) {
+            (_, Some(_)) if file.size > PACKED_BYTES_MAX => {
+                let text =
+                    format!("{self}: '{}' is too large for a pack; the snapshot is damaged", file.name);
+                return Err(Error::bad_input(text));
+            }
+            (_, Some(offset)) => self.read_at(file, offset, file.size as usize)?,
+            (Location::Local(path), None) => local::read(path).map_err(|error| self.damaged(error))?,
+            (place, None) => bytes_of(place, Some(file.size)).map_err(|error| self.damaged(error))?,
         };
-        let bytes = bytes.map_err(|error| self.damaged(error))?;
         self.check(&place, file, Sum::of(&bytes))?;
         Ok(bytes)
     }
 
-    /// Reads `length` bytes of a snapshot file, checking only the length; for files with block checksums.
+    /// Reads `length` bytes of the object at a file's path, checking only the length.
     pub fn read_at(&self, file: &SnapshotFile, offset: u64, length: usize) -> Result<Vec<u8>> {
         let piece = match self.place(&file.path)? {
             Location::Local(path) => local::read_at(&path, offset, length),
@@ -143,6 +152,9 @@ impl Storage {
 
     /// Verifies a snapshot file without keeping its contents.
     pub fn verify(&self, file: &SnapshotFile) -> Result<()> {
+        if file.offset().is_some() {
+            return self.read(file).map(drop);
+        }
         let place = self.place(&file.path)?;
         let sum = match &place {
             Location::Local(path) => {
@@ -162,12 +174,16 @@ impl Storage {
     }
 
     /// Copies a snapshot file to a local path and verifies it; a corrupt copy never becomes visible. The
-    /// parent of `target` must exist. Fails soon after `cancelled` is set.
+    /// parent of `target` must exist. The copy is a working file, and is not synced. Fails soon after `cancelled`
+    /// is set.
     pub fn get_file(&self, file: &SnapshotFile, target: &Path, cancelled: &AtomicBool) -> Result<()> {
         let place = self.place(&file.path)?;
         let folder = target.parent().unwrap_or(target);
         let check = |sum| self.check(&place, file, sum);
         let got = match &place {
+            _ if file.offset().is_some() => {
+                local::receive(folder, target, cancelled, |take| take(&self.read(file)?), check)
+            }
             Location::Local(path) => local::copy_checked(folder, path, target, cancelled, check),
             place => {
                 local::receive(folder, target, cancelled, |take| fetch(place, Some(file.size), take), check)
@@ -183,6 +199,7 @@ impl Storage {
     pub fn link_file(&self, file: &SnapshotFile, target: &Path, cancelled: &AtomicBool) -> Result<bool> {
         let place = self.place(&file.path)?;
         let linked = match &place {
+            _ if file.offset().is_some() => None,
             Location::Local(path) => local::link_unread(path, target).map_err(|error| self.damaged(error))?,
             Location::Hdfs(_) | Location::Bucket(_) => None,
         };
@@ -207,6 +224,31 @@ impl Storage {
             Location::Hdfs(folder) => folder.list(),
             Location::Bucket(folder) => folder.list(),
         }
+    }
+
+    /// The sizes of those of these files that exist. Remote storage is asked once for each directory.
+    pub fn sizes<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Result<BTreeMap<&'a str, u64>> {
+        let mut listed: BTreeMap<&str, BTreeMap<String, u64>> = BTreeMap::new();
+        let mut sizes = BTreeMap::new();
+        for name in names {
+            let size = match self.place(name)? {
+                // A listing may be stale on NFS.
+                Location::Local(path) => local::size(&path)?,
+                _ => {
+                    let (folder, file) = name.rsplit_once('/').unwrap_or((".", name));
+                    if !listed.contains_key(folder) {
+                        let entries = match self.folder(folder)?.list() {
+                            Err(error) if error.code() == ErrorCode::NotFound => Vec::new(),
+                            entries => entries?,
+                        };
+                        listed.insert(folder, entries.into_iter().map(|one| (one.name, one.size)).collect());
+                    }
+                    listed[folder].get(file).copied()
+                }
+            };
+            sizes.extend(size.map(|size| (name, size)));
+        }
+        Ok(sizes)
     }
 
     /// Whether a file or directory with this name exists; in a bucket, only files count.

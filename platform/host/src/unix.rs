@@ -80,6 +80,28 @@ pub fn is_executable(file: &Metadata) -> bool {
     file.mode() & 0o111 != 0
 }
 
+/// The file system that a file is on.
+pub fn device(file: &Metadata) -> Option<u64> {
+    Some(file.dev())
+}
+
+/// Whether the file has no other name.
+pub fn is_only_link(file: &Metadata) -> bool {
+    file.nlink() == 1
+}
+
+/// The available and the total bytes of the file system that holds `folder`.
+pub fn disk_space(folder: &Path) -> Option<(u64, u64)> {
+    let path = std::ffi::CString::new(folder.as_os_str().as_encoded_bytes()).ok()?;
+    // SAFETY: an all-zero `statvfs` is a valid one.
+    let mut disk: libc::statvfs = unsafe { std::mem::zeroed() };
+    // SAFETY: `path` ends with a zero, and `disk` is valid for the write.
+    let code = unsafe { libc::statvfs(path.as_ptr(), &mut disk) };
+    #[allow(clippy::unnecessary_cast, reason = "the fields' types differ between systems")]
+    let (available, total, unit) = (disk.f_bavail as u64, disk.f_blocks as u64, disk.f_frsize as u64);
+    (code == 0).then(|| (available.saturating_mul(unit), total.saturating_mul(unit)))
+}
+
 /// Changes when the file is replaced by another.
 pub fn file_identity(file: &Metadata) -> u64 {
     file.ino()

@@ -72,6 +72,21 @@ pub fn is_executable(file: &Metadata) -> bool {
     file.is_file()
 }
 
+/// Not known on Windows.
+pub fn device(_file: &Metadata) -> Option<u64> {
+    None
+}
+
+/// Not known on Windows, so every file counts.
+pub fn is_only_link(_file: &Metadata) -> bool {
+    true
+}
+
+/// Not known on Windows.
+pub fn disk_space(_folder: &Path) -> Option<(u64, u64)> {
+    None
+}
+
 /// Changes when the file is replaced by another.
 pub fn file_identity(file: &Metadata) -> u64 {
     file.creation_time()

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use super::common::{FAILURE_BYTES_MAX, beginning};
 use super::fields::{known, list, optional, required, text, text_to_write, write_list};
 use super::generated::control_capnp::{
-    checkpoint_order, order, prepare_order, report, result_piece, running_task, snapshot_report, task_report,
-    waiting_task, worker_host,
+    checkpoint_order, order, prefetch_report, prepare_order, report, result_piece, running_task,
+    snapshot_report, task_report, waiting_task, worker_host,
 };
 use super::{Wire, broken};
 use crate::answer::ResultPiece;
 use crate::control::{
-    CheckpointOrder, Order, PrepareOrder, Report, RunningTask, SnapshotReport, TaskReport, ToWorker,
-    WorkerHost,
+    CheckpointOrder, Order, PrefetchProgress, PrefetchReport, PrepareOrder, Report, RunningTask,
+    SnapshotReport, StorageFacts, StorageHints, TaskReport, ToWorker, WorkerHost,
 };
 use crate::error::Result;
 use crate::ids::{AttemptId, JobId, WorkerId};
@@ -83,6 +83,8 @@ impl Wire for SnapshotReport {
         self.attempt.write(form.reborrow().init_attempt())?;
         form.set_checkpoint(self.checkpoint);
         form.set_handed_in(self.handed_in);
+        form.set_has_marker(self.storage.has_marker);
+        form.set_is_outage(self.storage.is_outage);
         match &self.result {
             Ok(snapshot) => snapshot.write(form.init_taken()).map_err(|error| error.at("taken")),
             Err(reason) => {
@@ -98,6 +100,7 @@ impl Wire for SnapshotReport {
             attempt: required("attempt", form.has_attempt(), form.get_attempt())?,
             checkpoint: form.get_checkpoint(),
             handed_in: form.get_handed_in(),
+            storage: StorageFacts { has_marker: form.get_has_marker(), is_outage: form.get_is_outage() },
             result: match known("result", form.which())? {
                 snapshot_report::Taken(taken) => Ok(required("taken", form.has_taken(), taken)?),
                 snapshot_report::Failed(reason) => Err(text("failed", reason)?),
@@ -153,6 +156,8 @@ impl Wire for CheckpointOrder {
         if let Some(folder) = &self.shared_folder {
             form.set_shared_folder(text_to_write("sharedFolder", folder)?);
         }
+        form.set_wants_marker(self.storage.wants_marker);
+        form.set_keeps_early_uploads(self.storage.keeps_early_uploads);
         write_list("attempts", &self.attempts, |length| form.init_attempts(length))
     }
 
@@ -163,6 +168,10 @@ impl Wire for CheckpointOrder {
             barrier: required("barrier", form.has_barrier(), form.get_barrier())?,
             folder: text("folder", form.get_folder())?,
             shared_folder: form.has_shared_folder().then_some(shared_folder),
+            storage: StorageHints {
+                wants_marker: form.get_wants_marker(),
+                keeps_early_uploads: form.get_keeps_early_uploads(),
+            },
             attempts: list("attempts", form.get_attempts())?,
         })
     }
@@ -176,6 +185,7 @@ impl Wire for PrepareOrder {
         self.spec.write(form.reborrow().init_spec()).map_err(|error| error.at("spec"))?;
         write_list("tasks", &self.tasks, |length| form.reborrow().init_tasks(length))?;
         write_list("hosts", self.hosts.iter(), |length| form.reborrow().init_hosts(length))?;
+        form.set_lease_ms(self.lease_ms);
         match &self.restore {
             Some(restore) => restore.write(form.init_restore()).map_err(|error| error.at("restore")),
             None => Ok(()),
@@ -189,6 +199,35 @@ impl Wire for PrepareOrder {
             tasks: list("tasks", form.get_tasks())?,
             hosts: list("hosts", form.get_hosts())?.into(),
             restore: optional("restore", form.has_restore(), form.get_restore())?.map(Arc::new),
+            lease_ms: form.get_lease_ms(),
+        })
+    }
+}
+
+impl Wire for PrefetchReport {
+    type Form = prefetch_report::Owned;
+
+    fn write(&self, mut form: prefetch_report::Builder<'_>) -> Result<()> {
+        form.set_worker(self.worker.0);
+        form.set_checkpoint(self.checkpoint);
+        form.set_total_bytes(self.progress.total_bytes);
+        form.set_missing_bytes(self.progress.missing_bytes);
+        form.set_is_over(self.progress.is_over);
+        form.set_has_failed(self.progress.has_failed);
+        self.job.write(form.init_job())
+    }
+
+    fn read(form: prefetch_report::Reader<'_>) -> Result<Self> {
+        Ok(PrefetchReport {
+            job: required("job", form.has_job(), form.get_job())?,
+            worker: WorkerId(form.get_worker()),
+            checkpoint: form.get_checkpoint(),
+            progress: PrefetchProgress {
+                total_bytes: form.get_total_bytes(),
+                missing_bytes: form.get_missing_bytes(),
+                is_over: form.get_is_over(),
+                has_failed: form.get_has_failed(),
+            },
         })
     }
 }

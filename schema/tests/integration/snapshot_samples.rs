@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use flott_schema::config::options::{CheckpointRetention, CheckpointingMode, StateBackend};
 use flott_schema::control::{
-    CheckpointOrder, LAST_SNAPSHOT, Order, Placement, PrepareOrder, Report, SnapshotReport, ToWorker,
-    WorkerHost,
+    CheckpointOrder, LAST_SNAPSHOT, Order, Placement, PrefetchProgress, PrefetchReport, PrepareOrder, Report,
+    SnapshotReport, StorageFacts, StorageHints, ToWorker, WorkerHost,
 };
 use flott_schema::graph::{ExecutionMode, JobGraph};
 use flott_schema::ids::{AttemptId, JobId, OperatorId, SlotId, TaskId, VertexId, WorkerId};
@@ -131,6 +131,7 @@ fn prepare() -> ToWorker {
         tasks: vec![Placement { attempt: attempt(), slot }],
         hosts: Arc::new([WorkerHost { worker: WorkerId(7), data_address: "worker-7:6121".into() }]),
         restore,
+        lease_ms: 0,
     })
 }
 
@@ -141,13 +142,21 @@ fn checkpoint(barrier: Barrier, shared_folder: Option<&str>) -> Order {
         folder: "file:///data/chk-42".into(),
         shared_folder: shared_folder.map(str::to_string),
         attempts: vec![attempt()],
+        storage: Default::default(),
     });
     Order { term: 5, message }
 }
 
 fn snapshot_report(checkpoint: u64, result: Result<TaskSnapshot, &str>) -> SnapshotReport {
     let result = result.map_err(str::to_string);
-    SnapshotReport { job: JOB, attempt: attempt(), checkpoint, handed_in: 0, result }
+    SnapshotReport {
+        job: JOB,
+        attempt: attempt(),
+        checkpoint,
+        handed_in: 0,
+        result,
+        storage: Default::default(),
+    }
 }
 
 /// Settings and a spec with no default values.
@@ -231,6 +240,17 @@ fn messages_and_manifests_stay_as_they_were_written_first() {
         file: Some(file("list-1", "list-1")),
         ..list("splits", ListMode::Split)
     };
+    let (mut hinted, mut leased) = (plain.clone(), prepare.clone());
+    if let (ToWorker::Checkpoint(hinted), ToWorker::Prepare(leased)) =
+        (&mut hinted.message, &mut leased.message)
+    {
+        hinted.storage = StorageHints { wants_marker: true, keeps_early_uploads: true };
+        leased.lease_ms = 60_000;
+    }
+    let in_outage =
+        SnapshotReport { storage: StorageFacts { has_marker: true, is_outage: true }, ..failed.clone() };
+    let progress = PrefetchProgress { total_bytes: 9, missing_bytes: 4, is_over: true, has_failed: true };
+    let prefetched = PrefetchReport { job: JOB, worker: WorkerId(3), checkpoint: 42, progress };
     let samples = [
         sample("order.deploy.restore", &deploy),
         sample("order.checkpoint", &plain),
@@ -251,6 +271,10 @@ fn messages_and_manifests_stay_as_they_were_written_first() {
         sample("job_spec.snapshots", &settled),
         sample("checkpoint_settings.delete_on_cancellation", &kept),
         sample("list_snapshot.file", &in_file),
+        sample("order.checkpoint.hints", &hinted),
+        sample("order.prepare.lease", &leased),
+        sample("snapshot_report.outage", &in_outage),
+        sample("prefetch_report", &prefetched),
     ];
     crate::frozen::check(&Path::new(flott_testing::crate_folder()).join("samples/snapshots.txt"), &samples);
 }

@@ -57,7 +57,7 @@ impl Drain {
         let mut is_drained = ask().map_err(ClientError::into_error)?;
         let wait = Wait::begin(format!("the drain of worker {name}"), self.timeout);
         while !is_drained && !self.no_wait {
-            wait.step("")?;
+            wait.step(&wait.prefetch(&client, None).unwrap_or_default())?;
             // Each request to drain is a line of the audit log, so the list is polled.
             let found = list().and_then(|workers| match workers.iter().find(|worker| worker.id == name) {
                 Some(worker) if worker.free_slots < worker.slots_number => Ok(false),

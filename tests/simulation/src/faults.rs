@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use flott_coordinator::machine::{OperationId, Purpose};
-use flott_coordinator::service::SnapshotRequest;
+use flott_coordinator::service::{CoordinatorError, SnapshotRequest};
 use flott_schema::snapshot::{SavepointFormat, SnapshotKind};
 use tokio::time::sleep;
 
@@ -30,13 +31,14 @@ pub enum Fault {
     Isolate,
     Partition,
     BadNetwork,
+    StorageOutage,
     Rescale,
     Savepoint,
 }
 
 use Fault::*;
 
-pub const ALL: [Fault; 17] = [
+pub const ALL: [Fault; 18] = [
     CrashCoordinator,
     CrashAllCoordinators,
     StopCoordinator,
@@ -52,6 +54,7 @@ pub const ALL: [Fault; 17] = [
     Isolate,
     Partition,
     BadNetwork,
+    StorageOutage,
     Rescale,
     Savepoint,
 ];
@@ -70,7 +73,7 @@ pub async fn strike(cluster: Rc<Cluster>, fault: Fault) -> Option<()> {
         ChangeMembers => any.address.clone(),
         CrashWorker | FreezeWorker | DrainWorker | FailTask => worker.address.clone(),
         Rescale | Savepoint => format!("job {}", job.0),
-        CrashAllCoordinators | SlowDisks | Partition | BadNetwork => "cluster".into(),
+        CrashAllCoordinators | SlowDisks | Partition | BadNetwork | StorageOutage => "cluster".into(),
     };
     trace::note(format!("fault: {fault:?}, {target}, {length:?}"));
     let conditions = &cluster.world.network.conditions;
@@ -166,6 +169,11 @@ pub async fn strike(cluster: Rc<Cluster>, fault: Fault) -> Option<()> {
             sleep(length).await;
             conditions.send_modify(|now| (now.delay_max_ms, now.losses, now.resets) = (0, 0, 0));
         }
+        StorageOutage => {
+            cluster.world.outages.update(|count| count + 1);
+            sleep(length).await;
+            cluster.world.outages.update(|count| count - 1);
+        }
         Rescale => {
             let state = cluster.state().await?;
             let parallelism = state
@@ -174,12 +182,14 @@ pub async fn strike(cluster: Rc<Cluster>, fault: Fault) -> Option<()> {
                 .vertices
                 .iter()
                 .map(|vertex| (vertex.id, 1 + chance::below(4) as u32));
-            cluster
-                .leader()?
-                .1
-                .request_snapshot(job, SnapshotRequest::rescale(parallelism.collect(), operation))
-                .await
-                .ok()?;
+            let request = SnapshotRequest::rescale(parallelism.collect(), operation);
+            // The user may give up while the state is prefetched.
+            while let Err(CoordinatorError::AwaitsState { .. }) =
+                cluster.leader()?.1.request_snapshot(job, request.clone()).await
+                && !chance::one_in(100)
+            {
+                sleep(Duration::from_millis(200)).await;
+            }
         }
         Savepoint => {
             let kind = SnapshotKind::Savepoint(SavepointFormat::Canonical);
@@ -189,6 +199,7 @@ pub async fn strike(cluster: Rc<Cluster>, fault: Fault) -> Option<()> {
                 target: None,
                 parallelism: BTreeMap::new(),
                 operation,
+                is_urgent: false,
             };
             cluster.leader()?.1.request_snapshot(job, request).await.ok()?;
         }

@@ -109,6 +109,7 @@ impl Cluster {
             format!("execution.checkpointing.num-retained={}", 1 + chance::below(2)),
             format!("execution.checkpointing.max-concurrent-checkpoints={}", chance::one_of(&[1, 1, 3])),
             format!("execution.checkpointing.savepoint-dir={}", self.world.storage.display()),
+            format!("coordinator.standby.enabled={}", chance::one_in(2)),
             "execution.checkpointing.tolerable-failed-checkpoints=5".into(),
             "restart-strategy.exponential-delay.initial-backoff=200 ms".into(),
             "restart-strategy.exponential-delay.max-backoff=2 s".into(),

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flott_schema::answer::{FilePart, ProgramRun};
 use flott_schema::job::ProgramRef;
@@ -75,12 +76,17 @@ impl WorkerHost {
             )
         };
         let (session, mut orders) = session::start_local(options, Arc::new(Mute));
+        let mut ticks = tokio::time::interval(Duration::from_secs(5));
         loop {
             let reports = tokio::select! {
                 order = orders.recv() => {
                     let Some(order) = order else { return };
                     tokio::time::sleep(chance::millis(if chance::one_in(30) { 1_500 } else { 30 })).await;
                     self.executors.borrow_mut().obey(&self.world, order.message)
+                }
+                _ = ticks.tick() => {
+                    self.executors.borrow_mut().end_leases();
+                    continue;
                 }
                 () = self.failure.notified() => self.executors.borrow_mut().fail_one(),
             };

@@ -1,9 +1,10 @@
 //! What the simulated processes share: the network, the storage, and the invariants that watch them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::chance;
 use crate::invariants::{self, Invariant, Seen};
 use crate::network::Network;
 
@@ -18,12 +19,23 @@ pub struct World {
     pub network: Arc<Network>,
     pub storage: PathBuf,
     pub founders: usize,
+    /// The size of each snapshot file. Only large state is prefetched for a rescale.
+    pub file_bytes: u64,
+    /// Tasks cannot reach the storage while this is above 0.
+    pub outages: Cell<u32>,
     invariants: RefCell<Vec<Box<dyn Invariant>>>,
 }
 
 impl World {
     pub fn new(storage: PathBuf, founders: usize) -> Self {
-        World { network: Arc::default(), storage, founders, invariants: RefCell::new(invariants::all()) }
+        World {
+            network: Arc::default(),
+            storage,
+            founders,
+            file_bytes: *chance::one_of(&[1, 20 << 20]),
+            outages: Cell::new(0),
+            invariants: RefCell::new(invariants::all()),
+        }
     }
 
     /// Panics if an invariant is broken.

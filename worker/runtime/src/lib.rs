@@ -41,3 +41,5 @@ pub use options::WorkerOptions;
 #[allow(deprecated)]
 pub use service::Options;
 pub use service::{Worker, WorkerHandle};
+
+pub use state::folder_of as state_folder_of;

@@ -19,6 +19,8 @@ pub struct WorkerOptions {
     pub scratch: PathBuf,
     /// The folder for state working files, unless the job sets one; defaults to `scratch`.
     pub state_folder: Option<PathBuf>,
+    /// The disk budget for copies of snapshot files, which the worker's jobs share.
+    pub snapshot_cache_bytes: u64,
     /// Encodes and decodes every batch between tasks, as between processes: for tests of the codecs.
     pub encode_local: bool,
 }
@@ -33,6 +35,7 @@ impl WorkerOptions {
             spool_memory_bytes: 64 << 20,
             scratch: std::env::temp_dir(),
             state_folder: None,
+            snapshot_cache_bytes: flott_state::CACHE_BYTES,
             encode_local: false,
         }
     }

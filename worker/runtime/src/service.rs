@@ -13,8 +13,8 @@ use flott_dataflow::context::{Congestion, Settings, TaskContext};
 use flott_dataflow::program::Program;
 use flott_dataflow::time::alignment::AlignmentRegistry;
 use flott_schema::control::{
-    CheckpointOrder, Placement, PrepareOrder, TaskFailure, TaskReport, TaskState, ToCoordinator, ToWorker,
-    WorkerHost,
+    CheckpointOrder, Placement, PrefetchReport, PrepareOrder, TaskFailure, TaskReport, TaskState,
+    ToCoordinator, ToWorker, WorkerHost,
 };
 use flott_schema::graph::{JobGraph, Vertex};
 use flott_schema::ids::{AttemptId, JobId, VertexId};
@@ -105,13 +105,13 @@ struct Job {
 }
 
 impl Worker {
-    /// A worker that reports to `coordinator`. Starts its slots; an actix system must be running.
+    /// A worker that reports to `coordinator`. An actix system must be running.
     pub fn start(options: WorkerOptions, coordinator: mpsc::Sender<ToCoordinator>) -> (Self, WorkerHandle) {
         panics::install_hook();
         let handle = WorkerHandle::default();
         let worker = Worker {
-            slots: (0..options.slots).map(|_| Slot::start()).collect(),
-            enumerators: Slot::start(),
+            slots: (0..options.slots).map(|_| Slot::default()).collect(),
+            enumerators: Slot::default(),
             options,
             handle: handle.clone(),
             clock: Clock::default(),
@@ -223,6 +223,18 @@ impl Worker {
             exchange.learn_hosts(&order.hosts);
             exchange.connect(order.hosts.iter().map(|host| host.worker));
         }
+        let state = self.jobs.get(&order.job).and_then(|job| job.state.as_ref());
+        let Some((state, from)) = state.zip(order.restore.as_deref()) else { return };
+        let (job, worker, checkpoint) = (order.job, self.options.worker, from.checkpoint);
+        let coordinator = self.coordinator.downgrade();
+        let progressed = move |progress| {
+            let report = ToCoordinator::Prefetch(PrefetchReport { job, worker, checkpoint, progress });
+            // The leader repeats its order, and so gets a lost report again.
+            if let Some(coordinator) = coordinator.upgrade() {
+                drop(coordinator.try_send(report));
+            }
+        };
+        state.prefetch(order, from, Box::new(progressed));
     }
 
     /// Fails the tasks that used a lost connection.
@@ -270,8 +282,7 @@ impl Worker {
             encode: self.options.encode_local,
         };
         let links = Links::new(graph.clone(), options, exchange, spools);
-        let state_folder = self.options.state_folder.as_ref().unwrap_or(&self.options.scratch);
-        let state = JobState::start(id, spec, &program, state_folder, self.options.worker)?;
+        let state = JobState::start(id, spec, &program, &self.options)?;
         let job = Job {
             program,
             graph: graph.clone(),
@@ -438,7 +449,7 @@ impl Worker {
         if let Some(job) = self.jobs.remove(&id) {
             let order = Arc::new(ToWorker::Release { job: id });
             job.subtasks.values().for_each(|subtask| subtask.do_send(TaskCommand(order.clone())));
-            self.leftovers.extend(job.state.as_ref().map(|state| state.release(id)));
+            self.leftovers.extend(job.state.as_ref().map(|state| state.release()));
         }
         self.handle.remove(id);
     }

@@ -10,10 +10,10 @@ use std::task::Waker;
 use std::time::Instant;
 
 use flott_dataflow::context::TaskContext;
-use flott_schema::Result;
-use flott_schema::control::{CheckpointOrder, LAST_SNAPSHOT, SnapshotReport, ToCoordinator};
+use flott_schema::control::{CheckpointOrder, LAST_SNAPSHOT, SnapshotReport, StorageFacts, ToCoordinator};
 use flott_schema::ids::{AttemptId, JobId, OperatorId};
 use flott_schema::snapshot::{Barrier, OperatorSnapshot, SnapshotTimes, TaskSnapshot};
+use flott_schema::{ErrorCode, Result};
 use futures_util::task::AtomicWaker;
 use tokio::sync::mpsc;
 
@@ -78,17 +78,20 @@ pub struct Reporter {
 impl Reporter {
     /// Reports a part; from any thread, without waiting.
     pub fn report(&self, checkpoint: u64, result: Result<TaskSnapshot>) {
-        self.send_report(checkpoint, 0, result);
+        self.send_report(checkpoint, 0, false, result);
     }
 
     /// Reports the task's part of all snapshots after `handed_in`.
     pub fn report_last(&self, handed_in: u64, result: Result<TaskSnapshot>) {
-        self.send_report(LAST_SNAPSHOT, handed_in, result);
+        self.send_report(LAST_SNAPSHOT, handed_in, false, result);
     }
 
-    fn send_report(&self, checkpoint: u64, handed_in: u64, result: Result<TaskSnapshot>) {
+    fn send_report(&self, checkpoint: u64, handed_in: u64, has_marker: bool, result: Result<TaskSnapshot>) {
+        let is_outage = result.as_ref().is_err_and(|error| error.code() == ErrorCode::StorageUnavailable);
+        let storage = StorageFacts { has_marker, is_outage };
         let result = result.map_err(|error| error.to_string());
-        let report = SnapshotReport { job: self.job, attempt: self.attempt, checkpoint, handed_in, result };
+        let report =
+            SnapshotReport { job: self.job, attempt: self.attempt, checkpoint, handed_in, result, storage };
         flott_faults::point("task.report");
         self.send(ToCoordinator::Snapshot(Box::new(report)));
         flott_faults::point("task.reported");
@@ -337,11 +340,11 @@ impl TaskSnapshots {
         let channels = recording.map(|recording| recording.channels).unwrap_or_default();
         let extras = Extras { finished, enumerator, channels, times };
         let order = CheckpointOrder { barrier, ..CheckpointOrder::clone(&order) };
-        let writing = self.writing.clone();
+        let (writing, has_marker) = (self.writing.clone(), order.storage.wants_marker);
         writing.begin();
         let taken = move |task: Result<TaskSnapshot>| {
             if task.is_ok() || !writing.is_task_closed.load(Ordering::Acquire) {
-                reporter.report(checkpoint, task);
+                reporter.send_report(checkpoint, 0, has_marker, task);
             }
             writing.end();
         };

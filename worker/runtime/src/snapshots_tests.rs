@@ -97,7 +97,14 @@ fn context() -> TaskContext {
 
 fn order(barrier: Barrier) -> Arc<CheckpointOrder> {
     let (folder, shared_folder, attempts) = (String::new(), None, Vec::new());
-    Arc::new(CheckpointOrder { job: JobId(7), barrier, folder, shared_folder, attempts })
+    Arc::new(CheckpointOrder {
+        job: JobId(7),
+        barrier,
+        folder,
+        shared_folder,
+        attempts,
+        storage: Default::default(),
+    })
 }
 
 /// The `handed_in` values of the final reports.

@@ -7,23 +7,28 @@ use std::sync::atomic::AtomicBool;
 
 use flott_dataflow::program::Program;
 use flott_dataflow::snapshot::Snapshots;
-use flott_schema::control::CheckpointOrder;
+use flott_schema::control::{CheckpointOrder, PrepareOrder};
 use flott_schema::graph::{ExecutionMode, JobGraph, Vertex};
 use flott_schema::ids::{AttemptId, JobId, OperatorId, TaskId, WorkerId};
 use flott_schema::job::JobSpec;
+use flott_schema::key_group::KeyGroupRange;
 use flott_schema::snapshot::{Barrier, RestoreFrom};
 use flott_schema::{Error, ErrorKind, Result};
 use flott_state::{
-    Backend, ChannelFrames, FetchedTask, SnapshotTarget, StateOptions, StateService, TaskBackend, TaskExtras,
-    TaskIdentity,
+    Backend, ChannelFrames, FOLDER_PREFIX, FetchedTask, Prefetch, Progressed, SnapshotTarget, StateOptions,
+    StateService, TaskBackend, TaskExtras, TaskIdentity,
 };
 
 use crate::leftovers;
+use crate::options::WorkerOptions;
 use crate::snapshots::{Extras, StateKeeper, Taken};
 use crate::wiring::channels_into;
 
-/// Name prefix of the jobs' working folders.
-const FOLDER_PREFIX: &str = "flott-state-";
+/// The folder of a job's working files on a worker; `default` holds it unless the job configures another.
+pub fn folder_of(job: JobId, spec: &JobSpec, default: &Path, worker: WorkerId) -> PathBuf {
+    let parent = spec.settings.state.local_directories.first().map_or(default, Path::new);
+    parent.join(format!("{FOLDER_PREFIX}{job}-{}", worker.0))
+}
 
 /// State of the tasks of one job in this process.
 #[derive(Clone)]
@@ -46,17 +51,18 @@ impl JobState {
         job: JobId,
         spec: &JobSpec,
         program: &Program,
-        scratch: &Path,
-        worker: WorkerId,
+        worker: &WorkerOptions,
     ) -> Result<Option<Self>> {
         if spec.graph.mode == ExecutionMode::Batch {
             return Ok(None);
         }
         let (checkpoints, state) = (&spec.settings.checkpoints, &spec.settings.state);
-        let folder = state.local_directories.first().map_or(scratch, Path::new);
+        let scratch = worker.state_folder.as_ref().unwrap_or(&worker.scratch);
+        let directory = folder_of(job, spec, scratch, worker.worker);
+        let folder = directory.parent().unwrap_or(scratch);
         leftovers::sweep(folder, FOLDER_PREFIX);
-        let directory = folder.join(format!("{FOLDER_PREFIX}{job}-{}", worker.0));
         let mut options = StateOptions::of_job(&spec.settings, &directory);
+        options.cache_bytes = worker.snapshot_cache_bytes;
         if !checkpoints.are_taken() && !program.always_spills {
             // Change tracking is useless without periodic checkpoints.
             options.backend = Backend::HashMap;
@@ -79,8 +85,22 @@ impl JobState {
         }))
     }
 
-    /// Sizes the tasks' memory for the slots that they use.
+    /// Fetches the state of the order's tasks in the background.
+    pub fn prefetch(&self, order: &PrepareOrder, from: &RestoreFrom, progressed: Progressed) {
+        let graph = order.spec.effective_graph();
+        let mut parts = Vec::new();
+        for task in order.tasks.iter().map(|placement| placement.attempt.task) {
+            let Some(vertex) = graph.vertex(task.vertex) else { continue };
+            let key_groups = (vertex.parallelism > 1)
+                .then(|| KeyGroupRange::of_subtask(task.subtask, vertex.max_parallelism, vertex.parallelism));
+            parts.extend(vertex.operators.iter().map(|operator| (operator.id, key_groups)));
+        }
+        self.service.prefetch(Prefetch { from: from.clone(), parts }, progressed);
+    }
+
+    /// Called for a deployment. Sizes the tasks' memory for the slots that they use.
     pub fn use_slots(&self, slots: usize) {
+        self.service.stop_prefetch();
         self.service.share_memory(self.memory_bytes.saturating_mul(slots.max(1)));
     }
 
@@ -127,11 +147,9 @@ impl JobState {
 
     /// Releases the local state of an ended job. Returns its working folder, which is deleted when the last
     /// task releases it.
-    pub fn release(&self, job: JobId) -> PathBuf {
+    pub fn release(&self) -> PathBuf {
         leftovers::unmark(&self.directory);
-        if let Err(error) = self.service.release(job) {
-            tracing::warn!(%job, %error, "local copies of checkpoints are left behind");
-        }
+        self.service.stop_prefetch();
         self.directory.clone()
     }
 }
@@ -243,8 +261,11 @@ impl StateKeeper for Keeper {
     }
 
     fn end(&self, order: &CheckpointOrder, extras: Extras, taken: Taken) {
-        let target =
-            SnapshotTarget { folder: order.folder.clone(), shared_folder: order.shared_folder.clone() };
+        let target = SnapshotTarget {
+            folder: order.folder.clone(),
+            shared_folder: order.shared_folder.clone(),
+            storage: order.storage,
+        };
         let specs = channels_into(&self.graph, self.task);
         let Extras { finished, enumerator, channels, times } = extras;
         let channels = channels.into_iter().map(|(number, frames)| {

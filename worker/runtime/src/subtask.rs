@@ -431,7 +431,9 @@ impl Handler<TaskCommand> for Subtask {
             ToWorker::Checkpoint(order) => {
                 // The task keeps the order, so leave out the other attempts.
                 let (folder, shared_folder) = (order.folder.clone(), order.shared_folder.clone());
-                let own = CheckpointOrder { folder, shared_folder, attempts: vec![self.attempt], ..*order };
+                let mut own =
+                    CheckpointOrder { folder, shared_folder, attempts: vec![self.attempt], ..*order };
+                own.storage.wants_marker &= order.attempts.first() == Some(&self.attempt);
                 self.take_snapshot(Arc::new(own), ctx);
             }
             ToWorker::CheckpointEnded { checkpoint, completed, .. } => {

@@ -47,6 +47,9 @@ pub struct Environment {
     /// The certificate files for connections to other executors; `None` for plaintext.
     #[serde(default)]
     pub tls: Option<Files>,
+    /// The worker's disk budget for copies of snapshot files; older workers name none.
+    #[serde(default)]
+    pub snapshot_cache_bytes: Option<u64>,
 }
 
 /// Keys and values that are never displayed.
@@ -81,6 +84,8 @@ pub struct RuntimeOptions {
     pub storage: StorageKeys,
     /// The certificate files for connections between executors.
     pub tls: Option<Files>,
+    /// The disk budget for copies of snapshot files; `None` for the default.
+    pub snapshot_cache_bytes: Option<u64>,
 }
 
 impl Environment {
@@ -106,6 +111,7 @@ impl Environment {
             scratch: runtime.scratch.clone(),
             storage: runtime.storage.clone(),
             tls: runtime.tls.clone(),
+            snapshot_cache_bytes: runtime.snapshot_cache_bytes,
         }
     }
 
@@ -152,6 +158,7 @@ mod tests {
             scratch: "/tmp".into(),
             storage: StorageKeys(vec![("s3.secret-key".into(), "tell-nobody".into())]),
             tls: None,
+            snapshot_cache_bytes: None,
         };
         assert!(!format!("{runtime:?}").contains("tell-nobody"));
         let environment = Environment::new("/a".into(), "/b".into(), JobId(7), 3, &runtime);

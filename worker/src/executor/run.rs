@@ -92,13 +92,15 @@ async fn serve(environment: Environment, program: Arc<Program>) -> Result<()> {
         ..exchange::ExchangeOptions::new(job, worker)
     };
     let exchange = Exchange::start(exchange_options, incoming(&environment.data)?)?;
+    let usual = WorkerOptions::new(worker, environment.slots);
     let options = WorkerOptions {
+        snapshot_cache_bytes: environment.snapshot_cache_bytes.unwrap_or(usual.snapshot_cache_bytes),
         channel_capacity: environment.channel_capacity,
         spool_memory_bytes: environment.spool_memory_bytes,
         scratch: environment.scratch.clone(),
         // The worker eventually deletes that folder, even if an executor was killed.
         state_folder: environment.control.parent().map(PathBuf::from),
-        ..WorkerOptions::new(worker, environment.slots)
+        ..usual
     };
     let (reports, outbox) = mpsc::channel(REPORTS_MAX);
     let (runtime, handle) = Worker::start(options, reports);
@@ -122,6 +124,7 @@ async fn forward_reports(
     let mut waiting = Vec::new();
     while outbox.recv_many(&mut waiting, REPORTS_AT_ONCE).await > 0 {
         let (mut reports, mut parts, mut wanted) = (Vec::new(), Vec::new(), Vec::new());
+        let mut prefetched = None;
         for message in waiting.drain(..) {
             match message {
                 ToCoordinator::TaskState(report) => reports.push(Report::Task(report)),
@@ -133,6 +136,7 @@ async fn forward_reports(
                     }
                 }
                 ToCoordinator::SnapshotWanted { job, attempt } => wanted.push((job, attempt)),
+                ToCoordinator::Prefetch(report) => prefetched = Some(report),
                 // The worker offers the slots, not the executor.
                 ToCoordinator::Register { .. } => {}
             }
@@ -143,6 +147,10 @@ async fn forward_reports(
             eprintln!("a report did not reach the worker: {error}");
             // SAFETY: as above.
             unsafe { libc::_exit(ORPHANED) }
+        }
+        if let Some(report) = prefetched {
+            // Older workers lack the call.
+            let _ = speaker.prefetched(&report).await;
         }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use capnp_rpc::rpc_twoparty_capnp::Side;
 use capnp_rpc::twoparty::VatNetwork;
 use capnp_rpc::{RpcSystem, new_client};
-use flott_schema::control::{Order, Report, SnapshotReport, ToWorker};
+use flott_schema::control::{Order, PrefetchReport, Report, SnapshotReport, ToWorker};
 use flott_schema::error::ErrorKind;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::stats::TaskStats;
@@ -108,6 +108,13 @@ impl Speaker {
     pub async fn snapshots_wanted(&self, tasks: &[(JobId, AttemptId)]) -> Result<()> {
         let mut request = self.0.snapshots_wanted_request();
         fields::write_list("tasks", tasks, |length| request.get().init_tasks(length))?;
+        request.send().promise.await.map(drop).map_err(refused)
+    }
+
+    /// Reports the progress of a prefetch.
+    pub async fn prefetched(&self, report: &PrefetchReport) -> Result<()> {
+        let mut request = self.0.prefetched_request();
+        report.write(request.get().init_report())?;
         request.send().promise.await.map(drop).map_err(refused)
     }
 

@@ -8,7 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use flott_schema::control::{
-    Order, Report, RunningTask, SnapshotReport, TaskReport, TaskState, ToCoordinator, ToWorker,
+    Order, PrefetchReport, Report, RunningTask, SnapshotReport, TaskReport, TaskState, ToCoordinator,
+    ToWorker,
 };
 use flott_schema::ids::{AttemptId, JobId};
 
@@ -30,6 +31,8 @@ pub(super) struct Book {
     snapshots: VecDeque<SnapshotReport>,
     /// Tasks that wait for a snapshot, and whether the current leader was notified.
     waiting: BTreeMap<(JobId, AttemptId), bool>,
+    /// Each job's latest progress of a prefetch, until it is sent.
+    prefetches: BTreeMap<JobId, PrefetchReport>,
 }
 
 impl Book {
@@ -66,6 +69,7 @@ impl Book {
                 ToCoordinator::SnapshotWanted { job, attempt } => {
                     self.waiting.insert((job, attempt), false);
                 }
+                ToCoordinator::Prefetch(report) => drop(self.prefetches.insert(report.job, report)),
                 // The session itself registers the worker.
                 ToCoordinator::Register { .. } => {}
             }
@@ -106,6 +110,11 @@ impl Book {
                 *task
             })
             .collect()
+    }
+
+    /// The progress of prefetches to send. It is not kept.
+    pub(super) fn take_prefetches(&mut self) -> Vec<PrefetchReport> {
+        std::mem::take(&mut self.prefetches).into_values().collect()
     }
 
     /// Marks the in-flight reports as delivered and committed.
@@ -236,6 +245,7 @@ mod tests {
             checkpoint,
             handed_in: 0,
             result: Err("no disk".into()),
+            storage: Default::default(),
         }
     }
 
@@ -337,7 +347,7 @@ mod tests {
         let ToWorker::Deploy { job, spec, tasks, hosts, restore, .. } = deploy(0..1).message else {
             panic!()
         };
-        let message = ToWorker::Prepare(PrepareOrder { job, spec, tasks, hosts, restore });
+        let message = ToWorker::Prepare(PrepareOrder { job, spec, tasks, hosts, restore, lease_ms: 0 });
         let mut book = Book::default();
         book.note_order(&Order { term: 1, message });
         assert_eq!(book.start_anew(2), [Order { term: 2, message: ToWorker::Release { job } }]);

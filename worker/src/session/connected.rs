@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use flott_schema::answer::FilePart;
-use flott_schema::control::{Report, SnapshotReport, ToCoordinator};
+use flott_schema::control::{PrefetchReport, Report, SnapshotReport, ToCoordinator};
 use flott_schema::error::Result;
 use flott_schema::ids::{AttemptId, JobId};
 use flott_schema::stats::WorkerStats;
@@ -80,6 +80,7 @@ enum CompletedCall {
     Snapshots(std::result::Result<(), String>),
     Waiting(std::result::Result<(), String>),
     Read,
+    Progress,
 }
 
 /// Serves a connection until it breaks or the session ends.
@@ -116,6 +117,10 @@ pub(super) async fn serve(
         if !waiting.is_empty() {
             calls.push(Box::pin(want(session.clone(), waiting, heartbeat_timeout)));
         }
+        let prefetches = shared.book.borrow_mut().take_prefetches();
+        if !prefetches.is_empty() {
+            calls.push(Box::pin(tell_progress(session.clone(), prefetches, heartbeat_timeout)));
+        }
         let room = shared.book.borrow().held() < REPORTS_HELD_MAX;
         tokio::select! {
             biased;
@@ -145,7 +150,7 @@ pub(super) async fn serve(
                 | CompletedCall::Reports(Err(reason))
                 | CompletedCall::Snapshots(Err(reason))
                 | CompletedCall::Waiting(Err(reason)) => return Served::Broken(reason),
-                CompletedCall::Waiting(Ok(())) | CompletedCall::Read => {}
+                CompletedCall::Waiting(Ok(())) | CompletedCall::Read | CompletedCall::Progress => {}
             },
             leader = &mut successor => return Served::Succeeded(leader),
             Some(reports) = queues.reports.recv(), if room => shared.book.borrow_mut().add(reports),
@@ -232,6 +237,20 @@ async fn hand_in(
     }
     drop(parts);
     CompletedCall::Snapshots(in_time("parts of snapshots", deadline, request.send().promise).await.map(drop))
+}
+
+async fn tell_progress(
+    session: worker_session::Client,
+    reports: Vec<PrefetchReport>,
+    deadline: Duration,
+) -> CompletedCall {
+    let mut request = session.prefetched_request();
+    let form = request.get();
+    if write_list("reports", &reports, |length| form.init_reports(length)).is_ok() {
+        // Older coordinators lack the call.
+        let _ = in_time("the progress of a prefetch", deadline, request.send().promise).await;
+    }
+    CompletedCall::Progress
 }
 
 async fn want(

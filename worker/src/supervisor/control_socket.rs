@@ -259,6 +259,16 @@ impl executor_session::Server for Session {
         Ok(())
     }
 
+    async fn prefetched(
+        self: Rc<Self>,
+        params: executor_session::PrefetchedParams,
+        _results: executor_session::PrefetchedResults,
+    ) -> capnp::Result<()> {
+        let form = params.get()?;
+        let report = fields::required("report", form.has_report(), form.get_report()).map_err(failed)?;
+        self.tell(Event::Prefetch { executor: self.executor, report }).await
+    }
+
     async fn stats(
         self: Rc<Self>,
         params: executor_session::StatsParams,
@@ -326,7 +336,8 @@ mod tests {
         };
         let spec = Arc::new(JobSpec::embedded(graph));
         let (tasks, hosts) = (Vec::new(), Arc::new([]));
-        let prepare = ToWorker::Prepare(PrepareOrder { job: JOB, spec, tasks, hosts, restore: None });
+        let prepare =
+            ToWorker::Prepare(PrepareOrder { job: JOB, spec, tasks, hosts, restore: None, lease_ms: 0 });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         LocalSet::new().block_on(&runtime, async {
             let (sender, mut events) = mpsc::channel(8);

@@ -1,6 +1,6 @@
 //! Events and actions of the executor supervisor.
 
-use flott_schema::control::{SnapshotReport, TaskReport, ToWorker};
+use flott_schema::control::{PrefetchReport, SnapshotReport, TaskReport, ToWorker};
 use flott_schema::error::ErrorKind;
 use flott_schema::ids::{AttemptId, JobId, WorkerId};
 use flott_schema::job::ProgramRef;
@@ -18,6 +18,8 @@ pub enum Timer {
     Cancellation(u64),
     /// The executor has to end.
     End,
+    /// The lease with this number runs out.
+    Lease(u64),
 }
 
 /// An input to the state machine.
@@ -72,6 +74,13 @@ pub enum Event {
         /// The task.
         attempt: AttemptId,
     },
+    /// An executor reported the progress of its prefetch.
+    Prefetch {
+        /// The executor.
+        executor: ExecutorNumber,
+        /// The progress.
+        report: PrefetchReport,
+    },
     /// The executor's process has exited.
     Exited {
         /// The executor.
@@ -115,6 +124,8 @@ pub enum Action {
     Snapshot(Box<SnapshotReport>),
     /// Tell the coordinator that a task waits for a snapshot.
     SnapshotWanted(JobId, AttemptId),
+    /// Forward the progress of a prefetch to the coordinator.
+    Prefetch(PrefetchReport),
     /// Deliver `Due` after this delay.
     SetTimer(ExecutorNumber, Timer, u64),
     /// Kill the process; answered by `Exited`, or `NotStarted` if it was not running yet.

@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flott_schema::control::{
-    CheckpointOrder, PrepareOrder, RunningTask, SnapshotReport, TaskFailure, TaskReport, TaskState, ToWorker,
+    CheckpointOrder, PrefetchReport, PrepareOrder, RunningTask, SnapshotReport, TaskFailure, TaskReport,
+    TaskState, ToWorker,
 };
 use flott_schema::error::ErrorKind;
 use flott_schema::ids::{AttemptId, JobId, TaskId, WorkerId};
@@ -67,6 +68,8 @@ struct Executor {
     /// The newest attempt of each finished task. The process keeps their results until the job is released.
     finished: BTreeMap<TaskId, AttemptId>,
     slots: BTreeSet<u32>,
+    /// The number of the latest lease, while only leased orders have needed the executor.
+    lease: Option<u64>,
     /// Why the executor is ending, if that fails its tasks.
     reason: Option<(ErrorKind, String)>,
 }
@@ -100,6 +103,11 @@ impl Machine {
     /// The number of executors, including those starting or ending.
     pub fn executors(&self) -> usize {
         self.executors.len()
+    }
+
+    /// Whether a process of the job exists, or is about to.
+    pub fn has_executor(&self, job: JobId) -> bool {
+        self.executors.values().any(|executor| executor.job == job)
     }
 
     /// The executor that takes orders for a job.
@@ -158,6 +166,10 @@ impl Machine {
                     actions.push(Action::SnapshotWanted(executor.job, attempt));
                 }
             }
+            Event::Prefetch { executor, report } => {
+                actions
+                    .extend((self.current(report.job) == Some(executor)).then_some(Action::Prefetch(report)));
+            }
             Event::Exited { executor, how, details, out_of_memory } => {
                 let kind = match out_of_memory {
                     true => ErrorKind::Resources,
@@ -190,7 +202,7 @@ impl Machine {
                 let number = known.unwrap_or_else(|| self.new_executor(job, spec.clone()));
                 let Some(executor) = self.executors.get_mut(&number) else { return };
                 // The job may have been rescaled since.
-                executor.spec = spec.clone();
+                (executor.spec, executor.lease) = (spec.clone(), None);
                 let slots_before = executor.slots.len();
                 for placement in &tasks {
                     executor.slots.insert(placement.slot.index);
@@ -238,6 +250,16 @@ impl Machine {
         let known = self.current(job);
         let number = known.unwrap_or_else(|| self.new_executor(job, spec));
         let Some(executor) = self.executors.get_mut(&number) else { return };
+        let lease_ms = order.lease_ms;
+        executor.lease = executor.lease.filter(|_| lease_ms > 0).map(|lease| lease + 1);
+        executor.queued.retain(|queued| !matches!(queued, ToWorker::Prepare(_)));
+        // Fetching the program may take long, and the leader does not wait for a silent worker.
+        if let Some(from) =
+            order.restore.as_ref().filter(|_| known.is_some() && executor.phase != Phase::Connected)
+        {
+            let (checkpoint, progress) = (from.checkpoint, Default::default());
+            actions.push(Action::Prefetch(PrefetchReport { job, worker, checkpoint, progress }));
+        }
         match executor.phase {
             Phase::Connected => actions.push(Action::Send(number, ToWorker::Prepare(order))),
             _ => executor.queued.push(ToWorker::Prepare(order)),
@@ -247,6 +269,7 @@ impl Machine {
             executor.slots = slots;
             actions.push(Action::Start { executor: number, job, worker, program, slots: slots_now });
         }
+        actions.extend(executor.lease.map(|lease| Action::SetTimer(number, Timer::Lease(lease), lease_ms)));
     }
 
     /// Forwards the order. Absent tasks get a failed snapshot report, so that the coordinator does not wait
@@ -258,7 +281,14 @@ impl Machine {
         for attempt in order.attempts.iter().filter(|attempt| !is_here(attempt)) {
             let result = Err("the task does not run on the worker where it was placed".to_string());
             let (job, checkpoint) = (order.job, order.barrier.checkpoint);
-            let report = SnapshotReport { job, attempt: *attempt, checkpoint, handed_in: 0, result };
+            let report = SnapshotReport {
+                job,
+                attempt: *attempt,
+                checkpoint,
+                handed_in: 0,
+                result,
+                storage: Default::default(),
+            };
             actions.push(Action::Snapshot(Box::new(report)));
         }
         if let Some(number) = number {
@@ -284,6 +314,7 @@ impl Machine {
             attempts: BTreeMap::new(),
             finished: BTreeMap::new(),
             slots: BTreeSet::new(),
+            lease: Some(0),
             reason: None,
         };
         self.executors.insert(number, executor);
@@ -358,7 +389,8 @@ impl Machine {
                 );
                 self.kill(number, Some((ErrorKind::UserCode, reason)), actions);
             }
-            Timer::Hello => {}
+            Timer::Lease(lease) if executor.lease == Some(lease) => self.end(number, actions),
+            Timer::Hello | Timer::Lease(_) => {}
             Timer::Cancellation(cancellation) => {
                 let stuck =
                     executor.attempts.iter().find(|(_, live)| live.cancellation == Some(cancellation));

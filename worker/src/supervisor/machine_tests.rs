@@ -276,7 +276,7 @@ fn a_released_executor_is_asked_to_end_and_killed_if_it_does_not() {
 
 fn prepare(subtasks: std::ops::Range<u32>) -> ToWorker {
     let ToWorker::Deploy { job, spec, tasks, hosts, restore, .. } = deploy(subtasks) else { unreachable!() };
-    ToWorker::Prepare(PrepareOrder { job, spec, tasks, hosts, restore })
+    ToWorker::Prepare(PrepareOrder { job, spec, tasks, hosts, restore, lease_ms: 0 })
 }
 
 #[test]
@@ -291,6 +291,28 @@ fn an_executor_starts_ahead_of_tasks_that_may_come_and_they_find_it_ready() {
     assert_eq!(machine.apply(Event::Order(deploy(0..2))), [Action::Send(FIRST, deploy(0..2))]);
     assert_eq!(machine.apply(Event::Order(prepare(2..3))), [Action::Send(FIRST, prepare(2..3))]);
     assert_eq!(machine.running().len(), 2);
+}
+
+#[test]
+fn an_executor_that_only_prefetches_ends_with_its_last_lease() {
+    let leased = || {
+        let ToWorker::Prepare(order) = prepare(0..1) else { unreachable!() };
+        Event::Order(ToWorker::Prepare(PrepareOrder { lease_ms: 500, ..order }))
+    };
+    for is_deployed in [false, true] {
+        let mut machine = Machine::new(Deadlines::default());
+        assert!(machine.apply(leased()).contains(&Action::SetTimer(FIRST, Timer::Lease(1), 500)));
+        machine.apply(Event::Spawned(FIRST));
+        machine.apply(Event::Connected(FIRST));
+        assert!(machine.apply(leased()).contains(&Action::SetTimer(FIRST, Timer::Lease(2), 500)));
+        assert_eq!(machine.apply(Event::Due(FIRST, Timer::Lease(1))), []);
+        if is_deployed {
+            machine.apply(Event::Order(deploy(0..1)));
+            assert_eq!(machine.apply(leased()).len(), 1, "no timer");
+        }
+        machine.apply(Event::Due(FIRST, Timer::Lease(2)));
+        assert_eq!(machine.current(JOB).is_some(), is_deployed);
+    }
 }
 
 #[test]
@@ -365,12 +387,20 @@ fn checkpoint(subtasks: std::ops::Range<u32>) -> ToWorker {
         folder: "/chk-7".into(),
         shared_folder: None,
         attempts: subtasks.map(attempt).collect(),
+        storage: Default::default(),
     })
 }
 
 fn part(subtask: u32, reason: &str) -> Box<SnapshotReport> {
     let result = Err(reason.to_string());
-    Box::new(SnapshotReport { job: JOB, attempt: attempt(subtask), checkpoint: 7, handed_in: 0, result })
+    Box::new(SnapshotReport {
+        job: JOB,
+        attempt: attempt(subtask),
+        checkpoint: 7,
+        handed_in: 0,
+        result,
+        storage: Default::default(),
+    })
 }
 
 #[test]

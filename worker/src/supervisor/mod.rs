@@ -34,6 +34,7 @@ pub mod program_cache;
 mod prometheus;
 pub mod service;
 mod side;
+mod state_folders;
 pub mod statistics;
 
 pub use crate::rotate;

@@ -105,6 +105,7 @@ impl WorkerProcess {
             scratch: scratch.clone(),
             storage: StorageKeys(flott_storage::keys_of(configuration)),
             tls: files,
+            snapshot_cache_bytes: Some(configuration.get(&options::WORKER_SNAPSHOT_CACHE_SIZE)?.bytes()),
         };
         let files_kept = configuration.get(&options::LOG_FILES_KEPT)?;
         let supervisor = SupervisorOptions {

@@ -30,6 +30,7 @@ use crate::supervisor::logs::new_log;
 use crate::supervisor::machine::{Action, Deadlines, Event, ExecutorNumber, Machine};
 use crate::supervisor::old_logs::remove_old;
 use crate::supervisor::program_cache::{ProgramCache, ProgramSource};
+use crate::supervisor::state_folders::StateFolders;
 use crate::supervisor::statistics::{Statistics, usage};
 use flott_runtime::leftovers;
 
@@ -88,6 +89,7 @@ pub struct Supervisor {
     /// Reports waiting for space in the queue to the coordinator.
     reports: Vec<ToCoordinator>,
     last_term: u64,
+    state_folders: StateFolders,
     listeners: Vec<JoinHandle<()>>,
 }
 
@@ -226,6 +228,7 @@ impl Supervisor {
             executors: HashMap::new(),
             reports: Vec::new(),
             last_term: 0,
+            state_folders: StateFolders::default(),
             listeners,
         })
     }
@@ -260,6 +263,7 @@ impl Supervisor {
                     Some(Order { term, message }) => {
                         self.last_term = self.last_term.max(term);
                         self.note_job(&message);
+                        self.state_folders.note(&message, &self.inner.sockets);
                         self.apply(Event::Order(message));
                     }
                     None => break,
@@ -270,7 +274,10 @@ impl Supervisor {
                     // The receiver is gone; the orders will end too.
                     Err(_) => self.reports.clear(),
                 },
-                _ = usage_tick.tick() => self.look_up_usage(),
+                _ = usage_tick.tick() => {
+                    self.look_up_usage();
+                    self.state_folders.sweep(|job| self.inner.machine.borrow().has_executor(job));
+                }
             }
         }
         self.end().await;
@@ -343,6 +350,7 @@ impl Supervisor {
             Action::SnapshotWanted(job, attempt) => {
                 self.reports.push(ToCoordinator::SnapshotWanted { job, attempt });
             }
+            Action::Prefetch(report) => self.reports.push(ToCoordinator::Prefetch(report)),
             Action::SetTimer(executor, timer, after_ms) => {
                 let Some(held) = self.executors.get_mut(&executor) else { return };
                 let events = self.inner.links.events.clone();

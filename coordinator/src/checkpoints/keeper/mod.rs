@@ -25,7 +25,7 @@ use tokio::sync::mpsc;
 use self::pool::{Bounds, Pool, Watched};
 use self::storing::Storing;
 use self::work::{Question, Store};
-use super::action::{Deletion, Survey, Surveyed};
+use super::action::{Deletion, Failure, Survey, Surveyed};
 use crate::copies::Fence;
 
 /// Manifests over these bounds fail their snapshots.
@@ -51,7 +51,7 @@ pub enum Done {
         job: JobId,
         checkpoint: u64,
         /// The size in bytes, or the error.
-        result: std::result::Result<u64, String>,
+        result: std::result::Result<u64, Failure>,
     },
     /// These files could not be deleted.
     NotDeleted(Deletion),
@@ -119,9 +119,10 @@ impl Keeper {
         checkpoint: u64,
         folder: String,
         manifest: Box<Manifest>,
+        markers: Option<Vec<String>>,
     ) -> std::result::Result<(), String> {
         self.storing.begin(&folder);
-        self.manifests.push(Store { job, checkpoint, folder, manifest }).map_err(|store| {
+        self.manifests.push(Store { job, checkpoint, folder, manifest, markers }).map_err(|store| {
             self.storing.end(&store.folder);
             "the storage is slow: too many manifests are queued".to_string()
         })

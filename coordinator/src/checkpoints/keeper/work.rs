@@ -4,16 +4,17 @@
 
 use std::collections::BTreeMap;
 
-use flott_schema::error::{Error, ErrorKind, Result};
+use flott_schema::config::options::{CHECKPOINTING_DIR, SAVEPOINT_DIR};
 use flott_schema::ids::JobId;
 use flott_schema::snapshot::Manifest;
+use flott_schema::{Error, ErrorCode, ErrorKind, Result};
 use flott_storage::{Storage, manifest};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Done;
 use super::pool::{Owner, Work};
 use super::storing::Storing;
-use crate::checkpoints::action::{Deletion, Survey, Surveyed};
+use crate::checkpoints::action::{Cause, Deletion, Failure, Survey, Surveyed};
 use crate::checkpoints::claimed;
 use crate::checkpoints::registry::shared_names;
 use crate::copies::Fence;
@@ -25,6 +26,7 @@ pub(super) struct Store {
     pub(super) checkpoint: u64,
     pub(super) folder: String,
     pub(super) manifest: Box<Manifest>,
+    pub(super) markers: Option<Vec<String>>,
 }
 
 impl Work for Store {
@@ -108,8 +110,8 @@ impl Work for Deletion {
 }
 
 pub(super) fn write(store: Store, storing: &Storing, fence: &Fence, done: &mpsc::Sender<Done>) {
-    let Store { job, checkpoint, folder, manifest } = store;
-    let result = put(&folder, &manifest, fence).map_err(|error| error.to_string());
+    let Store { job, checkpoint, folder, manifest, markers } = store;
+    let result = put(&folder, &manifest, markers.as_deref(), fence);
     let failed = storing.end(&folder).and_then(|deletion| delete(deletion, fence)).map(Done::NotDeleted);
     for told in [Some(Done::Stored { job, checkpoint, result }), failed].into_iter().flatten() {
         // The receiver is gone if the service has stopped.
@@ -140,15 +142,49 @@ pub(super) fn answer(question: Question, fence: &Fence, done: &mpsc::Sender<Done
     }
 }
 
-fn put(folder: &str, content: &Manifest, fence: &Fence) -> Result<u64> {
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let cause = if error.code() == ErrorCode::StorageUnavailable { Cause::Outage } else { Cause::Other };
+        Failure { reason: error.to_string(), cause }
+    }
+}
+
+/// Fails unless this coordinator sees what the tasks have written.
+fn verify(folder: &Storage, content: &Manifest, markers: &[String]) -> std::result::Result<(), Failure> {
+    if let Some(unseen) = manifest::first_unseen(folder, content, markers)? {
+        let remedy = match content.kind.is_savepoint() {
+            true => format!("give such a folder with the request, or in {}", SAVEPOINT_DIR.key()),
+            false => format!("set {} to such a folder", CHECKPOINTING_DIR.key()),
+        };
+        let reason = format!(
+            "the coordinator does not see the file '{unseen}' that a task has written to {folder}; unless it was deleted, \
+             the hosts do not share that folder: snapshots need a shared file system, HDFS or an object store; {remedy}"
+        );
+        return Err(Failure { reason, cause: Cause::Unseen });
+    }
+    let markers: Vec<&str> = markers.iter().map(String::as_str).collect();
+    folder.delete_all(&markers).map_or(Ok(()), |(_, error)| Err(error.into()))
+}
+
+fn put(
+    folder: &str,
+    content: &Manifest,
+    markers: Option<&[String]>,
+    fence: &Fence,
+) -> std::result::Result<u64, Failure> {
     let folder = Storage::open(folder)?;
     // Tasks without files have not created the folder.
     folder.create()?;
+    // On a file system it takes microseconds. Elsewhere the tasks look for lost files in the background.
+    if markers.is_some() || folder.local_path().is_some() {
+        verify(&folder, content, markers.unwrap_or_default())?;
+    }
     flott_faults::write("leader.manifest").map_err(|error| Error::io(&folder, error))?;
     let stored = manifest::write(&folder, content)?;
     flott_faults::point("leader.stored");
     // Check after writing: a successor not visible now will see the manifest and resume from it.
-    check(fence).map(|()| stored)
+    check(fence)?;
+    Ok(stored)
 }
 
 /// A coordinator with a successor must make no more decisions.

@@ -20,7 +20,17 @@ fn a_task_that_waits_for_its_commit_gets_a_checkpoint_at_once_when_all_sources_h
     assert_eq!(leader.pending(), [1]);
     let now = leader.now();
     let result = Ok(part(map, &[], true));
-    leader.ledger.part(SnapshotReport { job: JOB, attempt: map, checkpoint: 1, handed_in: 0, result }, now);
+    leader.ledger.part(
+        SnapshotReport {
+            job: JOB,
+            attempt: map,
+            checkpoint: 1,
+            handed_in: 0,
+            result,
+            storage: Default::default(),
+        },
+        now,
+    );
     let stored = leader.pass(0);
     let Action::Store { manifest, .. } = &stored[0] else { panic!("{stored:?}") };
     assert!(manifest.tasks.len() == 2 && manifest.tasks.iter().all(|task| task.finished));

@@ -3,7 +3,9 @@
 mod claimed;
 mod files;
 mod finished;
+mod prefetch;
 mod savepoints;
+mod storage;
 mod takeover;
 mod timing;
 
@@ -35,6 +37,8 @@ struct Leader {
     clock_ms: u64,
     /// Whether the worker has yet to reconnect.
     away: bool,
+    /// What each task reports as the size of its state.
+    state_bytes: u64,
 }
 
 fn settings() -> CheckpointSettings {
@@ -60,12 +64,16 @@ impl Leader {
 
     /// The same, started from a snapshot.
     fn restored(checkpoints: CheckpointSettings, restore: Option<RestoreFrom>) -> Self {
+        Self::with_edges(checkpoints, restore, &["source > map"])
+    }
+
+    fn with_edges(checkpoints: CheckpointSettings, restore: Option<RestoreFrom>, edges: &[&str]) -> Self {
         let ledger = Ledger::new(Places { checkpoints: "/nowhere".into() });
         let state = ClusterState::new(Limits::default());
-        let mut leader = Leader { state, ledger, clock_ms: 0, away: false };
+        let mut leader = Leader { state, ledger, clock_ms: 0, away: false, state_bytes: 20 };
         let profile = WorkerProfile { slots: 4, ..WorkerProfile::default() };
         leader.happen(Event::WorkerRegistered { worker: WorkerId(1), profile, at_ms: 0 });
-        let graph = streaming("pipe", &[("source", 1), ("map", 1)], &["source > map"]);
+        let graph = streaming("pipe", &[("source", 1), ("map", 1)], edges);
         let restart = RestartStrategy::FixedDelay { attempts: 9, delay_ms: 0 };
         let settings = JobSettings { restart, checkpoints, ..JobSettings::default() };
         let spec = Arc::new(JobSpec { settings, restore, ..JobSpec::embedded(graph) });
@@ -141,12 +149,15 @@ impl Leader {
     /// A task acknowledges with a part that references these shared files.
     fn part(&mut self, vertex: &str, checkpoint: u64, shared: &[&str]) {
         let attempt = self.attempt(vertex);
+        let mut part = part(attempt, shared, false);
+        part.times.state_bytes = self.state_bytes;
         let report = SnapshotReport {
             job: JOB,
             attempt,
             checkpoint,
             handed_in: 0,
-            result: Ok(part(attempt, shared, false)),
+            result: Ok(part),
+            storage: Default::default(),
         };
         let now = self.now();
         self.ledger.part(report, now);

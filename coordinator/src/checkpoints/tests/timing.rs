@@ -72,7 +72,17 @@ fn a_task_that_cannot_hand_in_fails_the_checkpoint_with_its_reason() {
     let attempt = leader.attempt("map");
     let result = Err("no space left on device".to_string());
     let now = leader.now();
-    leader.ledger.part(SnapshotReport { job: JOB, attempt, checkpoint: 1, handed_in: 0, result }, now);
+    leader.ledger.part(
+        SnapshotReport {
+            job: JOB,
+            attempt,
+            checkpoint: 1,
+            handed_in: 0,
+            result,
+            storage: Default::default(),
+        },
+        now,
+    );
     leader.pass(0);
     assert_eq!(leader.pending(), [0; 0]);
     let reason = format!("{:?}", leader.job().checkpoints().latest()[2]);

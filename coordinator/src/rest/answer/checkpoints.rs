@@ -157,17 +157,23 @@ async fn request(api: &Api, job: JobId, request: SnapshotRequest) -> Result<Http
     Ok(begun(operation, StatusCode::ACCEPTED))
 }
 
-/// A rescale waits a few seconds for workers launched for it; after that the client must retry.
+/// A rescale waits a few seconds for workers launched for it; after that the client must retry. One that waits for
+/// its state is accepted.
 pub(super) async fn begin(api: &Api, job: JobId, request: SnapshotRequest) -> Result<(), CoordinatorError> {
     const PAUSE: Duration = Duration::from_millis(100);
     const ATTEMPTS: u32 = 50;
-    for _ in 1..ATTEMPTS {
-        match api.services.handle.request_snapshot(job, request.clone()).await {
-            Err(CoordinatorError::AwaitsWorkers { .. }) => tokio::time::sleep(PAUSE).await,
+    let (handle, mut attempts) = (&api.services.handle, 1);
+    loop {
+        match handle.request_snapshot(job, request.clone()).await {
+            Err(CoordinatorError::AwaitsWorkers { .. }) if attempts < ATTEMPTS => attempts += 1,
+            Err(CoordinatorError::AwaitsState { .. }) => {
+                api.rescales.pursue(handle.clone(), job, request);
+                return Ok(());
+            }
             answer => return answer,
         }
+        tokio::time::sleep(PAUSE).await;
     }
-    api.services.handle.request_snapshot(job, request).await
 }
 
 /// Responds with the id for polling the result.
@@ -200,6 +206,7 @@ async fn checkpoint(api: &Api, job: JobId, mut asked: Asked<'_>) -> Result<HttpR
         target: None,
         parallelism: BTreeMap::new(),
         operation: operation_id(trigger)?,
+        is_urgent: false,
     };
     request(api, job, wanted).await
 }
@@ -225,6 +232,7 @@ async fn savepoint(api: &Api, job: JobId, mut asked: Asked<'_>) -> Result<HttpRe
         target,
         parallelism: BTreeMap::new(),
         operation: operation_id(trigger)?,
+        is_urgent: false,
     };
     request(api, job, wanted).await
 }
@@ -247,6 +255,7 @@ async fn stop(api: &Api, job: JobId, mut asked: Asked<'_>) -> Result<HttpRespons
         target: target_directory,
         parallelism: BTreeMap::new(),
         operation: operation_id(trigger_id)?,
+        is_urgent: false,
     };
     request(api, job, wanted).await
 }
@@ -273,9 +282,14 @@ async fn find(api: &Api, job: JobId, operation: OperationId, what: &str) -> Resu
 
 /// `GET /jobs/:jobid/rescaling/:triggerid`.
 async fn rescale_status(api: &Api, job: JobId, operation: OperationId) -> Result<HttpResponse, ApiError> {
-    let found = find(api, job, operation, "rescaling").await?;
-    let result = found.result.map(|result| match result {
-        Ok(_) => json!({}),
+    // In this order: a request leaves the first place only once it is in the second.
+    let waiting = api.rescales.result(job, operation);
+    let result = match find(api, job, operation, "rescaling").await {
+        Ok(found) => found.result.map(|result| result.map(drop)),
+        Err(unknown) => waiting.ok_or(unknown)?,
+    };
+    let result = result.map(|result| match result {
+        Ok(()) => json!({}),
         Err(reason) => json!({ "failure-cause": bodies::failure(&reason) }),
     });
     Ok(body(bodies::status(result)))

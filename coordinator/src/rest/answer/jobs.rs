@@ -203,9 +203,9 @@ pub(super) async fn health(api: &Api, parameters: &Parameters) -> Result<HttpRes
         true => Numbers::default(),
         false => Numbers::new(stats.tasks(job.id()), now_ms),
     };
-    let health = api.services.handle.read("health", move |state| {
+    let health = api.services.handle.read_with_ledger("health", move |state, ledger| {
         let is_wanted = |job: &JobRecord| wanted.as_ref().is_none_or(|wanted| wanted.contains(&job.id()));
-        bodies::health(state, state.jobs().filter(|job| is_wanted(job)), numbers, now_ms)
+        bodies::health(state, ledger, state.jobs().filter(|job| is_wanted(job)), numbers, now_ms)
     });
     Ok(body(health.await?))
 }

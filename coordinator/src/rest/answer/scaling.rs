@@ -71,8 +71,13 @@ pub(super) async fn decisions(api: &Api, job: JobId) -> Result<Body, ApiError> {
 /// `GET /jobs/:jobid/resource-requirements`.
 pub(super) async fn requirements(api: &Api, job: JobId) -> Result<HttpResponse, ApiError> {
     let (_, settings) = settings(api, job).await?;
+    let waiting = api.rescales.coming(job);
     let found = of_job(api, job, move |_, record| {
-        bodies::requirements(record, settings.is_elastic().then(|| bounds_of(record, &settings)))
+        bodies::requirements(
+            record,
+            waiting.as_ref(),
+            settings.is_elastic().then(|| bounds_of(record, &settings)),
+        )
     });
     Ok(body(found.await?))
 }
@@ -95,7 +100,9 @@ pub(super) async fn require(api: &Api, job: JobId, mut asked: Asked<'_>) -> Resu
     }
     change(api, job, &graph, &settings, bounds, operation).await?;
     // There is no operation to poll if nothing has to change now.
-    Ok(match of_job(api, job, move |_, record| record.checkpoints().operation(operation).is_some()).await? {
+    let has_begun =
+        of_job(api, job, move |_, record| record.checkpoints().operation(operation).is_some()).await?;
+    Ok(match has_begun || api.rescales.result(job, operation).is_some() {
         true => begun(operation, StatusCode::OK),
         false => accepted(StatusCode::OK),
     })
@@ -159,6 +166,8 @@ async fn change(
     let other: BTreeMap<VertexId, u32> = other.map(|(vertex, wanted)| (vertex.id, wanted)).collect();
     if !other.is_empty() {
         begin(api, job, SnapshotRequest::rescale(other, operation)).await?;
+    } else {
+        api.rescales.supersede(job);
     }
     if keeps_bounds {
         api.services

@@ -13,6 +13,7 @@ use super::Body;
 use super::io::{Numbers, SilentWorker};
 use super::job::SlotWait;
 use super::subtask::Hosts;
+use crate::checkpoints::Ledger;
 use crate::live::{TaskSamples, source_records};
 use crate::machine::{
     CheckpointOutcome, ClusterState, JobFailure, JobRecord, JobState, TaskRecord, VertexRecord,
@@ -328,6 +329,18 @@ struct JobHealth<'a> {
     /// The rate at which the sources read.
     records_per_second: f64,
     pending_records: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prefetch: Option<Prefetch>,
+}
+
+/// State that workers fetch for tasks that are not there yet.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct Prefetch {
+    /// `RESCALE` or `STANDBY`.
+    purpose: &'static str,
+    total_bytes: u64,
+    missing_bytes: u64,
 }
 
 #[derive(Serialize)]
@@ -347,6 +360,8 @@ struct CheckpointHealth<'a> {
     last_completed: Option<u64>,
     failed_in_a_row: u32,
     last_failure: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    storage_unavailable_since: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -361,17 +376,19 @@ struct Bottleneck<'a> {
 /// `/jobs/health`, for open and failed jobs. `numbers` returns a job's statistics.
 pub(in crate::rest) fn health<'a>(
     state: &ClusterState,
+    ledger: &Ledger,
     jobs: impl Iterator<Item = &'a JobRecord>,
     numbers: impl Fn(&JobRecord) -> Numbers,
     now_ms: u64,
 ) -> Body {
     let shown = jobs.filter(|job| !job.state().is_terminal() || job.state() == JobState::Failed);
-    let jobs: Vec<JobHealth<'_>> = shown.map(|job| JobHealth::of(state, job, &numbers(job))).collect();
+    let jobs: Vec<JobHealth<'_>> =
+        shown.map(|job| JobHealth::of(state, ledger, job, &numbers(job))).collect();
     Body::of(&json!({ "now": now_ms, "jobs": jobs }))
 }
 
 impl<'a> JobHealth<'a> {
-    fn of(state: &ClusterState, job: &'a JobRecord, numbers: &Numbers) -> Self {
+    fn of(state: &ClusterState, ledger: &Ledger, job: &'a JobRecord, numbers: &Numbers) -> Self {
         let graph = job.graph();
         let vertices = of_vertices(job, numbers);
         let edges = edges(graph);
@@ -384,7 +401,8 @@ impl<'a> JobHealth<'a> {
             }
         });
         let checkpoints = job.checkpoints();
-        let failed_in_a_row = checkpoints.failures_in_a_row();
+        let outage = ledger.outage(job.id());
+        let failed_in_a_row = checkpoints.failures_in_a_row() + outage.map_or(0, |outage| outage.excused);
         let [completed, _, failed] = checkpoints.latest();
         let reason = failed.and_then(|failed| match &failed.outcome {
             CheckpointOutcome::Failed { reason, .. } => Some(shortened(reason)),
@@ -405,7 +423,13 @@ impl<'a> JobHealth<'a> {
                 last_completed: completed.and_then(|completed| completed.ended_ms()),
                 failed_in_a_row,
                 last_failure: reason.filter(|_| failed_in_a_row > 0),
+                storage_unavailable_since: outage.map(|outage| outage.since.wall_ms),
             },
+            prefetch: ledger.prefetch(job.id()).map(|(progress, is_awaited)| Prefetch {
+                purpose: if is_awaited { "RESCALE" } else { "STANDBY" },
+                total_bytes: progress.total_bytes,
+                missing_bytes: progress.missing_bytes,
+            }),
             bottleneck,
             tasks_heard: vertices.iter().map(|figures| figures.tasks).sum(),
             silent_workers: numbers.silent_workers(state, job),

@@ -1,5 +1,8 @@
 //! The bounds of a job's parallelism, and the decisions that changed it.
 
+use std::collections::BTreeMap;
+
+use flott_schema::ids::VertexId;
 use serde_json::{Map, Value, json};
 
 use super::Body;
@@ -7,8 +10,12 @@ use crate::machine::{Bounds, JobRecord, ScalingCause, ScalingDecision, VertexCha
 use crate::scaling::ScalingSettings;
 
 /// `/jobs/:jobid/resource-requirements`. A job without `bounds` has exactly its present or coming parallelism.
-pub(in crate::rest) fn requirements(job: &JobRecord, bounds: Option<Vec<Bounds>>) -> Body {
-    let coming = job.checkpoints().closing().map(|closing| &closing.parallelism);
+pub(in crate::rest) fn requirements(
+    job: &JobRecord,
+    waiting: Option<&BTreeMap<VertexId, u32>>,
+    bounds: Option<Vec<Bounds>>,
+) -> Body {
+    let coming = job.checkpoints().closing().map(|closing| &closing.parallelism).or(waiting);
     let vertices = job.graph().vertices.iter().enumerate().map(|(position, vertex)| {
         let tasks = coming.and_then(|coming| coming.get(&vertex.id)).copied().unwrap_or(vertex.parallelism);
         let Bounds { lower, upper } =

@@ -94,7 +94,14 @@ impl Played {
                 channels: Vec::new(),
                 times,
             };
-            let report = SnapshotReport { job, attempt, checkpoint, handed_in: 0, result: Ok(part) };
+            let report = SnapshotReport {
+                job,
+                attempt,
+                checkpoint,
+                handed_in: 0,
+                result: Ok(part),
+                storage: Default::default(),
+            };
             self.cluster.wait_ms(10);
             self.cluster.handle.worker_message(ToCoordinator::Snapshot(Box::new(report))).await.unwrap();
         }

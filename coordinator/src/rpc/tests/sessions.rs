@@ -63,6 +63,7 @@ fn parts_of_snapshots_are_taken_in_and_last_ones_with_the_end_of_their_task() {
             checkpoint,
             handed_in: 0,
             result: Ok(snapshot.clone()),
+            storage: Default::default(),
         };
         // No such snapshot is pending, but checking that is up to the service.
         worker.hand_in(&[part(7)]).await.unwrap();

@@ -13,6 +13,7 @@ use flott_schema::{Error, ErrorKind, Result};
 
 use super::deferral::Urgency;
 use super::expiry::{DropExpired, Expiry};
+use super::native;
 use super::tuning::{FILE_BYTES, Tuning};
 use crate::ending;
 use crate::rows::RowRef;
@@ -22,6 +23,9 @@ const COLUMN_FAMILY: &str = "default";
 const HEAD_BYTES: usize = 4;
 /// Lookup batch size: each hit pins a block in memory until it is read.
 const FOUND_AT_ONCE: usize = 256;
+
+/// Keys before and after those of all rows.
+const OUTER_KEYS: [[u8; 1]; 2] = [[0], [0xff]];
 
 /// A database with the rows of one operator in one task.
 pub(crate) struct Database {
@@ -86,10 +90,32 @@ impl Database {
         &self,
         rows: impl FnOnce(&mut dyn FnMut(RowRef<'_>) -> Result<()>) -> Result<()>,
     ) -> Result<()> {
+        self.write_spanning(false, rows)
+    }
+
+    /// Like `write`. With `spans`, the file overlaps all others. RocksDB never merges a file that overlaps none, so
+    /// a job with a few new keys a checkpoint would gather files forever.
+    pub(crate) fn write_spanning(
+        &self,
+        spans: bool,
+        rows: impl FnOnce(&mut dyn FnMut(RowRef<'_>) -> Result<()>) -> Result<()>,
+    ) -> Result<()> {
         let name = format!("rows-{}", self.next_file.fetch_add(1, Ordering::Relaxed));
-        let mut files = SortedFiles::new(&self.options, &self.directory, name);
+        let mut files = SortedFiles { spans, ..SortedFiles::new(&self.options, &self.directory, name) };
         rows(&mut |row| files.row(row))?;
         self.ingest(files.finish()?)
+    }
+
+    pub(super) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// The names of the current files, and the length of the MANIFEST that describes them.
+    pub(super) fn live_files(&self) -> Result<(Vec<String>, u64)> {
+        let unlisted = || {
+            Error::new(ErrorKind::Io, format!("the database in {} lists no files", self.directory.display()))
+        };
+        native::live_files(&self.database).ok_or_else(unlisted)
     }
 
     /// Ingests SST files, which must not overlap.
@@ -334,12 +360,23 @@ pub(super) struct SortedFiles<'a> {
     files: Vec<PathBuf>,
     bytes: u64,
     key: Vec<u8>,
+    /// Whether to delete the [`OUTER_KEYS`] too.
+    spans: bool,
 }
 
 impl<'a> SortedFiles<'a> {
     /// Files in `directory` whose names begin with `name`.
     pub(super) fn new(options: &'a Options, directory: &'a Path, name: String) -> Self {
-        SortedFiles { options, directory, name, writer: None, files: Vec::new(), bytes: 0, key: Vec::new() }
+        SortedFiles {
+            options,
+            directory,
+            name,
+            writer: None,
+            files: Vec::new(),
+            bytes: 0,
+            key: Vec::new(),
+            spans: false,
+        }
     }
 
     fn refused(&self, error: &rocksdb::Error) -> Error {
@@ -358,8 +395,11 @@ impl<'a> SortedFiles<'a> {
             Some(writer) => writer,
             None => {
                 let path = self.directory.join(format!("{}-{}.sst", self.name, self.files.len()));
-                let writer = SstFileWriter::create(self.options);
+                let mut writer = SstFileWriter::create(self.options);
                 writer.open(&path).map_err(|error| refused(self.directory, &error))?;
+                if self.spans && self.files.is_empty() {
+                    writer.delete(OUTER_KEYS[0]).map_err(|error| refused(self.directory, &error))?;
+                }
                 self.files.push(path);
                 self.writer.insert(writer)
             }
@@ -382,6 +422,9 @@ impl<'a> SortedFiles<'a> {
 
     /// The files that were written.
     pub(super) fn finish(mut self) -> Result<Vec<PathBuf>> {
+        if let Some(writer) = self.writer.as_mut().filter(|_| self.spans) {
+            writer.delete(OUTER_KEYS[1]).map_err(|error| refused(self.directory, &error))?;
+        }
         self.end_file()?;
         Ok(std::mem::take(&mut self.files))
     }

@@ -53,12 +53,12 @@ impl Members {
             if unchecked.is_empty() && !has_others {
                 continue;
             }
-            self.stores[number].checks.begin(from.clone(), unchecked);
+            self.stores[number].checks().begin(from.clone(), unchecked);
             let (members, pipeline) = (self.clone(), pipeline.clone());
             let pool = self.stores[number].place().service.transfer.clone();
             pool.submit(move || {
                 let store = &members.stores[number];
-                if let Err(error) = store.checks.run() {
+                if let Err(error) = store.checks().run() {
                     return pipeline.refuse(&error);
                 }
                 if has_others && let Err(error) = store.database.keep(store.place().key_groups) {
@@ -192,7 +192,7 @@ impl Members {
     /// Waits until all files are verified.
     #[cfg(test)]
     pub(crate) fn wait_checked(&self) -> Result<()> {
-        self.stores.iter().try_for_each(|store| store.checks.wait())
+        self.stores.iter().try_for_each(|store| store.checks().wait())
     }
 }
 
@@ -217,6 +217,6 @@ impl Store for Members {
 impl RocksStore {
     /// Attributes a read error to the corrupt file, if there is one.
     fn explain(&self, error: Error) -> Error {
-        self.checks.explain(error)
+        self.checks().explain(error)
     }
 }

@@ -1,7 +1,8 @@
 //! Keyed state in RocksDB: one database for each operator with keyed state in a task.
 //!
 //! Modules: `tuning`, shared settings and memory; `database`, one database and its files; `expiry`, the TTL
-//! compaction filter; `deferral`, when compaction can wait; `uploads`, which files are already uploaded; `store`, writing rows and snapshots;
+//! compaction filter; `deferral`, when compaction can wait; `uploads`, which files are already uploaded; `store`, writing rows;
+//! `pins`, the files at a barrier; `writing`, their upload; `early`, that of compaction's output; `native`, C++;
 //! `restore`, initialising a database. Used by a task's backend. Rows must never enter a memtable: they are
 //! ingested as sorted files, so snapshots have nothing to flush and lookups never wait.
 //!
@@ -11,12 +12,16 @@
 
 mod database;
 mod deferral;
+mod early;
 mod expiry;
 mod members;
+mod native;
+mod pins;
 mod restore;
 mod store;
 mod tuning;
 mod uploads;
+mod writing;
 
 pub(crate) use database::Database;
 #[cfg(test)]

@@ -149,7 +149,9 @@ fn shared_files(from: &RestoreFrom, files: &[SnapshotFile]) -> Option<(String, V
         Some(format!("{parent}/{folder}"))
     };
     let folder = files.iter().find_map(folder_of)?;
-    let files = files.iter().filter(|file| folder_of(file).as_deref() == Some(&folder)).cloned().collect();
+    // The database writes a new MANIFEST when it opens.
+    let files = files.iter().filter(|file| file.local_name().ends_with(".sst"));
+    let files = files.filter(|file| folder_of(file).as_deref() == Some(&folder)).cloned().collect();
     Some((folder, files))
 }
 
@@ -162,7 +164,7 @@ pub(crate) fn fetch_database(
 ) -> Result<Vec<Unchecked>> {
     fs::create_dir_all(directory).map_err(|error| Error::io(directory.display(), error))?;
     let manifests = part.snapshot.files.iter().filter(|file| file.name.starts_with("MANIFEST-"));
-    let names: Vec<&str> = manifests.map(|file| file.name.as_str()).collect();
+    let names: Vec<&str> = manifests.map(SnapshotFile::local_name).collect();
     let [manifest] = names[..] else {
         return Err(Error::bad_input(format!(
             "{from}: the state of subtask {} names {} manifests of RocksDB, and must name one; the snapshot \
@@ -176,8 +178,8 @@ pub(crate) fn fetch_database(
     let (state, snapshot, part_of, to) = (service.clone(), from.clone(), part.clone(), directory.to_owned());
     let files = part.snapshot.files.clone();
     let got = service.transfer.for_each(files, move |file| {
-        check_name(&snapshot, &file.name)?;
-        state.get_file(&part_of, &snapshot, file, &to.join(&file.name))
+        check_name(&snapshot, file.local_name())?;
+        state.get_file(&part_of, &snapshot, file, &to.join(file.local_name()))
     })?;
     Ok(got.into_iter().flatten().collect())
 }

@@ -11,6 +11,7 @@ use flott_dataflow::snapshot::ScanRange;
 use flott_schema::sync::lock;
 
 use super::deferral::Urgency;
+use super::native;
 use crate::options::StateOptions;
 
 /// Initial cache size, which gives 16 shards. With more, a shard of a small budget would hold hardly a block.
@@ -28,6 +29,12 @@ const BITS_PER_KEY: f64 = 10.0;
 const COMPACTION_READ_BYTES: usize = 128 << 10;
 /// Buffer of each file being written; also outside the budget.
 const FILE_BUFFER_BYTES: u64 = 256 << 10;
+
+/// Each checkpoint uploads the MANIFEST, a log of changes to the set of files. It is rewritten at this size, or when
+/// it has outgrown its live content by this much.
+const MANIFEST_BYTES: usize = 4 << 10;
+const MANIFEST_GROWTH_PERCENT: i32 = 50;
+const LOG_BYTES: usize = 256 << 10;
 
 /// How a write-heavy database merges its sorted runs.
 struct Merging {
@@ -91,6 +98,9 @@ impl Tuning {
         }
         let mut options = Options::default();
         options.create_if_missing(true);
+        native::use_working_files(&mut options);
+        options.set_max_manifest_file_size(MANIFEST_BYTES);
+        native::limit_manifest_growth(&mut options, MANIFEST_GROWTH_PERCENT);
         options.set_block_based_table_factory(&blocks);
         options.set_compression_type(DBCompressionType::Lz4);
         // Most lookups are hits, so filters on the last level would only waste memory.
@@ -107,7 +117,9 @@ impl Tuning {
         // Only the deletions that trim key groups go through memtables.
         options.set_write_buffer_size(1 << 20);
         options.set_log_level(LogLevel::Warn);
+        options.set_max_log_file_size(LOG_BYTES);
         options.set_keep_log_file_num(1);
+        options.set_stats_persist_period_sec(0);
         options.set_stats_dump_period_sec(0);
         let mut write_heavy = options.clone();
         blocks.set_block_size(16 << 10);

@@ -4,7 +4,6 @@
 //! pending checkpoint are not reused: they are deleted if it is aborted.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use flott_schema::snapshot::{SnapshotFile, SnapshotKind};
 
@@ -38,14 +37,19 @@ pub(super) struct Stored {
     pub(super) shared: Vec<SnapshotFile>,
     /// Directory and name of every file that the snapshot wrote.
     pub(super) written: Vec<(String, String)>,
-    /// The snapshot's working files, if they are kept after completion.
-    pub(super) local: Option<PathBuf>,
+}
+
+impl Stored {
+    /// Deletes the files written by a snapshot that will never be read.
+    pub(super) fn delete(self) {
+        self.written.iter().for_each(|(folder, name)| crate::files::abandon(folder, name));
+    }
 }
 
 impl Uploads {
     /// For a database restored from these files in this shared directory.
     pub(super) fn restored(shared_folder: String, files: Vec<SnapshotFile>) -> Self {
-        let files = files.into_iter().map(|file| (file.name.clone(), file)).collect();
+        let files = files.into_iter().map(|file| (file.local_name().to_owned(), file)).collect();
         Uploads { completed: Some((shared_folder, files)), pending: BTreeMap::new() }
     }
 
@@ -67,7 +71,7 @@ impl Uploads {
                 self.pending.values().all(|one| is_harmless(one) || one.reused.contains_key(name))
             };
             let files = names.filter(|name| is_kept(name)).filter_map(|name| completed.get(name));
-            pending.reused = files.map(|file| (file.name.clone(), file.clone())).collect();
+            pending.reused = files.map(|file| (file.local_name().to_owned(), file.clone())).collect();
             pending.shared_folder = self.completed.as_ref().map(|(folder, _)| folder.clone());
         }
         self.pending.insert(checkpoint, pending);
@@ -102,32 +106,30 @@ impl Uploads {
         }
     }
 
-    /// Records completion. Returns the snapshot's working files, if they are to be kept.
-    pub(super) fn completed(&mut self, checkpoint: u64) -> Option<PathBuf> {
-        let pending = self.pending.remove(&checkpoint).filter(|pending| !pending.is_given_up)?;
-        let stored = pending.stored?;
+    /// Records completion.
+    pub(super) fn completed(&mut self, checkpoint: u64) {
+        let Some(pending) = self.pending.remove(&checkpoint).filter(|pending| !pending.is_given_up) else {
+            return;
+        };
+        let Some(stored) = pending.stored else { return };
         if !pending.is_savepoint {
             // A checkpoint without a shared directory leaves nothing to reuse.
             self.completed = pending.shared_folder.map(|folder| {
-                (folder, stored.shared.into_iter().map(|file| (file.name.clone(), file)).collect())
+                (folder, stored.shared.into_iter().map(|file| (file.local_name().to_owned(), file)).collect())
             });
         }
-        stored.local
     }
 
     /// Called when a later snapshot completes while this one's outcome is unknown. If acknowledged, it may
-    /// have completed too, so its files stay unless an abort notification still arrives. Returns its working
-    /// files.
-    pub(super) fn superseded(&mut self, checkpoint: u64) -> Option<PathBuf> {
-        let pending = self.pending.get_mut(&checkpoint)?;
+    /// have completed too, so its files stay unless an abort notification still arrives.
+    pub(super) fn superseded(&mut self, checkpoint: u64) {
+        let Some(pending) = self.pending.get_mut(&checkpoint) else { return };
         pending.is_given_up = true;
-        let local = pending.stored.as_mut()?.local.take();
         let is_over = |one: &PendingUpload| one.is_given_up && one.stored.is_some();
         while self.pending.values().filter(|one| is_over(one)).count() > SUPERSEDED_MAX {
             let oldest = self.pending.iter().find(|(_, one)| is_over(one)).map(|(oldest, _)| *oldest);
-            self.pending.remove(&oldest?);
+            oldest.and_then(|oldest| self.pending.remove(&oldest));
         }
-        local
     }
 
     /// Forgets a snapshot that has stored nothing and never will.
@@ -192,15 +194,14 @@ mod tests {
         uploads.stored(1, stored(&[("a", 1), ("b", 1)]));
         uploads.completed(1);
         begin(&mut uploads, 2, &["b"]);
-        uploads.stored(2, Stored { local: Some("local".into()), ..stored(&[("b", 1)]) });
+        uploads.stored(2, stored(&[("b", 1)]));
         assert_eq!(begin(&mut uploads, 3, &["a"]), [""; 0], "2 may be complete, and 1 gone");
-        assert_eq!(uploads.superseded(2), Some("local".into()));
-        assert!(uploads.superseded(2).is_none());
+        uploads.superseded(2);
         assert_eq!(begin(&mut uploads, 4, &["a"]), [""; 0], "3 has not named it again");
-        assert!(uploads.superseded(3).is_none());
+        uploads.superseded(3);
         assert_eq!(begin(&mut uploads, 5, &["a"]), [""; 0], "4 neither");
-        assert!(uploads.superseded(4).is_none());
-        assert!(uploads.superseded(5).is_none());
+        uploads.superseded(4);
+        uploads.superseded(5);
         assert_eq!(begin(&mut uploads, 6, &["a"]), ["../shared/a-1"]);
         assert!(uploads.stored(3, stored(&[("a", 3)])).is_some(), "it was given up before it was stored");
         assert_eq!(uploads.aborted(2).unwrap().shared.len(), 1, "the word came late");

@@ -11,7 +11,10 @@ use super::kit::*;
 use crate::Backend;
 
 fn filled(backend: Backend) -> (Cluster, Vec<Task>) {
-    let mut cluster = Cluster::new(backend);
+    fill(Cluster::new(backend))
+}
+
+fn fill(mut cluster: Cluster) -> (Cluster, Vec<Task>) {
     let mut tasks = cluster.tasks(2, None);
     for key in 0..100 {
         set(&mut tasks, key % 2 == 0, key, Some(&format!("value {key}")));
@@ -33,7 +36,7 @@ fn error_of(cluster: &mut Cluster, parallelism: u32, taken: &Taken) -> String {
 fn every_damage_to_every_file_is_refused_by_the_names_of_the_file_and_the_snapshot() {
     for backend in [Backend::HashMap, Backend::RocksDb] {
         for kind in [SnapshotKind::Checkpoint, CANONICAL] {
-            let (mut cluster, mut tasks) = filled(backend);
+            let (mut cluster, mut tasks) = fill(Cluster::with(backend, unpacked));
             let taken = cluster.take(&mut tasks, kind);
             drop(tasks);
             for file in files(&taken) {
@@ -63,6 +66,26 @@ fn every_damage_to_every_file_is_refused_by_the_names_of_the_file_and_the_snapsh
             cluster.restored(2, &taken);
         }
     }
+}
+
+#[test]
+fn damage_to_any_file_in_a_pack_is_refused_by_the_name_of_the_pack() {
+    let (mut cluster, mut tasks) = filled(Backend::RocksDb);
+    let taken = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
+    drop(tasks);
+    for file in files(&taken) {
+        let path = Path::new(&taken.from.folder).join(&file.path);
+        let (whole, last) = (fs::read(&path).unwrap(), (file.offset().unwrap() + file.size - 1) as usize);
+        let mut flipped = whole.clone();
+        flipped[last] ^= 1;
+        for damaged in [&whole[..last], &flipped] {
+            fs::write(&path, damaged).unwrap();
+            let error = error_of(&mut cluster, 3, &taken);
+            assert!(error.contains(&*path.file_name().unwrap().to_string_lossy()), "{error}");
+        }
+        fs::write(&path, whole).unwrap();
+    }
+    cluster.restored(2, &taken);
 }
 
 #[test]

@@ -85,8 +85,10 @@ impl Kept {
     }
 }
 
-fn run(backend: Backend, last_alone: bool, small: bool, steps: &[Step]) {
+fn run(backend: Backend, last_alone: bool, small: bool, packed_bytes: u64, steps: &[Step]) {
     let mut cluster = Cluster::with(backend, |options| {
+        options.packed_file_bytes = packed_bytes;
+        options.checkpoint_interval = Some(std::time::Duration::from_secs(1));
         if small {
             options.buffer_bytes = 400;
         }
@@ -149,11 +151,7 @@ fn run(backend: Backend, last_alone: bool, small: bool, steps: &[Step]) {
                 tasks = cluster.tasks(*parallelism, last.map(|(one, _)| one));
                 assert_eq!(all_rows(&tasks), last.map(|(_, rows)| rows.clone()).unwrap_or_default());
             }
-            Step::Compact => tasks.iter().for_each(|task| {
-                let state = task.backend.state_of(keyed_operator());
-                state.drain();
-                state.database().inspect(|store| store.database.compact());
-            }),
+            Step::Compact => tasks.iter().for_each(Task::compact),
         }
     }
     if backend == Backend::RocksDb {
@@ -177,19 +175,21 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 12, max_shrink_iters: 60, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_snapshot_holds_the_state_at_its_barrier_in_rocksdb(last_alone: bool, small: bool, steps in vec(step(), 1..120)) {
-        run(Backend::RocksDb, last_alone, small, &steps);
+    fn every_snapshot_holds_the_state_at_its_barrier_in_rocksdb(
+        last_alone: bool, small: bool, packed_bytes in proptest::sample::select(&[0, 1_300, 1 << 20][..]), steps in vec(step(), 1..120),
+    ) {
+        run(Backend::RocksDb, last_alone, small, packed_bytes, &steps);
     }
 
     #[test]
     fn every_snapshot_holds_the_state_at_its_barrier_in_memory(last_alone: bool, small: bool, steps in vec(step(), 1..120)) {
-        run(Backend::HashMap, last_alone, small, &steps);
+        run(Backend::HashMap, last_alone, small, 0, &steps);
     }
 }
 
 #[test]
 fn a_checkpoint_stores_what_is_new_and_names_the_rest_again() {
-    let mut cluster = Cluster::new(Backend::RocksDb);
+    let mut cluster = Cluster::with(Backend::RocksDb, unpacked);
     let mut tasks = cluster.tasks(1, None);
     for key in 0..50 {
         set(&mut tasks, false, key, Some(&"large".repeat(1_000)));

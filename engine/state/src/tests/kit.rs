@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use flott_dataflow::snapshot::{FrozenRows, ListMode, RowSink, StateBackend, TableId, TableSpec, TaskState};
 use flott_schema::Result;
+use flott_schema::control::StorageHints;
 use flott_schema::ids::{AttemptId, JobId, OperatorId, TaskId, VertexId};
 use flott_schema::key_group::KeyGroupRange;
 use flott_schema::snapshot::{
@@ -142,6 +143,12 @@ impl Task {
 }
 
 impl Task {
+    pub(super) fn compact(&self) {
+        let state = self.backend.state_of(keyed_operator());
+        state.drain();
+        state.database().inspect(|store| store.database.compact());
+    }
+
     /// Submits everything, and lets the barrier pass.
     pub(super) fn hand_in(&mut self, checkpoint: u64) {
         self.first.freeze();
@@ -176,7 +183,37 @@ pub(super) struct Taken {
 }
 
 pub(super) fn options(backend: Backend, directory: &Path) -> StateOptions {
-    StateOptions { backend, ..StateOptions::new(directory.join("work")) }
+    // Tests keep tasks open that take no part in a checkpoint.
+    StateOptions {
+        backend,
+        pack_linger: Duration::from_millis(20),
+        ..StateOptions::new(directory.join("work"))
+    }
+}
+
+/// Has the cache hold the files of these local snapshots, as it does those of remote ones.
+pub(super) fn cached(options: &mut StateOptions) {
+    (options.local_backup, options.recover_from_local) = (true, true);
+}
+
+/// Stores every file by itself, as happens to large ones.
+pub(super) fn unpacked(options: &mut StateOptions) {
+    options.packed_file_bytes = 0;
+}
+
+#[track_caller]
+pub(super) fn until(what: &str, is_so: impl Fn() -> bool) {
+    let deadline = std::time::Instant::now() + Duration::from_secs(60);
+    while !is_so() {
+        assert!(std::time::Instant::now() < deadline, "{what}");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Text that does not compress.
+pub(super) fn noise(seed: u32, bytes: usize) -> String {
+    let word = |at: usize| format!("{:016x}", flott_schema::stable_hash::stable_hash(&(seed, at as u64)));
+    (0..bytes / 16).map(word).collect()
 }
 
 pub(super) fn identity(subtask: u32, parallelism: u32, attempt: u32) -> TaskIdentity {
@@ -209,9 +246,14 @@ impl Cluster {
 
     /// Switches to executors with other settings, keeping the files.
     pub(super) fn switch(&mut self, backend: Backend) {
+        self.switch_with(backend, |_| {});
+    }
+
+    pub(super) fn switch_with(&mut self, backend: Backend, change: impl FnOnce(&mut StateOptions)) {
         self.attempt += 1;
-        let directory = self.directory.path().join(format!("executor-{}", self.attempt));
-        self.service = StateService::start(options(backend, &directory)).unwrap();
+        let mut options = options(backend, &self.directory.path().join(format!("executor-{}", self.attempt)));
+        change(&mut options);
+        self.service = StateService::start(options).unwrap();
     }
 
     pub(super) fn path(&self, name: &str) -> String {
@@ -248,10 +290,11 @@ impl Cluster {
     }
 
     pub(super) fn target(&self, checkpoint: u64, kind: SnapshotKind) -> SnapshotTarget {
+        let storage = StorageHints { keeps_early_uploads: true, ..StorageHints::default() };
         let folder =
             self.path(&format!("{}-{checkpoint}", if kind.is_savepoint() { "savepoint" } else { "chk" }));
         let shared_folder = (kind == SnapshotKind::Checkpoint).then(|| self.path("shared"));
-        SnapshotTarget { folder, shared_folder }
+        SnapshotTarget { folder, shared_folder, storage }
     }
 
     pub(super) fn next(&mut self) -> u64 {
@@ -368,4 +411,10 @@ pub(super) fn set(tasks: &mut [Task], second: bool, key: u32, value: Option<&str
     let owner = tasks.iter_mut().find(|task| task.key_groups.contains(group_of(key).into())).unwrap();
     let table = if second { &mut owner.second } else { &mut owner.first };
     table.set(key, value);
+}
+
+/// Deletes all but the manifest.
+pub(super) fn delete_files(taken: &Taken) {
+    let paths: std::collections::BTreeSet<String> = files(taken).into_iter().map(|file| file.path).collect();
+    paths.iter().for_each(|path| std::fs::remove_file(Path::new(&taken.from.folder).join(path)).unwrap());
 }

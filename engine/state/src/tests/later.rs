@@ -94,9 +94,13 @@ fn lists_that_are_too_large_for_the_manifest_are_in_files_and_come_back_as_other
     // The error names a corrupt file.
     let list = taken.manifest.tasks[1].operators.iter().flat_map(|operator| &operator.lists);
     let file = list.filter_map(|list| list.file.clone()).next().unwrap();
-    std::fs::write(std::path::Path::new(&taken.from.folder).join(&file.path), b"other").unwrap();
+    let path = std::path::Path::new(&taken.from.folder).join(&file.path);
+    std::fs::write(&path, vec![0; path.metadata().unwrap().len() as usize]).unwrap();
     let error = cluster.try_task(0, 3, Some(&taken)).err().unwrap().to_string();
-    assert!(error.contains(&file.path) && error.contains("damaged"), "{error}");
+    assert!(
+        error.contains(&*path.file_name().unwrap().to_string_lossy()) && error.contains("damaged"),
+        "{error}"
+    );
 }
 
 #[test]

@@ -57,6 +57,7 @@ fn a_task_that_takes_over_others_stores_none_of_their_rows_again() {
 #[test]
 fn damage_that_is_found_late_fails_the_task_and_gets_into_no_snapshot() {
     let mut cluster = Cluster::with(Backend::RocksDb, |options| {
+        unpacked(options);
         options.local_backup = true;
         options.recover_from_local = true;
     });
@@ -101,6 +102,7 @@ fn damage_that_is_found_late_fails_the_task_and_gets_into_no_snapshot() {
 fn damage_that_the_task_reads_itself_is_named_at_once_though_the_check_has_not_begun() {
     for of_copy in [false, true] {
         let mut cluster = Cluster::with(Backend::RocksDb, |options| {
+            unpacked(options);
             options.local_backup = of_copy;
             options.recover_from_local = of_copy;
         });
@@ -109,13 +111,8 @@ fn damage_that_the_task_reads_itself_is_named_at_once_though_the_check_has_not_b
             set(&mut tasks, false, key, Some(&format!("value {key}")));
         }
         let taken = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
-        let one = identity(0, 1, 0);
-        let backup = cluster.service.backup(JOB, one.attempt.task, keyed_operator(), one.key_groups());
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
-        while of_copy && !backup.join(taken.from.checkpoint.to_string()).exists() {
-            assert!(std::time::Instant::now() < deadline, "no backup is kept");
-            std::thread::yield_now();
-        }
+        let backup = cluster.service.cache.folder().to_owned();
+        assert_eq!(backup.exists(), of_copy);
         drop(tasks);
         let file = files(&taken).into_iter().find(|file| file.name.ends_with(".sst")).unwrap();
         let path: PathBuf = Path::new(&taken.from.folder).join(&file.path);
@@ -144,6 +141,7 @@ fn damage_that_the_task_reads_itself_is_named_at_once_though_the_check_has_not_b
 #[test]
 fn a_damaged_copy_on_the_local_disk_is_not_used_twice() {
     let mut cluster = Cluster::with(Backend::RocksDb, |options| {
+        unpacked(options);
         options.local_backup = true;
         options.recover_from_local = true;
     });
@@ -153,17 +151,10 @@ fn a_damaged_copy_on_the_local_disk_is_not_used_twice() {
     }
     let expected = all_rows(&tasks);
     let taken = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
-    let one = identity(0, 1, 0);
-    let backup = cluster.service.backup(JOB, one.attempt.task, keyed_operator(), one.key_groups());
-    let kept = backup.join(taken.from.checkpoint.to_string());
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
-    while !kept.exists() {
-        assert!(std::time::Instant::now() < deadline, "no backup is kept");
-        std::thread::yield_now();
-    }
+    let backup = cluster.service.cache.folder().to_owned();
     drop(tasks);
     let file = files(&taken).into_iter().find(|file| file.name.ends_with(".sst")).unwrap();
-    let copy = kept.join(&file.name);
+    let copy = backup.join(crate::cache::key(&taken.from.folder, &file));
     let mut damaged = fs::read(&copy).unwrap();
     damaged[10] ^= 1;
     // A separate copy, as on another disk.

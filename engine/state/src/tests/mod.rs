@@ -1,5 +1,7 @@
 //! Drives stateful tasks as a job would: their snapshots form a manifest, from which other tasks restore.
 
+mod cache;
+mod cost;
 mod damage;
 mod fetch;
 mod incremental;

@@ -188,18 +188,19 @@ fn a_snapshot_that_is_given_up_while_operators_hand_in_holds_nothing_up() {
 
 #[test]
 fn a_snapshot_that_is_given_up_when_it_has_passed_leaves_nothing_behind() {
-    for backend in [Backend::HashMap, Backend::RocksDb] {
+    // RocksDB's other snapshots have no folder of their own.
+    for (backend, kind) in [(Backend::HashMap, CHECKPOINT), (Backend::RocksDb, CANONICAL)] {
         let mut cluster = Cluster::new(backend);
         let mut tasks = cluster.tasks(1, None);
         change(&mut tasks, "before");
-        let checkpoint = cluster.begin(&mut tasks, CHECKPOINT);
+        let checkpoint = cluster.begin(&mut tasks, kind);
         tasks[0].hand_in(checkpoint);
         assert_eq!(layers_left(&tasks[0]), 0);
         let working = || walk(&cluster.directory.path().join("work"), &format!("checkpoint-{checkpoint}"));
         assert!(working(), "it waits to be told where to go");
         tasks[0].backend.aborted(checkpoint);
         eventually("its working files stay behind", || !working());
-        assert!(cluster.store(&tasks, checkpoint, CHECKPOINT).is_err());
+        assert!(cluster.store(&tasks, checkpoint, kind).is_err());
         let next = cluster.take(&mut tasks, CHECKPOINT);
         let expected = all_rows(&tasks);
         assert_eq!(cluster.restored(1, &next), expected);
@@ -214,7 +215,7 @@ fn walk(folder: &Path, name: &str) -> bool {
 
 #[test]
 fn only_the_last_that_were_given_up_are_remembered() {
-    let mut cluster = Cluster::new(Backend::RocksDb);
+    let mut cluster = Cluster::with(Backend::RocksDb, unpacked);
     let mut tasks = cluster.tasks(1, None);
     (1..=70).for_each(|checkpoint| tasks[0].backend.aborted(checkpoint));
     let begins = |tasks: &mut [Task], checkpoint| {

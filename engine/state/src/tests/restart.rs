@@ -339,27 +339,10 @@ fn a_restart_from_the_local_backup_needs_no_files_of_the_snapshot() {
         set(&mut tasks, false, 1, Some("later"));
         let taken = cluster.take(&mut tasks, SnapshotKind::Checkpoint);
         let expected = all_rows(&tasks);
-        // The move to the backup is the last file operation.
-        let service = cluster.service.clone();
-        let kept = |service: &StateService| {
-            tasks.iter().all(|task| {
-                let identity = identity(task.subtask, 2, 0);
-                let backup =
-                    service.backup(JOB, identity.attempt.task, keyed_operator(), identity.key_groups());
-                backup.join(taken.from.checkpoint.to_string()).exists()
-            })
-        };
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
-        while !kept(&service) {
-            assert!(std::time::Instant::now() < deadline, "no backup is kept");
-            std::thread::yield_now();
-        }
         drop(tasks);
-        for file in files(&taken) {
-            std::fs::remove_file(std::path::Path::new(&taken.from.folder).join(&file.path)).unwrap();
-        }
+        delete_files(&taken);
         assert_eq!(cluster.restored(2, &taken), expected);
-        cluster.service.release(JOB).unwrap();
+        cluster.service.cache.clear();
         assert!(cluster.try_task(0, 2, Some(&taken)).is_err(), "without it the files are missed");
     }
 }
@@ -410,7 +393,6 @@ fn working_files_go_with_their_task_and_their_service() {
         drop(tasks);
         let is_empty = || std::fs::read_dir(work.join("work")).unwrap().count() == 0;
         wait_for(&is_empty, "files of the tasks stay behind");
-        cluster.service.release(JOB).unwrap();
         let other = tempfile::tempdir().unwrap();
         cluster.service = StateService::start(options(backend, other.path())).unwrap();
         wait_for(&|| !work.exists(), "files of the service stay behind");

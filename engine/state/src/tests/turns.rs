@@ -51,7 +51,7 @@ fn hand_in(pipeline: &Arc<Pipeline>) {
 #[test]
 fn an_operator_that_always_has_more_to_store_does_not_keep_the_thread() {
     let log = Arc::<Mutex<Vec<&'static str>>>::default();
-    let pool = Arc::new(Pool::start("test", 1).unwrap());
+    let pool = Arc::new(Pool::new("test", 1));
     let pipeline = |name, first| {
         let store = Named { name, log: log.clone(), first: Mutex::new(first) };
         let memory = StateMemory::new(0, usize::MAX);

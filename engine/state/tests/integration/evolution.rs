@@ -142,7 +142,7 @@ fn snapshot(backend: &TaskBackend, task: &mut Op, folder: &str) -> RestoreFrom {
     backend.begin(&Barrier::of_checkpoint(1)).unwrap();
     task.barrier(1).unwrap();
     let (send, part) = sync_channel(1);
-    let target = SnapshotTarget { folder: folder.into(), shared_folder: None };
+    let target = SnapshotTarget { folder: folder.into(), shared_folder: None, storage: Default::default() };
     backend.passed(1, false);
     backend.end(1, target, TaskExtras::default(), Box::new(move |result| send.send(result).unwrap()));
     let part: TaskSnapshot = loop {

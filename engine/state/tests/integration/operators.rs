@@ -196,6 +196,7 @@ impl Tasks {
         let target = SnapshotTarget {
             folder: self.path(&format!("chk-{checkpoint}")),
             shared_folder: Some(self.path("shared")),
+            storage: Default::default(),
         };
         let begin = |(task, backend): (&mut Op, &Rc<TaskBackend>)| {
             backend.begin(&Barrier::of_checkpoint(checkpoint)).unwrap();

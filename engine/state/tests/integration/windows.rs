@@ -235,8 +235,11 @@ impl Job {
     fn checkpoint(&self, running: &mut Running, checkpoint: u64) -> RestoreFrom {
         let folder =
             |name: &str| self.directory.path().join("snapshots").join(name).to_string_lossy().into_owned();
-        let target =
-            SnapshotTarget { folder: folder(&checkpoint.to_string()), shared_folder: Some(folder("shared")) };
+        let target = SnapshotTarget {
+            folder: folder(&checkpoint.to_string()),
+            shared_folder: Some(folder("shared")),
+            storage: Default::default(),
+        };
         let barrier = Barrier::of_checkpoint(checkpoint);
         running.backend.begin(&barrier).unwrap();
         running.signal(Signal::Barrier(barrier));

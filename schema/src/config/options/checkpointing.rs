@@ -131,7 +131,8 @@ options! {
     /// Whether the files of full snapshots are compressed.
     SNAPSHOT_COMPRESSION: bool = "execution.checkpointing.snapshot-compression", default("false");
 
-    /// Whether a worker keeps its part of the last checkpoint on its own disk.
+    /// With `execution.state-recovery.from-local`: workers also cache checkpoints that lie on their own disk. Others
+    /// are always cached; see `worker.snapshot-cache.size`.
     LOCAL_BACKUP_ENABLED: bool = "execution.checkpointing.local-backup.enabled", default("false"),
         deprecated(&["state.backend.local-recovery"]);
 
@@ -140,7 +141,7 @@ options! {
         deprecated(&["taskmanager.state.local.root-dirs"]),
         no_effect("the copies share files with the working state, and lie beside it; see `state.backend.rocksdb.localdir`");
 
-    /// Whether a task that restarts on the same worker restores from the local copy.
+    /// See `execution.checkpointing.local-backup.enabled`.
     RECOVER_FROM_LOCAL: bool = "execution.state-recovery.from-local", default("false"),
         deprecated(&["state.backend.local-recovery"]);
 

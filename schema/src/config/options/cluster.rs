@@ -15,6 +15,10 @@ options! {
     HEARTBEAT_TIMEOUT: Duration = "heartbeat.timeout", default("50 s"),
         check(checks::longer_than_zero, checks::LONGER_THAN_ZERO);
 
+    /// After this time a worker is considered lost if its host acknowledges no packet. An overloaded or paused
+    /// worker has until `heartbeat.timeout`. Not set: `heartbeat.timeout` if that is set, else 10 s.
+    COORDINATOR_HOST_TIMEOUT: Option<Duration> = "coordinator.host-timeout";
+
     /// Consecutive undeliverable heartbeats after which a process is considered lost; -1 waits for the
     /// timeout.
     HEARTBEAT_RPC_FAILURE_THRESHOLD: i32 = "heartbeat.rpc-failure-threshold", default("2"),

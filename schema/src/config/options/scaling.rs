@@ -34,6 +34,9 @@ options! {
     /// With `REACTIVE`, the scheduler is adaptive and a job takes every free slot, up to its max parallelism.
     SCHEDULER_MODE: Option<SchedulerMode> = "scheduler-mode";
 
+    /// Whether the workers that would take over a job's tasks after the loss of a worker keep copies of their state.
+    STANDBY_ENABLED: bool = "coordinator.standby.enabled", default("false");
+
     /// How long an adaptive job waits for missing slots before it starts or restarts with fewer. Not set: 10 s, and
     /// no time in reactive mode.
     ADAPTIVE_START_STABILIZATION: Option<Duration> =

@@ -34,6 +34,10 @@ options! {
     /// first.
     WORKER_PROGRAMS_SIZE: MemorySize = "worker.programs.size", default("1 gb");
 
+    /// Disk space on the worker for copies of snapshot files, beyond those that its tasks work with; 0 turns the
+    /// cache off.
+    WORKER_SNAPSHOT_CACHE_SIZE: MemorySize = "worker.snapshot-cache.size", default("32 gb");
+
     /// Name of the worker. Not set: made of its address and a random part.
     WORKER_ID: Option<String> = "worker.id", also(&["taskmanager.resource-id"]);
 

@@ -284,6 +284,7 @@ fn prepare_order() -> impl Strategy<Value = PrepareOrder> {
             tasks,
             hosts: hosts.into(),
             restore: restore.map(Arc::new),
+            lease_ms: 0,
         },
     )
 }
@@ -350,6 +351,7 @@ fn checkpoint_order() -> impl Strategy<Value = CheckpointOrder> {
             folder,
             shared_folder,
             attempts,
+            storage: Default::default(),
         },
     )
 }
@@ -430,6 +432,7 @@ fn snapshot_report() -> impl Strategy<Value = SnapshotReport> {
             checkpoint,
             handed_in,
             result,
+            storage: Default::default(),
         },
     )
 }

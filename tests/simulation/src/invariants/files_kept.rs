@@ -1,8 +1,10 @@
 //! The newest checkpoint of a job can be restored at any time: it has its manifest, all its files, and parts of one deployment.
+//! Nor is a file deleted that a pending checkpoint names, such as an early upload.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use flott_coordinator::machine::CheckpointOutcome;
 use flott_schema::snapshot::MANIFEST_FILE;
 use flott_storage::{Storage, manifest};
 
@@ -23,6 +25,13 @@ impl Invariant for FilesKept {
     fn check(&mut self, seen: Seen<'_>) -> Result<(), String> {
         let Some(state) = self.latest.state(seen) else { return Ok(()) };
         let open = state.open_jobs().filter_map(|job| state.job(job));
+        for one in state.jobs().flat_map(|job| job.checkpoints().history()) {
+            if let CheckpointOutcome::Failed { reason, .. } = &one.outcome
+                && reason.contains("does not see the file")
+            {
+                return Err(format!("checkpoint {} has failed: {reason}", one.id));
+            }
+        }
         for folder in open.filter_map(|job| job.checkpoints().retained().next_back()).map(|one| &one.folder) {
             if !self.files.contains_key(folder) {
                 self.files.insert(folder.clone(), files_of(folder)?);

@@ -12,6 +12,7 @@ fn part(subtask: u32, checkpoint: u64) -> SnapshotReport {
         checkpoint,
         handed_in: 0,
         result: Err("no disk".into()),
+        storage: Default::default(),
     }
 }
 

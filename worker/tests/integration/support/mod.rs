@@ -93,6 +93,7 @@ pub fn run(change: impl FnOnce(SupervisorOptions) -> SupervisorOptions, test: im
                 scratch: folder.path().join("tmp"),
                 storage: Default::default(),
                 tls: None,
+                snapshot_cache_bytes: None,
             },
             slot_memory_bytes: 0,
             logs: folder.path().join("logs"),
@@ -153,7 +154,7 @@ impl Worker {
         let job = new_job();
         let (_, order) = deployment(job, arguments, program().1);
         let ToWorker::Deploy { spec, tasks, hosts, restore, .. } = order else { unreachable!("it is one") };
-        self.order(ToWorker::Prepare(PrepareOrder { job, spec, tasks, hosts, restore })).await;
+        self.order(ToWorker::Prepare(PrepareOrder { job, spec, tasks, hosts, restore, lease_ms: 0 })).await;
         eventually(|| !executors_of(job).is_empty()).await;
         job
     }

@@ -242,6 +242,7 @@ impl Cluster {
                 ToCoordinator::Snapshot(report) => {
                     self.parts.insert((report.checkpoint, report.attempt.task), report.result);
                 }
+                ToCoordinator::Prefetch(_) => {}
                 ToCoordinator::SnapshotWanted { attempt, .. } => drop(self.waiting.insert(attempt)),
                 ToCoordinator::Register { .. } => {}
             }
@@ -265,6 +266,7 @@ impl Cluster {
                 folder: folder.join(format!("chk-{}", barrier.checkpoint)).display().to_string(),
                 shared_folder: Some(folder.join("shared").display().to_string()),
                 attempts,
+                storage: Default::default(),
             })
         });
     }

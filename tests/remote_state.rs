@@ -1,0 +1,148 @@
+//! State that is not on the workers' disk: it moves before a job stops, its store may be away, and a folder that
+//! only seems shared is refused.
+
+use std::time::{Duration, Instant};
+
+use flott_connector_kit::{Proxy, Server};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::chaos_support::{await_answer, await_checkpoint, finish, get, judge, restarts, submit};
+use crate::cluster_support::{Cluster, kill};
+use crate::process::run;
+use crate::servers::s3::S3Server;
+
+/// The checking job, with its checkpoints in S3 behind a proxy. Each worker has one slot and its own folder.
+struct OnS3 {
+    cluster: Cluster,
+    proxy: Proxy,
+    _server: S3Server,
+    folder: TempDir,
+    job: String,
+    started: Instant,
+}
+
+impl OnS3 {
+    fn start(workers: usize, megabytes: u64, settings: &[&str]) -> Option<Self> {
+        let server = S3Server::start()?;
+        let proxy = Proxy::to(server.endpoint.trim_start_matches("http://").parse().unwrap());
+        let [_, access, secret] = server.keys().map(|(key, value)| format!("{key}={value}"));
+        let endpoint = format!("s3.endpoint=http://{}", proxy.address());
+        let cluster =
+            Cluster::prepare(workers).with(&[&endpoint, &access, &secret, "worker.slots=1"]).started();
+        let (folder, started) = (tempfile::tempdir().unwrap(), Instant::now());
+        std::fs::write(folder.path().join("ballast"), (megabytes << 12).to_string()).unwrap();
+        let usual =
+            ["execution.checkpointing.interval=500 ms", "execution.checkpointing.dir=s3://bucket/state"];
+        let job = submit(&cluster, folder.path(), &[&usual, settings].concat());
+        await_answer(&cluster, &job, "/checkpoints", |answer| {
+            answer["latest"]["completed"]["state_size"].as_u64().filter(|bytes| *bytes >= megabytes << 20)
+        });
+        Some(OnS3 { cluster, proxy, _server: server, folder, job, started })
+    }
+
+    fn health(&self) -> Value {
+        get(&self.cluster, &format!("/jobs/health?jobs={}", self.job)).unwrap()["jobs"][0].take()
+    }
+
+    fn finish(self) {
+        let end = finish(&self.cluster, &self.job, self.folder.path(), self.started);
+        judge(self.folder.path(), end).passes(1);
+        self.cluster.until("executors stay", |cluster| cluster.executors().is_empty());
+        self.cluster.until("state stays on a worker", |cluster| cluster.state_folders() == 0);
+        self.cluster.stop();
+    }
+}
+
+#[test]
+fn a_job_runs_while_its_state_moves_for_a_rescale_and_a_kill_meanwhile_costs_only_time() {
+    let Some(on) = OnS3::start(3, 24, &[]) else { return };
+    let (cluster, running) = (&on.cluster, on.cluster.executors());
+    on.proxy.limit(Some(2 << 20));
+    let said = std::thread::scope(|scope| {
+        let rescale = scope.spawn(|| run(&mut cluster.flott(&["rescale", &on.job, "-p", "3"])));
+        cluster
+            .until("nothing is prefetched", |_| on.health()["prefetch"]["missing-bytes"].as_u64() > Some(0));
+        cluster.wait_for(&on.job, "RUNNING");
+        cluster.executors().into_iter().filter(|executor| !running.contains(executor)).for_each(kill);
+        await_checkpoint(cluster, &on.job);
+        on.proxy.limit(None);
+        rescale.join().unwrap()
+    });
+    assert!(said.stderr.contains("of state are in place"), "{}", said.stderr);
+    said.succeeded();
+    assert_eq!((cluster.executors().len(), restarts(cluster, &on.job)), (3, 0));
+    on.finish();
+}
+
+#[test]
+fn a_standby_takes_over_without_downloading_the_state() {
+    let Some(on) = OnS3::start(3, 8, &["coordinator.standby.enabled=true"]) else { return };
+    on.cluster.until("no standby has the state", |_| {
+        let prefetch = &on.health()["prefetch"];
+        prefetch["purpose"] == "STANDBY"
+            && prefetch["total-bytes"].as_u64() > Some(8 << 20)
+            && prefetch["missing-bytes"] == 0
+    });
+    // A download would take minutes at this rate.
+    on.proxy.limit(Some(20 << 10));
+    // A standby's executor starts last.
+    let started = |name: &&str| {
+        on.cluster.log(name).lines().find(|line| line.contains("executor started")).map(String::from)
+    };
+    kill(on.cluster.process(["worker-1", "worker-2", "worker-3"].into_iter().min_by_key(started).unwrap()));
+    on.cluster.until("it does not restart", |cluster| restarts(cluster, &on.job) > 0);
+    on.cluster.wait_for(&on.job, "RUNNING");
+    on.proxy.limit(None);
+    on.cluster.script("start-cluster.sh", &[]).succeeded();
+    on.finish();
+}
+
+#[test]
+fn an_outage_of_the_store_restarts_no_task_and_shows_in_the_health() {
+    let Some(mut on) = OnS3::start(2, 0, &[]) else { return };
+    on.proxy.take_away();
+    let since = |on: &OnS3| on.health()["checkpoints"]["storage-unavailable-since"].as_u64();
+    on.cluster.until("the health says nothing", |_| since(&on).is_some());
+    std::thread::sleep(Duration::from_secs(2));
+    on.proxy.give_back();
+    await_checkpoint(&on.cluster, &on.job);
+    assert_eq!((since(&on), restarts(&on.cluster, &on.job)), (None, 0));
+    on.finish();
+}
+
+#[test]
+fn a_folder_that_the_hosts_do_not_share_fails_the_first_snapshot_with_the_remedy() {
+    // That path leads elsewhere for each process with another working directory.
+    const UNSHARED: &str = "/proc/self/cwd/snapshots";
+    let homes = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let cluster = Cluster::prepare(1);
+    for (script, home) in ["coordinator.sh", "worker.sh"].into_iter().zip(&homes) {
+        run(cluster.script_command(script, &["start"], &[]).current_dir(home)).succeeded();
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let job = submit(&cluster, folder.path(), &["execution.checkpointing.interval=200 ms"]);
+    await_checkpoint(&cluster, &job);
+    let said = run(&mut cluster.flott(&["stop", "-p", UNSHARED, &job])).failed_with(1);
+    assert!(
+        said.contains("do not share") && said.contains("execution.checkpointing.savepoint-dir"),
+        "{said}"
+    );
+    await_checkpoint(&cluster, &job);
+    run(&mut cluster.flott(&["cancel", &job])).succeeded();
+
+    let place = format!("execution.checkpointing.dir={UNSHARED}");
+    let job = submit(&cluster, folder.path(), &["execution.checkpointing.interval=200 ms", &place]);
+    let (reason, completed) = await_answer(&cluster, &job, "/checkpoints", |answer| {
+        Some((
+            answer["latest"]["failed"]["failure_message"].as_str()?.to_string(),
+            answer["counts"]["completed"].clone(),
+        ))
+    });
+    assert!(
+        reason.contains("do not share") && reason.contains("set execution.checkpointing.dir"),
+        "{reason}"
+    );
+    assert_eq!(completed, 0);
+    cluster.stop();
+}
