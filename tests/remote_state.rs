@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::chaos_support::{await_answer, await_checkpoint, finish, get, judge, restarts, submit};
 use crate::cluster_support::{Cluster, kill};
-use crate::process::run;
+use crate::process::{example_text, run};
 use crate::servers::s3::S3Server;
 
 /// The checking job, with its checkpoints in S3 behind a proxy. Each worker has one slot and its own folder.
@@ -31,7 +31,8 @@ impl OnS3 {
         let cluster =
             Cluster::prepare(workers).with(&[&endpoint, &access, &secret, "worker.slots=1"]).started();
         let (folder, started) = (tempfile::tempdir().unwrap(), Instant::now());
-        std::fs::write(folder.path().join("ballast"), (megabytes << 12).to_string()).unwrap();
+        // For each of 256 keys, with a margin for compression.
+        std::fs::write(folder.path().join("ballast"), (megabytes * 5_000).to_string()).unwrap();
         let usual =
             ["execution.checkpointing.interval=500 ms", "execution.checkpointing.dir=s3://bucket/state"];
         let job = submit(&cluster, folder.path(), &[&usual, settings].concat());
@@ -120,8 +121,17 @@ fn a_folder_that_the_hosts_do_not_share_fails_the_first_snapshot_with_the_remedy
     for (script, home) in ["coordinator.sh", "worker.sh"].into_iter().zip(&homes) {
         run(cluster.script_command(script, &["start"], &[]).current_dir(home)).succeeded();
     }
-    let folder = tempfile::tempdir().unwrap();
-    let job = submit(&cluster, folder.path(), &["execution.checkpointing.interval=200 ms"]);
+    // Executors work in the directory of the submission.
+    let submit = |place: &str| {
+        let (place, program) = (format!("-Dexecution.checkpointing.dir={place}"), example_text("test_job"));
+        let often = "-Dexecution.checkpointing.interval=200 ms";
+        let mut command =
+            cluster.flott(&["run", "-d", "--json", "-p", "2", often, &place, &program, "checker", "."]);
+        let said = run(command.current_dir(&homes[1])).succeeded();
+        let summary: Value = serde_json::from_str(said.lines().next().unwrap()).unwrap();
+        summary["job"].as_str().unwrap().to_string()
+    };
+    let job = submit("checkpoints");
     await_checkpoint(&cluster, &job);
     let said = run(&mut cluster.flott(&["stop", "-p", UNSHARED, &job])).failed_with(1);
     assert!(
@@ -131,8 +141,7 @@ fn a_folder_that_the_hosts_do_not_share_fails_the_first_snapshot_with_the_remedy
     await_checkpoint(&cluster, &job);
     run(&mut cluster.flott(&["cancel", &job])).succeeded();
 
-    let place = format!("execution.checkpointing.dir={UNSHARED}");
-    let job = submit(&cluster, folder.path(), &["execution.checkpointing.interval=200 ms", &place]);
+    let job = submit(UNSHARED);
     let (reason, completed) = await_answer(&cluster, &job, "/checkpoints", |answer| {
         Some((
             answer["latest"]["failed"]["failure_message"].as_str()?.to_string(),

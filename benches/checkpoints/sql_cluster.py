@@ -77,8 +77,15 @@ class SqlCluster:
         for folder in (self.folder / "log" / name, self.folder / name):
             folder.mkdir(parents=True, exist_ok=True)
         with (self.folder / "log" / name / "console").open("w") as out:
+            # A session each, as from the start scripts: Linux divides a busy CPU among sessions.
             self.servers[name] = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.folder / name, env=self.environment
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=out,
+                stderr=out,
+                cwd=self.folder / name,
+                env=self.environment,
+                start_new_session=True,
             )
 
     def check(self) -> None:

@@ -78,7 +78,7 @@ struct Sum {
 #[derive(Clone, Default)]
 struct Count {
     total: ValueState<(u64, u64)>,
-    ballast: ValueState<Vec<u64>>,
+    ballast: ValueState<String>,
     ballast_bytes: u64,
 }
 
@@ -102,8 +102,11 @@ impl KeyedProcessFunction<(u32, u64), Number, String> for Count {
             (*count, *sum)
         });
         if self.ballast_bytes > 0 && count == 1 {
-            let noise = |at| flott_schema::stable_hash::stable_hash(&(number.lane, number.index, at));
-            self.ballast.update(ctx, |ballast| ballast.extend((0..self.ballast_bytes / 8).map(noise)));
+            // Text, since a debug build is slow to measure and encode a list.
+            let noise = |at| {
+                format!("{:016x}", flott_schema::stable_hash::stable_hash(&(number.lane, number.index, at)))
+            };
+            self.ballast.update(ctx, |ballast| ballast.extend((0..self.ballast_bytes / 16).map(noise)));
         }
         ctx.collect(format!("{} {} {count} {sum}", number.lane, number.index));
         Ok(())

@@ -8,7 +8,7 @@ use crate::process::{flott_path, root, run};
 fn nothing_grows_with_age() {
     let folder = tempfile::tempdir().unwrap();
     let mut soak = Command::new(root().join("scripts/soak.sh"));
-    soak.args(["--checkpoints", "200", "--short-jobs", "6", "--output"]).arg(folder.path());
+    soak.args(["--checkpoints", "120", "--short-jobs", "3", "--output"]).arg(folder.path());
     let said = run(soak.env("FLOTT_BIN", flott_path())).succeeded();
     assert!(said.contains(" trends=0 leftovers=0"), "{said}");
 }

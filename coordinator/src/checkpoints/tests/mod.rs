@@ -75,7 +75,7 @@ impl Leader {
         leader.happen(Event::WorkerRegistered { worker: WorkerId(1), profile, at_ms: 0 });
         let graph = streaming("pipe", &[("source", 1), ("map", 1)], edges);
         let restart = RestartStrategy::FixedDelay { attempts: 9, delay_ms: 0 };
-        let settings = JobSettings { restart, checkpoints, ..JobSettings::default() };
+        let settings = JobSettings { restart, restart_all: false, checkpoints, ..JobSettings::default() };
         let spec = Arc::new(JobSpec { settings, restore, ..JobSpec::embedded(graph) });
         leader.happen(Event::JobSubmitted { job: JOB, spec, at_ms: 0 });
         leader.run();
