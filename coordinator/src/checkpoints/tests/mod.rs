@@ -64,18 +64,14 @@ impl Leader {
 
     /// The same, started from a snapshot.
     fn restored(checkpoints: CheckpointSettings, restore: Option<RestoreFrom>) -> Self {
-        Self::with_edges(checkpoints, restore, &["source > map"])
-    }
-
-    fn with_edges(checkpoints: CheckpointSettings, restore: Option<RestoreFrom>, edges: &[&str]) -> Self {
         let ledger = Ledger::new(Places { checkpoints: "/nowhere".into() });
         let state = ClusterState::new(Limits::default());
         let mut leader = Leader { state, ledger, clock_ms: 0, away: false, state_bytes: 20 };
         let profile = WorkerProfile { slots: 4, ..WorkerProfile::default() };
         leader.happen(Event::WorkerRegistered { worker: WorkerId(1), profile, at_ms: 0 });
-        let graph = streaming("pipe", &[("source", 1), ("map", 1)], edges);
+        let graph = streaming("pipe", &[("source", 1), ("map", 1)], &["source > map"]);
         let restart = RestartStrategy::FixedDelay { attempts: 9, delay_ms: 0 };
-        let settings = JobSettings { restart, restart_all: false, checkpoints, ..JobSettings::default() };
+        let settings = JobSettings { restart, checkpoints, ..JobSettings::default() };
         let spec = Arc::new(JobSpec { settings, restore, ..JobSpec::embedded(graph) });
         leader.happen(Event::JobSubmitted { job: JOB, spec, at_ms: 0 });
         leader.run();

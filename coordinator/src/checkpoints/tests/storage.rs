@@ -1,6 +1,7 @@
 //! Outages of the storage, and the proof that the hosts share it.
 
 use flott_schema::control::StorageFacts;
+use flott_schema::snapshot::early_upload_name;
 
 use super::*;
 use crate::checkpoints::action::Surveyed;
@@ -63,21 +64,18 @@ fn markers_are_wanted_for_the_first_checkpoint_and_for_every_savepoint() {
 
 #[test]
 fn a_sweep_spares_the_early_uploads_of_tasks_that_still_run() {
-    for (edges, is_spared) in [(&["source > map"][..], false), (&[], true)] {
-        let mut leader = Leader::with_edges(settings(), None, edges);
-        let name = flott_schema::snapshot::early_upload_name(leader.attempt("source").job_epoch, "a");
-        leader.report("map", TaskState::Failed);
-        if !is_spared {
-            leader.report("source", TaskState::Canceled);
-        }
-        leader.happen(Event::RestartDelayExpired { job: JOB, number: 0, at_ms: 0 });
-        leader.run();
-        leader.pass(100);
-        leader.complete(1, &[]);
-        let surveyed = Surveyed { manifests: Some(Vec::new()), files: vec![name], folders: vec![1] };
-        let now = leader.now();
-        leader.ledger.surveyed(leader.state.job(JOB).unwrap(), surveyed, now);
-        leader.pass(100);
-        assert_eq!(deletions(leader.complete(2, &[])).files.is_empty(), is_spared);
-    }
+    let mut leader = Leader::of(settings());
+    let upload = |leader: &Leader| early_upload_name(leader.attempt("source").job_epoch, "a");
+    let before = upload(&leader);
+    leader.report("map", TaskState::Failed);
+    leader.report("source", TaskState::Canceled);
+    leader.happen(Event::RestartDelayExpired { job: JOB, number: 0, at_ms: 0 });
+    leader.run();
+    leader.pass(100);
+    leader.complete(1, &[]);
+    let files = vec![before.clone(), upload(&leader)];
+    let (surveyed, now) = (Surveyed { manifests: Some(Vec::new()), files, folders: vec![1] }, leader.now());
+    leader.ledger.surveyed(leader.state.job(JOB).unwrap(), surveyed, now);
+    leader.pass(100);
+    assert_eq!(deletions(leader.complete(2, &[])).files, [format!("{FOLDER}/shared/{before}")]);
 }
