@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 import sys
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,6 +16,8 @@ SLOWEST = 20
 # Tests often wait for servers and timers. Memory limits the lanes of large machines.
 LANES_PER_CORE = 3
 LANES_MAX = 16
+# These lanes run last, by themselves: they load every core, and judge how the cluster behaves.
+ALONE = {"tests/soak"}
 # For the crates' property tests and simulations. System tests choose their own numbers.
 SHORT_FORM = {"PROPTEST_CASES": "40", "SEEDS": "40"}
 
@@ -46,6 +49,12 @@ def run(lane: Lane) -> Outcome:
     defaults = {} if os.environ.get("LONG") or lane.tests[0].crate == "tests" else SHORT_FORM
     environment = defaults | os.environ | {"CARGO_MANIFEST_DIR": str(folder)}
     return Outcome(**json.loads(subprocess.check_output(command, cwd=folder, env=environment)))
+
+
+def outcomes(pool: ThreadPoolExecutor, lanes: list[Lane]) -> Iterator[tuple[Lane, Outcome]]:
+    running = {pool.submit(run, lane): lane for lane in lanes if lane.title not in ALONE}
+    yield from ((running[ended], ended.result()) for ended in as_completed(running))
+    yield from ((lane, run(lane)) for lane in lanes if lane.title in ALONE)
 
 
 def read_times(path: Path) -> Times:
@@ -85,9 +94,7 @@ def main() -> int:
     failed: list[str] = []
     pool = ThreadPoolExecutor(max(options.lanes, 1))
     try:
-        running = {pool.submit(run, lane): lane for lane in lanes}
-        for count, ended in enumerate(as_completed(running), 1):
-            lane, outcome = running[ended], ended.result()
+        for count, (lane, outcome) in enumerate(outcomes(pool, lanes), 1):
             times |= {str(test): outcome.times[test.name] for test in lane.tests if test.name in outcome.times}
             failed += [str(test) for test in lane.tests if test.name in outcome.failed]
             options.times.write_text("\n".join(table(recorded | times)) + "\n")
