@@ -472,6 +472,8 @@ proptest! {
             sink.state.begin(checkpoint + 1);
             sink.ctx.task.snapshots.last_snapshot(&Barrier::of_checkpoint(checkpoint + 1)).unwrap();
             sink.completed(checkpoint + 1).unwrap();
+            // A poll yields after some commits, and nobody hears its waker here.
+            (0..next).for_each(|_| sink.poll().unwrap());
             prop_assert!(!sink.ctx.task.snapshots.has_uncommitted());
         }
         prop_assert_eq!(visible(&world), (0..next).collect::<Vec<_>>());
