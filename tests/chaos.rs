@@ -36,7 +36,7 @@ fn survives(plan: &Plan, bucket: Option<&S3Server>) {
     let mut random = Random(plan.seed);
     let faults = Faults::new();
     // Some checkpoint uploads fail throughout the run.
-    let environment = faults.environment_with(plan.seed, "executor/storage.link=eio:0.01");
+    let environment = faults.environment_with(plan.seed, "executor/storage.half=eio:0.01");
     let mut cluster = Cluster::prepare(plan.workers as usize).with_environment(environment);
     let mut settings = vec![
         "execution.checkpointing.interval=300 ms",

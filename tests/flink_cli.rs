@@ -72,7 +72,7 @@ fn flink_savepoint_flink_checkpoint_and_flink_stop_work() {
 
     // An unwritable path.
     let (ok, text) = call("savepoint", &[&job, "/proc/nothing"]);
-    assert!(!ok && text.contains("SnapshotFailed: its manifest: /proc/nothing"), "{text}");
+    assert!(!ok && text.contains("SnapshotFailed: ") && text.contains(": /proc/nothing: "), "{text}");
 
     let (ok, text) = call("checkpoint", &[&job]);
     assert!(ok && text.contains("completed"), "{text}");

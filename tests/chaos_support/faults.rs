@@ -40,7 +40,7 @@ pub const POINTS: &[&str] = &[
     // name], [an unreferenced file].
     "executor/rows.write@1",
     "executor/rows.written@1",
-    "executor/storage.link@2",
+    "executor/storage.half@1",
     "executor/storage.rename@1",
     "executor/storage.renamed@2",
     // [All files stored, nothing reported], [reported by some tasks].

@@ -225,7 +225,7 @@ fn whoever_reads_what_is_committed_sees_each_record_once_whatever_fails() {
     let lanes = Lanes::start(&brokers, &from, LANES as i32);
     let faults = Faults::new();
     // Throughout the run, some checkpoint files fail to be stored.
-    let environment = faults.environment_with(plan.seed, "executor/storage.link=eio:0.01");
+    let environment = faults.environment_with(plan.seed, "executor/storage.half=eio:0.01");
     let cluster = Cluster::start_with(plan.workers as usize, environment);
     let folder = tempfile::tempdir().unwrap();
     let settings = [
