@@ -160,7 +160,7 @@ pub fn early_upload_epoch(name: &str) -> Option<u32> {
     name.strip_prefix("early-")?.split_once('-')?.0.parse().ok()
 }
 
-/// The empty file by which a task shows the leader that both see the same folder.
+/// The file by which a task shows the leader that both see the same folder.
 pub fn marker_name(task: TaskId) -> String {
     format!("{}-{}.marker", task.vertex, task.subtask)
 }
