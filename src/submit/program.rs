@@ -1,23 +1,18 @@
 //! The program's executable, and the arguments and settings it needs to rebuild the same graph.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use flott_schema::config::{AnyOption, Configuration, options};
 use flott_schema::job::ProgramDigest;
 use flott_schema::{Error, Result};
+use flott_security::ProgramHasher;
 use flott_worker::executor::FOLDER_KEY;
-use sha2::{Digest, Sha256};
 
 /// This process's executable, even if it has since been moved or deleted.
 const OWN: &str = "/proc/self/exe";
 
 /// Suffix that the kernel adds to the path of a deleted executable.
 const DELETED: &str = " (deleted)";
-
-/// Read buffer size.
-const CHUNK_BYTES: usize = 256 << 10;
 
 /// This program.
 #[derive(Clone)]
@@ -49,24 +44,9 @@ pub fn own(copy: Option<&Path>) -> Result<Own> {
 
 fn hashed(source: &Path) -> Result<Own> {
     let unreadable = |error| Error::io("the program's own file", error);
-    let mut file = File::open(source).map_err(unreadable)?;
-    let (mut hash, mut size_bytes) = (Sha256::new(), 0);
-    let mut chunk = vec![0; CHUNK_BYTES];
-    loop {
-        let count = file.read(&mut chunk).map_err(unreadable)?;
-        if count == 0 {
-            break;
-        }
-        hash.update(&chunk[..count]);
-        size_bytes += count as u64;
-    }
+    let (digest, size_bytes) = ProgramHasher::of_file(source).map_err(unreadable)?;
     let path = std::env::current_exe().map_err(unreadable)?;
-    Ok(Own {
-        path: source.into(),
-        name: name_of(&path),
-        digest: ProgramDigest(hash.finalize().into()),
-        size_bytes,
-    })
+    Ok(Own { path: source.into(), name: name_of(&path), digest, size_bytes })
 }
 
 /// The program name from `path` as reported by the kernel, which adds a suffix if the file was replaced or
@@ -132,6 +112,8 @@ pub fn configuration_of_the_job(configuration: &Configuration) -> Vec<(String, S
 
 #[cfg(test)]
 mod tests {
+    use sha2::{Digest, Sha256};
+
     use super::*;
 
     #[test]

@@ -12,8 +12,8 @@ use flott_schema::answer::FilePart;
 use flott_schema::error::Result;
 use flott_schema::job::ProgramDigest;
 use flott_schema::stable_hash::stable_hash;
+use flott_security::ProgramHasher;
 use futures_util::future::BoxFuture;
-use sha2::{Digest, Sha256};
 use tokio::sync::Mutex as AsyncMutex;
 
 use super::error::ProgramError;
@@ -253,7 +253,7 @@ impl Programs {
 pub struct Upload {
     path: PathBuf,
     file: File,
-    hash: Sha256,
+    hash: ProgramHasher,
     size_bytes: u64,
     max_bytes: u64,
     is_kept: bool,
@@ -262,9 +262,14 @@ pub struct Upload {
 impl Upload {
     fn begin(path: PathBuf, max_bytes: u64) -> Result<Self, ProgramError> {
         match File::create(&path) {
-            Ok(file) => {
-                Ok(Upload { path, file, hash: Sha256::new(), size_bytes: 0, max_bytes, is_kept: false })
-            }
+            Ok(file) => Ok(Upload {
+                path,
+                file,
+                hash: ProgramHasher::default(),
+                size_bytes: 0,
+                max_bytes,
+                is_kept: false,
+            }),
             Err(reason) => Err(ProgramError::Disk { path, reason }),
         }
     }
@@ -301,7 +306,7 @@ impl Upload {
         programs: &Programs,
         expected: Option<ProgramDigest>,
     ) -> Result<StoredProgram, ProgramError> {
-        let digest = ProgramDigest(self.hash.finalize_reset().into());
+        let digest = self.hash.digest();
         if let Some(expected) = expected.filter(|expected| *expected != digest) {
             return Err(ProgramError::WrongDigest { expected, found: digest });
         }

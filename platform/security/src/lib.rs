@@ -7,12 +7,14 @@
 //! * [`Stream`]: a TLS or plaintext connection
 //! * [`issue`]: a private CA and the certificates it issues
 //! * [`people`]: user tokens and roles
+//! * [`ProgramHasher`]: the SHA-256 that names a program
 //! * internal: `pem` reads files, `credentials` caches their contents, `verify` has the rustls callbacks,
 //!   `words` explains errors
 //!
 //! Used by all cluster processes, clients and the command line. Messages must never contain a key or a token.
 
 mod credentials;
+mod digest;
 mod files;
 pub mod issue;
 mod pem;
@@ -22,6 +24,7 @@ mod tls;
 mod verify;
 mod words;
 
+pub use digest::ProgramHasher;
 pub use files::Files;
 pub use people::{People, Person, Role};
 pub use stream::{Dialer, Dialing, Encrypted, Reader, Stream, Writer};

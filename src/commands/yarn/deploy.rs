@@ -9,13 +9,13 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use flott_schema::encoding::hex;
+use flott_security::ProgramHasher;
 use flott_yarn::hdfs::Hdfs;
 use flott_yarn::http::Http;
 use flott_yarn::kerberos::Login;
 use flott_yarn::launch::{LOG_FOLDER, Launch, Shipped};
 use flott_yarn::manager::{Report, ResourceManager, Room, Submission};
 use flott_yarn::site::Site;
-use sha2::{Digest, Sha256};
 
 use super::container::{FLOTT, HANDED, Handed, JOB, Job, environment};
 use super::interrupt::Interrupt;
@@ -125,15 +125,8 @@ impl Hadoop {
 }
 
 fn digest(program: &Path) -> Result<String> {
-    let unreadable = |error| Error::io(program.display(), error);
-    let mut file = File::open(program).map_err(unreadable)?;
-    let (mut hash, mut chunk) = (Sha256::new(), vec![0; 1 << 20]);
-    loop {
-        match file.read(&mut chunk).map_err(unreadable)? {
-            0 => return Ok(hex(&hash.finalize())),
-            count => hash.update(&chunk[..count]),
-        }
-    }
+    let (digest, _) = ProgramHasher::of_file(program).map_err(|error| Error::io(program.display(), error))?;
+    Ok(digest.to_string())
 }
 
 /// A stripped copy of a large program, if this host has `strip`.

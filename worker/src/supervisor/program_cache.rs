@@ -18,7 +18,7 @@ use std::time::{Duration, SystemTime};
 use flott_net::Backoff;
 use flott_schema::job::ProgramDigest;
 use flott_schema::{Error, ErrorKind, Result};
-use sha2::{Digest, Sha256};
+use flott_security::ProgramHasher;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -141,7 +141,7 @@ impl ProgramCache {
     async fn fetch(&self, digest: ProgramDigest, source: &dyn ProgramSource, path: &Path) -> Result<()> {
         let fragment = tempfile::Builder::new().prefix("fetching-").tempfile_in(&self.folder);
         let mut fragment = fragment.map_err(|error| Error::io(self.folder.display(), error))?;
-        let mut hash = Sha256::new();
+        let mut hash = ProgramHasher::default();
         let mut offset = 0;
         loop {
             let (part, size) = self.read_part(digest, source, offset).await?;
@@ -161,7 +161,7 @@ impl ProgramCache {
                 return Err(Error::new(ErrorKind::Io, message));
             }
         }
-        let found = ProgramDigest(hash.finalize().into());
+        let found = hash.digest();
         if found != digest {
             let message = format!("what the coordinator sent has a different SHA-256: {found}");
             return Err(Error::new(ErrorKind::Io, message));
@@ -237,9 +237,7 @@ impl ProgramCache {
 }
 
 fn digest_of_file(path: &Path) -> std::io::Result<ProgramDigest> {
-    let mut hash = Sha256::new();
-    std::io::copy(&mut File::open(path)?, &mut hash)?;
-    Ok(ProgramDigest(hash.finalize().into()))
+    Ok(ProgramHasher::of_file(path)?.0)
 }
 
 /// Makes a complete file executable, syncs it and renames it.
@@ -265,6 +263,8 @@ fn finish(fragment: tempfile::NamedTempFile, path: &Path, digest: ProgramDigest)
 mod tests {
     use std::cell::Cell;
     use std::rc::Rc;
+
+    use sha2::{Digest, Sha256};
 
     use super::*;
 
