@@ -15,6 +15,7 @@ use flott_schema::stats::TaskStats;
 use flott_schema::wire::generated::control_capnp::{executor, executor_session, supervisor};
 use flott_schema::wire::{Wire, fields, write_id};
 use flott_schema::{Error, Result};
+use tokio::io::{BufReader, BufWriter};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking, spawn_local};
@@ -53,6 +54,7 @@ impl Session {
         let stream = UnixStream::connect(socket).await;
         let stream = stream.map_err(|error| Error::io(format!("socket {}", socket.display()), error))?;
         let (read, write) = stream.into_split();
+        let (read, write) = (BufReader::new(read), BufWriter::new(write));
         let network = VatNetwork::new(read.compat(), write.compat_write(), Side::Client, reader_options());
         let mut system = RpcSystem::new(Box::new(network), None);
         let worker: supervisor::Client = system.bootstrap(Side::Server);

@@ -17,6 +17,7 @@ use flott_schema::stats::TaskStats;
 use flott_schema::wire::generated::control_capnp::{executor, executor_session, supervisor};
 use flott_schema::wire::{Wire, fields, read_id};
 use flott_schema::{Error, Result};
+use tokio::io::{BufReader, BufWriter};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
@@ -76,6 +77,7 @@ async fn serve_one(stream: UnixStream, links: Rc<Links>) {
         return;
     };
     let (read, write) = stream.into_split();
+    let (read, write) = (BufReader::new(read), BufWriter::new(write));
     let network = VatNetwork::new(read.compat(), write.compat_write(), Side::Server, reader_options());
     let registered = Rc::new(Cell::new(false));
     let heard = Rc::new(Cell::new(Instant::now()));
