@@ -35,12 +35,15 @@ const LEASE_MS: u64 = 60_000;
 const SILENCE_MS: u64 = 15_000;
 /// The least time between two rounds for standbys.
 const STANDBY_MS: u64 = 1_000;
+/// Choosing standbys places the job once for each of its workers, so a choice serves many rounds.
+const REPLAN_MS: u64 = 10_000;
 
 /// The prefetching for one job.
 #[derive(Debug, Default)]
 pub(super) struct Prefetching {
     warmup: Option<Warmup>,
     round: Option<Round>,
+    standbys: Option<Standbys>,
     silent: BTreeSet<WorkerId>,
     /// The workers that may have an executor for the job, without the machine's knowledge.
     told: BTreeSet<WorkerId>,
@@ -58,6 +61,14 @@ struct Warmup {
     failed: u64,
     /// When it last requested a checkpoint.
     requested_ms: Option<u64>,
+}
+
+/// The orders for the standbys, and the job's epoch and the time at which they were chosen.
+#[derive(Debug)]
+struct Standbys {
+    orders: BTreeMap<WorkerId, PrepareOrder>,
+    epoch: u32,
+    chosen_ms: u64,
 }
 
 #[derive(Debug)]
@@ -182,10 +193,15 @@ impl Prefetching {
         }
         let Some(newest) = record.checkpoints().retained().next_back() else { return };
         // Without a new checkpoint, the placements may still have changed.
-        let pause_ms = |round: &Round| if newest.id > round.checkpoint { STANDBY_MS } else { 2 * REPEAT_MS };
-        if self.round.as_ref().is_none_or(|round| now.clock_ms - round.began_ms >= pause_ms(round)) {
-            self.begin(record.standby_orders(slots, now.wall_ms), newest, now, actions);
+        let pause_ms = |round: &Round| if newest.id > round.checkpoint { STANDBY_MS } else { REPLAN_MS };
+        if self.round.as_ref().is_some_and(|round| now.clock_ms - round.began_ms < pause_ms(round)) {
+            return;
         }
+        let (epoch, chosen_ms) = (record.epoch(), now.clock_ms);
+        self.standbys.take_if(|old| old.epoch != epoch || chosen_ms - old.chosen_ms >= REPLAN_MS);
+        let choose = || Standbys { orders: record.standby_orders(slots, now.wall_ms), epoch, chosen_ms };
+        let orders = self.standbys.get_or_insert_with(choose).orders.clone();
+        self.begin(orders, newest, now, actions);
     }
 
     fn begin(
