@@ -1,4 +1,4 @@
-//! Fits the allocator to a small state budget.
+//! Fits the allocator to a small state budget, and to an idle job.
 //!
 //! Huge pages and a second's worth of freed memory cost a process tens of MiB, more than such a budget itself.
 
@@ -29,10 +29,57 @@ fn avoid_huge_pages(avoids: bool) {
 #[cfg(not(target_os = "linux"))]
 fn avoid_huge_pages(_avoids: bool) {}
 
-/// Affects the whole process. The allocator's own variables take precedence.
-pub(crate) fn fit(JobSettings { state, checkpoints, .. }: &JobSettings, program: &Program) {
+fn has_small_budget(JobSettings { state, checkpoints, .. }: &JobSettings, program: &Program) -> bool {
     let spills = state.backend != StateBackend::HashMap && (checkpoints.are_taken() || program.always_spills);
-    let is_small = spills && (1..=SMALL_BUDGET_BYTES).contains(&program.slot_bytes(state));
+    spills && (1..=SMALL_BUDGET_BYTES).contains(&program.slot_bytes(state))
+}
+
+/// Like [`fit`], but huge pages wait for the result, which ends when the executor is busy. Most jobs of a cluster never are.
+#[cfg(target_os = "linux")]
+pub(crate) fn fit_executor(
+    settings: Option<&JobSettings>,
+    program: &Program,
+) -> impl Future<Output = ()> + Send + use<> {
+    let waits = settings.is_some_and(|settings| {
+        fit(settings, program);
+        !has_small_budget(settings, program)
+    });
+    if waits {
+        avoid_huge_pages(true);
+    }
+    async move {
+        if waits {
+            until_busy().await;
+            avoid_huge_pages(false);
+        }
+    }
+}
+
+/// Ends when the process has used half a core in two periods in a row. Its start may fill one.
+#[cfg(target_os = "linux")]
+async fn until_busy() {
+    use std::time::{Duration, Instant};
+    const PERIODS_MS: [u64; 2] = [200, 1_000];
+    let cpu_time = || {
+        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: writes only to `time`.
+        unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
+        Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+    };
+    let (started, mut busy_periods) = (Instant::now(), 0);
+    while busy_periods < 2 {
+        let (before, began) = (cpu_time(), Instant::now());
+        // A short job must not spend its life waiting, and an old one must not wake often.
+        let is_old = began - started > Duration::from_secs(5);
+        tokio::time::sleep(Duration::from_millis(PERIODS_MS[usize::from(is_old)])).await;
+        let is_busy = cpu_time().saturating_sub(before) >= began.elapsed() / 2;
+        busy_periods = if is_busy { busy_periods + 1 } else { 0 };
+    }
+}
+
+/// Affects the whole process. The allocator's own variables take precedence.
+pub(crate) fn fit(settings: &JobSettings, program: &Program) {
+    let is_small = has_small_budget(settings, program);
     avoid_huge_pages(is_small);
     #[cfg(feature = "mimalloc")]
     if std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {

@@ -154,11 +154,12 @@ impl PreparedJob {
                     let granted = std::env::var(flott_worker::executor::SLOT_STATE_VARIABLE).ok();
                     program.default_slot_bytes =
                         granted.and_then(|bytes| bytes.parse().ok()).filter(|_| !is_budget_set);
-                    if let Ok(settings) = JobSettings::from_configuration(&configuration) {
-                        crate::allocator::fit(&settings, &program);
-                    }
                     #[cfg(target_os = "linux")]
-                    flott_worker::executor::run(environment, program);
+                    {
+                        let settings = JobSettings::from_configuration(&configuration).ok();
+                        let beside = crate::allocator::fit_executor(settings.as_ref(), &program);
+                        flott_worker::executor::run_with(environment, program, beside);
+                    }
                 }
                 return Ok(JobResult::without_numbers(environment.job()?, &program.graph));
             }

@@ -19,7 +19,7 @@ mod session;
 
 pub use environment::{Environment, FOLDER_KEY, RuntimeOptions, StorageKeys, environment};
 #[cfg(target_os = "linux")]
-pub use run::run;
+pub use run::{run, run_with};
 
 /// The bytes of state memory for each slot of an executor whose job sets none. Older workers do not set it.
 pub const SLOT_STATE_VARIABLE: &str = "FLOTT_SLOT_STATE_BYTES";

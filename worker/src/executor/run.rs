@@ -41,14 +41,26 @@ const ORPHANED: i32 = 3;
 /// The process exits when the job is released or the worker is gone, or on error with status 1 and the reason
 /// on stderr.
 pub fn run(environment: Environment, program: Program) -> ! {
+    run_with(environment, program, async {})
+}
+
+/// Like [`run`], and polls `beside` on the executor's own thread.
+pub fn run_with(
+    environment: Environment,
+    program: Program,
+    beside: impl Future<Output = ()> + Send + 'static,
+) -> ! {
     // The worker has normally raised the inherited limit, unless it was started another way.
     if let Some(complaint) = open_files::complaint(&open_files::raise_limit()) {
         eprintln!("{complaint}");
     }
     // A thread of its own: the caller may be inside another runtime.
-    let thread = std::thread::Builder::new()
-        .name("flott-executor".into())
-        .spawn(move || actix::System::new().block_on(serve(environment, Arc::new(program))));
+    let thread = std::thread::Builder::new().name("flott-executor".into()).spawn(move || {
+        actix::System::new().block_on(async {
+            actix::spawn(beside);
+            serve(environment, Arc::new(program)).await
+        })
+    });
     let ended = match thread {
         Ok(thread) => thread.join(),
         Err(error) => {
