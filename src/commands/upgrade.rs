@@ -18,7 +18,7 @@ use crate::client::{Client, ClientError};
 use crate::embedded::new_job_id;
 use crate::schema::config::options;
 use crate::schema::variables;
-use crate::{Error, Result};
+use crate::{Error, ErrorCode, ErrorKind, Result};
 
 /// Replaces a running job by a new program or SQL script, through a savepoint.
 ///
@@ -39,8 +39,8 @@ pub struct Arguments {
     #[arg(long, value_name = "DIR")]
     savepoint_path: Option<String>,
 
-    /// Savepoint format
-    #[arg(long, value_enum, default_value_t = Format::Canonical)]
+    /// Savepoint format; canonical rewrites all state twice while no job runs
+    #[arg(long, value_enum, default_value_t = Format::Native)]
     format: Format,
 
     /// Drops state that the new job does not claim, instead of going back
@@ -133,9 +133,10 @@ impl Arguments {
             (false, None) => println!("job {job} replaces job {old}, and has completed a checkpoint"),
             (false, Some(_)) => println!("rolled back: the old program goes on as job {job}"),
         }
-        failure.map_or(Ok(ExitCode::SUCCESS), |failure| {
-            Err(Error::user(format!("the upgrade failed: {failure}")))
-        })
+        // As user code, it exits with 1.
+        let failed =
+            |failure: Error| failure.duplicate().with_kind(ErrorKind::UserCode).with_code(failure.code());
+        failure.map_or(Ok(ExitCode::SUCCESS), |failure| Err(failed(failure).at("the upgrade failed")))
     }
 
     /// The flags that give the new job the old one's parallelism and key groups.
@@ -218,7 +219,7 @@ impl Arguments {
             match Progress::of(client, job) {
                 Ok(progress) if progress.has_taken_over() => return Ok(()),
                 Ok(Progress { failure: Some(failure), .. }) => {
-                    return Err(Error::user(format!("job {job} failed: {failure}")));
+                    return Err(failure.at(format!("job {job} failed")));
                 }
                 Ok(Progress { state, .. }) if has_ended(&state) => {
                     return Err(Error::user(format!("job {job} is {state}")));
@@ -236,10 +237,8 @@ impl Arguments {
                 Err(error) => return Err(error.into_error()),
             }
             wait.step("").map_err(|_| {
-                Error::user(format!(
-                    "job {job} completed no checkpoint within {:?} (--timeout)",
-                    self.timeout
-                ))
+                ErrorCode::Timeout
+                    .error(format!("job {job} completed no checkpoint within {:?} (--timeout)", self.timeout))
             })?;
         }
     }
@@ -289,7 +288,7 @@ struct Progress {
     /// Whether all tasks have started.
     runs: bool,
     has_checkpoint: bool,
-    failure: Option<String>,
+    failure: Option<Error>,
 }
 
 impl Progress {
@@ -298,7 +297,9 @@ impl Progress {
         let details = client.job(job)?;
         let exceptions: Value = client.get(&format!("/jobs/{job}/exceptions"))?;
         let checkpoints: Value = client.get(&format!("/jobs/{job}/checkpoints"))?;
-        let trace = exceptions["exceptionHistory"]["entries"][0]["stacktrace"].as_str();
+        let latest = &exceptions["exceptionHistory"]["entries"][0];
+        let labels = serde_json::from_value(latest["failureLabels"].clone()).unwrap_or_default();
+        let message = latest["stacktrace"].as_str().and_then(|trace| trace.lines().next());
         Ok(Progress {
             runs: details
                 .vertices
@@ -306,7 +307,7 @@ impl Progress {
                 .all(|vertex| matches!(vertex.status.as_str(), "RUNNING" | "FINISHED")),
             state: details.state,
             has_checkpoint: checkpoints["counts"]["completed"].as_u64() > Some(0),
-            failure: trace.and_then(|trace| trace.lines().next()).map(String::from),
+            failure: message.map(|message| Error::user(message).with_labels(labels)),
         })
     }
 
