@@ -1,6 +1,7 @@
 //! State that is not on the workers' disk: it moves before a job stops, its store may be away, and a folder that
 //! only seems shared is refused.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use flott_connector_kit::{Proxy, Server};
@@ -46,6 +47,15 @@ impl OnS3 {
         get(&self.cluster, &format!("/jobs/health?jobs={}", self.job)).unwrap()["jobs"][0].take()
     }
 
+    /// The coordinator's own tests have no remote state, so the sample of these fields is checked here.
+    fn assert_described(&self, part: &str) {
+        let document = get(&self.cluster, "/openapi.json").unwrap();
+        let answer = &document["paths"]["/jobs/health"]["get"]["responses"]["2XX"]["content"];
+        let job = &answer["application/json"]["schema"]["properties"]["jobs"]["items"];
+        let names = |fields: &Value| fields.as_object().unwrap().keys().cloned().collect::<BTreeSet<_>>();
+        assert_eq!(names(&self.health()[part]), names(&job["properties"][part]["properties"]));
+    }
+
     fn finish(self) {
         let end = finish(&self.cluster, &self.job, self.folder.path(), self.started);
         judge(self.folder.path(), end).passes(1);
@@ -77,6 +87,28 @@ fn a_job_runs_while_its_state_moves_for_a_rescale_and_a_kill_meanwhile_costs_onl
 }
 
 #[test]
+fn a_rescale_that_waits_for_its_state_outlasts_the_leader() {
+    let Some(on) = OnS3::start(3, 18, &[]) else { return };
+    let cluster = &on.cluster;
+    on.proxy.limit(Some(1 << 20));
+    let said = std::thread::scope(|scope| {
+        let rescale = scope.spawn(|| run(&mut cluster.flott(&["rescale", &on.job, "-p", "3"])));
+        cluster
+            .until("nothing is prefetched", |_| on.health()["prefetch"]["missing-bytes"].as_u64() > Some(0));
+        let coordinator = cluster.process("coordinator-1");
+        kill(coordinator);
+        cluster.until("the coordinator lives", |cluster| !cluster.lives(coordinator));
+        on.proxy.limit(None);
+        cluster.script("coordinator.sh", &["start", "1"]).succeeded();
+        rescale.join().unwrap()
+    });
+    assert!(said.stderr.contains("the rescale is requested again"), "{}", said.stderr);
+    said.succeeded();
+    assert_eq!((cluster.executors().len(), restarts(cluster, &on.job)), (3, 0));
+    on.finish();
+}
+
+#[test]
 fn a_standby_takes_over_without_downloading_the_state() {
     let Some(on) = OnS3::start(3, 8, &["coordinator.standby.enabled=true"]) else { return };
     on.cluster.until("no standby has the state", |_| {
@@ -85,6 +117,7 @@ fn a_standby_takes_over_without_downloading_the_state() {
             && prefetch["total-bytes"].as_u64() > Some(8 << 20)
             && prefetch["missing-bytes"] == 0
     });
+    on.assert_described("prefetch");
     // A download would take minutes at this rate.
     on.proxy.limit(Some(20 << 10));
     // A standby's executor starts last.
@@ -105,6 +138,7 @@ fn an_outage_of_the_store_restarts_no_task_and_shows_in_the_health() {
     on.proxy.take_away();
     let since = |on: &OnS3| on.health()["checkpoints"]["storage-unavailable-since"].as_u64();
     on.cluster.until("the health says nothing", |_| since(&on).is_some());
+    on.assert_described("checkpoints");
     std::thread::sleep(Duration::from_secs(2));
     on.proxy.give_back();
     await_checkpoint(&on.cluster, &on.job);

@@ -196,7 +196,7 @@ impl Client {
         let path = format!("/jobs/{job}/resource-requirements");
         let begun: Begun = self.put_for(&path, &json!(requirements).to_string())?;
         Ok(begun.request_id.map(|trigger| {
-            let status_path = format!("/jobs/{job}/checkpoints/{trigger}");
+            let status_path = format!("/jobs/{job}/rescaling/{trigger}");
             Operation { trigger, status_path }
         }))
     }

@@ -56,6 +56,9 @@ fn at_least_one() -> clap::builder::RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(1..=32_768)
 }
 
+/// How often a request is repeated for a new leader.
+const REPEATS_MAX: u32 = 5;
+
 impl Arguments {
     /// Rescales the job.
     pub fn run(self) -> Result<ExitCode> {
@@ -70,7 +73,7 @@ impl Arguments {
         }
         let begun = self.start(&client, &job.jid, &requirements)?;
         if !self.no_wait {
-            self.wait(&client, &job, &wanted, &requirements, begun.as_ref())?;
+            self.wait(&client, &job, &wanted, &requirements, begun)?;
         }
         let named: Vec<_> = job
             .vertices
@@ -131,10 +134,10 @@ impl Arguments {
         before: &JobDetails,
         wanted: &BTreeMap<String, u32>,
         requirements: &Requirements,
-        begun: Option<&Operation>,
+        mut begun: Option<Operation>,
     ) -> Result<()> {
         let what = format!("the rescaling of job {} ('{}')", before.jid, before.name);
-        let wait = Wait::begin(what.as_str(), self.timeout);
+        let (wait, mut repeats) = (Wait::begin(what.as_str(), self.timeout), 0);
         loop {
             let how_far = match client.job(&before.jid) {
                 Ok(job) if has_ended(&job.state) => {
@@ -152,8 +155,18 @@ impl Arguments {
             // An elastic job keeps its bounds either way, so there the operation tells.
             let is_other = |now: Requirements| wanted.keys().any(|id| now.get(id) != requirements.get(id));
             let is_abandoned = client.requirements(&before.jid).is_ok_and(is_other);
-            let reason = begun.map_or_else(String::new, |operation| reason_of(client, operation));
-            if is_abandoned || !reason.is_empty() {
+            let reason = match begun.as_ref().map(|operation| client.outcome(operation)) {
+                Some(Ok(Some(Outcome::Failed(reason)))) => Some(format!(": {reason}")),
+                // Only the leader that took the request knows of a rescale that waits for its state.
+                Some(Err(error)) if is_abandoned && error.is_not_found() && repeats < REPEATS_MAX => {
+                    eprintln!("the leader has changed; the rescale is requested again");
+                    (begun, repeats) = (self.start(client, &before.jid, requirements)?, repeats + 1);
+                    None
+                }
+                Some(Err(error)) if wait.goes_on_after(&error) => None,
+                _ => is_abandoned.then(String::new),
+            };
+            if let Some(reason) = reason {
                 let text = format!("{what} was abandoned, and the job continues unchanged{reason}");
                 return Err(Error::new(ErrorKind::Io, text));
             }
@@ -214,14 +227,6 @@ fn runs_with(job: &JobDetails, wanted: &BTreeMap<String, u32>) -> bool {
         vertex.parallelism == number && running == u64::from(number)
     };
     job.state == "RUNNING" && job.vertices.iter().all(is_so)
-}
-
-/// Why the rescale was aborted, if the coordinator knows.
-fn reason_of(client: &Client, operation: &Operation) -> String {
-    match client.outcome(operation) {
-        Ok(Some(Outcome::Failed(reason))) => format!(": {reason}"),
-        _ => String::new(),
-    }
 }
 
 #[cfg(test)]
