@@ -168,9 +168,10 @@ fn check_folders(settings: &CheckpointSettings) -> Result<()> {
         let there = place.local_path().and_then(|path| path.ancestors().find(|path| path.exists()));
         if let Some(file) = there.filter(|path| !path.is_dir()) {
             return Err(Error::configuration(format!(
-                "{key}: '{folder}' cannot be a folder, since '{}' is a file; specify another folder, or move the file",
+                "{key}: '{folder}' cannot be a folder, since '{}' is a file",
                 file.display()
-            )));
+            ))
+            .with_remedy("specify another folder, or move the file"));
         }
     }
     Ok(())

@@ -107,19 +107,15 @@ fn refuse_folder_of_snapshots(folder: &Storage) -> Result<()> {
         0 => String::new(),
         more => format!(" and {more} older"),
     };
-    Err(Error::bad_input(format!(
-        "'{}' is not a snapshot, but contains some; specify one, the newest first: {}{more}",
-        local.display(),
-        named.join(", ")
-    )))
+    Err(Error::bad_input(format!("'{}' is not a snapshot, but contains some", local.display()))
+        .with_remedy(format!("specify one, the newest first: {}{more}", named.join(", "))))
 }
 
 /// Appends the restore plan for the configured snapshot to the file that `flott run --plan` reads.
 pub fn note_plan(notes: &Path, configuration: &Configuration, program: &Arc<Program>) -> Result<()> {
     let Some(path) = configuration.get(&RECOVERY_PATH)? else {
-        return Err(Error::configuration(
-            "there is nothing to plan: no snapshot to start from is specified; use flott run -s PATH --plan",
-        ));
+        return Err(Error::configuration("there is nothing to plan: no snapshot to start from is specified")
+            .with_remedy("use flott run -s PATH --plan"));
     };
     let read = || {
         let folder = manifest::folder_of(&path)?;

@@ -33,10 +33,8 @@ impl OnBadRecord {
     pub fn check(&self) -> Result<()> {
         let OnBadRecord::DeadLetter(path) = self else { return Ok(()) };
         if path.is_dir() {
-            return Err(Error::configuration(format!(
-                "dead-letter file '{}' is a folder; specify a file in it",
-                path.display()
-            )));
+            return Err(Error::configuration(format!("dead-letter file '{}' is a folder", path.display()))
+                .with_remedy("specify a file in it"));
         }
         let parent = match path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -45,10 +43,11 @@ impl OnBadRecord {
         match parent.is_dir() {
             true => Ok(()),
             false => Err(Error::configuration(format!(
-                "dead-letter file '{}' cannot be written: there is no folder '{}'; create it",
+                "dead-letter file '{}' cannot be written: there is no folder '{}'",
                 path.display(),
                 parent.display()
-            ))),
+            ))
+            .with_remedy("create it")),
         }
     }
 }

@@ -118,7 +118,9 @@ impl Jars {
 
     fn position(&self, name: &str) -> Result<usize> {
         let found = self.modules.iter().position(|(loaded, _)| loaded == name);
-        found.ok_or_else(|| Error::user(format!("the module `{name}` is not loaded; see SHOW FULL MODULES")))
+        found.ok_or_else(|| {
+            Error::user(format!("the module `{name}` is not loaded")).with_remedy("see SHOW FULL MODULES")
+        })
     }
 
     pub fn unload(&mut self, name: &Ident) -> Result<()> {

@@ -50,9 +50,8 @@ impl Sink<ChangeBatch> for RemoteSink {
 
     fn writer(&self, ctx: &OperatorContext) -> Result<Writer> {
         if ctx.task.attempt > 0 || ctx.task.parallelism > 1 {
-            return Err(Error::user(
-                "the job was restarted or rescaled, which would lose or repeat rows; run the query again",
-            ));
+            return Err(Error::user("the job was restarted or rescaled, which would lose or repeat rows")
+                .with_remedy("run the query again"));
         }
         let writer = Writer { buffer: ResultBuffer::open(), check_ms: 0, is_ending: false };
         writer.frame(&[]);
@@ -114,7 +113,7 @@ impl SinkWriter<ChangeBatch> for Writer {
     fn snapshot(&mut self, checkpoint: u64) -> Result<Vec<Vec<u8>>> {
         // Until here, `flott stop --drain` looks like the end of the input.
         match self.is_ending && checkpoint != LAST_SNAPSHOT {
-            true => Err(Error::user("the job was stopped; run the query again")),
+            true => Err(Error::user("the job was stopped").with_remedy("run the query again")),
             false => Ok(Vec::new()),
         }
     }

@@ -84,9 +84,11 @@ impl Arguments {
         }
         if let Some(person) = rest.people.as_ref().and_then(|people| people.who(token.reveal())) {
             return Err(Error::configuration(format!(
-                "the secret of the cluster is the personal token of {}, who would administer it; unset FLOTT_CONF_SECURITY_TOKEN_FILE, or \
-                 set {} to the cluster's own",
-                person.name,
+                "the secret of the cluster is the personal token of {}, who would administer it",
+                person.name
+            ))
+            .with_remedy(format!(
+                "unset FLOTT_CONF_SECURITY_TOKEN_FILE, or set {} to the cluster's own",
                 options::SECURITY_TOKEN_FILE.key()
             )));
         }
@@ -179,10 +181,7 @@ impl Arguments {
                 return Ok(());
             }
             let Some(ending) = told else {
-                return Err(Error::new(
-                    ErrorKind::Io,
-                    "the coordinator stopped unexpectedly; see the preceding log lines",
-                ));
+                return Err(Error::new(ErrorKind::Io, "the coordinator stopped unexpectedly").with_remedy("see the preceding log lines"));
             };
             tracing::info!("shutdown requested");
             match ending {

@@ -120,13 +120,7 @@ pub fn result_of(
             }
             Ok(None) => {}
             Err(error) if error.is_not_found() => {
-                return Err(Error::new(
-                    ErrorKind::Io,
-                    format!(
-                        "{what} is no longer known ({error}): another coordinator is now the leader, and it may have been abandoned; \
-                         try again"
-                    ),
-                ));
+                return Err(Error::new(ErrorKind::Io, format!("{what} is no longer known ({error}): another coordinator is now the leader, and it may have been abandoned")).with_remedy("try again"));
             }
             // The operation may continue during a coordinator failover.
             Err(error) if wait.goes_on_after(&error) => {}
@@ -190,9 +184,10 @@ fn refuse_file(folder: &str) -> Result<()> {
     let path = Path::new(folder.strip_prefix("file://").unwrap_or(folder));
     match path.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir()) {
         Some(file) => Err(Error::configuration(format!(
-            "no savepoint can be written to '{folder}': '{}' is a file; specify a folder",
+            "no savepoint can be written to '{folder}': '{}' is a file",
             file.display()
-        ))),
+        ))
+        .with_remedy("specify a folder")),
         None => Ok(()),
     }
 }

@@ -28,20 +28,17 @@ pub fn find_program(program: &Path) -> Result<PathBuf> {
     };
     let metadata = std::fs::metadata(&found).map_err(|error| Error::io(found.display(), error))?;
     if metadata.is_dir() {
-        return Err(Error::configuration(format!(
-            "{} is a folder; build the job with `cargo build --release` and name the program, such as \
-             target/release/NAME",
-            found.display()
-        )));
+        return Err(Error::configuration(format!("{} is a folder", found.display())).with_remedy(
+            "build the job with `cargo build --release` and name the program, such as target/release/NAME",
+        ));
     }
     let is_executable = flott_host::is_executable(&metadata);
     let is_script = || std::fs::read(&found).is_ok_and(|text| text.starts_with(b"#!"));
     if found.extension().is_some_and(|end| end.eq_ignore_ascii_case("sql")) && !(is_executable && is_script())
     {
         let name = found.display();
-        return Err(Error::configuration(format!(
-            "{name} is a SQL script; run it with `flott sql -f {name}`"
-        )));
+        return Err(Error::configuration(format!("{name} is a SQL script"))
+            .with_remedy(format!("run it with `flott sql -f {name}`")));
     }
     if !is_executable {
         let advice = match found.extension() {

@@ -184,9 +184,10 @@ fn named(given: &[String], vertices: &[VertexDetails]) -> Result<BTreeMap<String
         let vertex = find(name, vertices)?;
         if let Some((other, _)) = wanted.insert(vertex.id.clone(), (one, number)) {
             return Err(Error::configuration(format!(
-                "--vertex {other} and --vertex {one} name the same vertex, '{}'; name it once",
+                "--vertex {other} and --vertex {one} name the same vertex, '{}'",
                 vertex.name
-            )));
+            ))
+            .with_remedy("name it once"));
         }
     }
     Ok(wanted.into_iter().map(|(id, (_, number))| (id, number)).collect())

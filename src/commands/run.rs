@@ -189,9 +189,8 @@ impl Arguments {
     /// Runs the program in a dedicated cluster on YARN.
     fn run_on_yarn(&self, program: &Path, properties: Vec<String>) -> Result<ExitCode> {
         if self.plan || self.json {
-            return Err(Error::configuration(
-                "--plan and --json are for jobs that are submitted from here; start a cluster with scripts/yarn-session.sh, and name it with -m",
-            ));
+            return Err(Error::configuration("--plan and --json are for jobs that are submitted from here")
+                .with_remedy("start a cluster with scripts/yarn-session.sh, and name it with -m"));
         }
         let unclear = |argument| {
             Error::configuration(format!(

@@ -52,7 +52,7 @@ pub fn prepare(project: &Path) -> Result<()> {
         .status()
         .at(|| "cannot start bash".to_string())?;
     if !status.success() {
-        return Err(Error::user("RocksDB could not be set up; see the error above"));
+        return Err(Error::user("RocksDB could not be set up").with_remedy("see the error above"));
     }
     Ok(())
 }

@@ -275,10 +275,8 @@ fn check_cluster(client: &Client) -> Result<()> {
     match members.find(|member| {
         member["version"].as_str().is_some_and(|version| !version.is_empty() && !version.contains("+r"))
     }) {
-        Some(member) => Err(Error::user(format!(
-            "the coordinator at {} is too old; upgrade the cluster first",
-            member["address"]
-        ))),
+        Some(member) => Err(Error::user(format!("the coordinator at {} is too old", member["address"]))
+            .with_remedy("upgrade the cluster first")),
         None => Ok(()),
     }
 }

@@ -39,7 +39,9 @@ pub fn to_the_end(
             reading.join().map_err(|_| Error::internal("the reader of the result panicked"))??;
         match watched {
             Ok(_) if !is_complete && !control.is_satisfied() => {
-                Err(Error::user(format!("job {job} was stopped; run the query again")).at(INCOMPLETE))
+                Err(Error::user(format!("job {job} was stopped"))
+                    .with_remedy("run the query again")
+                    .at(INCOMPLETE))
             }
             Err(error) if error.kind() != ErrorKind::Cancelled => Err(error.at(INCOMPLETE)),
             other => other,

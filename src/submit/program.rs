@@ -29,8 +29,8 @@ pub struct Own {
 /// Reads and hashes this program's executable, or a `copy` of it with more at its end.
 pub fn own(copy: Option<&Path>) -> Result<Own> {
     if !flott_host::RUNS_WORKERS {
-        return Err(Error::configuration(
-            "workers run Linux programs only; build the job for Linux, and submit it from there or through the REST API (POST /jars/upload)",
+        return Err(Error::configuration("workers run Linux programs only").with_remedy(
+            "build the job for Linux, and submit it from there or through the REST API (POST /jars/upload)",
         ));
     }
     // A running executable does not change, and a session submits many jobs.

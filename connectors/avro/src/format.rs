@@ -108,9 +108,10 @@ impl<T: Record> MessageFormat for AvroMessages<T> {
         match &self.schemas {
             Schemas::Given(_) => Ok(()),
             Schemas::Registry(registry) => registry.check(),
-            Schemas::SingleObject(schemas) if schemas.is_empty() => Err(Error::configuration(
-                "Avro: reading single objects requires their possible schemas; provide at least one",
-            )),
+            Schemas::SingleObject(schemas) if schemas.is_empty() => {
+                Err(Error::configuration("Avro: reading single objects requires their possible schemas")
+                    .with_remedy("provide at least one"))
+            }
             Schemas::SingleObject(_) => Ok(()),
         }
     }

@@ -242,8 +242,9 @@ impl Node {
     pub fn keeping_order(self, side: &str) -> Result<Self> {
         match self.parallelism {
             Some(tasks) if tasks > 1 || side == "scan" => Err(Error::configuration(format!(
-                "'{side}.parallelism' would reorder the updates of this table; remove it, and SET 'parallelism.default'"
-            ))),
+                "'{side}.parallelism' would reorder the updates of this table"
+            ))
+            .with_remedy("remove it, and SET 'parallelism.default'")),
             _ => Ok(self),
         }
     }

@@ -201,10 +201,10 @@ impl Batches {
 fn reject(error: Error, origin: &Origin, bad_rows: &mut BadRecords) -> Result<()> {
     let table = format!("table {origin}");
     match error.kind() {
-        flott_schema::ErrorKind::BadInput if bad_rows.fails() => Err(Error::bad_input(format!(
-            "{table}: {}; declare another type, or set 'scan.skip-bad-rows' or 'scan.dead-letter.path'",
-            error.message()
-        ))),
+        flott_schema::ErrorKind::BadInput if bad_rows.fails() => {
+            Err(Error::bad_input(format!("{table}: {}", error.message()))
+                .with_remedy("declare another type, or set 'scan.skip-bad-rows' or 'scan.dead-letter.path'"))
+        }
         flott_schema::ErrorKind::BadInput => {
             let place = Place { origin: &table, line: None, offset: None };
             bad_rows.reject(place, &Undecodable(error.message().into()), &[])

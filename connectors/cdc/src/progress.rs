@@ -27,8 +27,7 @@ pub fn decode_progress<P: Progress>(bytes: &[u8]) -> Result<P> {
         false => P::upgrade(*version, rest),
     });
     progress.ok_or_else(|| {
-        Error::configuration(
-            "the snapshot holds a state of change capture that this version cannot read; use the version that wrote it",
-        )
+        Error::configuration("the snapshot holds a state of change capture that this version cannot read")
+            .with_remedy("use the version that wrote it")
     })
 }

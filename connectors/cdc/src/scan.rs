@@ -158,11 +158,12 @@ impl Operator for Pick {
         let Some(state) = &ctx.state else { return Ok(()) };
         match state.list_as(SOURCE.0, SOURCE.1)?.first() {
             Some(before) if before[..] != *self.source_uid.as_bytes() => Err(Error::configuration(format!(
-                "the table '{}' was read by the source '{}', and '{}' would read its rows again; keep its user and startup mode, and put the statements of new tables last",
+                "the table '{}' was read by the source '{}', and '{}' would read its rows again",
                 ctx.name,
                 String::from_utf8_lossy(before),
                 self.source_uid
-            ))),
+            ))
+            .with_remedy("keep its user and startup mode, and put the statements of new tables last")),
             _ => Ok(()),
         }
     }

@@ -121,7 +121,8 @@ impl Table {
         }
         let is_upsert = options.choice("changelog-mode", &[("all", false), ("upsert", true)])? == Some(true);
         if is_upsert && info.primary_key.is_empty() {
-            return Err(Error::configuration("'changelog-mode' = 'upsert' needs a PRIMARY KEY; declare one"));
+            return Err(Error::configuration("'changelog-mode' = 'upsert' needs a PRIMARY KEY")
+                .with_remedy("declare one"));
         }
         Ok(Table {
             id: String::new(),

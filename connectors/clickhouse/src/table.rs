@@ -64,11 +64,11 @@ impl Address {
         };
         other.map_or(Ok(None), |name| Table::find(client, &name))?.ok_or_else(|| {
             Error::configuration(format!(
-                "{} is not in the database '{}', or the user may not see it; create it, or correct \
-                 'database-name' and 'table-name'",
+                "{} is not in the database '{}', or the user may not see it",
                 self.describe(),
                 self.name.0
             ))
+            .with_remedy("create it, or correct 'database-name' and 'table-name'")
         })
     }
 }
@@ -206,9 +206,8 @@ impl Table {
         let found = format!("the column '{name}' of {what} is {}", self.fields[at].type_name);
         match &self.fields[at].kind {
             Some(kind) if kind.suits(ty) => Ok((at, kind.clone())),
-            Some(kind) => {
-                Err(Error::configuration(format!("{found}, not {ty}; declare it as {}", kind.natural())))
-            }
+            Some(kind) => Err(Error::configuration(format!("{found}, not {ty}"))
+                .with_remedy(format!("declare it as {}", kind.natural()))),
             None => Err(Error::unsupported(format!("{found}, which Flott does not support"))
                 .with_remedy("leave it out, or convert it in a view")),
         }

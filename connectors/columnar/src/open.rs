@@ -152,8 +152,9 @@ impl io::Read for ReadOn {
 #[cold]
 pub fn beyond_nanos(column: &str) -> Error {
     Error::bad_input(format!(
-        "column '{column}' has a time outside the years 1678 to 2261, which nanoseconds cannot hold; read it with at most six fractional digits"
+        "column '{column}' has a time outside the years 1678 to 2261, which nanoseconds cannot hold"
     ))
+    .with_remedy("read it with at most six fractional digits")
 }
 
 fn is_text(head: &[u8]) -> bool {

@@ -90,9 +90,10 @@ pub fn json(options: &Options<'_>, columns: &[Column]) -> Result<Json> {
     options.choice("format", &[("json", ())])?;
     if let Some(column) = columns.iter().find(|column| has_nested_keys(&column.ty)) {
         return Err(Error::configuration(format!(
-            "the column '{}' has a map whose keys are no names of JSON; give it keys of the type STRING",
+            "the column '{}' has a map whose keys are no names of JSON",
             column.name
-        )));
+        ))
+        .with_remedy("give it keys of the type STRING"));
     }
     let separator = options.choice("json.timestamp-format.standard", &[("SQL", ' '), ("ISO-8601", 'T')])?;
     let has_plain_decimals = options.flag("json.encode.decimal-as-plain-number")?;

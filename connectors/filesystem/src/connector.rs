@@ -121,7 +121,8 @@ impl TableConnector for Filesystem {
             .with_remedy("remove the option"));
         }
         if reading.decoding.encoding.is_some_and(|name| !name.eq_ignore_ascii_case("utf-8")) {
-            return Err(Error::configuration("files are written in UTF-8; remove the option 'encoding'"));
+            return Err(Error::configuration("files are written in UTF-8")
+                .with_remedy("remove the option 'encoding'"));
         }
         Ok(Box::new(writing.ok_or_else(|| {
             Error::configuration("the format 'orc' cannot be written")

@@ -109,9 +109,8 @@ fn format_of(file: &FileEntry) -> Result<&'static str> {
 
 fn differs(one: &FileEntry, other: &FileEntry, what: &str) -> Error {
     let (one, other) = (one.path.display(), other.path.display());
-    Error::bad_input(format!(
-        "'{one}' and '{other}' have different {what}; choose files of one kind with a pattern, or use CREATE TABLE"
-    ))
+    Error::bad_input(format!("'{one}' and '{other}' have different {what}"))
+        .with_remedy("choose files of one kind with a pattern, or use CREATE TABLE")
 }
 
 fn common_format(first: &FileEntry, files: &[&FileEntry]) -> Result<&'static str> {
@@ -129,9 +128,8 @@ fn common_schema(format: &str, first: &FileEntry, files: &[&FileEntry]) -> Resul
         "parquet" => infer::arrow(Survey::schema(Parquet::default(), path, *length)?.fields()),
         "orc" => infer::arrow(Survey::schema(Orc, path, *length)?.fields()),
         "avro" => infer::avro(&Schema::of_container(std::io::BufReader::new(InputFile::open(path)?))?),
-        _ => Err(Error::user(format!(
-            "the columns of the format '{format}' cannot be inferred; use CREATE TABLE"
-        ))),
+        _ => Err(Error::user(format!("the columns of the format '{format}' cannot be inferred"))
+            .with_remedy("use CREATE TABLE")),
     };
     let of = |file: &FileEntry| schema(file).at(|| format!("'{}'", file.path.display()));
     let columns = of(first)?;

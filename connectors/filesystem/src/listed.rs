@@ -246,9 +246,10 @@ impl Enumerator {
             OTHER_CODECS.iter().find(|codec| is_text && file.path.extension() == Some(codec.as_ref()))
         {
             return Err(Error::configuration(format!(
-                "'{}' is compressed with {codec}, which is not read; write it with gzip or zstd, or as Parquet",
+                "'{}' is compressed with {codec}, which is not read",
                 file.path.display()
-            )));
+            ))
+            .with_remedy("write it with gzip or zstd, or as Parquet"));
         }
         let compression = if is_text { Compression::of_path(&file.path) } else { Compression::None };
         Ok(SplitCutter::new(file, compression, Some(SPLIT_BYTES)))
@@ -313,9 +314,8 @@ impl Reader {
             Ok((*at, constant(&table.info.columns[*at], text(value))?))
         };
         if origin.values.len() != table.info.partitioned_by.len() {
-            return Err(Error::configuration(
-                "the table's partition columns have changed; start the job anew",
-            ));
+            return Err(Error::configuration("the table's partition columns have changed")
+                .with_remedy("start the job anew"));
         }
         let mut constants =
             table.info.partitioned_by.iter().zip(&origin.values).map(value).collect::<Result<Vec<_>>>()?;

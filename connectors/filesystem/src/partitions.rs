@@ -42,14 +42,14 @@ impl Partitions {
         }
         for Column { name, ty } in &columns {
             if ty.is_nested() || *ty == Type::Bytes {
-                return Err(Error::configuration(format!(
-                    "cannot partition by `{name}` {ty}; use a string, number or time"
-                )));
+                return Err(Error::configuration(format!("cannot partition by `{name}` {ty}"))
+                    .with_remedy("use a string, number or time"));
             }
             if name.starts_with(['.', '_']) {
                 return Err(Error::configuration(format!(
-                    "the folders of the partition column `{name}` would be hidden; rename it"
-                )));
+                    "the folders of the partition column `{name}` would be hidden"
+                ))
+                .with_remedy("rename it"));
             }
         }
         Ok(Partitions { columns, stored, positions, default_name: default_name.into() })
@@ -59,9 +59,8 @@ impl Partitions {
     pub fn value(&self, folder: &Path, column: &str) -> Result<Option<String>> {
         let mut pairs = folder.iter().rev().filter_map(|name| name.to_str()?.split_once('='));
         let Some((_, value)) = pairs.find(|(name, _)| unescape(name) == column) else {
-            return Err(Error::bad_input(format!(
-                "the file is in no folder '{column}=VALUE'; move it, or remove `{column}` from PARTITIONED BY"
-            )));
+            return Err(Error::bad_input(format!("the file is in no folder '{column}=VALUE'"))
+                .with_remedy(format!("move it, or remove `{column}` from PARTITIONED BY")));
         };
         Ok(Some(unescape(value)).filter(|value| *value != self.default_name && value != HIVE_NULL))
     }

@@ -62,9 +62,10 @@ impl PartitionTime {
         }
         self.parse(&text).map(Some).ok_or_else(|| {
             Error::configuration(format!(
-                "the partition '{}' has the time '{text}', which is not a timestamp; check '{PATTERN}' and '{FORMATTER}'",
+                "the partition '{}' has the time '{text}', which is not a timestamp",
                 name()
             ))
+            .with_remedy(format!("check '{PATTERN}' and '{FORMATTER}'"))
         })
     }
 

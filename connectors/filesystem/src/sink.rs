@@ -89,9 +89,8 @@ impl Write for Writing {
 
     fn overwriting(&self, fixed: &[Option<ArrayRef>]) -> Result<Box<dyn Write>> {
         if self.changelog != Changelog::Append {
-            return Err(Error::user(
-                "files of changes cannot be overwritten; use a format of rows, such as 'json'",
-            ));
+            return Err(Error::user("files of changes cannot be overwritten")
+                .with_remedy("use a format of rows, such as 'json'"));
         }
         let fixed: Option<Vec<ArrayRef>> = fixed.iter().cloned().collect();
         let fixed = fixed.filter(|values| values.len() == self.target.partitions.columns.len());

@@ -57,15 +57,14 @@ impl Layout {
             let names = Vec::from_iter(keys.iter().map(|at| &*table.columns[*at].name)).join("', '");
             let found = if keys.is_empty() { "none".into() } else { format!("'{names}'") };
             return Err(Error::configuration(format!(
-                "an HBase table needs one column that is no ROW, its row key, but this has {found}; \
-                 declare it like (rowkey STRING, family ROW<qualifier INT, other STRING>)"
-            )));
+                "an HBase table needs one column that is no ROW, its row key, but this has {found}"
+            ))
+            .with_remedy("declare it like (rowkey STRING, family ROW<qualifier INT, other STRING>)"));
         };
         if !table.primary_key.is_empty() && table.primary_key != [key] {
             let name = &table.columns[key].name;
-            return Err(Error::configuration(format!(
-                "the key of an HBase table is its row key; declare PRIMARY KEY ({name})"
-            )));
+            return Err(Error::configuration("the key of an HBase table is its row key")
+                .with_remedy(format!("declare PRIMARY KEY ({name})")));
         }
         qualifiers.sort_by(|one, other| one.id().cmp(&other.id()));
         let null_string = options.required("null-string-literal")?.into();

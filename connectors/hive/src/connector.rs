@@ -45,8 +45,9 @@ pub fn table<K: Into<String>, V: Into<String>>(
     let catalog =
         Catalog::new(&catalog.into_iter().map(|(key, value)| (key.into(), value.into())).collect())?;
     let info = catalog.table(database, name)?.filter(|info| info.options.contains_key(options::NAME));
-    let info =
-        info.ok_or_else(|| Error::configuration(format!("Hive has no table {database}.{name}; create it")))?;
+    let info = info.ok_or_else(|| {
+        Error::configuration(format!("Hive has no table {database}.{name}")).with_remedy("create it")
+    })?;
     let table = typed::Table::new(hive(), &format!("{database}.{name}")).options(info.options);
     Ok(info.columns.into_iter().fold(table, |table, column| table.column(&column.name, column.ty)))
 }
@@ -69,8 +70,9 @@ impl Planned {
             |key: &str| Vec::from_iter(fact(key).iter().flat_map(|names| names.split(',')).map(String::from));
         let (Some(database), Some(name)) = (fact(options::DATABASE), fact(options::NAME)) else {
             return Err(Error::configuration(
-                "a table of the connector 'hive' must be in a catalog of the type 'hive', and not TEMPORARY; run CREATE CATALOG and USE CATALOG first",
-            ));
+                "a table of the connector 'hive' must be in a catalog of the type 'hive', and not TEMPORARY",
+            )
+            .with_remedy("run CREATE CATALOG and USE CATALOG first"));
         };
         // Others may have set a table's properties, so an unknown one must not make it unusable.
         if let Err(error) = options::check_spelling(&info.options) {
@@ -78,7 +80,9 @@ impl Planned {
         }
         let position = |key: &String| {
             let found = info.columns.iter().position(|column| column.name.eq_ignore_ascii_case(key));
-            found.ok_or_else(|| Error::configuration(format!("the column `{key}` is missing; add it")))
+            found.ok_or_else(|| {
+                Error::configuration(format!("the column `{key}` is missing")).with_remedy("add it")
+            })
         };
         let partitioned_by = list(options::PARTITIONED_BY).iter().map(position).collect::<Result<_>>()?;
         let described = DescribedTable::new(TableInfo { partitioned_by, ..info.clone() });

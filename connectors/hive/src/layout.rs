@@ -104,9 +104,8 @@ impl Layout {
 
     pub fn described(text: &str) -> Result<Self> {
         serde_json::from_str(text).map_err(|error| {
-            Error::configuration(format!(
-                "the snapshot has an unknown format of Hive's files ({error}); upgrade Flott"
-            ))
+            Error::configuration(format!("the snapshot has an unknown format of Hive's files ({error})"))
+                .with_remedy("upgrade Flott")
         })
     }
 

@@ -27,7 +27,8 @@ pub struct Partitions {
 
 /// A location of the metastore as the file source and sink take it. Hadoop does not escape it.
 pub fn path(location: Option<&str>) -> Result<String> {
-    let location = location.ok_or_else(|| Error::configuration("it has no location; set one in Hive"))?;
+    let location =
+        location.ok_or_else(|| Error::configuration("it has no location").with_remedy("set one in Hive"))?;
     Ok(location.strip_prefix("file://").or(location.strip_prefix("file:")).unwrap_or(location).into())
 }
 
@@ -66,14 +67,12 @@ pub fn writable(table: &Table) -> Result<Layout> {
     if !table.storage.bucket_columns.is_empty()
         || table.parameters.contains_key("spark.sql.sources.schema.numBuckets")
     {
-        return Err(Error::configuration(
-            "it has buckets, which cannot be written; use a table without CLUSTERED BY",
-        ));
+        return Err(Error::configuration("it has buckets, which cannot be written")
+            .with_remedy("use a table without CLUSTERED BY"));
     }
     match Layout::of_table(table)? {
-        Layout::Orc => {
-            Err(Error::configuration("ORC cannot be written; use a table that is STORED AS PARQUET"))
-        }
+        Layout::Orc => Err(Error::configuration("ORC cannot be written")
+            .with_remedy("use a table that is STORED AS PARQUET")),
         layout => Ok(for_writing(layout)),
     }
 }
@@ -87,9 +86,8 @@ fn for_writing(mut layout: Layout) -> Layout {
 }
 
 fn changed(what: &str) -> Error {
-    Error::configuration(format!(
-        "{what} in the metastore and in the job differ; submit the job again, with the table as it is now"
-    ))
+    Error::configuration(format!("{what} in the metastore and in the job differ"))
+        .with_remedy("submit the job again, with the table as it is now")
 }
 
 impl Partitions {
@@ -101,7 +99,8 @@ impl Partitions {
     fn current(&self) -> Result<(MutexGuard<'_, Client>, Table)> {
         let (mut client, planned) = (lock(&self.client), &self.planned);
         let table = client.table(&planned.database, &planned.name)?;
-        let table = table.ok_or_else(|| Error::configuration("it no longer exists; create it again"))?;
+        let table = table
+            .ok_or_else(|| Error::configuration("it no longer exists").with_remedy("create it again"))?;
         let begins_with = |now: &[Field], then: &[Field]| {
             let are_alike = |(now, then): (&Field, &Field)| {
                 now.name.eq_ignore_ascii_case(&then.name) && types::are_alike(&now.type_name, &then.type_name)
@@ -144,9 +143,10 @@ impl Partitions {
         client.partitions(&table.database, &table.name, &wanted, |partition| {
             let name = by_values.get(&partition.values).ok_or_else(|| {
                 Error::configuration(format!(
-                    "the partition {:?} has other values in its name; add it again",
+                    "the partition {:?} has other values in its name",
                     partition.values
                 ))
+                .with_remedy("add it again")
             })?;
             let values = values_of(name);
             if let Some(rank) = self.order.rank(name, &values, i64::from(partition.create_time) * 1000)? {
@@ -189,8 +189,9 @@ impl Partitions {
         let Some(mut partition) = found else { return Ok(None) };
         if for_writing(Layout::of(&table, Some(&partition.storage))?) != layout {
             return Err(Error::configuration(format!(
-                "the partition {values:?} has another format than its table; drop it, or write to another one"
-            )));
+                "the partition {values:?} has another format than its table"
+            ))
+            .with_remedy("drop it, or write to another one"));
         }
         if forget_statistics(&mut partition.parameters) {
             client.alter_partition(&partition, &without_statistics())?;
@@ -229,11 +230,7 @@ impl Warehouse for Partitions {
         let location = path(Some(location))?;
         match self.prepare(values, Some(&location)).at(|| self.place())? {
             Some(folder) if folder.trim_end_matches('/') == location.trim_end_matches('/') => Ok(()),
-            _ => Err(Error::configuration(format!(
-                "{}: another writer has moved or dropped the partition {:?}, whose new files are in {location}; set its location to that folder",
-                self.place(),
-                stored(values)
-            ))),
+            _ => Err(Error::configuration(format!("{}: another writer has moved or dropped the partition {:?}, whose new files are in {location}", self.place(), stored(values))).with_remedy("set its location to that folder")),
         }
     }
 }

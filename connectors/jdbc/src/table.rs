@@ -72,9 +72,10 @@ impl Table {
             let near = near.and_then(|near| tables.iter().find(|name| short(name) == near));
             let hint = near.map_or(String::new(), |name| format!(", perhaps to '{name}'"));
             Error::configuration(format!(
-                "{} does not exist, or its user has no right to see it; create it, or correct 'table-name'{hint}",
+                "{} does not exist, or its user has no right to see it",
                 self.describe()
             ))
+            .with_remedy(format!("create it, or correct 'table-name'{hint}"))
         })
     }
 
@@ -114,10 +115,8 @@ impl Table {
                 |other: &str| self.columns.iter().any(|column| column.name.eq_ignore_ascii_case(other));
             let near = misspelt(name, names().filter(|other| !is_declared(other)));
             let hint = near.map_or(String::new(), |near| format!(", perhaps to '{near}'"));
-            Error::configuration(format!(
-                "{} has no column '{name}'; add it there, or correct the declaration{hint}",
-                self.describe()
-            ))
+            Error::configuration(format!("{} has no column '{name}'", self.describe()))
+                .with_remedy(format!("add it there, or correct the declaration{hint}"))
         })
     }
 

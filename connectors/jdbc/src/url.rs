@@ -128,5 +128,6 @@ fn decoded(text: &str) -> String {
 }
 
 fn invalid(what: &str) -> Error {
-    Error::configuration(format!("the URL {what}; write it like 'jdbc:postgresql://host:5432/database'"))
+    Error::configuration(format!("the URL {what}"))
+        .with_remedy("write it like 'jdbc:postgresql://host:5432/database'")
 }

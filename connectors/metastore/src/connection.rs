@@ -80,9 +80,10 @@ impl Connection {
                 }
                 _ => {
                     return Err(Error::configuration(format!(
-                        "{server} refuses the Kerberos login: {}; check hive.metastore.kerberos.principal, and see its log",
+                        "{server} refuses the Kerberos login: {}",
                         String::from_utf8_lossy(&message)
-                    )));
+                    ))
+                    .with_remedy("check hive.metastore.kerberos.principal, and see its log"));
                 }
             }
         }

@@ -61,9 +61,7 @@ impl Settings {
                 .with_remedy("connect to a metastore service that has it off"));
         }
         let uris = properties.get(URIS).ok_or_else(|| {
-            Error::configuration(format!(
-                "the Hive metastore has no address; set 'uri' = 'thrift://HOST:9083', or a 'hive-conf-dir' whose hive-site.xml has {URIS}. An embedded metastore is not supported"
-            ))
+            Error::configuration("the Hive metastore has no address").with_remedy(format!("set 'uri' = 'thrift://HOST:9083', or a 'hive-conf-dir' whose hive-site.xml has {URIS}. An embedded metastore is not supported"))
         })?;
         let kerberos = || {
             let server = properties.get(PRINCIPAL).cloned().ok_or_else(|| {
@@ -125,7 +123,8 @@ fn address(uri: &str) -> Result<(String, u16)> {
         (!host.is_empty()).then(|| (host.trim_matches(['[', ']']).to_string(), port))
     };
     parse().ok_or_else(|| {
-        Error::configuration(format!("'{uri}' is not the URI of a metastore; write thrift://HOST:PORT"))
+        Error::configuration(format!("'{uri}' is not the URI of a metastore"))
+            .with_remedy("write thrift://HOST:PORT")
     })
 }
 

@@ -173,9 +173,8 @@ impl Layout {
                 || command.effect == Effect::Count
                 || fixed.is_some() && command.holds == Holds::Scores)
         {
-            return Err(Error::configuration(
-                "this 'command' cannot store a row as one value; remove 'format' and 'value.data.structure'",
-            ));
+            return Err(Error::configuration("this 'command' cannot store a row as one value")
+                .with_remedy("remove 'format' and 'value.data.structure'"));
         }
         let mut unused = order.into_iter();
         let mut next = || unused.next().map(Part::Column).ok_or_else(|| misfit(command, fixed.is_some()));
@@ -286,8 +285,6 @@ fn misfit(command: Command, has_fixed_key: bool) -> Error {
         (_, [Role::Member]) => "the key and the member",
         _ => "the key and the value",
     };
-    Error::configuration(format!(
-        "the columns for {} are {columns}; declare these, or store a row as one hash with 'command' = 'hgetall'",
-        command.name
-    ))
+    Error::configuration(format!("the columns for {} are {columns}", command.name))
+        .with_remedy("declare these, or store a row as one hash with 'command' = 'hgetall'")
 }

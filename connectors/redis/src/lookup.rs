@@ -39,8 +39,8 @@ impl RedisLookup {
     ) -> Result<Self> {
         let layout = Layout::new(table, options, Use::Read)?;
         if matches!(layout.command.holds, Holds::Pairs | Holds::Stream | Holds::Other) {
-            return Err(Error::configuration(
-                "this table cannot be looked up; set 'command' to 'get', 'hget', 'hgetall', 'sismember', 'zscore' or 'lrange'",
+            return Err(Error::configuration("this table cannot be looked up").with_remedy(
+                "set 'command' to 'get', 'hget', 'hgetall', 'sismember', 'zscore' or 'lrange'",
             ));
         }
         let position = |part: &Part| given.iter().position(|at| *part == Part::Column(*at));
@@ -50,17 +50,17 @@ impl RedisLookup {
                 Part::Column(at) => layout.names(&[at]),
                 _ => layout.names(&layout.place()),
             };
-            return Err(Error::configuration(format!(
-                "Redis finds rows only by their key; add an equality with {wanted} to the join"
-            )));
+            return Err(Error::configuration("Redis finds rows only by their key")
+                .with_remedy(format!("add an equality with {wanted} to the join")));
         }
         // The planner would count on one row for each key.
         let finds_many = member.is_none() && !matches!(layout.command.holds, Holds::Text | Holds::Row);
         if finds_many && matches!(layout.key, Part::Column(at) if table.primary_key == [at]) {
             return Err(Error::configuration(format!(
-                "the join finds several rows for each {}; remove the table's PRIMARY KEY, or also join on the field or member",
+                "the join finds several rows for each {}",
                 layout.names(&table.primary_key)
-            )));
+            ))
+            .with_remedy("remove the table's PRIMARY KEY, or also join on the field or member"));
         }
         let mut decoded = pruned(&table.columns, needed);
         key.into_iter().chain(member).for_each(|at| decoded[given[at]].ty = Type::Null);

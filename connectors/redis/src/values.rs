@@ -21,8 +21,9 @@ impl Codec {
         for Column { name, ty } in columns {
             if matches!(ty, Type::Timestamp(4..) | Type::TimestampLtz(4..)) {
                 return Err(Error::configuration(format!(
-                    "the column '{name}' is a {ty}, but Redis gets milliseconds; give it the precision 3, or make it a STRING"
-                )));
+                    "the column '{name}' is a {ty}, but Redis gets milliseconds"
+                ))
+                .with_remedy("give it the precision 3, or make it a STRING"));
             }
         }
         let numbers = Numbers { has_plain_decimals: true, is_legacy: false };

@@ -59,9 +59,10 @@ impl Registration {
         let mut frame = Vec::new();
         self.registry.frame_of_messages().write(id, &mut frame).ok_or_else(|| {
             Error::configuration(format!(
-                "schema registry {}: its id {id} does not fit four bytes; choose frame(Frame::Long), on the reading side too",
+                "schema registry {}: its id {id} does not fit four bytes",
                 self.registry.url()
             ))
+            .with_remedy("choose frame(Frame::Long), on the reading side too")
         })?;
         self.frame = Some(frame);
         Poll::Ready(Ok(()))

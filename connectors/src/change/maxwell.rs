@@ -57,7 +57,8 @@ pub fn write<T: Serialize>(change: &Change<T>, message: &mut Vec<u8>) -> Result<
         Operation::Update => ("update", change.before.as_ref()),
         Operation::Delete => ("delete", None),
         Operation::Truncate => {
-            return Err(Error::user("Maxwell cannot represent a truncated table; leave such changes out"));
+            return Err(Error::user("Maxwell cannot represent a truncated table")
+                .with_remedy("leave such changes out"));
         }
     };
     let written = Written {

@@ -130,11 +130,9 @@ impl<T: Record> SinkWriter<T> for Collect<T> {
             let limit = self.0.limit;
             return Err(Error::new(
                 ErrorKind::Resources,
-                format!(
-                    "more than {limit} records to collect in memory; write them to a file, or raise the limit with \
-                     Collected::with_limit"
-                ),
-            ));
+                format!("more than {limit} records to collect in memory"),
+            )
+            .with_remedy("write them to a file, or raise the limit with Collected::with_limit"));
         }
         records.extend(batch.records);
         drop(records);

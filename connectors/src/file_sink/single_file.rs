@@ -95,10 +95,8 @@ impl<E> SingleFile<E> {
     /// A folder cannot be overwritten, so retries would not help.
     fn check_no_folder(&self) -> Result<()> {
         match self.path.file_name().is_none() || self.path.is_dir() {
-            true => Err(Error::configuration(format!(
-                "output file '{}' is a folder; specify a file in it",
-                self.path.display()
-            ))),
+            true => Err(Error::configuration(format!("output file '{}' is a folder", self.path.display()))
+                .with_remedy("specify a file in it")),
             false => Ok(()),
         }
     }
@@ -119,31 +117,27 @@ impl<E> SingleFile<E> {
         let parallelism = ctx.task.parallelism;
         if parallelism != 1 {
             return Err(Error::graph(format!(
-                "'{}' is one file and has {parallelism} writers; set parallelism(1) on its sink, and max_parallelism(1) to keep it on a rescale",
+                "'{}' is one file and has {parallelism} writers",
                 self.path.display()
-            )));
+            ))
+            .with_remedy("set parallelism(1) on its sink, and max_parallelism(1) to keep it on a rescale"));
         }
         self.check_no_folder()?;
         check_folder(self.path.parent().unwrap_or(Path::new("")))?;
         if ctx.state.is_some() && crate::fs::local(&self.path)?.is_none() {
             return Err(Error::graph(format!(
-                "'{}' is one remote file, which cannot be appended to after a checkpoint; write part files (FileSink), or run the job in \
-                 batch mode",
+                "'{}' is one remote file, which cannot be appended to after a checkpoint",
                 self.path.display()
-            )));
+            ))
+            .with_remedy("write part files (FileSink), or run the job in batch mode"));
         }
         if !self.replace && crate::fs::local(&self.path)?.is_none() && exists(&self.path)? {
             let path = self.path.display();
-            return Err(Error::configuration(format!(
-                "output file '{path}' already exists; remove it first"
-            )));
+            return Err(Error::configuration(format!("output file '{path}' already exists"))
+                .with_remedy("remove it first"));
         }
         if self.encoder.has_footer() && ctx.state.is_some() {
-            return Err(Error::graph(format!(
-                "'{}' is one file of a format that ends in a footer, which cannot be appended to after a checkpoint; write part files \
-                 (FileSink), or run the job without checkpoints",
-                self.path.display()
-            )));
+            return Err(Error::graph(format!("'{}' is one file of a format that ends in a footer, which cannot be appended to after a checkpoint", self.path.display())).with_remedy("write part files (FileSink), or run the job without checkpoints"));
         }
         Ok(SingleFileWriter {
             sink: self.clone(),
@@ -178,21 +172,20 @@ impl<T: Record, E: Encoder<T>> Sink<T> for SingleFile<E> {
         let path = self.path.display();
         if self.encoder.has_footer() && Compression::of_path(&self.path) != Compression::None {
             return Err(Error::configuration(format!(
-                "the name of '{path}' asks for a compressed file, and this format compresses internally; set the compression of its encoder"
-            )));
+                "the name of '{path}' asks for a compressed file, and this format compresses internally"
+            ))
+            .with_remedy("set the compression of its encoder"));
         }
         // The rename would replace it: right for a file, wrong for a device, a pipe or a link.
         if let Ok(there) = std::fs::symlink_metadata(&self.path)
             && !there.is_file()
         {
-            return Err(Error::configuration(format!(
-                "output file '{path}' is not a regular file; specify another"
-            )));
+            return Err(Error::configuration(format!("output file '{path}' is not a regular file"))
+                .with_remedy("specify another"));
         }
         if !self.replace && self.path.exists() {
-            return Err(Error::configuration(format!(
-                "output file '{path}' already exists; remove it first"
-            )));
+            return Err(Error::configuration(format!("output file '{path}' already exists"))
+                .with_remedy("remove it first"));
         }
         check_writable(self.path.parent().unwrap_or(Path::new("")))
     }

@@ -179,9 +179,8 @@ impl<T: Record, E: Encoder<T>> Sink<T> for FileSink<T, E> {
         }
         self.encoder.check()?;
         if self.encoder.has_footer() && self.compression != Compression::None {
-            return Err(Error::configuration(
-                "this format compresses inside its files; set the compression of its encoder, not that of the sink",
-            ));
+            return Err(Error::configuration("this format compresses inside its files")
+                .with_remedy("set the compression of its encoder, not that of the sink"));
         }
         check_writable(&self.folder)
     }

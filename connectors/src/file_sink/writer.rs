@@ -267,10 +267,11 @@ pub fn check_folder(folder: &Path) -> Result<()> {
     let Some(folder) = &fs::local(folder)? else { return Ok(()) };
     match folder.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir()) {
         Some(file) => Err(Error::configuration(format!(
-            "cannot write to folder '{}': '{}' is a file; specify another folder, or move the file",
+            "cannot write to folder '{}': '{}' is a file",
             folder.display(),
             file.display()
-        ))),
+        ))
+        .with_remedy("specify another folder, or move the file")),
         None => Ok(()),
     }
 }

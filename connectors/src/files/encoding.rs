@@ -13,9 +13,8 @@ const SAMPLE_BYTES: usize = 256;
 /// Looks up an encoding by its web label.
 pub fn encoding_named(name: &str) -> Result<&'static Encoding> {
     Encoding::for_label(name.as_bytes()).ok_or_else(|| {
-        Error::configuration(format!(
-            "there is no encoding '{name}'; specify one by its web label, like windows-1252, utf-16le or shift_jis"
-        ))
+        Error::configuration(format!("there is no encoding '{name}'"))
+            .with_remedy("specify one by its web label, like windows-1252, utf-16le or shift_jis")
     })
 }
 

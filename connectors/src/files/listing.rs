@@ -253,7 +253,8 @@ fn list_folder(
 
 fn entry(path: PathBuf, metadata: &Metadata) -> Result<FileEntry> {
     if path.to_str().is_none() {
-        return Err(Error::bad_input(format!("the name of '{}' is not UTF-8; rename it", path.display())));
+        return Err(Error::bad_input(format!("the name of '{}' is not UTF-8", path.display()))
+            .with_remedy("rename it"));
     }
     Ok(FileEntry { path, length: metadata.length, modified_ns: metadata.modified_ns })
 }

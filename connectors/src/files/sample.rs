@@ -47,10 +47,8 @@ impl TextSample {
         let (_, _, has_errors) =
             found.new_decoder_without_bom_handling().decode_to_string(&bytes[mark..], &mut text, is_all);
         if has_errors {
-            return Err(Error::bad_input(format!(
-                "'{name}' is not valid {}; name its encoding, as in 'encoding' = 'windows-1252'",
-                found.name()
-            )));
+            return Err(Error::bad_input(format!("'{name}' is not valid {}", found.name()))
+                .with_remedy("name its encoding, as in 'encoding' = 'windows-1252'"));
         }
         let mut text =
             if text.contains('\n') { text.replace("\r\n", "\n") } else { text.replace('\r', "\n") };
@@ -59,9 +57,8 @@ impl TextSample {
                 return Self::read(path, BYTES_MAX, encoding);
             }
             let too_long = || {
-                Error::bad_input(format!(
-                    "the first line of '{name}' has more than 16 MiB; write one record per line"
-                ))
+                Error::bad_input(format!("the first line of '{name}' has more than 16 MiB"))
+                    .with_remedy("write one record per line")
             };
             text.truncate(text.rfind('\n').ok_or_else(too_long)?);
         }

@@ -82,8 +82,9 @@ where
                 Ok(Taken::Yes) => {}
                 Ok(Taken::NotYet) => {
                     return Err(Error::configuration(
-                        "this format has to wait for schemas, which a stream cannot; give it to the source of the messages",
-                    ));
+                        "this format has to wait for schemas, which a stream cannot",
+                    )
+                    .with_remedy("give it to the source of the messages"));
                 }
                 Err(why) => self.reject(&why, message.as_ref())?,
             }

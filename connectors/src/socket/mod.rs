@@ -119,9 +119,10 @@ impl Source for SocketText {
     fn check(&self) -> Result<()> {
         if self.host.is_empty() || self.port == 0 {
             return Err(Error::configuration(format!(
-                "socket address '{}:{}' is not complete; give a host and a port from 1 to 65535",
+                "socket address '{}:{}' is not complete",
                 self.host, self.port
-            )));
+            ))
+            .with_remedy("give a host and a port from 1 to 65535"));
         }
         self.on_bad_record.check()
     }

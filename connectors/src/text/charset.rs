@@ -83,9 +83,10 @@ impl Charset {
             }
             Charset::Bytes(last) => match text.chars().find(|one| *one > char::from(last)) {
                 Some(one) => Err(Error::user(format!(
-                    "{one:?} does not exist in {}; use utf-8, or leave it out",
+                    "{one:?} does not exist in {}",
                     if last.is_ascii() { "US-ASCII" } else { "ISO-8859-1" }
-                ))),
+                ))
+                .with_remedy("use utf-8, or leave it out")),
                 None => {
                     out.extend(text.chars().map(|one| one as u8));
                     Ok(())

@@ -49,9 +49,8 @@ impl TextMessages {
 
     fn check_name(&self) -> Result<()> {
         self.unknown.as_ref().map_or(Ok(()), |name| {
-            Err(Error::configuration(format!(
-                "there is no encoding '{name}'; specify one by its web label, like windows-1252, utf-16le or shift_jis"
-            )))
+            Err(Error::configuration(format!("there is no encoding '{name}'"))
+                .with_remedy("specify one by its web label, like windows-1252, utf-16le or shift_jis"))
         })
     }
 }
@@ -149,9 +148,10 @@ fn from_utf8(text: &str, encoding: &'static Encoding, message: &mut Vec<u8>) -> 
                 message.truncate(before);
                 let at = text[..read].chars().count();
                 return Err(Error::user(format!(
-                    "column {at}: {character:?} does not exist in {}; use utf-8, or leave it out",
+                    "column {at}: {character:?} does not exist in {}",
                     encoding.name()
-                )));
+                ))
+                .with_remedy("use utf-8, or leave it out"));
             }
         }
     }

@@ -40,10 +40,8 @@ impl Copies {
         folder.put_atomic(&own.to_string(), &copy)?;
         let is_of_another = |it: &CopyId| it.term / TERMS_OF_GENERATION == generation && *it != own;
         if self.list()?.iter().any(is_of_another) {
-            return Err(Error::new(
-                ErrorKind::Io,
-                "another coordinator is recovering from it; start this one again",
-            ));
+            return Err(Error::new(ErrorKind::Io, "another coordinator is recovering from it")
+                .with_remedy("start this one again"));
         }
         let places = Places { checkpoints: self.checkpoints() };
         let mut found = BTreeMap::new();

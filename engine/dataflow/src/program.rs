@@ -408,9 +408,10 @@ fn resolve_mode(nodes: &[Node], mode: RuntimeMode) -> Result<ExecutionMode> {
     let unbounded = nodes.iter().find(|node| node.factory.boundedness() == Some(Boundedness::Unbounded));
     match (mode, unbounded) {
         (RuntimeMode::Batch, Some(node)) => Err(Error::graph(format!(
-            "runtime mode BATCH needs bounded sources, but source '{}' is unbounded; use STREAMING or AUTOMATIC",
+            "runtime mode BATCH needs bounded sources, but source '{}' is unbounded",
             node.name
-        ))),
+        ))
+        .with_remedy("use STREAMING or AUTOMATIC")),
         (RuntimeMode::Streaming, _) | (RuntimeMode::Automatic, Some(_)) => Ok(ExecutionMode::Streaming),
         (RuntimeMode::Batch | RuntimeMode::Automatic, None) => Ok(ExecutionMode::Batch),
     }

@@ -268,10 +268,10 @@ impl OperatorState {
                     flott_schema::nearest::nearest(&table.name, registered.keys().map(String::as_str));
                 let hint = known.map_or(String::new(), |name| format!(" (it has a '{name}')"));
                 return Err(Error::configuration(format!(
-                    "{} has a table '{}' of this operator, which does not register one of that name{hint}; \
-                     register it, or allow its rows to be dropped (--allow-non-restored-state)",
+                    "{} has a table '{}' of this operator, which does not register one of that name{hint}",
                     restored.from, table.name
                 ))
+                .with_remedy("register it, or allow its rows to be dropped (--allow-non-restored-state)")
                 .at(self.place()));
             }
             if let Some(keyed) = self.keyed.get() {
@@ -299,10 +299,10 @@ impl OperatorState {
                 let restored = self.shared.restored.as_ref();
                 let from = restored.map_or(String::new(), |restored| restored.from.to_string());
                 Error::configuration(format!(
-                    "table '{}' has {of} of type {stored} in {from}, and is registered with {now}: {error}; \
-                     keep the type, or give the table another name",
+                    "table '{}' has {of} of type {stored} in {from}, and is registered with {now}: {error}",
                     spec.name
                 ))
+                .with_remedy("keep the type, or give the table another name")
                 .at(self.place())
             })
         };
@@ -491,10 +491,7 @@ impl StateBackend for OperatorState {
         }
         let plan = evolution::plan(stored, item_type).map_err(|error| {
             let from = &restored.from;
-            Error::configuration(format!(
-                "list state '{name}' has items of type {stored} in {from}, and is registered with {item_type}: {error}; keep the \
-                 type, or give the state another name"
-            ))
+            Error::configuration(format!("list state '{name}' has items of type {stored} in {from}, and is registered with {item_type}: {error}")).with_remedy("keep the type, or give the state another name")
             .at(self.place())
         })?;
         let Some(plan) = plan else { return Ok(items) };

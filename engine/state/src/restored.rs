@@ -112,9 +112,10 @@ impl Restored {
         let saved = fitting::key_groups_of(vertex, handed_in.iter().map(|(_, state)| *state));
         if let Some(saved) = saved.filter(|saved| *saved != task.max_parallelism) {
             return Err(Error::configuration(format!(
-                "{}: keyed state of '{}' has {saved} key groups, and the job has {}; set its max parallelism to {saved}",
+                "{}: keyed state of '{}' has {saved} key groups, and the job has {}",
                 self.from, vertex.name, task.max_parallelism
-            )));
+            ))
+            .with_remedy(format!("set its max parallelism to {saved}")));
         }
         self.tables(&keyed, &mut restored)?;
         let own = task.key_groups();

@@ -59,9 +59,10 @@ impl RowSource {
             other => {
                 return Err(Error::bad_input(format!(
                     "{from}: keyed state of subtask {} has the format '{other}', and this Flott reads \
-                     '{ROWS_FORMAT}' and '{ROCKSDB_FORMAT}'; use a newer one",
+                     '{ROWS_FORMAT}' and '{ROCKSDB_FORMAT}'",
                     part.task.subtask
-                )));
+                ))
+                .with_remedy("use a newer one"));
             }
         };
         Ok(RowSource { from: from.clone(), part: part.clone(), rows })

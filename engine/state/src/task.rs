@@ -114,9 +114,10 @@ fn channels(task: &TaskIdentity, Restored { from, manifest }: &Restored) -> Resu
     if vertex.parallelism != parallelism && tasks.clone().any(|one| !one.channels.is_empty()) {
         return Err(Error::configuration(format!(
             "{from} is an unaligned checkpoint with records in flight into '{}', which had {} tasks and has \
-             {parallelism} now; keep the parallelism, or start from a savepoint or an aligned checkpoint",
+             {parallelism} now",
             vertex.name, vertex.parallelism
-        )));
+        ))
+        .with_remedy("keep the parallelism, or start from a savepoint or an aligned checkpoint"));
     }
     let Some(snapshot) = tasks.find(|one| one.task == id) else { return Ok(Vec::new()) };
     let read = |channel: &ChannelSnapshot| {

@@ -134,8 +134,10 @@ fn own(files: &Files, provider: &Arc<CryptoProvider>) -> Result<CertifiedKey> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
         let (date, days_left) = (date(expires), (expires as i64 - now as i64).div_euclid(DAY_SECS as i64));
         if expires < now {
-            let text = format!("the certificate expired on {date}; replace it (no restart is needed)");
-            return Err(Error::configuration(text).at(place()));
+            let text = format!("the certificate expired on {date}");
+            return Err(Error::configuration(text)
+                .with_remedy("replace it (no restart is needed)")
+                .at(place()));
         }
         if days_left < DAYS_LEFT_MIN {
             tracing::warn!(

@@ -144,7 +144,8 @@ pub fn add(text: &str, name: &str, role: Role) -> Result<(String, String)> {
         )));
     }
     if parse(text)?.iter().any(|entry| entry.person.name == name) {
-        return Err(Error::configuration(format!("{name} already has a token; remove it first (--remove)")));
+        return Err(Error::configuration(format!("{name} already has a token"))
+            .with_remedy("remove it first (--remove)"));
     }
     let token = format!("{PREFIX}{}", new_secret()?);
     let gap = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };

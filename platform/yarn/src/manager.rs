@@ -248,9 +248,8 @@ impl ResourceManager {
 
 fn refused(answer: &Answer) -> Error {
     if answer.text.contains("default static user") {
-        return Error::configuration(
-            "the ResourceManager's REST API authenticates nobody; set hadoop.http.authentication.type to kerberos there",
-        );
+        return Error::configuration("the ResourceManager's REST API authenticates nobody")
+            .with_remedy("set hadoop.http.authentication.type to kerberos there");
     }
     Error::new(ErrorKind::Resources, format!("YARN refuses: {}", answer.complaint()))
 }

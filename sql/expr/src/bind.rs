@@ -384,11 +384,8 @@ fn item(value: Expr, index: Expr) -> Result<Expr> {
             let name =
                 index.as_str().map(String::from).or_else(|| Some(numbered()?.name.clone())).ok_or_else(
                     || {
-                        Error::user(format!(
-                            "{} has no such field; write a name in quotes, or 1 to {}",
-                            value.ty,
-                            fields.len()
-                        ))
+                        Error::user(format!("{} has no such field", value.ty))
+                            .with_remedy(format!("write a name in quotes, or 1 to {}", fields.len()))
                     },
                 )?;
             field(value, &name)

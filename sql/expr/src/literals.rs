@@ -74,9 +74,8 @@ pub(crate) fn typed(literal: &ast::TypedString) -> Result<Expr> {
             let local =
                 parse_timestamp(&text, digits).map(|value| Expr::number(value, Type::Timestamp(digits)));
             let local = local.ok_or_else(|| {
-                Error::user(format!(
-                    "'{text}' is not a valid TIMESTAMP_LTZ; write it like '2024-12-31 23:59:59.999'"
-                ))
+                Error::user(format!("'{text}' is not a valid TIMESTAMP_LTZ"))
+                    .with_remedy("write it like '2024-12-31 23:59:59.999'")
             })?;
             return local.cast(&Type::TimestampLtz(digits));
         }
@@ -86,17 +85,16 @@ pub(crate) fn typed(literal: &ast::TypedString) -> Result<Expr> {
                 .with_remedy(format!("use CAST('{text}' AS {other})")));
         }
     };
-    let value =
-        value.ok_or_else(|| Error::user(format!("'{text}' is not a valid {ty}; write it like {form}")))?;
+    let value = value.ok_or_else(|| {
+        Error::user(format!("'{text}' is not a valid {ty}")).with_remedy(format!("write it like {form}"))
+    })?;
     Ok(Expr::number(value, ty))
 }
 
 pub(crate) fn interval(interval: &ast::Interval) -> Result<Expr> {
     read_interval(interval).ok_or_else(|| {
-        Error::user(format!(
-            "{interval} is not a valid interval; write it like INTERVAL '10' SECOND \
-             or INTERVAL '1 02:30' DAY TO MINUTE"
-        ))
+        Error::user(format!("{interval} is not a valid interval"))
+            .with_remedy("write it like INTERVAL '10' SECOND or INTERVAL '1 02:30' DAY TO MINUTE")
     })
 }
 

@@ -80,9 +80,10 @@ fn python(settings: &Settings, is_planning: bool) -> Result<Command> {
 
 fn no_java(java: &Path, why: impl std::fmt::Display) -> Error {
     Error::configuration(format!(
-        "functions in Java need a JDK, version 11 or later, and {} fails; install one, or set JAVA_HOME or 'env.java.home': {why}",
+        "functions in Java need a JDK, version 11 or later, and {} fails",
         java.display()
     ))
+    .with_remedy(format!("install one, or set JAVA_HOME or 'env.java.home': {why}"))
 }
 
 /// Any JVM from version 11 on can run the classes.
@@ -159,10 +160,11 @@ pub fn start(
     let program = PathBuf::from(command.get_program());
     Child::start(command, settings, is_stopped).map_err(|error| match language {
         Language::Java => no_java(&program, error),
-        _ => Error::configuration(format!(
-            "cannot start {}: {error}; install Python 3.9 or later, or set '{}'",
-            program.display(),
-            if is_planning { "python.client.executable" } else { "python.executable" }
-        )),
+        _ => {
+            Error::configuration(format!("cannot start {}: {error}", program.display())).with_remedy(format!(
+                "install Python 3.9 or later, or set '{}'",
+                if is_planning { "python.client.executable" } else { "python.executable" }
+            ))
+        }
     })
 }

@@ -210,8 +210,8 @@ impl LookupTable {
         let kind = options.choice("lookup.cache", &["NONE", "PARTIAL", "FULL"])?;
         match kind {
             Some(2) => self.reload().map(Caching::Full),
-            Some(1) if limits == [None; 3] => Err(Error::user(
-                "a PARTIAL cache needs a limit; set 'lookup.partial-cache.max-rows', '.expire-after-write' or '.expire-after-access'",
+            Some(1) if limits == [None; 3] => Err(Error::user("a PARTIAL cache needs a limit").with_remedy(
+                "set 'lookup.partial-cache.max-rows', '.expire-after-write' or '.expire-after-access'",
             )),
             // Older scripts turn the cache off with -1 rows.
             _ if kind == Some(0)

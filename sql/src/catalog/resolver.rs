@@ -129,9 +129,8 @@ impl<'a> Resolver<'a> {
             return self.relation(&path);
         }
         if self.catalogs.dry_run.is_some() && files.trim_start_matches("file://").contains("://") {
-            return Err(Error::user(
-                "--check asks no server for the columns of files; declare the table, as DESCRIBE 'PATH' prints it",
-            ));
+            return Err(Error::user("--check asks no server for the columns of files")
+                .with_remedy("declare the table, as DESCRIBE 'PATH' prints it"));
         }
         let text = inferred::definition(files, options)?;
         let mut sources = lock(&self.catalogs.sources);

@@ -115,8 +115,9 @@ impl Session {
                 if let Some((first, kind)) = objects.first().filter(|_| !cascades) {
                     let (kind, first) = (kind.word(), quoted(first));
                     return Err(Error::user(format!(
-                        "the database {database} is not empty: it has the {kind} {first}; add CASCADE to drop all in it"
-                    )));
+                        "the database {database} is not empty: it has the {kind} {first}"
+                    ))
+                    .with_remedy("add CASCADE to drop all in it"));
                 }
                 for (name, kind) in objects {
                     store.remove(kind, &crate::catalog::Path { database: database.clone(), name })?;

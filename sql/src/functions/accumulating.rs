@@ -93,9 +93,8 @@ fn load<S: Default + DeserializeOwned>(stored: &[u8]) -> Result<S> {
     let Some((version, bytes)) = stored.split_first() else { return Ok(S::default()) };
     match postcard::take_from_bytes(bytes) {
         Ok((accumulator, [])) if *version == VERSION => Ok(accumulator),
-        _ => Err(Error::user(
-            "a stored accumulator has another type; restore with the former one, or rename the function",
-        )),
+        _ => Err(Error::user("a stored accumulator has another type")
+            .with_remedy("restore with the former one, or rename the function")),
     }
 }
 

@@ -168,9 +168,8 @@ impl Runner {
         match !self.is_private
             && (storage::is_key(key) || key.starts_with("security.") || key.starts_with("rest."))
         {
-            true => {
-                Err(Error::user(format!("all sessions share '{key}'; set it in the gateway's configuration")))
-            }
+            true => Err(Error::user(format!("all sessions share '{key}'"))
+                .with_remedy("set it in the gateway's configuration")),
             false => Ok(()),
         }
     }
@@ -178,9 +177,8 @@ impl Runner {
     /// The jobs in this process open relative paths for as long as they run.
     fn change_directory(&self, folder: &Path) -> Result<()> {
         if !self.jobs.is_empty() && !is_client()? && std::env::current_dir()? != folder {
-            return Err(Error::user(
-                "a running job needs the former working directory; change back, cancel the job, or open another connection",
-            ));
+            return Err(Error::user("a running job needs the former working directory")
+                .with_remedy("change back, cancel the job, or open another connection"));
         }
         std::env::set_current_dir(folder).map_err(|error| Error::io(folder.display(), error))
     }
@@ -229,7 +227,7 @@ impl Runner {
         if let Some(query) = commands.iter().rev().skip(1).rfind(|command| is_query(command)) {
             return Err(located(
                 query.span,
-                Error::user("only the last statement may be a query; run this one by itself"),
+                Error::user("only the last statement may be a query").with_remedy("run this one by itself"),
             ));
         }
         if *refuses_jobs { refuse_jobs(&commands).map(|()| commands) } else { Ok(commands) }
@@ -286,7 +284,10 @@ impl Runner {
     ) -> Result<Option<ReadyJob>> {
         match &command.action {
             Action::Quit => {
-                return Err(located(command.span, Error::user("QUIT is a command of the shell; remove it")));
+                return Err(located(
+                    command.span,
+                    Error::user("QUIT is a command of the shell").with_remedy("remove it"),
+                ));
             }
             Action::Set(Some((key, _))) => {
                 self.check_key(key).map_err(|error| located(command.span, error))?

@@ -53,9 +53,8 @@ impl Scan for StreamScan {
     }
 
     fn build(&self, _: &StreamEnv, _: ScanRequest) -> Result<ChangeStream> {
-        Err(Error::user(format!(
-            "SQL cannot declare a table of the connector '{CONNECTOR}'; call from_data_stream"
-        )))
+        Err(Error::user(format!("SQL cannot declare a table of the connector '{CONNECTOR}'"))
+            .with_remedy("call from_data_stream"))
     }
 }
 

@@ -225,7 +225,7 @@ impl TableEnvironment {
         let row = |row: R| Text::new("(").list(row.into_iter().map(Expr::text)).sql(")");
         let rows: Vec<Text> = rows.into_iter().map(row).collect();
         if rows.is_empty() {
-            return Err(Error::user("from_values: there is no row; give at least one"));
+            return Err(Error::user("from_values: there is no row").with_remedy("give at least one"));
         }
         let text = Text::new("SELECT * FROM (VALUES ").list(rows).sql(") AS t (").names(columns).sql(")");
         Table::of(self, self.step("from_values", text, false)?).with_distinct_names("from_values")
@@ -251,7 +251,8 @@ impl TableEnvironment {
     pub(super) fn query_of(&self, session: &Session, table: &Table) -> Result<flott_syntax::ast::Query> {
         match table.step.belongs_to(&self.0) {
             true => table.step.query(session),
-            false => Err(Error::user("the table belongs to another table environment; use one for a job")),
+            false => Err(Error::user("the table belongs to another table environment")
+                .with_remedy("use one for a job")),
         }
     }
 }
@@ -291,10 +292,7 @@ fn refuse_lasting_change(session: &Session, command: &Command) -> Result<()> {
         kind.is_some_and(|kind| kind != "generic_in_memory")
     };
     match changed.iter().find(lasts) {
-        Some(catalog) if !ProcessRole::of_this_process()?.is_alone() => Err(Error::user(format!(
-            "a program on a cluster cannot change the catalog `{catalog}`, since each executor would do so again; \
-             make the object TEMPORARY, or run this statement with `flott sql`"
-        ))),
+        Some(catalog) if !ProcessRole::of_this_process()?.is_alone() => Err(Error::user(format!("a program on a cluster cannot change the catalog `{catalog}`, since each executor would do so again")).with_remedy("make the object TEMPORARY, or run this statement with `flott sql`")),
         _ => Ok(()),
     }
 }

@@ -65,9 +65,8 @@ impl Window {
             text = text.sql(" PARTITION BY (").names(&self.partition).sql(")");
         }
         if let Some(name) = bounds.iter().find(|name| table.names().contains(name)) {
-            return Err(Error::user(format!(
-                "{operation}: the table has a column '{name}'; rename or drop it"
-            )));
+            return Err(Error::user(format!("{operation}: the table has a column '{name}'"))
+                .with_remedy("rename or drop it"));
         }
         let lengths = self.lengths.iter().chain(&self.offset).map(|length| lit(*length).text());
         let text = text.sql(", DESCRIPTOR(").names([&self.time]).sql("), ").list(lengths);
@@ -130,7 +129,8 @@ impl GroupedTable {
         if let Some((window, alias)) = &self.window {
             let at =
                 keys.iter().position(|key| key.form == Form::Column(alias.clone())).ok_or_else(|| {
-                    Error::user(format!("group_by: the keys lack the window; add col(\"{alias}\")"))
+                    Error::user("group_by: the keys lack the window")
+                        .with_remedy(format!("add col(\"{alias}\")"))
                 })?;
             _ = keys.remove(at);
             let (mut window, bounds) = (window.clone(), BOUNDS.map(|suffix| format!("{alias}{suffix}")));

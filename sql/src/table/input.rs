@@ -50,9 +50,8 @@ fn own_tasks(env: &StreamEnv, upstreams: &[Upstream], must_keep_order: bool) -> 
 /// The physical columns of a stream's table, and whether the last holds the timestamps of the records.
 fn physical<T>(fields: &Fields, schema: &Schema) -> Result<(Vec<Column>, bool)> {
     if schema.event_time.is_some() && schema.watermark.is_some() {
-        return Err(Error::user(
-            "a schema has both event_time and watermark; keep the stream's watermarks, or compute new ones",
-        ));
+        return Err(Error::user("a schema has both event_time and watermark")
+            .with_remedy("keep the stream's watermarks, or compute new ones"));
     }
     let time = schema.event_time.as_ref().or(schema.watermark.as_ref().map(|(column, _)| column));
     let mut columns = Vec::new();
@@ -75,9 +74,8 @@ fn physical<T>(fields: &Fields, schema: &Schema) -> Result<(Vec<Column>, bool)> 
     let names = Vec::from_iter(columns.iter().map(|column| column.name.clone()));
     for (name, ty) in &schema.types {
         if Some(name) == appended && !matches!(ty, Type::Timestamp(3) | Type::TimestampLtz(3)) {
-            return Err(Error::user(format!(
-                "column '{name}' holds timestamps; declare it TIMESTAMP(3) or TIMESTAMP_LTZ(3)"
-            )));
+            return Err(Error::user(format!("column '{name}' holds timestamps"))
+                .with_remedy("declare it TIMESTAMP(3) or TIMESTAMP_LTZ(3)"));
         }
         columns[position(&names, name)?].ty = ty.clone();
     }
@@ -109,10 +107,8 @@ fn definition(path: &str, columns: &[Column], schema: &Schema, scan: &StreamScan
 fn timestamps<T>(batch: &Batch<T>) -> Result<TimestampMillisecondArray> {
     let times = Vec::from_iter(batch.iter().map(|(_, time)| time));
     match times.contains(&NO_TIMESTAMP) {
-        true => Err(Error::bad_input(
-            "a record has no timestamp, but its table takes that as event time; call assign_timestamps_and_watermarks, \
-             or declare a watermark in the schema",
-        )),
+        true => Err(Error::bad_input("a record has no timestamp, but its table takes that as event time")
+            .with_remedy("call assign_timestamps_and_watermarks, or declare a watermark in the schema")),
         false => Ok(times.into()),
     }
 }
@@ -140,15 +136,15 @@ impl TableEnvironment {
         const NAME: &str = "from_changelog_stream";
         let changelog = if mode == ChangelogMode::Upsert { Changelog::Upsert } else { Changelog::Retract };
         if changelog == Changelog::Upsert && schema.primary_key.is_empty() {
-            return Err(Error::user(format!("{NAME}: upserts need a key; call primary_key on the schema")));
+            return Err(Error::user(format!("{NAME}: upserts need a key"))
+                .with_remedy("call primary_key on the schema"));
         }
         let split = move |changes: Vec<ChangeRow<T>>| {
             let (rows, kinds): (Vec<T>, Vec<RowKind>) =
                 changes.into_iter().map(|one| (one.row, one.kind)).unzip();
             if changelog == Changelog::Upsert && kinds.contains(&RowKind::UpdateBefore) {
-                return Err(Error::bad_input(
-                    "a stream of upserts has an UpdateBefore; read it with ChangelogMode::Retract",
-                ));
+                return Err(Error::bad_input("a stream of upserts has an UpdateBefore")
+                    .with_remedy("read it with ChangelogMode::Retract"));
             }
             Ok((rows, Kinds::Each(kinds.into())))
         };
@@ -177,7 +173,8 @@ impl TableEnvironment {
                     "the stream is endless; bound its sources, or run in streaming mode",
                 ));
             } else if self.0.streams.borrow().contains_key(&path.label()) {
-                return Err(Error::user(format!("another stream has the name '{name}'; choose a new one")));
+                return Err(Error::user(format!("another stream has the name '{name}'"))
+                    .with_remedy("choose a new one"));
             }
             let text = definition(&path.quoted(), &columns, &schema, &scan);
             text.error.map_or(Ok(()), |error| Err(Error::user(error)))?;

@@ -178,7 +178,7 @@ impl StatementSet {
 
     fn writes(&self) -> Result<&[Write]> {
         match self.writes.is_empty() {
-            true => Err(Error::user("the statement set is empty; call add_insert")),
+            true => Err(Error::user("the statement set is empty").with_remedy("call add_insert")),
             false => Ok(&self.writes),
         }
     }
@@ -211,7 +211,7 @@ fn parsed(session: &Session, operation: &str, sql: &str) -> Result<Vec<Write>> {
         {
             Ok(writes)
         }
-        _ => Err(Error::user("this is not one INSERT; give other statements to execute_sql")),
+        _ => Err(Error::user("this is not one INSERT").with_remedy("give other statements to execute_sql")),
     }
 }
 

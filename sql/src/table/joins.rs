@@ -16,7 +16,8 @@ impl Table {
         on: Option<Expr>,
     ) -> Result<Table> {
         if let Some(name) = self.names().iter().find(|name| names.contains(name)) {
-            return Err(Error::user(format!("{operation}: both sides have a column '{name}'; rename one")));
+            return Err(Error::user(format!("{operation}: both sides have a column '{name}'"))
+                .with_remedy("rename one"));
         }
         let text = Text::new("SELECT * FROM ").step(&self.step).sql(&format!(" {kind} JOIN ")).text(right);
         self.derive(operation, text.clause(" ON ", on.map(Expr::text)))

@@ -57,9 +57,8 @@ impl Table {
 
     pub(super) fn with_distinct_names(self, operation: &str) -> Result<Table> {
         match self.repeated_name() {
-            Some(name) => {
-                Err(Error::user(format!("{operation}: two columns are called '{name}'; give one an alias")))
-            }
+            Some(name) => Err(Error::user(format!("{operation}: two columns are called '{name}'"))
+                .with_remedy("give one an alias")),
             None => Ok(self),
         }
     }
@@ -71,7 +70,9 @@ impl Table {
     /// Computes each row from one row, so the order stays.
     fn calc(&self, operation: &str, items: Vec<Expr>, condition: Option<Expr>) -> Result<Table> {
         if items.is_empty() {
-            return Err(Error::user(format!("{operation}: no column would remain; keep at least one")));
+            return Err(
+                Error::user(format!("{operation}: no column would remain")).with_remedy("keep at least one")
+            );
         }
         let select = |items: Vec<Expr>, rows: &Rc<Step>| {
             let text = Text::new("SELECT ").list(items.into_iter().map(Expr::item)).sql(" FROM ").step(rows);

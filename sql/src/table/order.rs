@@ -64,7 +64,7 @@ impl Table {
     pub fn order_by(&self, keys: impl IntoIterator<Item = Expr>) -> Result<Table> {
         let keys: Vec<Expr> = keys.into_iter().collect();
         if keys.is_empty() {
-            return Err(Error::user("order_by: there is no key; give at least one"));
+            return Err(Error::user("order_by: there is no key").with_remedy("give at least one"));
         }
         Order { keys, ..self.unordered() }.table(self, "order_by", &self.names())
     }

@@ -82,7 +82,9 @@ impl Table {
     /// The changes of a table as upserts and deletes by these columns, which the record must have.
     pub fn to_upsert_stream<T: Record>(&self, key: &[&str]) -> Result<DataStream<ChangeRow<T>>> {
         if key.is_empty() {
-            return Err(Error::user("to_upsert_stream: there is no key; name at least one column"));
+            return Err(
+                Error::user("to_upsert_stream: there is no key").with_remedy("name at least one column")
+            );
         }
         self.output("to_upsert_stream", Changelog::Upsert, key, changes)
     }

@@ -180,10 +180,10 @@ impl Converter {
         for (at, ((name, shape), column)) in fields.all.iter().zip(columns).enumerate() {
             let misfit = || {
                 Error::user(format!(
-                    "column '{}' is {}, which does not fit the field `{name}: {shape}` of {record}; change the field's \
-                     type, or cast the column",
+                    "column '{}' is {}, which does not fit the field `{name}: {shape}` of {record}",
                     column.name, column.ty
                 ))
+                .with_remedy("change the field's type, or cast the column")
             };
             let ty = carrier(shape, &column.ty, direction, false).ok_or_else(misfit)?;
             let wire = match (ty.arrow(), natural(shape), &ty) {
@@ -237,9 +237,10 @@ impl Converter {
             let array = &cast.as_ref().unwrap_or(batch).columns()[at];
             if !takes_null(shape) && array.logical_null_count() > 0 {
                 return Err(Error::bad_input(format!(
-                    "column '{}' is NULL, but the field `{name}` of {} is no Option; make it one, or filter such rows out",
+                    "column '{}' is NULL, but the field `{name}` of {} is no Option",
                     self.columns[at].0, self.record
-                )));
+                ))
+                .with_remedy("make it one, or filter such rows out"));
             }
             columns.push(retyped(array, self.wires[at].data_type())?);
         }

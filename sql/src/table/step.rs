@@ -119,7 +119,7 @@ fn as_query(sources: &mut Sources, name: &str, sql: &str) -> Result<Box<ast::Que
     let mut commands = sources.commands(name, sql)?;
     match commands.pop().map(|command| command.action) {
         Some(Action::Query(query)) if commands.is_empty() => Ok(query),
-        _ => Err(Error::user("this is not one query; give other statements to execute_sql")),
+        _ => Err(Error::user("this is not one query").with_remedy("give other statements to execute_sql")),
     }
 }
 
@@ -152,11 +152,11 @@ impl Step {
         if let Some(error) = error {
             return Err(Error::user(error));
         } else if inputs.iter().any(|input| !input.owner.ptr_eq(&owner)) {
-            return Err(Error::user("the tables belong to different table environments; use one for a job"));
+            return Err(Error::user("the tables belong to different table environments")
+                .with_remedy("use one for a job"));
         } else if steps > STEPS_MAX {
-            return Err(Error::user(format!(
-                "the table has more than {STEPS_MAX} operations; split the job"
-            )));
+            return Err(Error::user(format!("the table has more than {STEPS_MAX} operations"))
+                .with_remedy("split the job"));
         }
         let query = as_query(&mut lock(&session.catalogs.sources), operation, &sql)?;
         let resolver = Resolver::new(&session.catalogs);
@@ -195,10 +195,10 @@ impl Step {
             for (path, text) in &step.read {
                 if !session.catalogs.relation(path).is_ok_and(|entry| entry.text() == *text) {
                     return Err(Error::user(format!(
-                        "'{}' was dropped or changed after the table was defined on it; keep it, and give the new one \
-                         another name",
+                        "'{}' was dropped or changed after the table was defined on it",
                         path.label()
-                    )));
+                    ))
+                    .with_remedy("keep it, and give the new one another name"));
                 }
             }
         }

@@ -98,7 +98,8 @@ fn project_name(path: &Path) -> Result<String> {
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
     match (fits, name) {
         (_, name) if RESERVED.contains(&name) => {
-            Err(Error::configuration(format!("a project cannot be called '{name}'; choose another name")))
+            Err(Error::configuration(format!("a project cannot be called '{name}'"))
+                .with_remedy("choose another name"))
         }
         (true, _) => Ok(name.to_string()),
         (false, _) => Err(Error::configuration(format!(

@@ -46,9 +46,8 @@ impl Source {
             return Ok(source);
         }
         checkout.and_then(|folder| Source::folder(folder).ok()).ok_or_else(|| {
-            Error::configuration(
-                "the source this command was built from is unknown or no longer exists; specify it with --flott-path or --flott-git",
-            )
+            Error::configuration("the source this command was built from is unknown or no longer exists")
+                .with_remedy("specify it with --flott-path or --flott-git")
         })
     }
 

@@ -346,10 +346,10 @@ fn own_folder(path: &Path) -> Result<()> {
     match prepare() {
         Ok(true) => Ok(()),
         Ok(false) => Err(Error::configuration(format!(
-            "{}: the program folder is owned or writable by other users; remove it, or change \
-             io.tmp.dirs",
+            "{}: the program folder is owned or writable by other users",
             path.display()
-        ))),
+        ))
+        .with_remedy("remove it, or change io.tmp.dirs")),
         Err(error) => Err(Error::io(path.display(), error)),
     }
 }

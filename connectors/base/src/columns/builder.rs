@@ -326,9 +326,8 @@ impl Builder {
             Arc::new(PrimitiveArray::<T>::new(words.iter().map(|word| value(*word)).collect(), nulls))
         }
         if self.data.len().max(self.len()) > i32::MAX as usize {
-            return Err(Error::bad_input(
-                "a column of one batch exceeds 2 GiB; lower 'table.exec.batch-size'",
-            ));
+            return Err(Error::bad_input("a column of one batch exceeds 2 GiB")
+                .with_remedy("lower 'table.exec.batch-size'"));
         }
         self.align();
         let kept = self.distinct_entries();

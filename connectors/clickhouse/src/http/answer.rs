@@ -69,9 +69,8 @@ impl<R: Read> Answer<R> {
         self.bytes.drain(..std::mem::take(&mut self.at));
         if self.bytes.len() > ROW_BYTES_MAX {
             let (what, most) = (&self.what, ROW_BYTES_MAX >> 20);
-            return Err(Error::configuration(format!(
-                "{what} has a row of over {most} MB; select fewer columns"
-            )));
+            return Err(Error::configuration(format!("{what} has a row of over {most} MB"))
+                .with_remedy("select fewer columns"));
         }
         // Doubling keeps the search for the end of a large row linear.
         let wanted = READ_BYTES.max(self.bytes.len());

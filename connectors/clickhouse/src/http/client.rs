@@ -74,14 +74,18 @@ impl Client {
         let from =
             format!("system.settings WHERE name IN ({})", Vec::from_iter(names.map(sql::string)).join(", "));
         let rows = client.texts(["name", "value", "version()", "timezone()"], &from)?;
-        let foreign =
-            || Error::configuration(format!("{} is not ClickHouse; check 'url'", server.urls[host]));
+        let foreign = || {
+            Error::configuration(format!("{} is not ClickHouse", server.urls[host]))
+                .with_remedy("check 'url'")
+        };
         let [.., version, zone] = rows.first().ok_or_else(foreign)?;
         let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0));
         client.version = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
         let own: Option<ZoneId> = server.zone.or_else(|| zone.parse().ok());
-        let unknown =
-            || Error::configuration(format!("the server's zone '{zone}' is unknown; set 'time-zone'"));
+        let unknown = || {
+            Error::configuration(format!("the server's zone '{zone}' is unknown"))
+                .with_remedy("set 'time-zone'")
+        };
         client.zones = Zones { usual: own.ok_or_else(unknown)?, is_forced: server.zone.is_some() };
         client.settings = rows.into_iter().map(|[name, value, ..]| (name, value)).collect();
         Ok(client)

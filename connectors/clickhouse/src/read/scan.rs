@@ -111,11 +111,8 @@ impl Reader {
     }
 
     fn cannot_resume(&self) -> Error {
-        Error::configuration(format!(
-            "the scan of {} cannot resume: rows that it has read have changed or moved, and the sorting key does not \
-             tell them apart; start the job anew",
-            self.source.what
-        ))
+        Error::configuration(format!("the scan of {} cannot resume: rows that it has read have changed or moved, and the sorting key does not \
+             tell them apart", self.source.what)).with_remedy("start the job anew")
     }
 }
 

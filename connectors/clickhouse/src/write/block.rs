@@ -115,7 +115,8 @@ impl Layout {
 }
 
 fn damaged() -> Error {
-    Error::new(ErrorKind::Snapshot, "rows for ClickHouse in the snapshot are damaged; start from another one")
+    Error::new(ErrorKind::Snapshot, "rows for ClickHouse in the snapshot are damaged")
+        .with_remedy("start from another one")
 }
 
 /// Random, so no other job, task or run has it, wherever that starts from.

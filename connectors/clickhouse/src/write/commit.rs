@@ -116,10 +116,11 @@ impl Inserter {
             Err(error) if error.kind() == ErrorKind::BadInput => match self.write.on_bad_row {
                 // Halves have other tokens, so the whole block would repeat them once the table is corrected.
                 OnBadRecord::Fail => Err(Error::bad_input(format!(
-                    "{} refuses a row: {}; correct the table, or set 'sink.dead-letter.path'",
+                    "{} refuses a row: {}",
                     target.address.describe(),
                     error.message()
-                ))),
+                ))
+                .with_remedy("correct the table, or set 'sink.dead-letter.path'")),
                 _ => self.insert_good_rows(target, block, bytes),
             },
             other => other,

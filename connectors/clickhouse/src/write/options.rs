@@ -54,9 +54,8 @@ impl TableWrite {
         use Guarantee::*;
         use Strategy::*;
         if options.flag("shardWrite")? {
-            return Err(Error::configuration(
-                "Flott does not pick shards itself; remove 'shardWrite', and name the Distributed table",
-            ));
+            return Err(Error::configuration("Flott does not pick shards itself")
+                .with_remedy("remove 'shardWrite', and name the Distributed table"));
         }
         let guarantees =
             [("exactly-once", ExactlyOnce), ("at-least-once", AtLeastOnce), ("none", AtLeastOnce)];

@@ -211,11 +211,10 @@ impl<'a> Planner<'a> {
         };
         if let Some(field) = self.key().into_iter().find(|field| !is_sorted_by(field)) {
             return Err(Error::configuration(format!(
-                "{} would merge rows with different primary keys, since its ORDER BY lacks '{}'; use {}",
-                self.what,
-                field.name,
-                self.replacing_table()
-            )));
+                "{} would merge rows with different primary keys, since its ORDER BY lacks '{}'",
+                self.what, field.name
+            ))
+            .with_remedy(format!("use {}", self.replacing_table())));
         }
         self.check_sharding()?;
         self.plan.replaces = true;
@@ -226,11 +225,10 @@ impl<'a> Planner<'a> {
         });
         if version.is_some_and(|slot| slot.column.is_none() && Scale::of(&slot.kind).is_none()) {
             return Err(Error::configuration(format!(
-                "the version '{}' of {} is too narrow to be filled; declare and write it, or use {}",
-                special[0],
-                self.what,
-                self.replacing_table()
-            )));
+                "the version '{}' of {} is too narrow to be filled",
+                special[0], self.what
+            ))
+            .with_remedy(format!("declare and write it, or use {}", self.replacing_table())));
         }
         if self.assign(special.get(1), Role::IsDeleted).is_none() {
             self.refuse_deletes("its engine has no column that marks them, which needs ClickHouse 23.2");

@@ -191,11 +191,11 @@ impl RowEncoder<'_> {
     #[cold]
     fn lacks_version(&self, at: usize) -> Error {
         Error::configuration(format!(
-            "a change for {} lacks its version '{}', as a delete that holds only its key does; remove that \
-             column from the declared table, and Flott fills it",
+            "a change for {} lacks its version '{}', as a delete that holds only its key does",
             self.write.address.describe(),
             self.plan.layout.columns[at].0
         ))
+        .with_remedy("remove that column from the declared table, and Flott fills it")
     }
 
     #[cold]
@@ -203,9 +203,10 @@ impl RowEncoder<'_> {
         let (name, ty) = &self.plan.layout.columns[at];
         if is_missing && !self.plan.slots[at].column.is_some_and(|column| self.write.key.contains(&column)) {
             return Error::configuration(format!(
-                "a delete for {} lacks '{name}', by which that is sorted or partitioned; use only the primary key there",
+                "a delete for {} lacks '{name}', by which that is sorted or partitioned",
                 self.write.address.describe()
-            ));
+            ))
+            .with_remedy("use only the primary key there");
         }
         let hint =
             if value == "NULL" { " (make it Nullable, or set 'sink.null-as-default' = 'true')" } else { "" };

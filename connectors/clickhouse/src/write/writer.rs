@@ -86,8 +86,9 @@ impl Run {
         let is_demanded = write.guarantee == Guarantee::ExactlyOnce;
         if is_demanded && !write.key.is_empty() {
             return Err(Error::configuration(format!(
-                "{what} is no ReplacingMergeTree, which 'exactly-once' needs for a primary key; remove the key"
-            )));
+                "{what} is no ReplacingMergeTree, which 'exactly-once' needs for a primary key"
+            ))
+            .with_remedy("remove the key"));
         }
         let flaw = dedup::flaw(&target.client, &target.table, self.tasks)?;
         let holds = flaw.is_none() && self.has_checkpoints;

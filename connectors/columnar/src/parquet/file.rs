@@ -68,9 +68,8 @@ impl ParquetFile {
         let now = file.length().unwrap_or(length);
         let pieces = Pieces::new(file, length);
         if now != length {
-            return Err(Error::bad_input(format!(
-                "it has {now} bytes and had {length} when it was listed; move files into the folder when they are complete"
-            )));
+            return Err(Error::bad_input(format!("it has {now} bytes and had {length} when it was listed"))
+                .with_remedy("move files into the folder when they are complete"));
         }
         let footer = read_footer(&pieces)?;
         let found = look_over(&footer)
@@ -131,9 +130,8 @@ fn read_footer(pieces: &Pieces) -> Result<Vec<u8>> {
 
 #[cold]
 fn encrypted() -> Error {
-    Error::bad_input(
-        "the Parquet file is encrypted, which is not supported; write it without encryption, or decrypt it first",
-    )
+    Error::bad_input("the Parquet file is encrypted, which is not supported")
+        .with_remedy("write it without encryption, or decrypt it first")
 }
 
 /// Derives the columns as stored, ignoring writer-specific metadata.

@@ -115,9 +115,8 @@ impl BlockRows {
             None => {
                 let binding = Binding::of_names(theirs.iter().map(|at| (String::new(), *at)).collect());
                 if file.choose(&binding, &[]).fields().len() != theirs.len() {
-                    return Err(Error::bad_input(
-                        "a column has no values of any type; leave it out of the table",
-                    ));
+                    return Err(Error::bad_input("a column has no values of any type")
+                        .with_remedy("leave it out of the table"));
                 }
                 let batches = file.batches(self.block, start, self.batch_rows)?;
                 self.eager.insert(EagerColumns { batches, held: None, row: start })

@@ -60,9 +60,10 @@ impl Answer {
     /// The error for a text that no search server sends.
     pub fn foreign(what: &str, text: &str) -> Error {
         Error::configuration(format!(
-            "{what}: the answer {} is not that of a search server; check 'hosts' and 'connection.path-prefix'",
+            "{what}: the answer {} is not that of a search server",
             excerpt(text.as_bytes())
         ))
+        .with_remedy("check 'hosts' and 'connection.path-prefix'")
     }
 }
 
@@ -94,10 +95,10 @@ impl Client {
     pub fn send_once(&self, request: &Request<'_>) -> Result<Answer> {
         let url = &self.cluster.urls[self.host];
         self.exchange(url, request).map_err(|error| match error {
-            ureq::Error::BodyExceedsLimit(_) => Error::configuration(format!(
-                "an answer of {url} exceeds {} MB; lower 'scan.fetch-size'",
-                ANSWER_BYTES_MAX >> 20
-            )),
+            ureq::Error::BodyExceedsLimit(_) => {
+                Error::configuration(format!("an answer of {url} exceeds {} MB", ANSWER_BYTES_MAX >> 20))
+                    .with_remedy("lower 'scan.fetch-size'")
+            }
             error => self.cluster.http.error(url, error),
         })
     }

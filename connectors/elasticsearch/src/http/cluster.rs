@@ -37,9 +37,8 @@ impl Cluster {
 fn urls(options: &Options<'_>) -> Result<Vec<String>> {
     let hosts = options.required("hosts")?;
     if hosts.contains('@') {
-        return Err(Error::configuration(
-            "the option 'hosts' holds credentials; give them as 'username' and 'password'",
-        ));
+        return Err(Error::configuration("the option 'hosts' holds credentials")
+            .with_remedy("give them as 'username' and 'password'"));
     }
     let prefix = options.text("connection.path-prefix").unwrap_or_default().trim_matches('/');
     let url = |host: &str| {

@@ -97,9 +97,8 @@ impl Decoder {
         let Err(why) = self.push(hit) else { return Ok(true) };
         let origin = &format!("{what}: document {}", hit.id);
         if bad_rows.fails() {
-            return Err(Error::bad_input(format!(
-                "{origin}: {why}; correct the column's type, or set 'json.ignore-parse-errors'"
-            )));
+            return Err(Error::bad_input(format!("{origin}: {why}"))
+                .with_remedy("correct the column's type, or set 'json.ignore-parse-errors'"));
         }
         let place = Place { origin, line: None, offset: None };
         bad_rows.reject(place, &Undecodable(why), hit.source.as_bytes())?;

@@ -35,8 +35,9 @@ impl IndexWrite {
         let mut key = table.primary_key.iter().map(|at| &table.columns[*at]);
         if let Some(Column { name, ty }) = key.find(|column| !is_spelled(&column.ty)) {
             return Err(Error::configuration(format!(
-                "the key column '{name}' is {ty}, which cannot be part of a document id; cast it to STRING"
-            )));
+                "the key column '{name}' is {ty}, which cannot be part of a document id"
+            ))
+            .with_remedy("cast it to STRING"));
         }
         let delivery = delivery(table, options)?;
         let (index, buffering) = (IndexName::new(table, options)?, buffering(options)?);

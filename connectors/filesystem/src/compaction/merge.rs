@@ -218,8 +218,6 @@ fn failed(path: &Path, error: io::Error) -> Error {
 }
 
 fn unlike(path: &Path) -> Error {
-    Error::bad_input(format!(
-        "cannot merge '{}': it does not begin as this table's files do; restore the job with its earlier format",
-        path.display()
-    ))
+    Error::bad_input(format!("cannot merge '{}': it does not begin as this table's files do", path.display()))
+        .with_remedy("restore the job with its earlier format")
 }

@@ -83,9 +83,8 @@ impl Journal {
         journal
             .filter(|journal| journal.version == VERSION && journal.changes.iter().all(is_sound))
             .ok_or_else(|| {
-                Error::bad_input(
-                    "it is damaged, or from a later version; check the table's files, and remove it",
-                )
+                Error::bad_input("it is damaged, or from a later version")
+                    .with_remedy("check the table's files, and remove it")
             })
     }
 
@@ -104,11 +103,8 @@ impl Journal {
             return Ok(());
         }
         let lost = |file: &Path| {
-            Error::bad_input(format!(
-                "its file '{}' is lost; remove '{}', and run the INSERT again",
-                file.display(),
-                name_of(path)
-            ))
+            Error::bad_input(format!("its file '{}' is lost", file.display()))
+                .with_remedy(format!("remove '{}', and run the INSERT again", name_of(path)))
         };
         let (mut files, mut places) = (Vec::new(), Vec::new());
         for (folder, change) in &self.changes {

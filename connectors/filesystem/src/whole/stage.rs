@@ -130,9 +130,10 @@ impl Operator for Staging {
     fn snapshot(&mut self, barrier: &Barrier) -> Result<()> {
         if barrier.after == AfterBarrier::Drain && !self.has_ended {
             return Err(Error::user(format!(
-                "table '{}' is not changed by a part of its input; stop the job without draining, or cancel it",
+                "table '{}' is not changed by a part of its input",
                 self.sink.node.name
-            )));
+            ))
+            .with_remedy("stop the job without draining, or cancel it"));
         }
         let Some(state) = self.ctx.state.clone() else { return Ok(()) };
         self.roll()?;

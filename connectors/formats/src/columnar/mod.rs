@@ -150,7 +150,8 @@ pub fn from_file(array: &ArrayRef, ty: &Type) -> Result<ArrayRef> {
                         *precision,
                     )
                     .ok_or_else(|| {
-                        Error::bad_input(format!("a time is out of the range of {ty}; lower its precision"))
+                        Error::bad_input(format!("a time is out of the range of {ty}"))
+                            .with_remedy("lower its precision")
                     })
                 })?;
             cast(&converted, &to)?
@@ -164,9 +165,8 @@ pub fn from_file(array: &ArrayRef, ty: &Type) -> Result<ArrayRef> {
         (_, Type::Double | Type::Decimal(..), to) if found.is_numeric() => cast(array, &to)?,
         (_, _, to) if found.is_integer() && to.is_integer() => cast(array, &to)?,
         _ => {
-            return Err(Error::bad_input(format!(
-                "the file has {found}, which is not read as {ty}; declare the file's type, and CAST it"
-            )));
+            return Err(Error::bad_input(format!("the file has {found}, which is not read as {ty}"))
+                .with_remedy("declare the file's type, and CAST it"));
         }
     })
 }

@@ -93,10 +93,8 @@ impl Csv {
             let start = out.len();
             self.spell(cells, row, out)?;
             match out[start..].contains(&self.item_delimiter) {
-                true => Err(Error::bad_input(format!(
-                    "an item contains '{}'; set another '{}array-element-delimiter'",
-                    self.item_delimiter, self.prefix
-                ))),
+                true => Err(Error::bad_input(format!("an item contains '{}'", self.item_delimiter))
+                    .with_remedy(format!("set another '{}array-element-delimiter'", self.prefix))),
                 false => Ok(()),
             }
         };
@@ -183,10 +181,8 @@ impl Csv {
                 }
             };
             let refused = || {
-                Error::bad_input(format!(
-                    "{character:?} cannot be written without quotes; set '{}escape-character'",
-                    self.prefix
-                ))
+                Error::bad_input(format!("{character:?} cannot be written without quotes"))
+                    .with_remedy(format!("set '{}escape-character'", self.prefix))
             };
             out.extend([escape.ok_or_else(refused)?, escaped]);
         }

@@ -129,9 +129,12 @@ fn header(records: &[Record], is_promised: bool, may_have_titles: bool) -> Resul
         .find(|record| may_be_row(record) && (!stands_out || is_like_rows(record)))
     {
         Some(record) => Err(Error::bad_input(format!(
-            "the line that begins with '{:.40}' may be a title, the header or a row; set 'csv.skip-lines' to the number of lines above the header, or 'csv.header' = 'false'",
+            "the line that begins with '{:.40}' may be a title, the header or a row",
             record[0]
-        ))),
+        ))
+        .with_remedy(
+            "set 'csv.skip-lines' to the number of lines above the header, or 'csv.header' = 'false'",
+        )),
         None => Ok(found),
     }
 }
@@ -227,9 +230,10 @@ pub fn csv(samples: &[TextSample], options: &mut BTreeMap<String, String>) -> Re
             let alike = || names.iter().position(|one| one.eq_ignore_ascii_case(name));
             let place = names.iter().position(|one| one == name).or_else(alike).ok_or_else(|| {
                 Error::bad_input(format!(
-                    "'{}' has the column `{name}`, which '{}' lacks; choose files of one kind with a pattern",
+                    "'{}' has the column `{name}`, which '{}' lacks",
                     sample.name, first.name
                 ))
+                .with_remedy("choose files of one kind with a pattern")
             })?;
             columns[place].extend(column(body, field).filter(|text| null.as_deref() != Some(text)));
         }

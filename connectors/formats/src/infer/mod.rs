@@ -23,8 +23,7 @@ fn check_width(columns: usize) -> Result<()> {
     match columns {
         0 => Err(Error::bad_input("there is no record to infer columns from")),
         1..=COLUMNS_MAX => Ok(()),
-        _ => Err(Error::bad_input(format!(
-            "there are more than {COLUMNS_MAX} columns; declare those that you need with CREATE TABLE"
-        ))),
+        _ => Err(Error::bad_input(format!("there are more than {COLUMNS_MAX} columns"))
+            .with_remedy("declare those that you need with CREATE TABLE")),
     }
 }

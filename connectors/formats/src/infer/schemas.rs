@@ -13,9 +13,8 @@ const AVRO_NODES_MAX: usize = 100_000;
 
 fn column(name: &str, ty: Option<Type>, found: impl std::fmt::Display) -> Result<Column> {
     ty.map(|ty| Column::new(name, ty)).ok_or_else(|| {
-        Error::bad_input(format!(
-            "SQL has no type for the column `{name}` ({found}); declare the others with CREATE TABLE"
-        ))
+        Error::bad_input(format!("SQL has no type for the column `{name}` ({found})"))
+            .with_remedy("declare the others with CREATE TABLE")
     })
 }
 

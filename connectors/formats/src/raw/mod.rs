@@ -105,9 +105,8 @@ fn charset(format: &Declared<'_>) -> Result<Charset> {
             return Err(Error::configuration(format!("set either '{key}' or 'encoding', not both")));
         }
         if charset.is_wide() {
-            return Err(Error::configuration(format!(
-                "'{key}' cannot split a file in UTF-16 into lines; remove it, and set 'encoding' = 'utf-16le' or 'utf-16be'"
-            )));
+            return Err(Error::configuration(format!("'{key}' cannot split a file in UTF-16 into lines"))
+                .with_remedy("remove it, and set 'encoding' = 'utf-16le' or 'utf-16be'"));
         }
     }
     Ok(charset)

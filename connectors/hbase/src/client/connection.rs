@@ -96,11 +96,11 @@ impl Connection {
             return Ok(Err(Fault::of(&Exception { class, trace }, &self.address)));
         }
         match read_number(socket)? {
-            length if length as i32 == SWITCH_TO_SIMPLE => Ok(Err(Error::configuration(format!(
-                "HBase at {} has no Kerberos; set 'properties.hbase.security.authentication' = 'simple'",
-                self.address
-            ))
-            .into())),
+            length if length as i32 == SWITCH_TO_SIMPLE => {
+                Ok(Err(Error::configuration(format!("HBase at {} has no Kerberos", self.address))
+                    .with_remedy("set 'properties.hbase.security.authentication' = 'simple'")
+                    .into()))
+            }
             length => read_bytes(socket, length, TOKEN_BYTES_MAX).map(Ok),
         }
     }

@@ -57,10 +57,8 @@ impl Client {
             let whole = joiner.join(&answer.message, answer.cells(), has_ended);
             let whole = whole.ok_or_else(|| Fault::malformed(&region.server).error())?;
             let goes_on = if joiner.pieces.len() > ROW_BYTES_MAX {
-                Err(Error::configuration(format!(
-                    "{} has a row of over 512 MiB; declare fewer columns",
-                    self.table.describe()
-                )))
+                Err(Error::configuration(format!("{} has a row of over 512 MiB", self.table.describe()))
+                    .with_remedy("declare fewer columns"))
             } else {
                 take(&Vec::from_iter(whole.iter().map(|row| &row[..])))
             };

@@ -92,8 +92,8 @@ impl Settings {
                 .with_remedy("use Kerberos with hbase.rpc.protection = privacy"));
         }
         let Some(hosts) = first(site, &["hbase.client.zookeeper.quorum", QUORUM])? else {
-            return Err(Error::configuration(
-                "HBase's ZooKeeper is unknown; set the option 'zookeeper.quorum', or HBASE_CONF_DIR to the folder with hbase-site.xml",
+            return Err(Error::configuration("HBase's ZooKeeper is unknown").with_remedy(
+                "set the option 'zookeeper.quorum', or HBASE_CONF_DIR to the folder with hbase-site.xml",
             ));
         };
         let port = number(site, "hbase.zookeeper.property.clientPort", 2181)?;

@@ -81,10 +81,8 @@ impl Session {
         match number(&mut rest).map(|code| code as i32) {
             Some(0) => Ok(Some(rest.into())),
             Some(NO_NODE) => Ok(None),
-            Some(NOT_ALLOWED) => Err(Error::configuration(format!(
-                "{} refuses to show {path}; let everybody read it, as HBase does by default",
-                self.name
-            ))),
+            Some(NOT_ALLOWED) => Err(Error::configuration(format!("{} refuses to show {path}", self.name))
+                .with_remedy("let everybody read it, as HBase does by default")),
             code => Err(transient(format!("{} fails with the code {}", self.name, code.unwrap_or_default()))),
         }
     }

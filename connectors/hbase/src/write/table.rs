@@ -29,9 +29,8 @@ impl TableWrite {
     pub fn new(table: &TableInfo, options: &Options<'_>) -> Result<Self> {
         let mapping = Arc::new(Mapping::new(table, options)?);
         if mapping.layout.qualifiers.is_empty() {
-            return Err(Error::configuration(
-                "HBase stores no row without cells; add a family, such as f ROW<q STRING>",
-            ));
+            return Err(Error::configuration("HBase stores no row without cells")
+                .with_remedy("add a family, such as f ROW<q STRING>"));
         }
         let (key, columns) = (mapping.layout.key, mapping.columns.clone());
         let target = Target { table: Arc::new(Table::new(options)?), mapping };

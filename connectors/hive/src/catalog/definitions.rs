@@ -45,14 +45,17 @@ pub fn write(definition: &Definition, table: &mut Table) {
 pub fn read(table: &Table) -> Result<Definition> {
     let get = |key: &str| table.parameters.get(key).map(String::as_str);
     if get(VERSION) != Some("1") {
-        return Err(Error::configuration("a newer version of Flott has defined it; upgrade Flott"));
+        return Err(
+            Error::configuration("a newer version of Flott has defined it").with_remedy("upgrade Flott")
+        );
     }
     let statement = || {
         let parts = (0..get(PARTS)?.parse::<u32>().ok()?).map(|at| get(&format!("flott.statement.{at}")));
         unescape(&parts.collect::<Option<String>>()?)
     };
     let statement = statement().ok_or_else(|| {
-        Error::configuration("its parameters 'flott.statement.*' are damaged; drop it, and create it again")
+        Error::configuration("its parameters 'flott.statement.*' are damaged")
+            .with_remedy("drop it, and create it again")
     })?;
     let mut definition = Definition::new(statement, !is_table(table));
     definition.home = HOME.map(|key| unescape(get(key)?)).into();

@@ -73,10 +73,8 @@ impl CatalogEditor for Catalog {
         if let Some(key) =
             info.columns[stored..].iter().find(|key| key.ty.is_nested() || key.ty == Type::Bytes)
         {
-            return Err(Error::configuration(format!(
-                "cannot partition by `{}` {}; use a string, number or date",
-                key.name, key.ty
-            )));
+            return Err(Error::configuration(format!("cannot partition by `{}` {}", key.name, key.ty))
+                .with_remedy("use a string, number or date"));
         }
         if !info.primary_key.is_empty() {
             notices::say(&format!(
@@ -192,7 +190,11 @@ fn change_columns(table: &mut Table, after: &DescribedTable, renamed: &[(String,
             .find(|(from, _)| *from == old.name)
             .map_or(old.name.clone(), |(_, to)| to.to_lowercase());
         let new = columns.get_mut(at).filter(|new| new.name == name).ok_or_else(|| {
-            Error::configuration(format!("the files of a Hive table stay as they are, so `{}` cannot be dropped or moved; add columns at the end", old.name))
+            Error::configuration(format!(
+                "the files of a Hive table stay as they are, so `{}` cannot be dropped or moved",
+                old.name
+            ))
+            .with_remedy("add columns at the end")
         })?;
         // It may have a length, which is not known here.
         if types::are_alike(&new.type_name, &old.type_name) {

@@ -29,9 +29,8 @@ pub fn read(table: &Table) -> Result<Definition> {
     }
     let required = |key: String| {
         let missing = || {
-            Error::configuration(format!(
-                "the parameter 'flink.{schema}.{key}' is missing; create the table again"
-            ))
+            Error::configuration(format!("the parameter 'flink.{schema}.{key}' is missing"))
+                .with_remedy("create the table again")
         };
         of_schema(key.clone()).ok_or_else(missing)
     };

@@ -22,15 +22,17 @@ fn query(view: &Table) -> Result<&str> {
     let text = view.view_expanded_text.as_deref().or(view.view_original_text.as_deref());
     let text = text.filter(|_| !view.parameters.contains_key("presto_view"));
     text.ok_or_else(|| {
-        Error::configuration("the view has no query in the SQL of Hive or Flink; create another one")
+        Error::configuration("the view has no query in the SQL of Hive or Flink")
+            .with_remedy("create another one")
     })
 }
 
 pub fn read(view: &Table) -> Result<Definition> {
     if let Some(what) = first_unshared(query(view)?) {
         return Err(Error::configuration(format!(
-            "this view of Hive has {what}, which may mean something else in Flink's SQL; create a view with its query here"
-        )));
+            "this view of Hive has {what}, which may mean something else in Flink's SQL"
+        ))
+        .with_remedy("create a view with its query here"));
     }
     create_view(view, view.storage.columns.iter().chain(&view.partition_keys).map(|column| &*column.name))
 }

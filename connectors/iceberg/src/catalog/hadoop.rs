@@ -66,7 +66,8 @@ impl Hadoop {
 
     fn publish(&self, location: &str, number: u64, metadata: TableMetadata) -> Result<Option<Version>> {
         if metadata.property("write.metadata.path").is_some() {
-            return Err(Error::configuration("a Hadoop catalog allows no 'write.metadata.path'; remove it"));
+            return Err(Error::configuration("a Hadoop catalog allows no 'write.metadata.path'")
+                .with_remedy("remove it"));
         }
         let (ending, bytes) = FileIo::encode_metadata(&metadata)?;
         let file = format!("{location}/metadata/v{number}{ending}");
@@ -98,9 +99,8 @@ impl Hadoop {
 fn no_properties(properties: &Properties) -> Result<()> {
     match properties.is_empty() {
         true => Ok(()),
-        false => Err(Error::configuration(
-            "a Hadoop catalog keeps no comment or options of a database; remove them",
-        )),
+        false => Err(Error::configuration("a Hadoop catalog keeps no comment or options of a database")
+            .with_remedy("remove them")),
     }
 }
 
@@ -130,9 +130,8 @@ impl Backend for Hadoop {
     fn drop_database(&self, database: &str) -> Result<()> {
         let folder = folder_below(&self.root, database)?;
         match self.io.list(&folder)?.iter().find(|child| child.name != MARKER) {
-            Some(child) => {
-                Err(Error::configuration(format!("{} is still in it; remove that", child.path.display())))
-            }
+            Some(child) => Err(Error::configuration(format!("{} is still in it", child.path.display()))
+                .with_remedy("remove that")),
             None => self.io.delete_folder(&folder),
         }
     }
@@ -153,9 +152,8 @@ impl Backend for Hadoop {
     fn create(&self, name: &TableName, table: &NewTable) -> Result<bool> {
         let location = self.location(name)?;
         if table.location.as_deref().map(absolute).transpose()?.is_some_and(|other| other != location) {
-            return Err(Error::configuration(format!(
-                "a Hadoop catalog keeps it in {location}; remove 'location'"
-            )));
+            return Err(Error::configuration(format!("a Hadoop catalog keeps it in {location}"))
+                .with_remedy("remove 'location'"));
         }
         let metadata =
             TableMetadata::new(table, location.clone(), uuid::Uuid::new_v4().to_string(), now_ms());
@@ -180,7 +178,8 @@ impl Backend for Hadoop {
     }
 
     fn rename(&self, _: &TableName, _: &TableName) -> Result<()> {
-        Err(Error::configuration("a Hadoop catalog cannot rename a table; create another, and copy the rows"))
+        Err(Error::configuration("a Hadoop catalog cannot rename a table")
+            .with_remedy("create another, and copy the rows"))
     }
 
     fn drop_table(&self, name: &TableName, purges: bool) -> Result<bool> {

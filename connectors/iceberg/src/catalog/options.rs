@@ -191,7 +191,9 @@ pub(super) fn portable(given: &Properties) -> Result<Properties> {
 /// A folder as metadata has it: a URI, without a final slash.
 pub(super) fn absolute(folder: &str) -> Result<String> {
     if folder.trim().is_empty() {
-        return Err(Error::configuration("a folder's name is empty; check 'warehouse' and 'location'"));
+        return Err(
+            Error::configuration("a folder's name is empty").with_remedy("check 'warehouse' and 'location'")
+        );
     }
     let folder = match fs::local(Path::new(folder))? {
         Some(path) if !folder.starts_with("file:") => {
@@ -209,9 +211,8 @@ pub(super) fn absolute(folder: &str) -> Result<String> {
 pub(super) fn folder_below(folder: &str, name: &str) -> Result<String> {
     if ["", ".", ".."].contains(&name) || name.contains(['/', '\\']) || name.contains(char::is_control) {
         let name = name.escape_debug();
-        return Err(Error::configuration(format!(
-            "`{name}` cannot be the name of a folder; choose another name"
-        )));
+        return Err(Error::configuration(format!("`{name}` cannot be the name of a folder"))
+            .with_remedy("choose another name"));
     }
     Ok(format!("{}/{name}", folder.trim_end_matches('/')))
 }

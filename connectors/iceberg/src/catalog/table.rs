@@ -95,9 +95,8 @@ fn declared_name(label: &str) -> (String, String) {
 }
 
 pub(super) fn missing(name: &TableName) -> Error {
-    Error::configuration(format!(
-        "the Iceberg table {name} does not exist; create it, or check its name and catalog"
-    ))
+    Error::configuration(format!("the Iceberg table {name} does not exist"))
+        .with_remedy("create it, or check its name and catalog")
 }
 
 /// One version of a table, and the way to the next.
@@ -136,9 +135,8 @@ impl Table {
     pub fn refresh(&mut self) -> Result<()> {
         let current = Table::find(&self.backend, &self.name)?.ok_or_else(|| missing(&self.name))?;
         if !self.metadata.uuid.is_empty() && current.metadata.uuid != self.metadata.uuid {
-            return Err(Error::configuration(format!(
-                "{self} was dropped and created again; start the job anew"
-            )));
+            return Err(Error::configuration(format!("{self} was dropped and created again"))
+                .with_remedy("start the job anew"));
         }
         *self = Table { remembered: self.remembered.take(), ..current };
         Ok(())

@@ -44,9 +44,8 @@ impl Change {
         metadata.check_writable()?;
         let mut reference = metadata.refs.get(branch).cloned().unwrap_or(Reference::branch(id));
         if !reference.is_branch() {
-            return Err(Error::configuration(format!(
-                "'{branch}' is a tag, which cannot be written; name a branch"
-            )));
+            return Err(Error::configuration(format!("'{branch}' is a tag, which cannot be written"))
+                .with_remedy("name a branch"));
         }
         reference.snapshot_id = id;
         // A new branch begins at the main one.

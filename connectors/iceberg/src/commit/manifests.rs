@@ -134,9 +134,8 @@ impl<'a> Manifests<'a> {
             manifests.insert(0, self.manifest(entries)?);
         }
         match missing.into_iter().next() {
-            Some(path) => {
-                Err(Error::configuration(format!("another writer has removed {path} meanwhile; try again")))
-            }
+            Some(path) => Err(Error::configuration(format!("another writer has removed {path} meanwhile"))
+                .with_remedy("try again")),
             None => Ok(manifests),
         }
     }

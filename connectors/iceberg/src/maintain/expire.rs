@@ -24,9 +24,10 @@ pub struct Retention {
 pub fn check_owns_files(table: &Table) -> Result<()> {
     if is_copy(table) {
         return Err(Error::configuration(format!(
-            "{table} has its files in {}, outside this warehouse, so none is deleted; use that table's 'warehouse'",
+            "{table} has its files in {}, outside this warehouse, so none is deleted",
             table.metadata.location
-        )));
+        ))
+        .with_remedy("use that table's 'warehouse'"));
     }
     match table.metadata.flag("gc.enabled", true) {
         true => Ok(()),

@@ -157,8 +157,9 @@ impl Batch {
         start: &Snapshot,
         carried: &mut HashMap<(usize, BTreeSet<String>), Vec<DataFile>>,
     ) -> Result<Change> {
-        let conflict =
-            |what: &str| Error::configuration(format!("{what} while {table} was compacted; call it again"));
+        let conflict = |what: &str| {
+            Error::configuration(format!("{what} while {table} was compacted")).with_remedy("call it again")
+        };
         let head =
             table.metadata.head(MAIN).filter(|head| table.metadata.since(Some(start.id), head.id).is_ok());
         let head = head.ok_or_else(|| conflict("snapshots were rolled back or expired"))?;

@@ -66,8 +66,9 @@ pub fn read(
         "PARQUET" => read_parquet(table, file, wanted, selection, take),
         "ORC" => orc::read(table, file, wanted, selection, take),
         other => Err(at(Error::configuration(format!(
-            "it is in the format {other}, and only Parquet and ORC can be read; set 'write.format.default' = 'parquet', and rewrite the table's files with Spark"
-        )))),
+            "it is in the format {other}, and only Parquet and ORC can be read"
+        ))
+        .with_remedy("set 'write.format.default' = 'parquet', and rewrite the table's files with Spark"))),
     }
 }
 

@@ -81,7 +81,10 @@ fn visit(column: &ArrayRef, mut take: impl FnMut(usize, Option<&[u8]>)) -> Resul
         DataType::FixedSizeBinary(_) => {
             column.as_fixed_size_binary().iter().enumerate().for_each(|(row, value)| take(row, value));
         }
-        _ => return Err(Error::configuration("a row, array or map cannot be part of a key; use its fields")),
+        _ => {
+            return Err(Error::configuration("a row, array or map cannot be part of a key")
+                .with_remedy("use its fields"));
+        }
     }
     Ok(())
 }

@@ -86,7 +86,8 @@ pub fn to_stored(bound: &[Field], stored: &Fields) -> Result<Conversion> {
         match from.iter().position(|other| id_of(other) == id) {
             Some(at) => Ok(Origin::Field(at)),
             None if field.is_nullable() => Ok(Origin::Null),
-            None => Err(Error::configuration(format!("the table requires '{}'; declare it", field.name()))),
+            None => Err(Error::configuration(format!("the table requires '{}'", field.name()))
+                .with_remedy("declare it")),
         }
     })
 }
@@ -150,9 +151,8 @@ fn bind_type(ty: &Type, kind: &Kind, direction: Direction) -> Result<Kind> {
     };
     if !fits {
         let remedy = kind.sql()?;
-        return Err(Error::configuration(format!(
-            "it is declared as {ty}, but is {kind}; declare it as {remedy}"
-        )));
+        return Err(Error::configuration(format!("it is declared as {ty}, but is {kind}"))
+            .with_remedy(format!("declare it as {remedy}")));
     }
     Ok(kind.clone())
 }

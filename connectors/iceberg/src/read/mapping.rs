@@ -20,8 +20,10 @@ pub struct Mapped {
 }
 
 pub fn of(table: &TableMetadata) -> Result<Vec<Mapped>> {
-    let missing =
-        || Error::configuration(format!("it has no field ids; set the table property '{PROPERTY}'"));
+    let missing = || {
+        Error::configuration("it has no field ids")
+            .with_remedy(format!("set the table property '{PROPERTY}'"))
+    };
     serde_json::from_str(table.property(PROPERTY).ok_or_else(missing)?)
         .map_err(|error| Error::configuration(format!("the table property '{PROPERTY}' is damaged: {error}")))
 }

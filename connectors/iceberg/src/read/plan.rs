@@ -134,10 +134,7 @@ impl Span {
         let only_adds =
             |entry: &ManifestEntry| entry.status == Status::Added && entry.file.content == Content::Data;
         match table.changes(snapshot)?.iter().all(only_adds) {
-            false if !self.skipped.contains(&operation) => Err(Error::configuration(format!(
-                "snapshot {} ({operation}) removes rows, but an incremental scan reads only appends; read the table in a batch, or leave out such snapshots with 'streaming-skip-{operation}-snapshots' = 'true'",
-                snapshot.id
-            ))),
+            false if !self.skipped.contains(&operation) => Err(Error::configuration(format!("snapshot {} ({operation}) removes rows, but an incremental scan reads only appends", snapshot.id)).with_remedy(format!("read the table in a batch, or leave out such snapshots with 'streaming-skip-{operation}-snapshots' = 'true'"))),
             appends => Ok(appends),
         }
     }
@@ -258,9 +255,8 @@ impl Progress {
     fn check(&self, table: &Table) -> Result<()> {
         match self.table.is_empty() || self.table == table.metadata.uuid {
             true => Ok(()),
-            false => {
-                Err(Error::configuration("it is not the table that the scan began with; start the scan anew"))
-            }
+            false => Err(Error::configuration("it is not the table that the scan began with")
+                .with_remedy("start the scan anew")),
         }
     }
 }

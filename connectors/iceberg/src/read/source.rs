@@ -91,8 +91,10 @@ impl Split {
     }
 
     fn decode(part: &[u8]) -> Result<(Split, u64)> {
-        let unknown =
-            || Error::configuration("the snapshot has splits of a later version of Flott; use that one");
+        let unknown = || {
+            Error::configuration("the snapshot has splits of a later version of Flott")
+                .with_remedy("use that one")
+        };
         let mut rest = part.strip_prefix(&[VERSION]).ok_or_else(unknown)?;
         Ok((take_value(&mut rest)?, u64::from_le_bytes(rest.try_into().map_err(|_| unknown())?)))
     }

@@ -277,8 +277,9 @@ impl TableMetadata {
         if self.format_version > 2 {
             let version = self.format_version;
             return Err(Error::configuration(format!(
-                "the table has format version {version}, which can only be read; write to a table with 'format-version' = '2'"
-            )));
+                "the table has format version {version}, which can only be read"
+            ))
+            .with_remedy("write to a table with 'format-version' = '2'"));
         }
         match self.property("encryption.key-id") {
             Some(_) => Err(Error::unsupported("the table is encrypted, which is not supported")),

@@ -291,9 +291,10 @@ impl Schema {
             let field = &mut self.fields[*at];
             if field.kind.is_nested() || matches!(field.kind, Kind::Float | Kind::Double) {
                 return Err(Error::configuration(format!(
-                    "`{}` is {}, which Iceberg does not allow in a primary key; choose other columns",
+                    "`{}` is {}, which Iceberg does not allow in a primary key",
                     field.name, field.kind
-                )));
+                ))
+                .with_remedy("choose other columns"));
             }
             field.required = true;
             self.identifier_ids.push(field.id);

@@ -175,9 +175,8 @@ impl Write for TableWrite {
 
     fn overwriting(&self, fixed: &[Option<ArrayRef>]) -> Result<Box<dyn Write>> {
         if self.must_upsert {
-            return Err(Error::configuration(
-                "a table with upserts cannot be overwritten; add /*+ OPTIONS('upsert-enabled' = 'false') */",
-            ));
+            return Err(Error::configuration("a table with upserts cannot be overwritten")
+                .with_remedy("add /*+ OPTIONS('upsert-enabled' = 'false') */"));
         }
         let named = self.partitioned_by.iter().zip(fixed).map(|(at, value)| Some((*at, value.clone()?)));
         let mut write = self.clone();

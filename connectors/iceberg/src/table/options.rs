@@ -117,7 +117,8 @@ fn version(options: &Options<'_>, keys: &[&'static str]) -> Result<Option<(&'sta
 }
 
 fn excluded(one: &str, other: &str) -> Error {
-    Error::configuration(format!("the options '{one}' and '{other}' exclude each other; remove one"))
+    Error::configuration(format!("the options '{one}' and '{other}' exclude each other"))
+        .with_remedy("remove one")
 }
 
 pub fn span(options: &Options<'_>) -> Result<Span> {
@@ -175,7 +176,8 @@ pub fn writing(table: &TableInfo, options: &Options<'_>) -> Result<Writing> {
     options.choice("write-format", &[("parquet", ())])?;
     let mode = match (&table.primary_key[..], must_upsert(options)?) {
         ([], true) => {
-            return Err(Error::configuration("upserts need a key; declare PRIMARY KEY (...) NOT ENFORCED"));
+            return Err(Error::configuration("upserts need a key")
+                .with_remedy("declare PRIMARY KEY (...) NOT ENFORCED"));
         }
         ([], false) => Mode::Append,
         (_, false) if options.given("format-version") == Some("1") => Mode::Append,

@@ -144,9 +144,8 @@ impl SnapshotCommitter {
             none => none.insert(Retry::default().run(&stop, || writing.address.load())?),
         };
         if written.iter().any(|one| !one.table.is_empty() && one.table != table.metadata.uuid) {
-            return Err(Error::configuration(format!(
-                "the files are for another table than {table}; start the job anew"
-            )));
+            return Err(Error::configuration(format!("the files are for another table than {table}"))
+                .with_remedy("start the job anew"));
         }
         let mark = Mark::new(id, self.sink, written);
         let logs = || written.iter().filter_map(|one| one.keys.as_ref());
@@ -198,9 +197,10 @@ fn is_pending<'a>(table: &Table, mark: &Mark, files: impl Iterator<Item = &'a Da
             return Ok(false);
         }
         return Err(Error::configuration(format!(
-            "{} was removed before its commit, perhaps as an orphan; restore it, or write its rows again with a new job",
+            "{} was removed before its commit, perhaps as an orphan",
             file.path
-        )));
+        ))
+        .with_remedy("restore it, or write its rows again with a new job"));
     }
     Ok(true)
 }

@@ -20,10 +20,8 @@ impl ColumnarOperator for NoDrain {
         if barrier.after != AfterBarrier::Drain || self.has_ended {
             return Ok(());
         }
-        Err(Error::user(format!(
-            "table '{}' is not overwritten by a part of its input; stop the job without draining, or cancel it",
-            self.table
-        )))
+        Err(Error::user(format!("table '{}' is not overwritten by a part of its input", self.table))
+            .with_remedy("stop the job without draining, or cancel it"))
     }
 
     fn signal(&mut self, signal: Signal, out: &mut ColumnarOutput<'_>) -> Result<Flow> {

@@ -93,9 +93,10 @@ impl Format {
             fields.find(|(field, column)| !field.is_nullable() && column.null_count() > 0)
         {
             return Err(Error::bad_input(format!(
-                "column '{}' is required, but a row has NULL; leave out such rows, or make the column optional",
+                "column '{}' is required, but a row has NULL",
                 field.name()
-            )));
+            ))
+            .with_remedy("leave out such rows, or make the column optional"));
         }
         RecordBatch::try_new(self.schema.clone(), columns).map_err(misfit)
     }

@@ -63,9 +63,8 @@ impl TaskWriter {
         let conversion = to_stored(&fields, files.format().schema().fields())?;
         let log = match &writing.mode {
             Mode::Upsert(_) if metadata.format_version < 2 => {
-                return Err(Error::configuration(
-                    "it has format version 1, which has no deletes; set its 'format-version' to 2, or declare no PRIMARY KEY",
-                ));
+                return Err(Error::configuration("it has format version 1, which has no deletes")
+                    .with_remedy("set its 'format-version' to 2, or declare no PRIMARY KEY"));
             }
             Mode::Upsert(key) => {
                 let key_fields = picked(&fields, key);

@@ -85,10 +85,8 @@ impl Rows {
         let name = self.fields.get(misfit.field).map_or("", |field| &field.column.name);
         let why = format!("column '{name}': {}", misfit.why);
         if bad_rows.fails() {
-            return Err(Error::bad_input(format!(
-                "{}, {why}; declare another type, such as STRING, or set 'scan.dead-letter.path'",
-                self.origin
-            )));
+            return Err(Error::bad_input(format!("{}, {why}", self.origin))
+                .with_remedy("declare another type, such as STRING, or set 'scan.dead-letter.path'"));
         }
         bad_rows.reject(Place { origin: &self.origin, line: None, offset: None }, &Undecodable(why), raw)
     }

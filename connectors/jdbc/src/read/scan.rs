@@ -162,8 +162,8 @@ impl PartReader for Reader {
 
 fn cannot_resume(table: &Table) -> Error {
     Error::configuration(format!(
-        "the scan of {} cannot resume: it has no key, and the rows that were read have changed or moved; \
-         start the job anew, and read a table with a primary key or a query with ORDER BY",
+        "the scan of {} cannot resume: it has no key, and the rows that were read have changed or moved",
         table.describe()
     ))
+    .with_remedy("start the job anew, and read a table with a primary key or a query with ORDER BY")
 }

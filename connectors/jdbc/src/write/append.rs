@@ -206,17 +206,23 @@ impl Client {
         result.map_err(|error| match error.kind() {
             ErrorKind::Io if may_be_written && write.guarantee != Guarantee::AtLeastOnce => {
                 Error::configuration(format!(
-                    "{} may or may not have taken {} rows: {}; let Flott create the table {}, or accept duplicates \
-                     with 'sink.delivery-guarantee' = 'at-least-once'",
+                    "{} may or may not have taken {} rows: {}",
                     write.table.describe(),
                     rows.len(),
-                    error.message(),
+                    error.message()
+                ))
+                .with_remedy(format!(
+                    "let Flott create the table {}, or accept duplicates with 'sink.delivery-guarantee' = 'at-least-once'",
                     log::NAME
                 ))
             }
             // The search for the bad row would repeat the rows before it.
             ErrorKind::BadInput if !self.target.relation.has_transactions && rows.len() > 1 => {
-                Error::configuration(format!("{} has no transactions, and refuses a row: {}", write.table.describe(), error.message()))
+                Error::configuration(format!(
+                    "{} has no transactions, and refuses a row: {}",
+                    write.table.describe(),
+                    error.message()
+                ))
             }
             _ => error,
         })

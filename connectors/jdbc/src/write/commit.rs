@@ -162,15 +162,8 @@ impl Mover {
 }
 
 fn lost(write: &TableWrite) -> Error {
-    Error::new(
-        ErrorKind::Snapshot,
-        format!(
-            "rows for {} have gone from {} before their commit: it was emptied or dropped, or the server has lost \
-             transactions; start the job from an earlier snapshot, or anew",
-            write.table.describe(),
-            log::NAME
-        ),
-    )
+    Error::new(ErrorKind::Snapshot, format!("rows for {} have gone from {} before their commit: it was emptied or dropped, or the server has lost \
+             transactions", write.table.describe(), log::NAME)).with_remedy("start the job from an earlier snapshot, or anew")
 }
 
 /// Halves what the server refuses, down to the bad rows.

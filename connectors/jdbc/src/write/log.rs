@@ -52,7 +52,8 @@ impl Log {
         };
         let name = quoted(&*target.connection, &log.schema, &log.name);
         let column = log.columns.into_iter().find(|column| column.name == "payload");
-        let foreign = || Error::configuration(format!("the table {name} is not Flott's; rename it"));
+        let foreign =
+            || Error::configuration(format!("the table {name} is not Flott's")).with_remedy("rename it");
         Ok(Some(Log { payload: Field { column: column.ok_or_else(foreign)?, ty: Type::Bytes }, name }))
     }
 
@@ -162,9 +163,11 @@ pub fn decode_chunk(columns: &[Column], bytes: &[u8]) -> Result<Vec<ChangeBatch>
     let staged: String = take_value(&mut rest)?;
     if staged != declaration(columns) {
         return Err(Error::configuration(format!(
-            "the snapshot has uncommitted rows with the columns ({staged}); restore it with that declaration, \
-             and stop the job with a savepoint before you change it"
-        )));
+            "the snapshot has uncommitted rows with the columns ({staged})"
+        ))
+        .with_remedy(
+            "restore it with that declaration, and stop the job with a savepoint before you change it",
+        ));
     }
     Ok(decode_rows(rest)?.records)
 }

@@ -32,9 +32,11 @@ impl Destination for Upserts {
         if !relation.is_view && !relation.unique_keys.iter().any(is_ours) {
             let names = names.iter().map(|name| connection.quote_name(name)).collect::<Vec<_>>().join(", ");
             return Err(Error::configuration(format!(
-                "{} has no unique index on the declared PRIMARY KEY, which upserts need; declare the table's own key, \
-                 or run: ALTER TABLE {} ADD UNIQUE ({names})",
-                self.describe(),
+                "{} has no unique index on the declared PRIMARY KEY, which upserts need",
+                self.describe()
+            ))
+            .with_remedy(format!(
+                "declare the table's own key, or run: ALTER TABLE {} ADD UNIQUE ({names})",
                 quoted(connection, &relation.schema, &relation.name)
             )));
         }

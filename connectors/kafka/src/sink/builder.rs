@@ -205,9 +205,8 @@ impl SinkOptions {
             ));
         }
         if self.properties.get("transactional.id").is_some() {
-            return Err(Error::configuration(
-                "`transactional.id` cannot be set: each task has several; set a `transactional_id_prefix`",
-            ));
+            return Err(Error::configuration("`transactional.id` cannot be set: each task has several")
+                .with_remedy("set a `transactional_id_prefix`"));
         }
         if !self.waits_for_all() {
             return Err(Error::configuration(

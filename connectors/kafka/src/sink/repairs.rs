@@ -142,11 +142,10 @@ impl Cluster {
             }
             let pause = backoff.next_delay();
             if Instant::now() + pause + PAUSE_MAX >= deadline {
-                let text = format!(
-                    "the brokers have not written the markers of the transaction of '{id}' in time; check that \
-                     its partitions have leaders and enough in-sync replicas"
-                );
-                return Err(Error::new(ErrorKind::Io, text));
+                let text =
+                    format!("the brokers have not written the markers of the transaction of '{id}' in time");
+                return Err(Error::new(ErrorKind::Io, text)
+                    .with_remedy("check that its partitions have leaders and enough in-sync replicas"));
             }
             std::thread::sleep(pause);
         }

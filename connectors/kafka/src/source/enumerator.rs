@@ -119,9 +119,8 @@ impl SplitEnumerator for KafkaEnumerator {
 
     fn restore(&mut self, state: &[u8]) -> Result<()> {
         let Some((&VERSION, state)) = state.split_first() else {
-            return Err(Error::configuration(
-                "the state of a Kafka source is from a later version of Flott; use that version, or start from an earlier checkpoint",
-            ));
+            return Err(Error::configuration("the state of a Kafka source is from a later version of Flott")
+                .with_remedy("use that version, or start from an earlier checkpoint"));
         };
         self.state = decode_value(state)?;
         let (state, settings) = (&mut self.state, &self.settings);

@@ -156,10 +156,13 @@ impl Round<'_> {
             if let Ask::Committed(reset) = ask {
                 let Some(time) = reset.time() else {
                     return Err(Error::configuration(format!(
-                        "group '{group}' has committed no offset for {partition}; choose another start, such \
+                        "group '{group}' has committed no offset for {partition}"
+                    ))
+                    .with_remedy(
+                        "choose another start, such \
                          as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest), or in SQL \
-                         'properties.auto.offset.reset' = 'earliest'"
-                    )));
+                         'properties.auto.offset.reset' = 'earliest'",
+                    ));
                 };
                 *ask = Ask::At(time);
             }

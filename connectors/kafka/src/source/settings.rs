@@ -91,9 +91,8 @@ impl Settings {
         }
         self.properties.check()?;
         if self.subscription.as_ref().is_none_or(Subscription::is_empty) {
-            return Err(Error::configuration(
-                "no topic is specified; use topics(), topic_pattern() or partitions()",
-            ));
+            return Err(Error::configuration("no topic is specified")
+                .with_remedy("use topics(), topic_pattern() or partitions()"));
         }
         let initializers = || std::iter::once(&self.starting).chain(&self.stopping);
         if let Some(problem) = initializers().find_map(OffsetsInitializer::problem) {

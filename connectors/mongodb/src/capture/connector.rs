@@ -82,9 +82,8 @@ impl TableConnector for Connector {
         let scan = flott_cdc::connector::<MongoDb>().scan(&shared)?;
         let has_key = matches!(table.primary_key[..], [at] if table.columns[at].name == "_id");
         if !has_key && scan.changelog() != Changelog::Append {
-            return Err(Error::configuration(
-                "MongoDB's changes name their document by '_id'; declare that column, and PRIMARY KEY (_id) NOT ENFORCED",
-            ));
+            return Err(Error::configuration("MongoDB's changes name their document by '_id'")
+                .with_remedy("declare that column, and PRIMARY KEY (_id) NOT ENFORCED"));
         }
         Ok(Box::new(Repaired(scan)))
     }

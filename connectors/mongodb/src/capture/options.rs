@@ -107,9 +107,8 @@ fn uri(options: &Options<'_>) -> Result<String> {
     let (hosts, given) =
         (options.required("hosts")?.replace(' ', ""), |key| options.text(key).filter(|it| !it.is_empty()));
     if hosts.contains(['@', '?']) || hosts.contains("://") {
-        return Err(Error::configuration(
-            "the option 'hosts' must be like 'a:27017,b:27017'; put the rest into 'username', 'password' and 'connection.options'",
-        ));
+        return Err(Error::configuration("the option 'hosts' must be like 'a:27017,b:27017'")
+            .with_remedy("put the rest into 'username', 'password' and 'connection.options'"));
     }
     let login = match (given("username"), given("password")) {
         (None, None) => String::new(),

@@ -57,9 +57,8 @@ impl Part {
             Some(Part::Ordered(range))
         };
         decode().ok_or_else(|| {
-            Error::configuration(
-                "the snapshot holds a scan of MongoDB that this version cannot read; use the version that wrote it",
-            )
+            Error::configuration("the snapshot holds a scan of MongoDB that this version cannot read")
+                .with_remedy("use the version that wrote it")
         })
     }
 }

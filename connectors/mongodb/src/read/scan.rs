@@ -122,9 +122,10 @@ impl PartReader for Reader {
                 self.run(&find, None, output)
             }
             Part::Unordered { has_begun: true } => Err(Error::configuration(format!(
-                "the scan of the {} was interrupted, and a view or time series has no order to resume in; start the job anew",
+                "the scan of the {} was interrupted, and a view or time series has no order to resume in",
                 table.collection.describe()
-            ))),
+            ))
+            .with_remedy("start the job anew")),
         }
     }
 }

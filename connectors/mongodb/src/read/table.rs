@@ -77,11 +77,7 @@ impl Decoding {
         };
         self.rows.truncate(self.rows.len());
         if bad_rows.fails() {
-            return Err(Error::bad_input(format!(
-                "{}: {}; declare another type, such as STRING, or set 'scan.skip-bad-rows' or 'scan.dead-letter.path'",
-                self.origin,
-                error.message()
-            )));
+            return Err(Error::bad_input(format!("{}: {}", self.origin, error.message())).with_remedy("declare another type, such as STRING, or set 'scan.skip-bad-rows' or 'scan.dead-letter.path'"));
         }
         let place = Place { origin: &self.origin, line: None, offset: None };
         bad_rows.reject(

@@ -88,8 +88,10 @@ impl Server {
         let is_new = !self.is_mariadb && self.connection.version().number >= (8, 2, 0);
         let rows =
             self.connection.query(if is_new { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" })?;
-        let off =
-            || Error::configuration(format!("{} writes no binary log; start it with --log-bin", self.name()));
+        let off = || {
+            Error::configuration(format!("{} writes no binary log", self.name()))
+                .with_remedy("start it with --log-bin")
+        };
         rows.into_iter().next().ok_or_else(off)
     }
 

@@ -61,10 +61,10 @@ fn position(server: &mut Server, startup: Startup, start: &Start, stop: &Stop) -
             Ok(Position { gtids: Some(gtids.clone().completed(&purged)), ..server.at("", 0) })
         }
         (Startup::Specific, _, Some((file, offset))) => Ok(server.at(file, *offset)),
-        (Startup::Specific, ..) => Err(Error::configuration(format!(
-            "{} has no GTIDs to start from; give a file and an offset, or set gtid_mode = ON",
-            server.name()
-        ))),
+        (Startup::Specific, ..) => {
+            Err(Error::configuration(format!("{} has no GTIDs to start from", server.name()))
+                .with_remedy("give a file and an offset, or set gtid_mode = ON"))
+        }
         (Startup::Earliest | Startup::Timestamp, ..) => {
             let files: Vec<_> = server.files()?.into_iter().map(|(file, _)| server.at(&file, 4)).collect();
             let (mut first, mut end) = (0, if start.time_ms.is_some() { files.len() } else { 0 });

@@ -33,9 +33,8 @@ pub fn log_in(host: &str, port: u16, settings: &Settings) -> Result<Connection> 
     let mut connection = Connection::new(socket, format!("MySQL at {host}:{port}"));
     let greeting = connection.packet()?.to_vec();
     let Some(greeting) = read_greeting(&greeting) else {
-        return Err(Error::configuration(format!(
-            "{host}:{port} does not speak MySQL's protocol; check the port"
-        )));
+        return Err(Error::configuration(format!("{host}:{port} does not speak MySQL's protocol"))
+            .with_remedy("check the port"));
     };
     connection.version = Version::read(&greeting.server_version_str());
     if connection.version.is_mariadb {
@@ -58,10 +57,8 @@ pub fn log_in(host: &str, port: u16, settings: &Settings) -> Result<Connection> 
                 _ => error,
             })?;
     } else if settings.tls.mode >= TlsMode::Require {
-        return Err(Error::configuration(format!(
-            "{} does not offer TLS; give the server a certificate, or connect without TLS",
-            connection.server
-        )));
+        return Err(Error::configuration(format!("{} does not offer TLS", connection.server))
+            .with_remedy("give the server a certificate, or connect without TLS"));
     }
     // The server asks for another plugin if the user has one.
     let plugin = greeting.auth_plugin().filter(|plugin| *plugin == AuthPlugin::CachingSha2Password);
@@ -134,7 +131,8 @@ impl Login<'_> {
             AuthPlugin::Sha256Password => self.whole_password(1),
             AuthPlugin::MysqlClearPassword if self.is_encrypted => Ok([password, &[0]].concat()),
             AuthPlugin::MysqlClearPassword => {
-                Err(Error::configuration("the server asks for the password in clear; turn on TLS"))
+                Err(Error::configuration("the server asks for the password in clear")
+                    .with_remedy("turn on TLS"))
             }
             _ => Err(Error::unsupported(format!(
                 "the authentication plugin '{}' is not supported",
@@ -176,9 +174,8 @@ impl Login<'_> {
                 Error::configuration(format!("cannot read the server's key '{}': {error}", path.display()))
             })?),
             None if self.settings.may_fetch_key => Ok(vec![key_request]),
-            None => Err(Error::configuration(
-                "the login needs TLS or the server's public key; turn on TLS, or set allowPublicKeyRetrieval=true",
-            )),
+            None => Err(Error::configuration("the login needs TLS or the server's public key")
+                .with_remedy("turn on TLS, or set allowPublicKeyRetrieval=true")),
         }
     }
 
@@ -191,7 +188,8 @@ impl Login<'_> {
             key.public_encrypt(&masked, &mut encrypted, Padding::PKCS1_OAEP).map(|_| encrypted)
         });
         encrypted.map_err(|_| {
-            Error::configuration("the server's public key cannot encrypt the password; turn on TLS")
+            Error::configuration("the server's public key cannot encrypt the password")
+                .with_remedy("turn on TLS")
         })
     }
 }

@@ -65,9 +65,10 @@ impl Literal {
         let column = Description::of_catalog(&server.name, &server.type_name, None);
         if !suits(ty, column.kind) {
             return Err(Error::configuration(format!(
-                "the column '{}' is {} on the server and takes no {ty}; declare it as {}",
-                server.name, server.type_name, server.natural
-            )));
+                "the column '{}' is {} on the server and takes no {ty}",
+                server.name, server.type_name
+            ))
+            .with_remedy(format!("declare it as {}", server.natural)));
         }
         // The server rounds what it stores.
         let (before, after) = match (column.kind, ty) {

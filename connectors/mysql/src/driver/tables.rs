@@ -35,9 +35,8 @@ pub fn databases(client: &mut Connection) -> Result<Vec<String>> {
 
 pub fn table(session: &mut Session, schema: Option<&str>, name: &str) -> Result<Option<Relation>> {
     let Some(schema) = schema.or(session.address.settings.database.as_deref()).map(String::from) else {
-        return Err(Error::configuration(format!(
-            "the database of the table '{name}' is missing; end the URL with it, as in jdbc:mysql://host:3306/shop"
-        )));
+        return Err(Error::configuration(format!("the database of the table '{name}' is missing"))
+            .with_remedy("end the URL with it, as in jdbc:mysql://host:3306/shop"));
     };
     let (client, quoted) = (&mut session.client, quote::table(&schema, name));
     let described = match client.query(&format!("SHOW FULL COLUMNS FROM {quoted}")) {

@@ -264,8 +264,9 @@ impl Shape<'_> {
 
 fn too_large(client: &Connection, bytes: usize) -> Error {
     Error::bad_input(format!(
-        "a statement of {bytes} bytes exceeds the {} that {} takes; raise its max_allowed_packet",
+        "a statement of {bytes} bytes exceeds the {} that {} takes",
         client.packet_bytes_max(),
         client.server()
     ))
+    .with_remedy("raise its max_allowed_packet")
 }

@@ -39,11 +39,11 @@ impl Mapping {
     pub fn new(column: &Description, ty: &Type, reading: Reading) -> Result<Self> {
         if !suits(column.kind, ty) {
             return Err(Error::configuration(format!(
-                "the column '{}' is {} on the server and cannot be read as {ty}; declare it as {}",
+                "the column '{}' is {} on the server and cannot be read as {ty}",
                 column.name,
-                column.type_name(),
-                column.natural_type(false)
-            )));
+                column.type_name()
+            ))
+            .with_remedy(format!("declare it as {}", column.natural_type(false))));
         }
         Ok(Mapping {
             column: column.clone(),

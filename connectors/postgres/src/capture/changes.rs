@@ -240,8 +240,11 @@ impl<'a> Changes<'a> {
         let lacks_old = old == Old::Omitted || old == Old::Key && old_row.is_some();
         if lacks_old && !self.capture.tables[layout.scan].is_upsert {
             return Err(Error::configuration(format!(
-                "the log lacks the old row of a change of the table {}; run ALTER TABLE .. REPLICA IDENTITY FULL on it and on each of its partitions, {START_ANEW}",
+                "the log lacks the old row of a change of the table {}",
                 layout.origin
+            ))
+            .with_remedy(format!(
+                "run ALTER TABLE .. REPLICA IDENTITY FULL on it and on each of its partitions, {START_ANEW}"
             )));
         }
         let (scan, mut new_row) = (&self.capture.tables[layout.scan], new_row);

@@ -108,9 +108,10 @@ impl Column {
     #[cold]
     fn unchanged(&self) -> Error {
         Error::configuration(format!(
-            "the log lacks the large value of the column '{}', which an update has left as it was; run ALTER TABLE .. REPLICA IDENTITY FULL, {START_ANEW}",
+            "the log lacks the large value of the column '{}', which an update has left as it was",
             self.name
         ))
+        .with_remedy(format!("run ALTER TABLE .. REPLICA IDENTITY FULL, {START_ANEW}"))
     }
 }
 

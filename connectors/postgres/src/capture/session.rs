@@ -285,10 +285,7 @@ impl<'a> Session<'a> {
             let is_unread = known.chunks.as_ref().is_some_and(|chunks| !chunks.is_read());
             let found = new.remove(&(at, known.oid)).then(|| &catalog.tables[&known.oid]);
             if found.is_some() && known.is_left_out() {
-                return Err(Error::configuration(format!(
-                    "the table '{}' was taken out of 'table-name' earlier, so the job lacks its changes since; leave it out, or {START_ANEW}",
-                    known.name
-                )));
+                return Err(Error::configuration(format!("the table '{}' was taken out of 'table-name' earlier, so the job lacks its changes since", known.name)).with_remedy(format!("leave it out, or {START_ANEW}")));
             }
             if known.is_left_out() || found.is_none() && !known.is_named_by(&scans[at]) {
                 if !known.is_left_out() {
@@ -396,8 +393,9 @@ impl<'a> Session<'a> {
         let has_changed = before.matches.iter().any(is_lost) || is_ready && catalog.matches != before.matches;
         if has_changed && slot.is_temporary {
             return Err(Error::configuration(
-                "a table was added or removed, which only a job with checkpoints can follow; run it again",
-            ));
+                "a table was added or removed, which only a job with checkpoints can follow",
+            )
+            .with_remedy("run it again"));
         }
         Ok(has_changed)
     }

@@ -104,9 +104,12 @@ fn of_sort(error: Error, table: &Origin, waited: Duration, timeout: Duration) ->
         return error;
     }
     Error::configuration(format!(
-        "the table {table} has no unique index for its key, and the server has not sorted it within {} s; add a primary key and start the job anew, or drop the job's slot, which keeps the server's log",
+        "the table {table} has no unique index for its key, and the server has not sorted it within {} s",
         timeout.as_secs()
     ))
+    .with_remedy(
+        "add a primary key and start the job anew, or drop the job's slot, which keeps the server's log",
+    )
 }
 
 impl<'a> Unread<'a> {
@@ -256,10 +259,11 @@ impl<'a> Round<'a> {
             equal_bytes = if last.is_some() { equal_bytes + message.len() } else { 0 };
             if equal_bytes > EQUAL_BYTES_MAX {
                 return Err(Error::configuration(format!(
-                    "the table {} has no unique index, and over {} MiB of rows that no key tells apart; add a primary key",
+                    "the table {} has no unique index, and over {} MiB of rows that no key tells apart",
                     table.origin,
                     EQUAL_BYTES_MAX >> 20
-                )));
+                ))
+                .with_remedy("add a primary key"));
             }
             let decode = |values, builders: &mut _| columns.decode_selected(values, builders);
             batches.push(table.scan.0, &table.origin, 0, message.len(), RowChange::Read(values), decode)?;

@@ -79,7 +79,8 @@ impl Connection {
             settings.password.as_deref().map(str::as_bytes).ok_or_else(|| Error::configuration(missing()))
         };
         let unproven = |error: io::Error| {
-            Error::configuration(format!("{server} fails its part of SCRAM: {error}; check the address"))
+            Error::configuration(format!("{server} fails its part of SCRAM: {error}"))
+                .with_remedy("check the address")
         };
         let mut scram: Option<ScramSha256> = None;
         loop {
@@ -114,8 +115,9 @@ impl Connection {
                 }
                 _ => {
                     return Err(Error::configuration(format!(
-                        "{server} wants a kind of login that Flott lacks; use scram-sha-256, md5, password or cert in pg_hba.conf"
-                    )));
+                        "{server} wants a kind of login that Flott lacks"
+                    ))
+                    .with_remedy("use scram-sha-256, md5, password or cert in pg_hba.conf"));
                 }
             }
         }
@@ -134,10 +136,10 @@ fn socket(settings: &Settings, server: &str) -> Result<Socket> {
     match &answer {
         b"S" => socket.encrypt(&settings.host, &settings.tls),
         b"N" if settings.tls.mode == TlsMode::Prefer => Ok(socket),
-        b"N" => Err(Error::configuration(format!(
-            "{server} does not offer TLS; set ssl = on there, or lower 'sslmode'"
-        ))),
+        b"N" => Err(Error::configuration(format!("{server} does not offer TLS"))
+            .with_remedy("set ssl = on there, or lower 'sslmode'")),
         b"E" => Err(transient(format!("{server} takes no connections now; see its log"))),
-        _ => Err(Error::configuration(format!("{server} does not speak that protocol; check the port"))),
+        _ => Err(Error::configuration(format!("{server} does not speak that protocol"))
+            .with_remedy("check the port")),
     }
 }

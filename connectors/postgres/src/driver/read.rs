@@ -41,12 +41,12 @@ impl Session {
         let decoder = |Field { column, ty }: &Field| {
             let decoder = Decoder::new(&kind(column), ty, self.zone).ok_or_else(|| {
                 Error::configuration(format!(
-                    "the column '{}' is {} in {}, and cannot be read as {ty}; declare it {}",
+                    "the column '{}' is {} in {}, and cannot be read as {ty}",
                     column.name,
                     column.type_name,
-                    self.connection.server(),
-                    column.natural
+                    self.connection.server()
                 ))
+                .with_remedy(format!("declare it {}", column.natural))
             })?;
             let selected = if *ty == Type::Null { "true".into() } else { decoder.select("t.", &column.name) };
             Ok((decoder, selected))

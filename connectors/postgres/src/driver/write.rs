@@ -214,9 +214,10 @@ fn check_type(Field { column, ty }: &Field) -> Result<()> {
         return Ok(());
     }
     Err(Error::configuration(format!(
-        "the column '{}' is {} in PostgreSQL, and cannot be written as {ty}; declare it {}",
-        column.name, column.type_name, column.natural
-    )))
+        "the column '{}' is {} in PostgreSQL, and cannot be written as {ty}",
+        column.name, column.type_name
+    ))
+    .with_remedy(format!("declare it {}", column.natural)))
 }
 
 /// The server's own message for NUL speaks of encodings.

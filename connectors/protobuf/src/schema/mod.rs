@@ -104,9 +104,10 @@ impl Schema {
     pub(crate) fn draft(&self) -> Result<Draft> {
         let Some((own, imports)) = self.0.sources.split_last() else {
             return Err(Error::configuration(format!(
-                "{}: a registry needs the text of a .proto file, and this schema is from a descriptor set; use Schema::from_file",
+                "{}: a registry needs the text of a .proto file, and this schema is from a descriptor set",
                 self.name()
-            )));
+            ))
+            .with_remedy("use Schema::from_file"));
         };
         let draft = |source: &Source| {
             let needed = imports.iter().filter(|other| source.imports.contains(&other.name));

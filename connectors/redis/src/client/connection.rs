@@ -66,11 +66,11 @@ pub fn log_in(server: &Server, address: &Address, login: &Login) -> Result<Conne
                 text.contains("without any password") || text.contains("no password")
             }) =>
         {
-            Error::configuration(format!("Redis at {address} has no password; remove '{prefix}password'"))
+            Error::configuration(format!("Redis at {address} has no password"))
+                .with_remedy(format!("remove '{prefix}password'"))
         }
-        code => Error::configuration(format!(
-            "Redis at {address} refuses the login ({code}); check '{prefix}username' and '{prefix}password'"
-        )),
+        code => Error::configuration(format!("Redis at {address} refuses the login ({code})"))
+            .with_remedy(format!("check '{prefix}username' and '{prefix}password'")),
     })
 }
 

@@ -78,7 +78,6 @@ pub fn lost(address: &Address, error: &RedisError) -> Error {
 
 /// For an answer of another shape than Redis gives.
 pub fn unexpected(command: &str) -> Error {
-    Error::configuration(format!(
-        "the answer to {command} is not that of Redis; check the address and 'redis-mode'"
-    ))
+    Error::configuration(format!("the answer to {command} is not that of Redis"))
+        .with_remedy("check the address and 'redis-mode'")
 }

@@ -127,9 +127,8 @@ fn seeds(options: &Options<'_>, mode: Mode, url: Option<Address>) -> Result<Vec<
     let list = |key| {
         // The usual message would show a password in it.
         if options.text(key).is_some_and(|text| text.contains(['/', '@'])) {
-            return Err(Error::configuration(format!(
-                "the option '{key}' takes no URL; write 'host:port,host:port'"
-            )));
+            return Err(Error::configuration(format!("the option '{key}' takes no URL"))
+                .with_remedy("write 'host:port,host:port'"));
         }
         options.parsed(key, "a list such as 'host:port,host:port'", |text| {
             let addresses = text.split([',', ';']).filter(|one| !one.trim().is_empty());
@@ -152,9 +151,8 @@ fn seeds(options: &Options<'_>, mode: Mode, url: Option<Address>) -> Result<Vec<
         (None, None) => {
             let host = options.required("host")?.trim();
             if host.is_empty() || host.contains(['/', '@', ',']) || host.matches(':').count() == 1 {
-                return Err(Error::configuration(
-                    "the option 'host' must be a host's name alone; use 'port', 'url' or 'cluster-nodes' for more",
-                ));
+                return Err(Error::configuration("the option 'host' must be a host's name alone")
+                    .with_remedy("use 'port', 'url' or 'cluster-nodes' for more"));
             }
             let port = options.number("port", 1, u16::MAX)?.unwrap_or_default();
             Ok(vec![Address { host: host.trim_matches(['[', ']']).into(), port }])

@@ -68,9 +68,7 @@ fn master(server: &Server, sentinel: &Address) -> Result<Address> {
         ask(&mut connection, sentinel, cmd("SENTINEL").arg("get-master-addr-by-name").arg(&server.master))?;
     let found: Option<(String, u16)> = redis::from_redis_value(answer).map_err(|_| unexpected("SENTINEL"))?;
     found.map(|(host, port)| Address { host, port }).ok_or_else(|| {
-        Error::configuration(format!(
-            "the sentinel at {sentinel} knows no master '{}'; correct 'master.name' by SENTINEL MASTERS",
-            server.master
-        ))
+        Error::configuration(format!("the sentinel at {sentinel} knows no master '{}'", server.master))
+            .with_remedy("correct 'master.name' by SENTINEL MASTERS")
     })
 }

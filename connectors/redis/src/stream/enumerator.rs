@@ -96,9 +96,8 @@ impl SplitEnumerator for Enumerator {
 
     fn restore(&mut self, bytes: &[u8]) -> Result<()> {
         let Some((&VERSION, bytes)) = bytes.split_first() else {
-            return Err(Error::configuration(
-                "the state of a Redis source is from a later version of Flott; use that version, or start from an earlier checkpoint",
-            ));
+            return Err(Error::configuration("the state of a Redis source is from a later version of Flott")
+                .with_remedy("use that version, or start from an earlier checkpoint"));
         };
         let State { mut known, waiting } = decode_value(bytes)?;
         for stream in known.extract_if(.., |stream| !self.scan.streams.contains(stream)) {

@@ -198,9 +198,8 @@ pub fn extent(client: &mut Client, stream: &str) -> Result<Extent> {
 /// A key of another type is no bad row here.
 fn of_stream(stream: &str, error: Error) -> Error {
     match error.kind() {
-        ErrorKind::BadInput => {
-            Error::configuration(format!("the key '{stream}' is no stream (WRONGTYPE); correct 'stream'"))
-        }
+        ErrorKind::BadInput => Error::configuration(format!("the key '{stream}' is no stream (WRONGTYPE)"))
+            .with_remedy("correct 'stream'"),
         _ => error,
     }
 }

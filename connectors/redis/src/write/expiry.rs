@@ -45,9 +45,8 @@ impl Expiry {
             (None, None, None) => Ok(None),
             (Some(ms), None, None) | (None, Some(ms), None) => Ok(Some(Expiry::After { ms, keeps_first })),
             (None, None, Some(ms_of_day)) => Ok(Some(Expiry::Daily { ms_of_day, zone })),
-            _ => Err(Error::configuration(
-                "keys have one expiry; set only one of 'ttl', 'expiration' and 'ttl.on.time'",
-            )),
+            _ => Err(Error::configuration("keys have one expiry")
+                .with_remedy("set only one of 'ttl', 'expiration' and 'ttl.on.time'")),
         }
     }
 

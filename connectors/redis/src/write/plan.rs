@@ -37,8 +37,9 @@ impl RedisWrite {
         if let Some(at) = place.iter().find(|at| table.columns[**at].ty.is_nested()) {
             let column = layout.names(&[*at]);
             return Err(Error::configuration(format!(
-                "the nested column {column} cannot name a key, field or member; make it a STRING"
-            )));
+                "the nested column {column} cannot name a key, field or member"
+            ))
+            .with_remedy("make it a STRING"));
         }
         let changelog = match command.effect {
             Effect::Count => Changelog::Retract,

@@ -66,8 +66,9 @@ impl TableConnector for Datagen {
         let row_bytes = Field::bytes_max(&fields).max(1);
         if row_bytes > BATCH_BYTES {
             return Err(Error::configuration(format!(
-                "a generated row may exceed the limit of {BATCH_BYTES} bytes; lower the options 'fields.#.length'"
-            )));
+                "a generated row may exceed the limit of {BATCH_BYTES} bytes"
+            ))
+            .with_remedy("lower the options 'fields.#.length'"));
         }
         let (table, fields) = (table.clone(), Arc::new(fields));
         let open = move |_: &Lane, start_ms| {

@@ -152,9 +152,10 @@ fn append(key: &str, value: Value, draw: &mut Draw, column: &mut Builder) -> Res
     };
     fits.ok_or_else(|| {
         Error::configuration(format!(
-            "the option '{key}' gave a value that does not fit its column: {}; change the expression or the type",
+            "the option '{key}' gave a value that does not fit its column: {}",
             column.misfit(&draw.text)
         ))
+        .with_remedy("change the expression or the type")
     })
 }
 

@@ -64,9 +64,9 @@ impl Rows {
         let per_batch = BATCH_BYTES / Field::bytes_max(&fields).max(1);
         if per_batch == 0 {
             return Err(Error::configuration(format!(
-                "a generated row may exceed the limit of {BATCH_BYTES} bytes; lower the options 'fields.#.length', or the \
-                 counts in the expressions"
-            )));
+                "a generated row may exceed the limit of {BATCH_BYTES} bytes"
+            ))
+            .with_remedy("lower the options 'fields.#.length', or the counts in the expressions"));
         }
         let rows = Rows { table: table.clone(), fields: Arc::new(fields), seed, per_batch };
         rows.make(0, 0..TRIAL_ROWS.min(per_batch as u64))?;

@@ -118,9 +118,10 @@ impl Kafka {
         let changelog = if self.is_upsert { Changelog::Upsert } else { value.format.changelog() };
         if changelog == Changelog::Append && !table.primary_key.is_empty() {
             return Err(Error::configuration(format!(
-                "with the format '{}', 'kafka' cannot keep a PRIMARY KEY; remove it, or use 'upsert-kafka'",
+                "with the format '{}', 'kafka' cannot keep a PRIMARY KEY",
                 declared.name
-            )));
+            ))
+            .with_remedy("remove it, or use 'upsert-kafka'"));
         }
         let (topics, pattern) = (list(options.text("topic")), options.text("topic-pattern"));
         match (topics.is_empty(), pattern) {
@@ -196,9 +197,8 @@ impl Kafka {
         };
         let key = match self.is_upsert {
             true if table.primary_key.is_empty() => {
-                return Err(Error::configuration(
-                    "'upsert-kafka' needs a key; add PRIMARY KEY (..) NOT ENFORCED",
-                ));
+                return Err(Error::configuration("'upsert-kafka' needs a key")
+                    .with_remedy("add PRIMARY KEY (..) NOT ENFORCED"));
             }
             true => table.primary_key.clone(),
             false => list(options.text("key.fields")).iter().map(position).collect::<Result<_>>()?,

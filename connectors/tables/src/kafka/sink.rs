@@ -42,9 +42,8 @@ fn exchange(table: &Table) -> Result<Vec<KeyColumn>> {
     let key = table.info.primary_key.iter().filter(|at| !table.info.columns[**at].ty.is_nested());
     let key = Vec::from_iter(key.map(|at| KeyColumn::Nullable(*at)));
     if key.is_empty() {
-        return Err(Error::configuration(
-            "'sink.parallelism' would reorder the updates of this table; remove it, or declare a PRIMARY KEY that is not nested",
-        ));
+        return Err(Error::configuration("'sink.parallelism' would reorder the updates of this table")
+            .with_remedy("remove it, or declare a PRIMARY KEY that is not nested"));
     }
     Ok(key)
 }

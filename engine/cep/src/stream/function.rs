@@ -179,9 +179,10 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
             };
             if buffer.fingerprint != pattern.fingerprint {
                 return Err(Error::configuration(format!(
-                    "pattern '{}' has changed since the snapshot; run the original, or give the operator another uid",
+                    "pattern '{}' has changed since the snapshot",
                     pattern.name
-                )));
+                ))
+                .with_remedy("run the original, or give the operator another uid"));
             }
             let before = buffer.deadline(pattern);
             let result = buffer.offer(pattern, (held.time, events), &self.limits, &mut found);
@@ -207,11 +208,8 @@ impl<T: Record, C: Condition<T>> Finder<T, C> {
             Excess::PartialMatches => (self.limits.partial_matches, "partial matches", "max_partial_matches"),
             Excess::Events => (self.limits.events, "events or matches", "max_events"),
         };
-        Error::user(format!(
-            "pattern '{name}' holds more than {limit} {what} for the key {}; end them with within, until or a stricter \
-             condition, or raise {setter}",
-            ctx.key_text()
-        ))
+        Error::user(format!("pattern '{name}' holds more than {limit} {what} for the key {}", ctx.key_text()))
+            .with_remedy(format!("end them with within, until or a stricter condition, or raise {setter}"))
     }
 }
 

@@ -115,9 +115,10 @@ impl<K: Key, T: Record, C: Condition<T> + Record>
         let patterns = &mut self.finder.patterns;
         let place = patterns.binary_search_by(|pattern| pattern.name.cmp(&id));
         let compiled = update.pattern.as_ref().map(|pattern| match place {
-            Err(_) if patterns.len() == PATTERNS_MAX => Err(Error::user(format!(
-                "pattern '{id}' exceeds the limit of {PATTERNS_MAX} patterns; remove one"
-            ))),
+            Err(_) if patterns.len() == PATTERNS_MAX => {
+                Err(Error::user(format!("pattern '{id}' exceeds the limit of {PATTERNS_MAX} patterns"))
+                    .with_remedy("remove one"))
+            }
             _ => Compiled::new(&id, update.version, pattern).map(Arc::new),
         });
         match (compiled.transpose(), &self.rejected) {

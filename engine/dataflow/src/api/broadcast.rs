@@ -30,7 +30,9 @@ impl<B: Record> BroadcastStream<B> {
             env.add_error(Error::graph(unstable.to_string()));
         }
         if self.states.iter().any(|other| other.name() == state.name()) {
-            env.add_error(Error::graph(format!("{place} is declared twice; give each map its own name")));
+            env.add_error(
+                Error::graph(format!("{place} is declared twice")).with_remedy("give each map its own name"),
+            );
         }
         self.states.push(state.declare());
         self

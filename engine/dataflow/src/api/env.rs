@@ -174,7 +174,6 @@ impl StreamEnv {
 }
 
 fn stream_is_gone(what: &str) -> Error {
-    Error::graph(format!(
-        "{what} is added to a stream of a job that was already executed; define its operators again for the next job"
-    ))
+    Error::graph(format!("{what} is added to a stream of a job that was already executed"))
+        .with_remedy("define its operators again for the next job")
 }

@@ -59,9 +59,12 @@ impl<T: Record> DataStream<T> {
     pub(super) fn set(self, setting: &str, change: impl FnMut(&mut Node)) -> Self {
         match self.upstreams.as_slice() {
             [upstream] if matches!(upstream.port, Port::Main) => self.env.with_node(upstream.node, change),
-            _ => self.env.add_error(Error::graph(format!(
-                "{setting}() is called on a union or side output, which is not an operator; call it on the operator before"
-            ))),
+            _ => self.env.add_error(
+                Error::graph(format!(
+                    "{setting}() is called on a union or side output, which is not an operator"
+                ))
+                .with_remedy("call it on the operator before"),
+            ),
         }
         self
     }

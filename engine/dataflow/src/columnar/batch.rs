@@ -62,9 +62,8 @@ impl ChangeBatch {
     /// Inserted rows without timestamps. Every column has `rows` values; there may be no column.
     pub fn new(rows: usize, columns: Vec<ArrayRef>) -> Result<Self> {
         if rows > ROWS_MAX {
-            return Err(Error::user(format!(
-                "a batch has {rows} rows, but the limit is {ROWS_MAX}; split it"
-            )));
+            return Err(Error::user(format!("a batch has {rows} rows, but the limit is {ROWS_MAX}"))
+                .with_remedy("split it"));
         }
         let batch = ChangeBatch {
             rows,
@@ -95,10 +94,8 @@ impl ChangeBatch {
     fn check_len(&self, len: usize, what: &str) -> Result<()> {
         match len == self.rows {
             true => Ok(()),
-            false => Err(Error::user(format!(
-                "a batch of {} rows has {len} {what}; give one for each row",
-                self.rows
-            ))),
+            false => Err(Error::user(format!("a batch of {} rows has {len} {what}", self.rows))
+                .with_remedy("give one for each row")),
         }
     }
 
@@ -172,7 +169,9 @@ impl ChangeBatch {
         }
         // Arrow panics if the keys of a merged dictionary overflow.
         if first.columns.iter().any(has_dictionary) {
-            return Err(Error::user("batches with dictionaries cannot be concatenated; use views"));
+            return Err(
+                Error::user("batches with dictionaries cannot be concatenated").with_remedy("use views")
+            );
         }
         let column = |at: usize| {
             let pieces: Vec<&dyn Array> = parts.iter().map(|part| &*part.columns[at]).collect();

@@ -117,9 +117,10 @@ impl OpenContext<'_> {
     fn list_of_mode<T: Record>(&mut self, name: &str, mode: ListMode) -> Result<ListStateHandle<T>> {
         if self.lists.iter().any(|other| other == name) {
             return Err(Error::user(format!(
-                "list state '{name}' is registered twice in operator '{}'; give each state its own name",
+                "list state '{name}' is registered twice in operator '{}'",
                 self.operator().name
-            )));
+            ))
+            .with_remedy("give each state its own name"));
         }
         self.lists.push(name.to_string());
         let handle = ListStateHandle::new(name, mode);

@@ -53,9 +53,10 @@ impl<'a> OpenContext<'a> {
         let operator = self.operator;
         self.store.as_deref_mut().ok_or_else(|| {
             Error::user(format!(
-                "state '{name}' needs a keyed stream, but operator '{}' has none; call key_by before it",
+                "state '{name}' needs a keyed stream, but operator '{}' has none",
                 operator.name
             ))
+            .with_remedy("call key_by before it")
         })
     }
 

@@ -152,7 +152,8 @@ impl<C> Async<C> {
 }
 
 fn called_directly() -> Error {
-    Error::internal("an asynchronous committer was called as one that blocks; call what `asynchronous` gives")
+    Error::internal("an asynchronous committer was called as one that blocks")
+        .with_remedy("call what `asynchronous` gives")
 }
 
 impl<C: AsyncCommitter> Committer for Async<C> {

@@ -105,9 +105,8 @@ impl StateStore {
         if self.tables.iter().any(|other| other.name == name)
             || self.large.iter().any(|(other, _)| other == name)
         {
-            return Err(Error::user(format!(
-                "state '{name}' is registered twice in one operator; give each state its own name"
-            )));
+            return Err(Error::user(format!("state '{name}' is registered twice in one operator"))
+                .with_remedy("give each state its own name"));
         }
         if RESERVED.iter().any(|reserved| name.starts_with(reserved)) {
             return Err(Error::user(format!(
@@ -121,9 +120,8 @@ impl StateStore {
     /// Refuses large states in an operator that visits all keys: their keys are not in memory.
     pub(crate) fn refuse_large(&self, operator: &str) -> Result<()> {
         self.large.first().map_or(Ok(()), |(name, _)| {
-            Err(Error::user(format!(
-                "state '{name}': {operator} cannot have a large map or list; use `map_state` or `list_state`"
-            )))
+            Err(Error::user(format!("state '{name}': {operator} cannot have a large map or list"))
+                .with_remedy("use `map_state` or `list_state`"))
         })
     }
 

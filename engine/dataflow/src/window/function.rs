@@ -62,10 +62,8 @@ impl WindowOpenContext<'_> {
     pub fn window(&mut self) -> Result<OpenContext<'_>> {
         let operator = self.operator;
         let store = self.window.as_deref_mut().ok_or_else(|| {
-            Error::user(format!(
-                "operator '{}': windows that merge have no per-window state; use the state of the key",
-                operator.name
-            ))
+            Error::user(format!("operator '{}': windows that merge have no per-window state", operator.name))
+                .with_remedy("use the state of the key")
         })?;
         Ok(OpenContext::keyed(operator, store))
     }

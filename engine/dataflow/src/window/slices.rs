@@ -30,10 +30,8 @@ pub(super) fn check_timestamp(timestamp_ms: i64) -> Result<()> {
 #[cold]
 fn out_of_range(timestamp_ms: i64) -> Error {
     if timestamp_ms == crate::batch::NO_TIMESTAMP {
-        return Error::user(
-            "a record without timestamp reached an event-time window; \
-             call assign_timestamps_and_watermarks before, or use processing-time windows",
-        );
+        return Error::user("a record without timestamp reached an event-time window")
+            .with_remedy("call assign_timestamps_and_watermarks before, or use processing-time windows");
     }
     Error::bad_input(format!(
         "timestamp {timestamp_ms} ms of a record is out of range for windows; is it in milliseconds since the epoch?"

@@ -51,8 +51,9 @@ impl RowsFile {
         let version = u16::from_le_bytes([header[8], header[9]]);
         if version != VERSION {
             return Err(Error::bad_input(format!(
-                "the row file has version {version}, and this Flott reads version {VERSION}; use a newer one"
-            )));
+                "the row file has version {version}, and this Flott reads version {VERSION}"
+            ))
+            .with_remedy("use a newer one"));
         }
         if footer[FOOTER_BYTES - 8..] != *END_MAGIC {
             return Err(damaged("its footer is invalid; was it truncated?"));
@@ -154,8 +155,9 @@ impl RowsFile {
             }
             other => {
                 return Err(Error::bad_input(format!(
-                    "a block uses compression {other}, which this Flott does not know; use a newer one"
-                )));
+                    "a block uses compression {other}, which this Flott does not know"
+                ))
+                .with_remedy("use a newer one"));
             }
         }
         if raw.len() != raw_bytes as usize {

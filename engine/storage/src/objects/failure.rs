@@ -17,9 +17,9 @@ pub(super) fn failed(provider: Provider, place: &str, cause: &Cause) -> Error {
     let missing = |reason: String| Error::io(place, io::Error::new(io::ErrorKind::NotFound, reason));
     match cause {
         _ if lacks_credentials(cause) => Error::configuration(format!(
-            "{place}: no credentials are set, and this machine's cloud gives none ({reason}); check {}",
-            credentials_of(provider)
-        )),
+            "{place}: no credentials are set, and this machine's cloud gives none ({reason})"
+        ))
+        .with_remedy(format!("check {}", credentials_of(provider))),
         // Only some requests report these as `NotFound`.
         _ if reason.starts_with("NoSuchBucket") => missing("there is no such bucket".into()),
         _ if reason.starts_with("ContainerNotFound") => missing("there is no such container".into()),
@@ -33,10 +33,10 @@ pub(super) fn failed(provider: Provider, place: &str, cause: &Cause) -> Error {
             };
             missing(reason)
         }
-        _ if is_denied(cause, &reason) => Error::configuration(format!(
-            "{place}: access is denied ({reason}); check {}, and the account's permissions",
-            credentials_of(provider)
-        )),
+        _ if is_denied(cause, &reason) => {
+            Error::configuration(format!("{place}: access is denied ({reason})"))
+                .with_remedy(format!("check {}, and the account's permissions", credentials_of(provider)))
+        }
         _ if is_outage(cause) => {
             Error::io(place, io::Error::other(reason)).with_code(ErrorCode::StorageUnavailable)
         }

@@ -47,9 +47,7 @@ impl Site {
         {
             return Ok(());
         }
-        Err(Error::configuration(
-            "hadoop.rpc.protection asks for signed or encrypted RPC, which Flott's application master does not support; add authentication to that list",
-        ))
+        Err(Error::configuration("hadoop.rpc.protection asks for signed or encrypted RPC, which Flott's application master does not support").with_remedy("add authentication to that list"))
     }
 
     /// Whether callers must authenticate.
@@ -137,11 +135,11 @@ impl Site {
     pub fn other_file_systems(&self) -> Result<Vec<FileSystem>> {
         let (default, mut others) = (self.file_system()?, Vec::new());
         for uri in self.list(OTHER_FILE_SYSTEMS)? {
-            let authority = uri.strip_prefix("hdfs://").and_then(|rest| rest.split('/').next()).ok_or_else(|| {
-                Error::configuration(format!(
-                    "{OTHER_FILE_SYSTEMS} has '{uri}'; list file systems like hdfs://one:8020,hdfs://other"
-                ))
-            })?;
+            let authority =
+                uri.strip_prefix("hdfs://").and_then(|rest| rest.split('/').next()).ok_or_else(|| {
+                    Error::configuration(format!("{OTHER_FILE_SYSTEMS} has '{uri}'"))
+                        .with_remedy("list file systems like hdfs://one:8020,hdfs://other")
+                })?;
             if !authority.is_empty() && authority != default.authority {
                 others.push(self.file_system_of(authority)?);
             }

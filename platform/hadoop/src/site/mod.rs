@@ -122,7 +122,8 @@ impl Site {
         };
         let ms = ms.and_then(|ms: u64| number.parse::<u64>().ok()?.checked_mul(ms));
         ms.map(|ms| Some(Duration::from_millis(ms))).ok_or_else(|| {
-            Error::configuration(format!("{key} in the Hadoop configuration is '{text}'; write it like 30s"))
+            Error::configuration(format!("{key} in the Hadoop configuration is '{text}'"))
+                .with_remedy("write it like 30s")
         })
     }
 

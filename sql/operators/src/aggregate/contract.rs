@@ -94,15 +94,13 @@ pub fn check_size(state: &[u8]) -> Result<()> {
 
 #[cold]
 pub fn too_large() -> Error {
-    Error::user(format!(
-        "an aggregate holds more than {} MiB for one group; use a more selective key, or a window",
-        STATE_BYTES_MAX >> 20
-    ))
+    Error::user(format!("an aggregate holds more than {} MiB for one group", STATE_BYTES_MAX >> 20))
+        .with_remedy("use a more selective key, or a window")
 }
 
 pub fn overflow(call: &Call) -> Error {
     let ty = call.result_type();
-    Error::bad_input(format!("{} overflows {ty}; cast its argument to a wider type", call.text))
+    Error::bad_input(format!("{} overflows {ty}", call.text)).with_remedy("cast its argument to a wider type")
 }
 
 /// Returns `None` if the result does not fit its type.

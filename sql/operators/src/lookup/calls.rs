@@ -203,11 +203,10 @@ impl Calls {
                 return Ok(call.take().map(|(call, _)| (call, answer)));
             }
             if *deadline_ms <= now_ms {
-                let message = format!(
-                    "no answer within {} ms; check the server and the index on the key, or raise 'timeout' in the LOOKUP hint",
-                    self.spec.timeout_ms
-                );
-                return Err(Error::new(ErrorKind::Io, message));
+                let message = format!("no answer within {} ms", self.spec.timeout_ms);
+                return Err(Error::new(ErrorKind::Io, message).with_remedy(
+                    "check the server and the index on the key, or raise 'timeout' in the LOOKUP hint",
+                ));
             }
         }
         Ok(None)

@@ -31,9 +31,8 @@ fn read(spec: &Loading, keys: usize, stop: &Stop) -> Result<Cache> {
             table.append(of_key.row(row, &mut key), &item, 0);
         }
         if table.bytes() > BYTES_MAX {
-            return Err(Error::user(
-                "the table exceeds the limit of 256 MiB; set 'lookup.cache' = 'PARTIAL'",
-            ));
+            return Err(Error::user("the table exceeds the limit of 256 MiB")
+                .with_remedy("set 'lookup.cache' = 'PARTIAL'"));
         }
         stop.check()
     })?;

@@ -101,7 +101,10 @@ impl Keyed {
                 let (last_ms, touched_ms) = (take_int(from), take_int(from));
                 Ok((Header { last_ms, touched_ms, has_timer: *has_timer != 0 }, from))
             }
-            _ => Err(Error::bad_input("the state of OVER is from a newer version; run that version")),
+            _ => {
+                Err(Error::bad_input("the state of OVER is from a newer version")
+                    .with_remedy("run that version"))
+            }
         }
     }
 

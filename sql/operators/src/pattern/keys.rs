@@ -48,8 +48,9 @@ impl KeyState {
             Some(&VERSION) => (self.timer, self.run) = take_value(&mut from)?,
             Some(other) => {
                 return Err(Error::configuration(format!(
-                    "the snapshot has partial matches of layout {other}; restore it with the release that wrote it"
-                )));
+                    "the snapshot has partial matches of layout {other}"
+                ))
+                .with_remedy("restore it with the release that wrote it"));
             }
             None => {
                 self.run.clear();

@@ -310,10 +310,8 @@ impl Host for Key<'_, '_> {
             }
             Excess::Events => (self.spec.limits.events, "rows or partial matches", "max-rows"),
         };
-        Error::user(format!(
-            "{} holds more than {limit} {what}; end them with WITHIN or a stricter DEFINE, or raise \
-             'table.exec.pattern.{option}'",
-            self.subject()
+        Error::user(format!("{} holds more than {limit} {what}", self.subject())).with_remedy(format!(
+            "end them with WITHIN or a stricter DEFINE, or raise 'table.exec.pattern.{option}'"
         ))
     }
 }

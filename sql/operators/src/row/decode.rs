@@ -255,9 +255,8 @@ impl Output {
     /// Takes the rows as columns.
     pub fn finish(&mut self) -> Result<Vec<ArrayRef>> {
         if take(&mut self.bytes) > BYTES_MAX {
-            return Err(Error::user(
-                "the rows of one key exceed the limit of 2 GiB; use a more selective key",
-            ));
+            return Err(Error::user("the rows of one key exceed the limit of 2 GiB")
+                .with_remedy("use a more selective key"));
         }
         self.kinds.clear();
         self.columns.iter_mut().map(|column| column.finish().map_err(arrow_error)).collect()

@@ -538,5 +538,5 @@ fn live<'a>(stamps: &mut Option<Stamps>, at: usize, stored: &'a [u8]) -> Result<
 }
 
 fn too_large() -> Error {
-    Error::user("the state of one key exceeds the limit of 1 GiB; use a more selective key")
+    Error::user("the state of one key exceeds the limit of 1 GiB").with_remedy("use a more selective key")
 }

@@ -50,7 +50,8 @@ fn check_time(rel: &Rel, window: &Window) -> Result<()> {
     match is_lost && !rel.is_batch {
         true => Err(located(
             rel.span,
-            Error::user("the window's column is no longer a time attribute after the join; use window_time"),
+            Error::user("the window's column is no longer a time attribute after the join")
+                .with_remedy("use window_time"),
         )),
         false => Ok(()),
     }

@@ -45,9 +45,10 @@ impl LookedUp {
         };
         let lookup = table.connector.key_lookup(&table.info, &self.columns, &self.paths).map_err(&located)?;
         let lookup = lookup.ok_or_else(|| {
-            located(Error::user(
-                "the plan looks it up by key, which its options no longer allow; set them as they were",
-            ))
+            located(
+                Error::user("the plan looks it up by key, which its options no longer allow")
+                    .with_remedy("set them as they were"),
+            )
         })?;
         let mut programs: Vec<Arc<dyn Evaluate>> = Vec::new();
         for Stage { names, filter, project } in &self.stages {

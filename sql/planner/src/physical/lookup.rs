@@ -222,9 +222,10 @@ fn asked(
     let (cache, needed) = match caching {
         Caching::Full(_) => (table.connector.lookup(info).map(|_| "FULL").map_err(&located)?, Vec::new()),
         _ if search.columns.is_empty() && table.has_options() => {
-            return Err(located(Error::user(
-                "a lookup join needs an equality with one of the table's physical columns; add one, or set 'lookup.cache' = 'FULL'",
-            )));
+            return Err(located(
+                Error::user("a lookup join needs an equality with one of the table's physical columns")
+                    .with_remedy("add one, or set 'lookup.cache' = 'FULL'"),
+            ));
         }
         _ if search.columns.is_empty() => return Ok(None),
         _ => {

@@ -128,9 +128,8 @@ impl FrameHeader {
     /// Writes this header into the first 32 bytes of `frame`, whose rest is the body.
     pub fn seal(&self, frame: &mut [u8]) -> Result<()> {
         let too_long = |bytes| {
-            Error::user(format!(
-                "a batch of {bytes} bytes is too large for a frame (1 GiB); lower the batch size"
-            ))
+            Error::user(format!("a batch of {bytes} bytes is too large for a frame (1 GiB)"))
+                .with_remedy("lower the batch size")
         };
         let Some((header, body)) = frame.split_first_chunk_mut::<HEADER_BYTES>() else {
             return Err(Error::internal("a frame too short for its header"));

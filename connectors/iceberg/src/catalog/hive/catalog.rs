@@ -35,9 +35,10 @@ impl Hive {
 
     fn entry(&self, name: &TableName) -> Result<Option<Table>> {
         match lock(&self.client).table(&name.database, &name.table)? {
-            Some(table) if !is_iceberg(&table) => Err(Error::configuration(format!(
-                "{name} is not an Iceberg table; use a catalog of the type 'hive'"
-            ))),
+            Some(table) if !is_iceberg(&table) => {
+                Err(Error::configuration(format!("{name} is not an Iceberg table"))
+                    .with_remedy("use a catalog of the type 'hive'"))
+            }
             found => Ok(found),
         }
     }

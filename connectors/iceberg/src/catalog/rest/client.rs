@@ -133,10 +133,8 @@ impl Client {
         let url = format!("{}/v1/config{}", self.uri, query.unwrap_or_default());
         let answer = self.authorized(&Method::GET, &url, None)?.json()?;
         if !answer["defaults"].is_object() && !answer["overrides"].is_object() {
-            return Err(Error::configuration(format!(
-                "{} is not an Iceberg REST catalog; check 'uri'",
-                self.uri
-            )));
+            return Err(Error::configuration(format!("{} is not an Iceberg REST catalog", self.uri))
+                .with_remedy("check 'uri'"));
         }
         let mut config = properties(&answer["defaults"]);
         config.extend(self.given.clone());
@@ -170,7 +168,9 @@ impl Client {
         if let Some((url, form)) = self.login.as_ref().filter(|_| is_due || is_refused) {
             let form = ("application/x-www-form-urlencoded", form.clone());
             let answer = self.request(&Method::POST, url, None, Some(form))?.json()?;
-            let missing = || Error::configuration(format!("{url} gives no token; check 'oauth2-server-uri'"));
+            let missing = || {
+                Error::configuration(format!("{url} gives no token")).with_remedy("check 'oauth2-server-uri'")
+            };
             let lifetime = answer["expires_in"].as_u64().map(|seconds| Duration::from_secs(seconds / 10 * 9));
             let due = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
             *token = Some((answer["access_token"].as_str().ok_or_else(missing)?.into(), due));

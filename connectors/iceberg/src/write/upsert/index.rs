@@ -84,7 +84,9 @@ impl Index {
     }
 
     pub fn key_fields(&self, table: &Table) -> Result<Vec<Field>> {
-        let dropped = || Error::configuration("a column of the primary key was dropped; declare another key");
+        let dropped = || {
+            Error::configuration("a column of the primary key was dropped").with_remedy("declare another key")
+        };
         self.key.iter().map(|id| table.metadata.schema().field(*id).cloned().ok_or_else(dropped)).collect()
     }
 

@@ -77,8 +77,9 @@ impl Decoder {
         let mut form = |found: Option<usize>, name: &str| {
             let Some(at) = found else {
                 return Err(Error::configuration(format!(
-                    "the rows of {origin} in the log have no column '{name}'; remove it from the query, or {START_ANEW}"
-                )));
+                    "the rows of {origin} in the log have no column '{name}'"
+                ))
+                .with_remedy(format!("remove it from the query, or {START_ANEW}")));
             };
             if stored[at].is_compressed() {
                 return Err(Error::unsupported(format!(

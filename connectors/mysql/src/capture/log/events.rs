@@ -178,10 +178,11 @@ impl<'a> Log<'a> {
             }
             Event::Unknown => {
                 return Err(Error::configuration(format!(
-                    "the event of type {} after {} is unknown, and may change rows; use a newer version of Flott",
+                    "the event of type {} after {} is unknown, and may change rows",
                     header.code,
                     self.position()
-                )));
+                ))
+                .with_remedy("use a newer version of Flott"));
             }
             Event::Format | Event::Rotate { .. } | Event::Incident | Event::Other => Some(()),
         };
@@ -235,10 +236,8 @@ impl<'a> Log<'a> {
             // Servers end some statements with an empty event of no table.
             return match event.images().is_some_and(|images| images.is_empty()) {
                 true => Ok(Some(())),
-                false => Err(Error::configuration(format!(
-                    "{} is inside a transaction; start at the first event of one",
-                    self.position()
-                ))),
+                false => Err(Error::configuration(format!("{} is inside a transaction", self.position()))
+                    .with_remedy("start at the first event of one")),
             };
         };
         if table.readers.is_empty() {

@@ -192,11 +192,7 @@ impl Log<'_> {
                 // There, it is another name for LONGTEXT.
                 (Some(old), Some(new)) if self.server.is_mariadb && old.is_text() && new.ty == "json" => {}
                 (Some(old), Some(new)) if !old.widens_to(new) => {
-                    return Err(Error::configuration(format!(
-                        "the column '{read}' of '{name}' was changed from {} to {}, which may change its values without events; remove it from the query, or {START_ANEW}",
-                        old.type_text(),
-                        new.type_text()
-                    )));
+                    return Err(Error::configuration(format!("the column '{read}' of '{name}' was changed from {} to {}, which may change its values without events", old.type_text(), new.type_text())).with_remedy(format!("remove it from the query, or {START_ANEW}")));
                 }
                 _ => {}
             }
@@ -244,6 +240,7 @@ impl Log<'_> {
 
 fn lost_column(table: &TableName, column: &str) -> Error {
     Error::configuration(format!(
-        "the column '{column}' of '{table}' was dropped or renamed, but the query reads it; remove it from the query, or {START_ANEW}"
+        "the column '{column}' of '{table}' was dropped or renamed, but the query reads it"
     ))
+    .with_remedy(format!("remove it from the query, or {START_ANEW}"))
 }

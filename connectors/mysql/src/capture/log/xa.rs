@@ -60,9 +60,8 @@ impl Prepared {
         self.bytes += bytes.len();
         match self.bytes <= BYTES_MAX {
             true => Ok(()),
-            false => Err(Error::configuration(format!(
-                "prepared XA transactions hold more than 128 MiB of rows; keep them smaller, then {START_ANEW}"
-            ))),
+            false => Err(Error::configuration("prepared XA transactions hold more than 128 MiB of rows")
+                .with_remedy(format!("keep them smaller, then {START_ANEW}"))),
         }
     }
 

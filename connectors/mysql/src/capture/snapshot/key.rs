@@ -140,8 +140,9 @@ impl Shape {
             (Part::Printed(_), Value::Text(text)) => put(text.as_bytes(), 0),
             _ => {
                 return Err(Error::configuration(format!(
-                    "the key column '{name}' has changed its type during the snapshot; start the job without its state"
-                )));
+                    "the key column '{name}' has changed its type during the snapshot"
+                ))
+                .with_remedy("start the job without its state"));
             }
         }
         Ok(())

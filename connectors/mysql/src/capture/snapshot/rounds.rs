@@ -134,9 +134,10 @@ impl Rounds {
             if !log.copies.finish(copy, chunk, upto, seen, &mut log.server, &mut log.outbox)? {
                 if self.last_chunk.elapsed() > 2 * PATIENCE {
                     return Err(Error::configuration(format!(
-                        "the table '{}' has no key, and is written too often to be read exactly; add a primary key, declare one, or pause its writers",
+                        "the table '{}' has no key, and is written too often to be read exactly",
                         range.plan.name
-                    )));
+                    ))
+                    .with_remedy("add a primary key, declare one, or pause its writers"));
                 }
                 self.asked.clear();
                 self.depth = 1;

@@ -12,10 +12,8 @@ const QUANTUM: usize = 64 * 1024;
 /// The error for snapshotting an operator that emits only at the end of its input.
 #[cold]
 pub fn holds_input() -> Error {
-    Error::user(
-        "it holds its whole input until that ends, which no snapshot can hold; run the job in batch mode \
-         (execution.runtime-mode: BATCH), or without checkpoints",
-    )
+    Error::user("it holds its whole input until that ends, which no snapshot can hold")
+        .with_remedy("run the job in batch mode (execution.runtime-mode: BATCH), or without checkpoints")
 }
 
 /// The remaining work budget of one call.

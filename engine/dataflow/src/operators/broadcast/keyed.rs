@@ -136,9 +136,8 @@ impl<K: Key, O: 'static> KeyedBroadcastContext<'_, K, O> {
         mut apply: impl FnMut(&K, &mut OtherKeyContext<'_, '_, O>) -> Result<()>,
     ) -> Result<()> {
         let Some(keyed) = &mut self.keyed else {
-            return Err(Error::user(
-                "`apply_to_keyed_state` needs all keys in memory; let `spills_keyed_state` return false",
-            ));
+            return Err(Error::user("`apply_to_keyed_state` needs all keys in memory")
+                .with_remedy("let `spills_keyed_state` return false"));
         };
         keyed.store().refuse_large("a function that calls `apply_to_keyed_state`")?;
         let mut result = Ok(());

@@ -186,10 +186,10 @@ impl<K: Key, L: Record, R: Record> JoinBuffers<K, L, R> {
 
     fn without_timestamp(&self, side: &str) -> Error {
         Error::user(format!(
-            "operator '{}' joins by event time, but a record of its {side} input has no timestamp; call \
-             assign_timestamps_and_watermarks() on that stream",
+            "operator '{}' joins by event time, but a record of its {side} input has no timestamp",
             self.ctx.name
         ))
+        .with_remedy("call assign_timestamps_and_watermarks() on that stream")
     }
 
     /// Advances the watermark and cleans up the keys that are due.

@@ -50,7 +50,8 @@ impl Settings {
                     (ENDPOINT, url) => endpoint_of(key, url)?,
                     (AUTH_TYPE, kind) if !AUTH_TYPES.contains(&kind) => {
                         let kinds = AUTH_TYPES.join(", ");
-                        return Err(Error::configuration(format!("{key} is '{kind}'; use one of {kinds}")));
+                        return Err(Error::configuration(format!("{key} is '{kind}'"))
+                            .with_remedy(format!("use one of {kinds}")));
                     }
                     (_, value) => value.into(),
                 };

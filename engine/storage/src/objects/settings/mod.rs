@@ -173,7 +173,8 @@ impl Settings {
             }
         };
         built.map_err(|error| {
-            Error::configuration(format!("{bucket} cannot be reached: {error}; check its keys and variables"))
+            Error::configuration(format!("{bucket} cannot be reached: {error}"))
+                .with_remedy("check its keys and variables")
         })
     }
 }
@@ -196,8 +197,7 @@ fn endpoint_of(key: &str, text: &str) -> Result<String> {
     {
         true => Ok(url.into()),
         // The value is not quoted, since it may end in a signature.
-        false => Err(Error::configuration(format!(
-            "{key} is not a server's address; write it as http://HOST:PORT or https://HOST"
-        ))),
+        false => Err(Error::configuration(format!("{key} is not a server's address"))
+            .with_remedy("write it as http://HOST:PORT or https://HOST")),
     }
 }

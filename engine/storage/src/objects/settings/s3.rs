@@ -73,8 +73,8 @@ impl Settings {
         let settings = Settings { values };
         settings.path_style()?;
         if settings.get(ACCESS_KEY).is_some() != settings.get(SECRET_KEY).is_some() {
-            let wrong = "only one of s3.access-key and s3.secret-key is set; set both or neither";
-            return Err(Error::configuration(wrong));
+            let wrong = "only one of s3.access-key and s3.secret-key is set";
+            return Err(Error::configuration(wrong).with_remedy("set both or neither"));
         }
         if let Some(endpoint) = settings.get(ENDPOINT) {
             settings.endpoint_of("bucket", endpoint)?;
@@ -105,9 +105,8 @@ impl Settings {
             None => Ok(None),
             Some("true") => Ok(Some(true)),
             Some("false") => Ok(Some(false)),
-            Some(other) => {
-                Err(Error::configuration(format!("s3.path.style.access is '{other}'; use true or false")))
-            }
+            Some(other) => Err(Error::configuration(format!("s3.path.style.access is '{other}'"))
+                .with_remedy("use true or false")),
         }
     }
 
@@ -118,9 +117,8 @@ impl Settings {
         let host = host.trim_end_matches('/');
         let is_web = scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https");
         if !is_web || host.is_empty() || host.contains(['/', '?', '#', '@', ' ']) {
-            return Err(Error::configuration(format!(
-                "s3.endpoint is '{endpoint}'; write it as http://HOST:PORT or https://HOST"
-            )));
+            return Err(Error::configuration(format!("s3.endpoint is '{endpoint}'"))
+                .with_remedy("write it as http://HOST:PORT or https://HOST"));
         }
         Ok(match self.path_style()? {
             Some(false) => (format!("{scheme}://{bucket}.{host}"), true),

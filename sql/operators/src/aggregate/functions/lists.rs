@@ -201,7 +201,8 @@ impl Aggregate for Collect {
         put_int(bag::distinct(state) as i64, to);
         for (value, count) in Bag::Counted.entries(state) {
             if count > i32::MAX.into() {
-                return Err(Error::bad_input("a count of COLLECT overflows INT; use GROUP BY and COUNT"));
+                return Err(Error::bad_input("a count of COLLECT overflows INT")
+                    .with_remedy("use GROUP BY and COUNT"));
             }
             to.extend_from_slice(value);
             put_int(count, to);
@@ -216,9 +217,8 @@ pub struct JsonObject;
 impl Aggregate for JsonObject {
     fn add(&self, state: &mut Vec<u8>, value: &[u8]) -> Result<()> {
         if fields(value)[0] == NULL {
-            return Err(Error::bad_input(
-                "a key of JSON_OBJECTAGG is NULL; filter such rows out, or give the key a default with COALESCE",
-            ));
+            return Err(Error::bad_input("a key of JSON_OBJECTAGG is NULL")
+                .with_remedy("filter such rows out, or give the key a default with COALESCE"));
         }
         self.combine(state, fields(value))
     }

@@ -44,7 +44,8 @@ enum Which {
 const REPLAYED_MAX: usize = 4096;
 
 fn not_single() -> Error {
-    Error::bad_input("a scalar subquery or SINGLE_VALUE has more than one row; filter or aggregate its rows")
+    Error::bad_input("a scalar subquery or SINGLE_VALUE has more than one row")
+        .with_remedy("filter or aggregate its rows")
 }
 
 /// `FIRST_VALUE`, `LAST_VALUE` or `SINGLE_VALUE` of inserts. The state is the value.

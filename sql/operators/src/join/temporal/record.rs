@@ -23,9 +23,8 @@ pub struct Record<'a> {
 fn take_format(value: &mut &[u8]) -> Result<()> {
     match take_int(value) {
         FORMAT => Ok(()),
-        other => Err(Error::bad_input(format!(
-            "the state of a temporal join has format {other}; restore it with the release that wrote it"
-        ))),
+        other => Err(Error::bad_input(format!("the state of a temporal join has format {other}"))
+            .with_remedy("restore it with the release that wrote it")),
     }
 }
 

@@ -21,9 +21,10 @@ fn event_time(rel: &Rel, read: &[usize]) -> Result<Option<usize>> {
     }
     match times[..] {
         [one, other, ..] => Err(Error::user(format!(
-            "both '{}' and '{}' are event times, but a record has one timestamp; drop one, or cast it to a TIMESTAMP(6)",
+            "both '{}' and '{}' are event times, but a record has one timestamp",
             rel.fields[one].name, rel.fields[other].name
-        ))),
+        ))
+        .with_remedy("drop one, or cast it to a TIMESTAMP(6)")),
         _ => Ok(times.pop()),
     }
 }
@@ -36,9 +37,8 @@ impl Binder<'_> {
         let mut rel = self.settled(rel)?;
         if rel.updates && write.changelog() == Changelog::Append {
             rel = rel.as_inserts().ok_or_else(|| {
-                Error::user(
-                    "the table updates its rows, but a plain stream has only inserts; call to_changelog_stream or \
-                     to_upsert_stream, aggregate by a window, or run in batch mode",
+                Error::user("the table updates its rows, but a plain stream has only inserts").with_remedy(
+                    "call to_changelog_stream or to_upsert_stream, aggregate by a window, or run in batch mode",
                 )
             })?;
         }

@@ -22,7 +22,7 @@ const PIECE_DEPTH_MAX: usize = 100;
 const DEPTH_MAX: usize = 20_000;
 
 pub fn damaged(why: impl std::fmt::Display) -> Error {
-    Error::bad_input(format!("the stored plan is damaged: {why}; use another snapshot"))
+    Error::bad_input(format!("the stored plan is damaged: {why}")).with_remedy("use another snapshot")
 }
 
 fn children(value: &mut Value) -> Vec<&mut Value> {
@@ -69,9 +69,8 @@ pub fn encode(plan: &impl Serialize) -> Result<Vec<u8>> {
     (whole["deep"], whole["plan"]) = (deep.into(), plan);
     match serde_json::to_vec(&whole)? {
         json if json.len() as u64 <= JSON_BYTES_MAX => compress(&json),
-        _ => {
-            Err(Error::user(format!("the plan takes more than {} MiB; split the job", JSON_BYTES_MAX >> 20)))
-        }
+        _ => Err(Error::user(format!("the plan takes more than {} MiB", JSON_BYTES_MAX >> 20))
+            .with_remedy("split the job")),
     }
 }
 
@@ -83,9 +82,9 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let version = whole.get("version").and_then(Value::as_u64).ok_or_else(|| damaged("it has no version"))?;
     if version > VERSION {
         return Err(Error::configuration(format!(
-            "the stored plan has version {version}, but this Flott reads versions up to {VERSION}; use the release that \
-             wrote it, or a later one"
-        )));
+            "the stored plan has version {version}, but this Flott reads versions up to {VERSION}"
+        ))
+        .with_remedy("use the release that wrote it, or a later one"));
     }
     let (Some(mut plan), Some(Value::Array(mut deep))) = (whole.remove("plan"), whole.remove("deep")) else {
         return Err(damaged("a part is missing"));
