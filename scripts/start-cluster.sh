@@ -34,15 +34,7 @@ esac
 # host, REST port and control port of a line of conf/coordinators.
 split_line() { IFS=: read -r host rest_port control_port <<<"$1"; }
 
-# Coordinator addresses for all processes. The configuration has what a single line leaves out.
-group=()
-if [ ${#coordinators[@]} -gt 1 ]; then
-  group=(-D "coordinator.members=$(coordinator_members)")
-else
-  split_line "${coordinators[0]}"
-  is_here "$host" || group=(-D "coordinator.host=$host")
-  [ -z "$control_port" ] || group+=(-D "coordinator.port=$control_port")
-fi
+find_group
 
 # setting KEY: its value from the file or -D, if set.
 setting() {

@@ -13,7 +13,7 @@
 #        scripts/worker.sh check [INSTANCE]     fails, with its last output, if it has exited since starting
 #
 # INSTANCE numbers the workers on a host; default 1. Logs, including job logs, are in
-# $FLOTT_LOG_DIR/worker-INSTANCE.
+# $FLOTT_LOG_DIR/worker-INSTANCE. Unless a setting names the coordinators, they are those of conf/coordinators.
 # shellcheck source=lib/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/cluster.sh"
 
@@ -22,15 +22,24 @@ action=${1:-}
 instance=1
 if [[ ${1:-} =~ ^[0-9]+$ ]]; then instance=$1; shift; fi
 
+# Sets `group`, unless these arguments or the configuration say where the coordinators are.
+find_coordinators() {
+  local recalled=("$@") recalled_environment=("${!FLOTT_CONF_@}" "${FLOTT_PROPERTIES:-}")
+  group=()
+  has_setting '--config|coordinator(:|[._](host|port|members))|jobmanager[._]rpc' || find_group
+}
+
 case "$action" in
   -h | --help) usage ;;
   start)
     find_flott
-    launch worker "$instance" "$@"
+    find_coordinators "$@"
+    launch worker "$instance" "${group[@]}" "$@"
     ;;
   start-foreground)
     find_flott
-    arguments=(worker)
+    find_coordinators "$@"
+    arguments=(worker "${group[@]}")
     [ ! -e "$FLOTT_CONFIG_DIR/flott.yaml" ] || arguments+=(--config "$FLOTT_CONFIG_DIR/flott.yaml")
     exec "$FLOTT_BIN" "${arguments[@]}" "$@"
     ;;

@@ -238,6 +238,14 @@ fn scripts_are_idempotent_and_say_what_they_want() {
 }
 
 #[test]
+fn a_worker_that_is_started_alone_joins_the_coordinators_of_the_file() {
+    let cluster = Cluster::prepare_group(1, 1, "").started();
+    cluster.script("worker.sh", &["start", "2"]).succeeded();
+    run(&mut cluster.flott(&["cluster", "status", "--wait", "2"])).succeeded();
+    cluster.stop();
+}
+
+#[test]
 fn a_start_that_fails_says_why_and_stops_what_it_has_started() {
     let cluster = Cluster::prepare(2);
     let open = ["-D", "worker.bind-host=0.0.0.0"];

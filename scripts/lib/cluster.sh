@@ -250,6 +250,21 @@ coordinator_members() {
   host_lines "$FLOTT_CONFIG_DIR/coordinators" | awk -F: '{ all = all (NR > 1 ? ", " : "") $1 ":" ($3 ? $3 : 6123) } END { print "[" all "]" }'
 }
 
+# Sets `group` to the flags that lead a process to the coordinators of conf/coordinators. The configuration has what a single
+# line leaves out.
+find_group() {
+  local lines host control_port
+  mapfile -t lines < <(host_lines "$FLOTT_CONFIG_DIR/coordinators")
+  group=()
+  if [ ${#lines[@]} -gt 1 ]; then
+    group=(-D "coordinator.members=$(coordinator_members)")
+  else
+    IFS=: read -r host _ control_port <<<"${lines[0]:-localhost}"
+    is_here "$host" || group=(-D "coordinator.host=$host")
+    [ -z "$control_port" ] || group+=(-D "coordinator.port=$control_port")
+  fi
+}
+
 # coordinator_instances: "HOST INSTANCE CONTROL-PORT" of each line of conf/coordinators. One that runs keeps its instance, since
 # lines move when members are replaced. The others get the lowest that are left.
 coordinator_instances() {
