@@ -98,16 +98,14 @@ pub struct Finding {
 }
 
 /// For an error without a remedy as data, such as that of a user's connector. By convention a message ends with what
-/// to do, after a semicolon or a colon outside quotes and brackets.
+/// to do, after a semicolon outside quotes and brackets.
 fn split_remedy(text: &str) -> Option<(&str, &str)> {
     let is_outside = |at: usize| {
         let count = |c: char| text[..at].matches(c).count();
         count('\'') % 2 == 0 && count('(') <= count(')')
     };
-    // As in `table 'orders': ...`.
-    let is_of_place = |at: usize| text[..at].ends_with(['\'', '`']) && text[..at].matches(' ').count() == 1;
-    let mut ends = text.match_indices("; ").chain(text.match_indices(": ")).map(|(at, _)| at);
-    let at = ends.find(|at| is_outside(*at) && !is_of_place(*at)).or_else(|| text.rfind("; "))?;
+    let at =
+        text.match_indices("; ").map(|(at, _)| at).find(|at| is_outside(*at)).or_else(|| text.rfind("; "))?;
     Some((&text[..at], &text[at + 2..]))
 }
 
