@@ -3,14 +3,15 @@
 use flott_schema::{Error, ErrorCode, ErrorKind};
 use thiserror::Error as ThisError;
 
+const START: &str =
+    "scripts/start-cluster.sh starts a cluster, -m HOST:PORT or FLOTT_COORDINATOR names another";
+const RETRY: &str = "try again in a moment";
+
 /// A failed request.
 #[derive(Debug, ThisError)]
 pub enum ClientError {
     /// No coordinator was reachable.
-    #[error(
-        "no coordinator answers at {addresses} ({reason}); scripts/start-cluster.sh starts a cluster, -m HOST:PORT or \
-         FLOTT_COORDINATOR names another"
-    )]
+    #[error("no coordinator answers at {addresses} ({reason}); {START}")]
     Unreachable {
         /// The addresses tried.
         addresses: String,
@@ -18,7 +19,7 @@ pub enum ClientError {
         reason: String,
     },
     /// A coordinator responded, but there is no leader.
-    #[error("the cluster at {address} cannot answer now: {message}; try again in a moment")]
+    #[error("the cluster at {address} cannot answer now: {message}; {RETRY}")]
     Unavailable {
         /// The responding coordinator.
         address: String,
@@ -69,7 +70,13 @@ impl ClientError {
 
     /// The error as job authors and the command line see it.
     pub fn into_error(self) -> Error {
-        let error = |kind| Error::new(kind, self.to_string());
+        let remedy = match &self {
+            ClientError::Unreachable { .. } => Some(START),
+            ClientError::Unavailable { .. } => Some(RETRY),
+            ClientError::Refused { status, .. } => advice(*status).strip_prefix("; "),
+            ClientError::Strange { .. } => None,
+        };
+        let error = |kind| Error::new(kind, self.to_string()).with_label("remedy", remedy);
         match &self {
             ClientError::Unreachable { addresses: address, .. }
             | ClientError::Unavailable { address, .. } => {

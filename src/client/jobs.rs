@@ -69,7 +69,8 @@ fn find(text: &str, jobs: Vec<JobOverview>) -> Result<JobOverview> {
     let matching: Vec<&JobOverview> = jobs.iter().filter(|job| job.jid.starts_with(&wanted)).collect();
     match matching.as_slice() {
         [job] if !wanted.is_empty() => Ok((*job).clone()),
-        [] => Err(Error::bad_input(format!("there is no job {text}{}", advice(&wanted, text, &jobs)))
+        [] => Err(Error::bad_input(format!("there is no job {text}"))
+            .with_remedy(advice(&wanted, text, &jobs))
             .with_code(ErrorCode::UnknownJob)
             .about(text)),
         several => {
@@ -90,15 +91,15 @@ fn described(job: &JobOverview) -> String {
 /// Suggests the job that the user may have meant.
 fn advice(wanted: &str, text: &str, jobs: &[JobOverview]) -> String {
     if let Some(job) = jobs.iter().rev().find(|job| job.name == text) {
-        return format!("; by that name there is {}: use its id", described(job));
+        return format!("by that name there is {}: use its id", described(job));
     }
     // Compare prefixes of equal length; ids are ASCII.
     let beginnings = jobs.iter().filter_map(|job| job.jid.get(..wanted.len().min(job.jid.len())));
     let near = nearest(wanted, beginnings).filter(|_| wanted.len() >= 4);
     match near.and_then(|near| jobs.iter().find(|job| job.jid.starts_with(near))) {
-        Some(job) => format!("; did you mean {}?", described(job)),
-        None if jobs.is_empty() => "; the cluster has no jobs".into(),
-        None => "; `flott list -a` shows the jobs of the cluster".into(),
+        Some(job) => format!("did you mean {}?", described(job)),
+        None if jobs.is_empty() => "the cluster has no jobs".into(),
+        None => "`flott list -a` shows the jobs of the cluster".into(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flott_connector_base::net::{Socket, lost};
 use flott_connector_base::retry::transient;
 use flott_hadoop::kerberos::Sasl;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use thrift::protocol::{
     TBinaryInputProtocol, TBinaryOutputProtocol, TInputProtocol, TMessageIdentifier, TMessageType,
     TOutputProtocol,
@@ -83,6 +83,8 @@ impl Connection {
                         "{server} refuses the Kerberos login: {}",
                         String::from_utf8_lossy(&message)
                     ))
+                    .with_code(ErrorCode::AccessDenied)
+                    .about(&*server)
                     .with_remedy("check hive.metastore.kerberos.principal, and see its log"));
                 }
             }

@@ -434,7 +434,8 @@ fn compared(stored: &str, now: &str) -> (RestoreOutcome, Vec<String>) {
 /// Rejects a snapshot whose in-flight records would be lost or reach another input, or whose unfinished operators would not run.
 pub fn check_in_flight(from: &RestoreFrom, manifest: &Manifest, graph: &JobGraph) -> Result<()> {
     match obstacles(manifest, graph, from.ignore_unclaimed).first() {
-        Some(obstacle) => Err(Error::configuration(format!("{from}: {obstacle}"))),
+        Some(obstacle) => Err(Error::configuration(format!("{from}: {obstacle}"))
+            .with_code(flott_schema::ErrorCode::IncompatibleState)),
         None => Ok(()),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flott_schema::{Error, ErrorKind};
+use flott_schema::{Error, ErrorCode, ErrorKind};
 
 use super::messages::Exception;
 
@@ -13,7 +13,7 @@ const TEXT_CHARS_MAX: usize = 300;
 #[derive(Clone, Debug)]
 pub struct Fault {
     pub kind: ErrorKind,
-    message: Arc<str>,
+    error: Arc<Error>,
     /// The server has the region, and wants the call later.
     pub is_busy: bool,
 }
@@ -57,17 +57,22 @@ impl Fault {
             _ => (Io, "check the table's regions on the master's page"),
         };
         let text: String = line.chars().take(TEXT_CHARS_MAX).collect();
-        Fault { kind, message: format!("HBase at {server} says {class}: {text}; {remedy}").into(), is_busy }
+        let code = match class {
+            "AccessDeniedException" | "SaslException" | "BadAuthException" => ErrorCode::AccessDenied,
+            "NoSuchColumnFamilyException" => ErrorCode::NotFound,
+            _ => kind.code(),
+        };
+        let error = Error::new(kind, format!("HBase at {server} says {class}: {text}"));
+        Fault { is_busy, ..error.with_code(code).about(server).with_remedy(remedy).into() }
     }
 
     pub(super) fn malformed(server: &str) -> Self {
-        let message =
-            format!("the answer of {server} is malformed; check that it is a region server of HBase");
-        Fault { kind: ErrorKind::Io, message: message.into(), is_busy: false }
+        let error = Error::new(ErrorKind::Io, format!("the answer of {server} is malformed"));
+        error.about(server).with_remedy("check that it is a region server of HBase").into()
     }
 
     pub fn error(&self) -> Error {
-        Error::new(self.kind, &*self.message)
+        self.error.reworded(self.error.message()).with_kind(self.kind)
     }
 }
 
@@ -83,7 +88,7 @@ const BUSY: [&str; 7] = [
 
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
-        Fault { kind: error.kind(), message: error.message().into(), is_busy: false }
+        Fault { kind: error.kind(), error: error.into(), is_busy: false }
     }
 }
 
@@ -109,7 +114,16 @@ mod tests {
             let trace = format!("{class}: {text}\n\tat org.apache").into();
             let fault = Fault::of(&Exception { class, trace }, "rs:1");
             assert_eq!((fault.kind, fault.is_busy), (kind, is_busy));
-            assert!(fault.message.contains(text) && !fault.message.contains("org.apache"), "{fault:?}");
+            let error = fault.error();
+            assert!(error.message().contains(text) && !error.message().contains("org.apache"), "{fault:?}");
         }
+    }
+
+    #[test]
+    fn a_missing_right_has_its_code_subject_and_remedy() {
+        let exception = Exception { class: "AccessDeniedException".into(), trace: String::new().into() };
+        let error = Fault::of(&exception, "rs:1").error();
+        assert_eq!((error.code(), error.subject()), (ErrorCode::AccessDenied, Some("rs:1")));
+        assert_eq!(error.remedy(), Some("`grant` the right in HBase's shell"));
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use flott_connector_base::http::{Http, is_base_url, secret_header};
 use flott_connector_base::options::Options;
 use flott_connector_base::retry::transient;
-use flott_schema::{Error, Result};
+use flott_schema::{Error, ErrorCode, Result};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value as Json;
 use ureq::Agent;
@@ -44,13 +44,15 @@ impl Answer {
         let said = format!("{} answers {}: {:.500}", self.url, self.status, self.message());
         match self.status {
             200..=299 => Ok(self.body),
-            401 | 403 | 419 => {
-                Err(Error::configuration(format!("{said}; check 'token', 'credential' and 'scope'")))
-            }
+            401 | 403 | 419 => Err(Error::configuration(said)
+                .with_code(ErrorCode::AccessDenied)
+                .about(&self.url)
+                .with_remedy("check 'token', 'credential' and 'scope'")),
             408 | 429 | 500.. if self.status != 501 => Err(transient(said)),
-            300..=399 | 404 | 405 => {
-                Err(Error::configuration(format!("{said}; check 'uri' and 'warehouse'")))
-            }
+            300..=399 | 404 | 405 => Err(Error::configuration(said)
+                .with_code(ErrorCode::NotFound)
+                .about(&self.url)
+                .with_remedy("check 'uri' and 'warehouse'")),
             _ => Err(Error::configuration(said)),
         }
     }
