@@ -205,6 +205,12 @@ fn clients_use_the_network_layer() {
     let words =
         ["Agent::config_builder", "TlsConfig::builder", "X509StoreBuilder", "TcpStream::connect_timeout"];
     refuse("connections that are set up outside platform/net", places(&files, &words));
+    // Kafka's client builds on the layer's trust and identity. The cluster's own TLS reloads its files.
+    files.retain(|path, _| {
+        !["kafka/src/client/wire/tls.rs", "platform/security/"].iter().any(|part| path.contains(part))
+    });
+    let words = ["SslConnector::builder", "SslContext::builder", "ClientConfig::builder"];
+    refuse("TLS that is set up outside platform/net", places(&files, &words));
 }
 
 #[test]
