@@ -34,7 +34,7 @@ export function useProgress(job: string): Progress | undefined {
   return known?.job === job ? known.latest : undefined;
 }
 
-export interface Wish {
+export interface JobRequest {
   what: string;
   /** Sends the request with a number; repeated with the same one if nothing answers. */
   send: (number: string) => Promise<unknown>;
@@ -61,7 +61,7 @@ async function insist<T>(attempt: () => Promise<T>): Promise<T> {
   }
 }
 
-export async function follow(job: string, { what, send, outcome }: Wish): Promise<void> {
+export async function follow(job: string, { what, send, outcome }: JobRequest): Promise<void> {
   const since = Date.now();
   const say = (state: Progress['state'], text: string): void => tellOf(job, { what, since, state, text });
   const number = requestNumber();
@@ -91,20 +91,20 @@ async function followed(path: string, done: (operation: NonNullable<Operation['o
 
 const of = (job: string): string => `jobs/${job}`;
 
-export const savepoint = (job: string, folder: string): Wish => ({
+export const savepoint = (job: string, folder: string): JobRequest => ({
   what: 'Savepoint',
   send: triggerId =>
     tell('POST', `${of(job)}/savepoints`, { triggerId, ...(folder && { 'target-directory': folder }) }),
   outcome: number => followed(`${of(job)}/savepoints/${number}`, ({ location }) => location ?? ''),
 });
 
-export const stop = (job: string, folder: string, drain: boolean): Wish => ({
+export const stop = (job: string, folder: string, drain: boolean): JobRequest => ({
   what: 'Stop',
   send: triggerId => tell('POST', `${of(job)}/stop`, { triggerId, drain, ...(folder && { targetDirectory: folder }) }),
   outcome: number => followed(`${of(job)}/savepoints/${number}`, ({ location }) => location ?? ''),
 });
 
-export const cancel = (job: string): Wish => ({
+export const cancel = (job: string): JobRequest => ({
   what: 'Cancel',
   send: () => tell('PATCH', `${of(job)}?mode=cancel`),
   outcome: async () => {
@@ -114,7 +114,7 @@ export const cancel = (job: string): Wish => ({
 });
 
 /** `tasks`: how many each vertex is to have. */
-export function rescale(job: string, tasks: Record<string, number>): Wish {
+export function rescale(job: string, tasks: Record<string, number>): JobRequest {
   const wanted = Object.entries(tasks).map(([id, bound]) => [id, { parallelism: { lowerBound: bound, upperBound: bound } }]);
   let isFollowed = true;
   return {

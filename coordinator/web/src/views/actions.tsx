@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
-import { cancel, follow, rescale, savepoint, stop, useProgress, type Wish } from '../request';
+import { cancel, follow, rescale, savepoint, stop, useProgress, type JobRequest } from '../request';
 import type { Config, Job } from '../types';
 import { chain, duration } from '../words';
 
@@ -20,7 +20,7 @@ export function Actions({ job, config }: { job: Job; config: Config | undefined 
       {text}
     </button>
   );
-  const wish = (wish: Wish): void => {
+  const wish = (wish: JobRequest): void => {
     setAsked(undefined);
     void follow(job.jid, wish);
   };
@@ -68,7 +68,7 @@ function Said({ job }: { job: string }) {
 
 interface Question {
   job: Job;
-  wish: (wish: Wish) => void;
+  wish: (wish: JobRequest) => void;
   close: () => void;
 }
 
