@@ -58,7 +58,8 @@ fn launcher_of(configuration: &Configuration) -> Result<Option<Box<dyn Launcher>
     match configuration.get(&options::COORDINATOR_LAUNCHER)? {
         WorkerLauncher::None => Ok(None),
         WorkerLauncher::Local if configuration.get(&options::COORDINATOR_MEMBERS)?.len() > 1 => {
-            Err(Error::configuration("LOCAL is for a single coordinator: in a group its workers would run on the current leader's host").with_remedy("start them with scripts/start-cluster.sh")
+            Err(Error::configuration("LOCAL is for a single coordinator: in a group its workers would run on the current leader's host")
+                .with_remedy("start them with scripts/start-cluster.sh")
             .at(options::COORDINATOR_LAUNCHER.key()))
         }
         #[cfg(not(target_os = "linux"))]

@@ -120,7 +120,13 @@ pub fn result_of(
             }
             Ok(None) => {}
             Err(error) if error.is_not_found() => {
-                return Err(Error::new(ErrorKind::Io, format!("{what} is no longer known ({error}): another coordinator is now the leader, and it may have been abandoned")).with_remedy("try again"));
+                return Err(Error::new(
+                    ErrorKind::Io,
+                    format!(
+                        "{what} is no longer known ({error}): another coordinator is now the leader, and it may have been abandoned"
+                    ),
+                )
+                .with_remedy("try again"));
             }
             // The operation may continue during a coordinator failover.
             Err(error) if wait.goes_on_after(&error) => {}

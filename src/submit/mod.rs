@@ -233,7 +233,9 @@ pub fn parallelism_of(graph: &JobGraph, configuration: &Configuration) -> Result
 /// Results would be collected where the sink runs, in another process.
 fn refuse_collecting(program: &Program) -> Result<()> {
     match program.sink_in_memory() {
-        Some(sink) => Err(Error::graph(format!("job '{}' collects records in the program's own memory ('{sink}'), but on a cluster its sinks run in other processes", program.graph.name)).with_remedy("write them to files, or run the program in an embedded cluster (without -m and FLOTT_COORDINATOR)")),
+        Some(sink) => Err(Error::graph(format!("job '{}' collects records in the program's own memory ('{sink}'), but on a cluster \
+             its sinks run in other processes", program.graph.name))
+            .with_remedy("write them to files, or run the program in an embedded cluster (without -m and FLOTT_COORDINATOR)")),
         None => Ok(()),
     }
 }

@@ -230,7 +230,12 @@ impl Warehouse for Partitions {
         let location = path(Some(location))?;
         match self.prepare(values, Some(&location)).at(|| self.place())? {
             Some(folder) if folder.trim_end_matches('/') == location.trim_end_matches('/') => Ok(()),
-            _ => Err(Error::configuration(format!("{}: another writer has moved or dropped the partition {:?}, whose new files are in {location}", self.place(), stored(values))).with_remedy("set its location to that folder")),
+            _ => Err(Error::configuration(format!(
+                "{}: another writer has moved or dropped the partition {:?}, whose new files are in {location}",
+                self.place(),
+                stored(values)
+            ))
+            .with_remedy("set its location to that folder")),
         }
     }
 }

@@ -61,7 +61,10 @@ impl Settings {
                 .with_remedy("connect to a metastore service that has it off"));
         }
         let uris = properties.get(URIS).ok_or_else(|| {
-            Error::configuration("the Hive metastore has no address").with_remedy(format!("set 'uri' = 'thrift://HOST:9083', or a 'hive-conf-dir' whose hive-site.xml has {URIS}. An embedded metastore is not supported"))
+            Error::configuration("the Hive metastore has no address").with_remedy(format!(
+                "set 'uri' = 'thrift://HOST:9083', or a 'hive-conf-dir' whose hive-site.xml has {URIS}. An embedded metastore is not \
+                 supported"
+            ))
         })?;
         let kerberos = || {
             let server = properties.get(PRINCIPAL).cloned().ok_or_else(|| {

@@ -137,7 +137,11 @@ impl<E> SingleFile<E> {
                 .with_remedy("remove it first"));
         }
         if self.encoder.has_footer() && ctx.state.is_some() {
-            return Err(Error::graph(format!("'{}' is one file of a format that ends in a footer, which cannot be appended to after a checkpoint", self.path.display())).with_remedy("write part files (FileSink), or run the job without checkpoints"));
+            return Err(Error::graph(format!(
+                "'{}' is one file of a format that ends in a footer, which cannot be appended to after a checkpoint",
+                self.path.display()
+            ))
+            .with_remedy("write part files (FileSink), or run the job without checkpoints"));
         }
         Ok(SingleFileWriter {
             sink: self.clone(),

@@ -491,7 +491,10 @@ impl StateBackend for OperatorState {
         }
         let plan = evolution::plan(stored, item_type).map_err(|error| {
             let from = &restored.from;
-            Error::configuration(format!("list state '{name}' has items of type {stored} in {from}, and is registered with {item_type}: {error}")).with_remedy("keep the type, or give the state another name")
+            Error::configuration(format!(
+                "list state '{name}' has items of type {stored} in {from}, and is registered with {item_type}: {error}"
+            ))
+            .with_remedy("keep the type, or give the state another name")
             .at(self.place())
         })?;
         let Some(plan) = plan else { return Ok(items) };

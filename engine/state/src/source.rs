@@ -58,8 +58,8 @@ impl RowSource {
             }
             other => {
                 return Err(Error::bad_input(format!(
-                    "{from}: keyed state of subtask {} has the format '{other}', and this Flott reads \
-                     '{ROWS_FORMAT}' and '{ROCKSDB_FORMAT}'",
+                    "{from}: keyed state of subtask {} has the format '{other}', and this Flott reads '{ROWS_FORMAT}' and \
+                     '{ROCKSDB_FORMAT}'",
                     part.task.subtask
                 ))
                 .with_remedy("use a newer one"));

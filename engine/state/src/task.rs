@@ -113,8 +113,7 @@ fn channels(task: &TaskIdentity, Restored { from, manifest }: &Restored) -> Resu
     let mut tasks = manifest.tasks.iter().filter(|one| one.task.vertex == id.vertex);
     if vertex.parallelism != parallelism && tasks.clone().any(|one| !one.channels.is_empty()) {
         return Err(Error::configuration(format!(
-            "{from} is an unaligned checkpoint with records in flight into '{}', which had {} tasks and has \
-             {parallelism} now",
+            "{from} is an unaligned checkpoint with records in flight into '{}', which had {} tasks and has {parallelism} now",
             vertex.name, vertex.parallelism
         ))
         .with_remedy("keep the parallelism, or start from a savepoint or an aligned checkpoint"));

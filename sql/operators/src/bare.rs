@@ -52,8 +52,14 @@ impl NoBareDeletes {
                     flags[HAS_WHOLE_ROWS] = 1;
                     break;
                 };
-                return Err(Error::bad_input(format!("a delete of table '{}' has no value for '{}', unlike every row so far, so it seems to have only the key", self.table, self.columns[at])).with_remedy("declare the PRIMARY KEY, or log whole rows (PostgreSQL: REPLICA IDENTITY FULL) and SET \
-                     'table.exec.source.cdc-whole-rows' = 'true'"));
+                return Err(Error::bad_input(format!(
+                    "a delete of table '{}' has no value for '{}', unlike every row so far, so it seems to have only the key",
+                    self.table, self.columns[at]
+                ))
+                .with_remedy(
+                    "declare the PRIMARY KEY, or log whole rows (PostgreSQL: REPLICA IDENTITY FULL) and SET \
+                     'table.exec.source.cdc-whole-rows' = 'true'",
+                ));
             }
         }
         Ok(())

@@ -171,7 +171,11 @@ impl Choosing {
         let show_key =
             show_key.as_ref().ok_or_else(|| Error::internal("a conflict has no way to show its key"))?;
         let shown = show_key.run(&ChangeBatch::new(1, key.finish()?)?, 0)?;
-        Err(Error::bad_input(format!("different rows have the primary key {:.200} of table '{table}', which ON CONFLICT DO ERROR forbids", shown.columns()[0].as_string_view().value(0))).with_remedy("make the key unique in the query, or use DO NOTHING or DO DEDUPLICATE"))
+        Err(Error::bad_input(format!(
+            "different rows have the primary key {:.200} of table '{table}', which ON CONFLICT DO ERROR forbids",
+            shown.columns()[0].as_string_view().value(0)
+        ))
+        .with_remedy("make the key unique in the query, or use DO NOTHING or DO DEDUPLICATE"))
     }
 
     /// A step of refusing the conflicts that started up to a time and still last.

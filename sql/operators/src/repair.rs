@@ -141,8 +141,13 @@ impl Repairing {
     fn passes_unknown(&self, kind: RowKind, has_gap: bool) -> Result<bool> {
         let Repair { table, is_relayed, is_accumulated, .. } = &self.spec;
         match has_gap && *is_accumulated {
-            true if self.joined_late => Err(Error::bad_input(format!("a change of table '{table}' has only the key of its old row, and the job's snapshot does not hold that row")).with_remedy("start without the snapshot, or log whole rows (PostgreSQL: REPLICA IDENTITY FULL) and SET \
-                 'table.exec.source.cdc-whole-rows' = 'true'")),
+            true if self.joined_late => Err(Error::bad_input(format!(
+                "a change of table '{table}' has only the key of its old row, and the job's snapshot does not hold that row"
+            ))
+            .with_remedy(
+                "start without the snapshot, or log whole rows (PostgreSQL: REPLICA IDENTITY FULL) and SET \
+                 'table.exec.source.cdc-whole-rows' = 'true'",
+            )),
             true => Ok(is_added(kind)),
             false => {
                 Ok(is_added(kind) || (*is_relayed && !*is_accumulated) || self.joined_late || self.expires)

@@ -292,7 +292,10 @@ fn refuse_lasting_change(session: &Session, command: &Command) -> Result<()> {
         kind.is_some_and(|kind| kind != "generic_in_memory")
     };
     match changed.iter().find(lasts) {
-        Some(catalog) if !ProcessRole::of_this_process()?.is_alone() => Err(Error::user(format!("a program on a cluster cannot change the catalog `{catalog}`, since each executor would do so again")).with_remedy("make the object TEMPORARY, or run this statement with `flott sql`")),
+        Some(catalog) if !ProcessRole::of_this_process()?.is_alone() => Err(Error::user(format!(
+            "a program on a cluster cannot change the catalog `{catalog}`, since each executor would do so again"
+        ))
+        .with_remedy("make the object TEMPORARY, or run this statement with `flott sql`")),
         _ => Ok(()),
     }
 }

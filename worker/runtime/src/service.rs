@@ -364,8 +364,11 @@ impl Worker {
                     for (edge, source, frames) in opened.iter().flat_map(|opened| &opened.channels) {
                         let known = ChannelSpec { edge: *edge as usize, source: *source };
                         if !channels_into(&graph, task).contains(&known) {
-                            return Err(Error::configuration(format!("the checkpoint has records in flight on a channel (edge {edge}, from subtask {source}) that the \
-                                 job does not have now")).with_remedy("start from a savepoint or from an aligned checkpoint"));
+                            return Err(Error::configuration(format!(
+                                "the checkpoint has records in flight on a channel (edge {edge}, from subtask {source}) that the job \
+                                 does not have now"
+                            ))
+                            .with_remedy("start from a savepoint or from an aligned checkpoint"));
                         }
                         gate.restore(channel_number(&graph, task, *edge as usize, *source), frames)?;
                     }

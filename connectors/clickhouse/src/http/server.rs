@@ -86,7 +86,8 @@ impl Server {
 }
 
 fn invalid() -> Error {
-    Error::configuration("the option 'url' must be like 'clickhouse://host:8123' or 'https://host:8443', with the port of HTTP").with_remedy("give the login as 'username' and 'password'")
+    Error::configuration("the option 'url' must be like 'clickhouse://host:8123' or 'https://host:8443', with the port of HTTP")
+        .with_remedy("give the login as 'username' and 'password'")
 }
 
 fn base_url(host: &str, is_tls: bool, is_jdbc: bool) -> Option<String> {

@@ -111,8 +111,11 @@ impl Reader {
     }
 
     fn cannot_resume(&self) -> Error {
-        Error::configuration(format!("the scan of {} cannot resume: rows that it has read have changed or moved, and the sorting key does not \
-             tell them apart", self.source.what)).with_remedy("start the job anew")
+        Error::configuration(format!(
+            "the scan of {} cannot resume: rows that it has read have changed or moved, and the sorting key does not tell them apart",
+            self.source.what
+        ))
+        .with_remedy("start the job anew")
     }
 }
 

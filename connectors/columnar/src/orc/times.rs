@@ -74,8 +74,8 @@ pub fn of_stripe(stripe: &Stripe, about: &StripeMetadata) -> Result<Vec<Times>> 
 }
 
 fn refused(column: &str, which: &str) -> Error {
-    Error::bad_input(format!("column '{column}' has times before 1970 with a fraction of a second, as pyarrow and pandas write them to ORC, and those {which} cannot be \
-         read here")).with_remedy("leave the column out, or write the file again as Parquet")
+    Error::bad_input(format!("column '{column}' has times before 1970 with a fraction of a second, as pyarrow and pandas write them \
+         to ORC, and those {which} cannot be read here")).with_remedy("leave the column out, or write the file again as Parquet")
 }
 
 /// Whether the statistics put all of a column's timestamps after 1970.

@@ -195,7 +195,11 @@ fn check_unchanged(earlier: &Search<'_>, client: &mut Client, count: u64) -> Res
     if Page::new(earlier.what, &earlier.first(client)?)?.total == count {
         return Ok(());
     }
-    Err(Error::configuration(format!("{}: the scan was interrupted, and documents that it had read have changed since, so it may read them twice", earlier.what)).with_remedy("start the job anew, or set 'scan.allow-rereads' = 'true'"))
+    Err(Error::configuration(format!(
+        "{}: the scan was interrupted, and documents that it had read have changed since, so it may read them twice",
+        earlier.what
+    ))
+    .with_remedy("start the job anew, or set 'scan.allow-rereads' = 'true'"))
 }
 
 #[cfg(test)]

@@ -130,7 +130,11 @@ fn check_move(staged: &Path, location: &Path) -> Result<()> {
     let Err(error) = fs::rename(&from, &to) else { return remove_if_there(&to) };
     remove_if_there(&from)?;
     Err(match error.kind() {
-        std::io::ErrorKind::CrossesDevices => Error::configuration(format!("the table is unchanged, since the partition in '{}' is not in the file system or bucket of its table", location.display())).with_remedy("move it there, or write it with another engine"),
+        std::io::ErrorKind::CrossesDevices => Error::configuration(format!(
+            "the table is unchanged, since the partition in '{}' is not in the file system or bucket of its table",
+            location.display()
+        ))
+        .with_remedy("move it there, or write it with another engine"),
         _ => Error::io(format!("cannot write to '{}'", location.display()), error),
     })
 }

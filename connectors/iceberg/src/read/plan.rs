@@ -134,7 +134,13 @@ impl Span {
         let only_adds =
             |entry: &ManifestEntry| entry.status == Status::Added && entry.file.content == Content::Data;
         match table.changes(snapshot)?.iter().all(only_adds) {
-            false if !self.skipped.contains(&operation) => Err(Error::configuration(format!("snapshot {} ({operation}) removes rows, but an incremental scan reads only appends", snapshot.id)).with_remedy(format!("read the table in a batch, or leave out such snapshots with 'streaming-skip-{operation}-snapshots' = 'true'"))),
+            false if !self.skipped.contains(&operation) => Err(Error::configuration(format!(
+                "snapshot {} ({operation}) removes rows, but an incremental scan reads only appends",
+                snapshot.id
+            ))
+            .with_remedy(format!(
+                "read the table in a batch, or leave out such snapshots with 'streaming-skip-{operation}-snapshots' = 'true'"
+            ))),
             appends => Ok(appends),
         }
     }

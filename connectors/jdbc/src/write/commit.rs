@@ -162,8 +162,15 @@ impl Mover {
 }
 
 fn lost(write: &TableWrite) -> Error {
-    Error::new(ErrorKind::Snapshot, format!("rows for {} have gone from {} before their commit: it was emptied or dropped, or the server has lost \
-             transactions", write.table.describe(), log::NAME)).with_remedy("start the job from an earlier snapshot, or anew")
+    Error::new(
+        ErrorKind::Snapshot,
+        format!(
+            "rows for {} have gone from {} before their commit: it was emptied or dropped, or the server has lost transactions",
+            write.table.describe(),
+            log::NAME
+        ),
+    )
+    .with_remedy("start the job from an earlier snapshot, or anew")
 }
 
 /// Halves what the server refuses, down to the bad rows.

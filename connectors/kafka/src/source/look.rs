@@ -159,9 +159,8 @@ impl Round<'_> {
                         "group '{group}' has committed no offset for {partition}"
                     ))
                     .with_remedy(
-                        "choose another start, such \
-                         as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest), or in SQL \
-                         'properties.auto.offset.reset' = 'earliest'",
+                        "choose another start, such as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest), or in \
+                         SQL 'properties.auto.offset.reset' = 'earliest'",
                     ));
                 };
                 *ask = Ask::At(time);

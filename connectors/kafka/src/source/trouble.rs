@@ -42,8 +42,9 @@ pub(super) fn reset(split: &mut KafkaSplit, strategy: OffsetResetStrategy, lost:
         OffsetResetStrategy::Earliest => (BEGINNING, "at the earliest offset"),
         OffsetResetStrategy::Latest => (END, "at the latest offset"),
         OffsetResetStrategy::None => {
-            return Err(Error::configuration(format!("{lost}: {why}")).with_remedy("keep records for longer, and start the job without its checkpoint, or with starting offsets that say where to \
-                 resume, such as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest)"));
+            return Err(Error::configuration(format!("{lost}: {why}"))
+                .with_remedy("keep records for longer, and start the job without its checkpoint, or with starting offsets that say \
+                     where to resume, such as OffsetsInitializer::committed_offsets(OffsetResetStrategy::Earliest)"));
         }
     };
     warn!("{lost}: {why}; reading resumes {goes_on}");

@@ -116,7 +116,14 @@ impl Rows<'_> {
             _ => {
                 let id =
                     event.key.and_then(|key| key.get("_id").ok().flatten()).map(shown).unwrap_or_default();
-                return Err(Error::configuration(format!("the {} of the _id {id} in the collection {origin} has no image, since images were off or have expired", event.operation)).with_remedy(format!("run {}, then empty the job's sinks and start it without its state", enable_images(&origin.database, &origin.table))));
+                return Err(Error::configuration(format!(
+                    "the {} of the _id {id} in the collection {origin} has no image, since images were off or have expired",
+                    event.operation
+                ))
+                .with_remedy(format!(
+                    "run {}, then empty the job's sinks and start it without its state",
+                    enable_images(&origin.database, &origin.table)
+                )));
             }
         };
         self.push(table, origin, event, change)

@@ -77,7 +77,8 @@ impl Decoding {
         };
         self.rows.truncate(self.rows.len());
         if bad_rows.fails() {
-            return Err(Error::bad_input(format!("{}: {}", self.origin, error.message())).with_remedy("declare another type, such as STRING, or set 'scan.skip-bad-rows' or 'scan.dead-letter.path'"));
+            return Err(Error::bad_input(format!("{}: {}", self.origin, error.message()))
+                .with_remedy("declare another type, such as STRING, or set 'scan.skip-bad-rows' or 'scan.dead-letter.path'"));
         }
         let place = Place { origin: &self.origin, line: None, offset: None };
         bad_rows.reject(

@@ -285,7 +285,11 @@ impl<'a> Session<'a> {
             let is_unread = known.chunks.as_ref().is_some_and(|chunks| !chunks.is_read());
             let found = new.remove(&(at, known.oid)).then(|| &catalog.tables[&known.oid]);
             if found.is_some() && known.is_left_out() {
-                return Err(Error::configuration(format!("the table '{}' was taken out of 'table-name' earlier, so the job lacks its changes since", known.name)).with_remedy(format!("leave it out, or {START_ANEW}")));
+                return Err(Error::configuration(format!(
+                    "the table '{}' was taken out of 'table-name' earlier, so the job lacks its changes since",
+                    known.name
+                ))
+                .with_remedy(format!("leave it out, or {START_ANEW}")));
             }
             if known.is_left_out() || found.is_none() && !known.is_named_by(&scans[at]) {
                 if !known.is_left_out() {

@@ -76,7 +76,9 @@ impl FoundSlot {
     pub fn check_holds(&self, name: &str, from: Lsn) -> Result<()> {
         match self.position(name)? {
             confirmed if confirmed <= from => Ok(()),
-            confirmed => Err(Error::configuration(format!("the slot '{name}' is at {confirmed}, but the job needs the changes from {from}: its checkpoint or savepoint is not the latest, or the slot was made anew or read by another job")).with_remedy(format!("restore the latest, or {START_ANEW}"))),
+            confirmed => Err(Error::configuration(format!("the slot '{name}' is at {confirmed}, but the job needs the changes from \
+                 {from}: its checkpoint or savepoint is not the latest, or the slot was made anew or read by another job"))
+                .with_remedy(format!("restore the latest, or {START_ANEW}"))),
         }
     }
 

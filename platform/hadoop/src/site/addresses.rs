@@ -47,7 +47,9 @@ impl Site {
         {
             return Ok(());
         }
-        Err(Error::configuration("hadoop.rpc.protection asks for signed or encrypted RPC, which Flott's application master does not support").with_remedy("add authentication to that list"))
+        Err(Error::configuration("hadoop.rpc.protection asks for signed or encrypted RPC, which Flott's application master does not \
+             support")
+            .with_remedy("add authentication to that list"))
     }
 
     /// Whether callers must authenticate.

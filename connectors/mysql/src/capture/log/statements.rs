@@ -192,7 +192,12 @@ impl Log<'_> {
                 // There, it is another name for LONGTEXT.
                 (Some(old), Some(new)) if self.server.is_mariadb && old.is_text() && new.ty == "json" => {}
                 (Some(old), Some(new)) if !old.widens_to(new) => {
-                    return Err(Error::configuration(format!("the column '{read}' of '{name}' was changed from {} to {}, which may change its values without events", old.type_text(), new.type_text())).with_remedy(format!("remove it from the query, or {START_ANEW}")));
+                    return Err(Error::configuration(format!(
+                        "the column '{read}' of '{name}' was changed from {} to {}, which may change its values without events",
+                        old.type_text(),
+                        new.type_text()
+                    ))
+                    .with_remedy(format!("remove it from the query, or {START_ANEW}")));
                 }
                 _ => {}
             }

@@ -163,7 +163,8 @@ fn read(connection: &mut Connection, range: &Range, batches: &mut Batches, stop:
         if shape.is_unique && (count == rows_max || bytes > 2 * CHUNK_BYTES) {
             chunk.cut = Some((chunk.keys[start..].to_vec(), count));
         } else if bytes > UNCUT_BYTES_MAX {
-            return Err(Error::configuration(format!("the table {} has no key, and a chunk of it exceeds 256 MiB", plan.origin)).with_remedy("add a primary key, or set 'scan.incremental.snapshot.chunk.key-column' to a column with many values"));
+            return Err(Error::configuration(format!("the table {} has no key, and a chunk of it exceeds 256 MiB", plan.origin))
+                .with_remedy("add a primary key, or set 'scan.incremental.snapshot.chunk.key-column' to a column with many values"));
         }
         match is_good {
             true => chunk.ends.push(chunk.keys.len()),

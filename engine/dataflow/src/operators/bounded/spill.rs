@@ -92,8 +92,17 @@ impl SpillFile {
             .map_err(|error| failed("reading", &self.path, error))?;
         let checksum = crc32c::crc32c(&bytes);
         if checksum != block.checksum {
-            return Err(Error::new(ErrorKind::Io, format!("the temporary file {} is corrupt: the {} bytes at offset {} have checksum {checksum:08x} \
-                     where {:08x} was written", self.path.display(), block.len, block.offset, block.checksum)).with_remedy("check the disk, then run the job again"));
+            return Err(Error::new(
+                ErrorKind::Io,
+                format!(
+                    "the temporary file {} is corrupt: the {} bytes at offset {} have checksum {checksum:08x} where {:08x} was written",
+                    self.path.display(),
+                    block.len,
+                    block.offset,
+                    block.checksum
+                ),
+            )
+            .with_remedy("check the disk, then run the job again"));
         }
         decode_rows(&bytes).at(|| format!("reading back {}", self.path.display()))
     }
