@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::sync::OnceLock;
 
+use flott_dataflow::state::prefetch;
 use flott_schema::{Error, Result};
 
 use super::filter::{Filter, hash_of};
@@ -12,6 +13,9 @@ const GONE: u32 = u32::MAX;
 
 /// Key bytes inlined in an entry, so that most comparisons need not read the key itself.
 const PREFIX_BYTES: usize = 12;
+
+/// How many rows ahead a merge prefetches.
+const AHEAD: usize = 6;
 
 /// A row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -207,6 +211,16 @@ impl Run {
 
     pub(crate) fn row(&self, index: usize) -> RowRef<'_> {
         self.entries[index].row(&self.bytes)
+    }
+
+    /// Like `row`, for a reader that goes through them in order. The bytes of large rows lie scattered, so it
+    /// prefetches those of a later one.
+    pub(crate) fn next_row(&self, index: usize) -> RowRef<'_> {
+        if let Some(later) = self.entries.get(index + AHEAD) {
+            let bytes = &self.bytes[later.at as usize..][..later.row_bytes()];
+            bytes.iter().step_by(64).take(4).chain(bytes.last()).for_each(prefetch);
+        }
+        self.row(index)
     }
 
     /// The sort prefix of row `index`; decides the order if prefixes differ.

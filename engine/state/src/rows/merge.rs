@@ -61,7 +61,7 @@ pub(crate) fn merge<'a>(
 ) -> Result<()> {
     let runs: Vec<&Run> = runs.into_iter().filter(|run| run.len() > 0).collect();
     if let [run] = runs[..] {
-        return (0..run.len()).try_for_each(|index| each(run.row(index)));
+        return (0..run.len()).try_for_each(|index| each(run.next_row(index)));
     }
     if let [older, younger] = runs[..] {
         return merge_two(older, younger, each);
@@ -75,7 +75,7 @@ pub(crate) fn merge<'a>(
         let is_older = last
             .is_some_and(|(other, at)| other.prefix(at) == prefix && other.row(at).key == run.row(index).key);
         if !is_older {
-            each(run.row(index))?;
+            each(run.next_row(index))?;
             last = Some((run, index));
         }
         if !top.0.advance() {
@@ -92,14 +92,14 @@ fn merge_two(older: &Run, younger: &Run, each: &mut dyn FnMut(RowRef<'_>) -> Res
         let by_key = || older.row(old).key.cmp(younger.row(young).key);
         let order = older.prefix(old).cmp(&younger.prefix(young)).then_with(by_key);
         if order == Ordering::Less {
-            each(older.row(old))?;
+            each(older.next_row(old))?;
             old += 1;
         } else {
-            each(younger.row(young))?;
+            each(younger.next_row(young))?;
             young += 1;
             old += usize::from(order == Ordering::Equal);
         }
     }
-    (old..older.len()).try_for_each(|index| each(older.row(index)))?;
-    (young..younger.len()).try_for_each(|index| each(younger.row(index)))
+    (old..older.len()).try_for_each(|index| each(older.next_row(index)))?;
+    (young..younger.len()).try_for_each(|index| each(younger.next_row(index)))
 }

@@ -504,8 +504,20 @@ impl RecordTable {
         self.read_clock();
         let (mut sink, wants_all) = (state.freeze(table), !state.wants_changes());
         let listed = self.dirty.replace(Vec::new()).filter(|_| !wants_all);
-        let unlisted = 0..if listed.is_some() { 0 } else { self.entries.len() };
-        for at in listed.into_iter().flatten().map(|at| at as usize).chain(unlisted) {
+        let count = listed.as_ref().map_or(self.entries.len(), Vec::len);
+        let place = |index: usize| match &listed {
+            Some(listed) => listed.get(index).map_or(usize::MAX, |at| *at as usize),
+            None => index,
+        };
+        // A pass over all skips most entries.
+        let ahead = if listed.is_some() { AHEAD } else { 4 * AHEAD };
+        for index in 0..count {
+            if let Some(later) = self.entries.get(place(index + 2 * ahead)) {
+                prefetch(later);
+                prefetch(&later.is_complete);
+            }
+            self.entries.get(place(index + ahead)).inspect(|later| self.writer.prefetch(later));
+            let at = place(index);
             let (stamp_ms, has_expired, entry) =
                 (self.stamp(at), self.has_expired(at), &mut self.entries[at]);
             if has_expired {

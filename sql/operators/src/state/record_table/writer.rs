@@ -1,6 +1,7 @@
 //! Turns the dirty entries of a table into rows of the backend.
 
 use flott_dataflow::snapshot::{FrozenRows, RowSink};
+use flott_dataflow::state::prefetch;
 use flott_schema::Result;
 
 use super::Entry;
@@ -68,6 +69,16 @@ impl FrozenRows for Piece {
 }
 
 impl Writer {
+    /// Prefetches what [`Self::write`] will copy.
+    #[inline]
+    pub(super) fn prefetch(&self, entry: &Entry) {
+        if entry.is_dirty {
+            let value =
+                entry.value.get(if self.is_log { entry.stored as usize } else { 0 }..).unwrap_or_default();
+            value.iter().step_by(64).take(4).chain(value.last()).for_each(prefetch);
+        }
+    }
+
     /// Writes an entry if it is dirty, and returns a piece that became full.
     pub(super) fn write(&mut self, entry: &mut Entry, stamp_ms: Option<i64>) -> Option<Box<Piece>> {
         let value = &entry.value[if self.is_log { entry.stored as usize } else { 0 }..];
