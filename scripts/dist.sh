@@ -44,8 +44,9 @@ say "packing"
 built=${FLOTT_DIST_BIN:-$CARGO_TARGET_DIR/release/flott}
 mkdir -p "$top"/{bin,scripts/lib,examples,deploy,docs}
 objcopy --only-keep-debug --compress-debug-sections=zlib "$built" "$work/$name.debug"
-# Flott's own symbols stay, for flame graphs and backtraces. Those of libraries are 15 MB.
-objcopy --strip-all --wildcard --keep-symbol='*flott*' "--add-gnu-debuglink=$work/$name.debug" "$built" "$top/bin/flott"
+# Flott's own symbols stay, for flame graphs and backtraces. Those of libraries are 15 MB, and those of drop glue 3 MB.
+objcopy --strip-all --wildcard --keep-symbol='*flott*' --keep-symbol='!*drop_in_place*' \
+  "--add-gnu-debuglink=$work/$name.debug" "$built" "$top/bin/flott"
 [ -z "$only" ] || { mv "$top/bin/flott" "$output/"; exit 0; }
 ln -s flott "$top/bin/flott-sql"
 cp -R deploy/conf "$top/"
