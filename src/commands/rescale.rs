@@ -35,7 +35,7 @@ pub struct Arguments {
     #[arg(long = "vertex", value_name = "UID=N")]
     vertices: Vec<String>,
 
-    /// Does not wait for the rescaled job to run
+    /// Does not wait for the rescaled job to run; a change of the leader may then drop the request
     #[arg(long)]
     no_wait: bool,
 

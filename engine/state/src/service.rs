@@ -177,7 +177,9 @@ impl StateService {
         flott_faults::point("restore.file");
         part.check_wanted()?;
         let unchecked = |cache| Unchecked { file: file.clone(), local: to.to_owned(), cache };
-        if let Ok(Some(copy)) = self.cache.fetch(&from.folder, file, &part.cancelled) {
+        // The second attempt replaces a damaged copy, so that the next restore finds the file here.
+        for is_first in [true, false] {
+            let Ok(Some(copy)) = self.cache.fetch(&from.folder, file, &part.cancelled) else { break };
             match files::get_copy(&copy.path, file, to, &part.cancelled) {
                 Ok(is_checked) => {
                     return Ok(
@@ -187,8 +189,10 @@ impl StateService {
                 Err(error) => {
                     part.check_wanted()?;
                     tracing::warn!("{from}: a cached file is fetched again: {error}");
-                    // Another task may have removed it.
-                    let _ = fs::remove_file(&copy.path);
+                    if is_first {
+                        // Another task may have removed it.
+                        let _ = fs::remove_file(&copy.path);
+                    }
                 }
             }
         }

@@ -73,6 +73,8 @@ fn copies_that_are_cut_short_are_fetched_again() {
         fs::write(&path, &bytes[..bytes.len() / 2]).unwrap();
     }
     assert_eq!(cluster.restored(2, &taken), expected);
+    delete_files(&taken);
+    assert_eq!(cluster.restored(2, &taken), expected, "the cache has whole copies again");
 }
 
 #[test]
