@@ -165,7 +165,7 @@ fn what_came_of_a_rescaling_is_asked_for_by_its_own_number() {
     let operation = client.start_rescaling("00ff", &requirements).unwrap().unwrap();
     assert_eq!(client.outcome(&operation).unwrap(), Some(Outcome::Failed("too few slots".into())));
     assert!(asked.recv().unwrap().0.starts_with("PUT /jobs/00ff/resource-requirements HTTP/1.1\r\n"));
-    assert!(asked.recv().unwrap().0.starts_with("GET /jobs/00ff/checkpoints/77aa HTTP/1.1\r\n"));
+    assert!(asked.recv().unwrap().0.starts_with("GET /jobs/00ff/rescaling/77aa HTTP/1.1\r\n"));
     // A coordinator version that returns no trigger.
     assert!(client.start_rescaling("00ff", &requirements).unwrap().is_none());
 }
