@@ -59,14 +59,20 @@ fn a_bounded_job_that_starts_over_appends_once() {
 #[test]
 fn a_killed_job_resumes_with_more_tasks() {
     let Some(db) = database::postgres() else { return };
-    db.run("CREATE TABLE t (n int8)");
+    // The commit of row 1000 waits for the lock, so the job cannot finish and delete its checkpoints.
+    db.run(
+        "CREATE TABLE t (n int8);
+         CREATE FUNCTION gate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+           PERFORM pg_advisory_xact_lock(4711); RETURN NULL; END $$;
+         CREATE TRIGGER gate AFTER INSERT ON t FOR EACH ROW WHEN (NEW.n = 1000) EXECUTE FUNCTION gate()",
+    );
+    let mut lock = db.session();
+    lock.run("BEGIN; SELECT pg_advisory_xact_lock(4711);");
     let text = copy(&numbers(3000, "'rows-per-second' = '1000'"), &db.jdbc("t"));
     let mut script = Script::start(&text);
-    script.eventually(|_| counts(&db) != "0|0", true);
-    // The next checkpoints hold rows that cannot be committed yet.
-    let mut lock = db.session();
-    lock.run("BEGIN; LOCK t IN SHARE MODE;");
-    script.eventually(|_| staged(&db) != "0" || counts(&db) == "3000|3000", true);
+    let waits = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 4711 AND NOT granted";
+    script.eventually(|_| db.value(waits) != "0", true);
+    assert_ne!(staged(&db), "0");
     script.kill();
     lock.run("COMMIT;");
     script.restore_as(&format!("SET 'parallelism.default' = '3'; {text}"));
