@@ -111,15 +111,25 @@ fn a_rescale_that_waits_for_its_state_outlasts_the_leader() {
 #[test]
 fn a_standby_takes_over_without_downloading_the_state() {
     let Some(on) = OnS3::start(3, 8, &["coordinator.standby.enabled=true"]) else { return };
-    on.cluster.until("no standby has the state", |_| {
+    let lacks_at_most = |bytes: u64| {
         let prefetch = &on.health()["prefetch"];
         prefetch["purpose"] == "STANDBY"
             && prefetch["total-bytes"].as_u64() > Some(8 << 20)
-            && prefetch["missing-bytes"] == 0
-    });
+            && prefetch["missing-bytes"].as_u64() <= Some(bytes)
+    };
+    on.cluster.until("no standby has the state", |_| lacks_at_most(0));
     on.assert_described("prefetch");
-    // A download would take minutes at this rate.
-    on.proxy.limit(Some(20 << 10));
+    // A download would take minutes at this rate, and so would the upload of a compaction's output. One that has just
+    // been uploaded leaves the standby behind, so it gets another chance.
+    on.cluster.until("the standby stays behind", |_| {
+        on.proxy.limit(None);
+        if !lacks_at_most(0) {
+            return false;
+        }
+        on.proxy.limit(Some(20 << 10));
+        std::thread::sleep(Duration::from_secs(3));
+        lacks_at_most(100 << 10)
+    });
     // A standby's executor starts last.
     let started = |name: &&str| {
         on.cluster.log(name).lines().find(|line| line.contains("executor started")).map(String::from)
