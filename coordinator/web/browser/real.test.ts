@@ -203,7 +203,10 @@ test('a SQL job shows its statement and the expressions of its operators', async
     CREATE TABLE nowhere (word STRING) WITH ('connector' = 'blackhole');
     INSERT INTO nowhere SELECT word FROM words WHERE word <> '<b>bold</b>'`);
   await open('jobs');
-  await page.locator('.job').filter({ hasText: 'filter' }).click();
+  // A job that starts changes its place in the list, and the click could reach its neighbour.
+  await page.getByRole('searchbox').fill('filter');
+  await expect.poll(() => page.locator('.job .name').allTextContents(), { timeout: 60_000 }).toEqual(['filter']);
+  await page.locator('.job').click();
   await page.getByRole('link', { name: 'SQL' }).click();
   await see('pre', "WHERE word <> '<b>bold</b>'");
   expect(await barriers(page)).toEqual([]);
