@@ -35,8 +35,7 @@ work=$(mktemp -d)
 # On a disk, the syncs and deletions of temporary files take a quarter of the tests' time.
 in_memory=
 if [ -z "${TMPDIR:-}${LONG:-}" ] && [ "$(findmnt -bno AVAIL -O nonoexec /dev/shm 2>/dev/null | tail -n 1)" -ge $((8 << 30)) ] 2>/dev/null; then
-  # Not a placeholder: mktemp replaces the three letters with random ones.
-  in_memory=$(mktemp -d /dev/shm/XXX)
+  in_memory=$(mktemp -d /dev/shm/XXX) # Not a placeholder: mktemp replaces these letters with random ones.
   # Some servers run as another user.
   chmod 1777 "$in_memory"
 fi
