@@ -7,7 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, Weak};
 
 use flott_schema::sync::lock;
-use librocksdb_sys::{rocksdb_env_t, rocksdb_options_set_max_manifest_space_amp_pct, rocksdb_t};
+use librocksdb_sys::{
+    rocksdb_env_t, rocksdb_options_set_max_manifest_space_amp_pct,
+    rocksdb_options_set_uncache_aggressiveness, rocksdb_t,
+};
 use rocksdb::{AsRawPtr, DB, Env, Options};
 
 unsafe extern "C" {
@@ -69,6 +72,12 @@ pub(super) fn use_working_files(options: &mut Options) {
 pub(super) fn limit_manifest_growth(options: &mut Options, percent: i32) {
     // SAFETY: the pointer is valid while `options` is borrowed.
     unsafe { rocksdb_options_set_max_manifest_space_amp_pct(options.as_raw_ptr(), percent) }
+}
+
+/// Has the blocks of a deleted file leave the cache.
+pub(super) fn uncache_deleted_files(options: &mut Options, aggressiveness: u32) {
+    // SAFETY: the pointer is valid while `options` is borrowed.
+    unsafe { rocksdb_options_set_uncache_aggressiveness(options.as_raw_ptr(), aggressiveness) }
 }
 
 /// The names of a database's files, and the length of the MANIFEST that describes exactly these.

@@ -35,6 +35,9 @@ const FILE_BUFFER_BYTES: u64 = 256 << 10;
 const MANIFEST_BYTES: usize = 4 << 10;
 const MANIFEST_GROWTH_PERCENT: i32 = 50;
 const LOG_BYTES: usize = 256 << 10;
+/// Each checkpoint adds a file, whose blocks would outlive it until the cache is full. At this level RocksDB erases a
+/// deleted file's blocks for as long as a twentieth of them are cached.
+const UNCACHE_AGGRESSIVENESS: u32 = 300;
 
 /// How a write-heavy database merges its sorted runs.
 struct Merging {
@@ -101,6 +104,7 @@ impl Tuning {
         native::use_working_files(&mut options);
         options.set_max_manifest_file_size(MANIFEST_BYTES);
         native::limit_manifest_growth(&mut options, MANIFEST_GROWTH_PERCENT);
+        native::uncache_deleted_files(&mut options, UNCACHE_AGGRESSIVENESS);
         options.set_block_based_table_factory(&blocks);
         options.set_compression_type(DBCompressionType::Lz4);
         // Most lookups are hits, so filters on the last level would only waste memory.
@@ -181,6 +185,11 @@ impl Tuning {
         let (cache, capacity) = &mut *cache;
         *capacity = if comes { *capacity + bytes } else { capacity.saturating_sub(bytes) };
         cache.set_capacity(*capacity);
+    }
+
+    #[cfg(test)]
+    pub(crate) fn cached_bytes(&self) -> usize {
+        lock(&self.cache).0.get_usage()
     }
 
     /// Options for ingesting SST files.

@@ -1,4 +1,4 @@
-//! Long-run properties: the file count stays bounded, and obsolete rows are dropped.
+//! Long-run properties: the file count and the block cache stay bounded, and obsolete rows are dropped.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,6 +10,8 @@ use flott_schema::Result;
 use flott_schema::snapshot::SnapshotKind;
 
 use super::kit::*;
+use crate::rocks::{Database, Tuning};
+use crate::rows::RowRef;
 use crate::{Backend, TaskBackend};
 
 /// Maximum files per task in a checkpoint: a few overlapping ones, plus those that hold the rest.
@@ -49,6 +51,27 @@ fn a_hundred_small_checkpoints_name_few_files_each_and_what_they_do_not_name_can
     let there = std::fs::read_dir(cluster.path("shared")).unwrap().count();
     assert_eq!(there, before.len(), "nothing is left of the others");
     assert_eq!(cluster.restored(2, &last), all_rows(&tasks));
+}
+
+#[test]
+fn the_blocks_of_deleted_files_leave_the_cache() {
+    for is_write_heavy in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let tuning = Tuning::new(&crate::options::StateOptions::new(folder.path()));
+        let database = Database::open(folder.path(), tuning.options_for(is_write_heavy)).unwrap();
+        let rows = [b"a", b"z"].map(|key| RowRef { key_group: 0, table: 0, key, value: Some(b"v") });
+        let cached_after = |files: usize| {
+            for _ in 0..files {
+                database.write(|row| rows.into_iter().try_for_each(row)).unwrap();
+            }
+            database.settle();
+            database.compact();
+            database.settle();
+            tuning.cached_bytes()
+        };
+        let (young, old) = (cached_after(10), cached_after(100));
+        assert!(old <= 2 * young, "{young} bytes have become {old}; write-heavy: {is_write_heavy}");
+    }
 }
 
 /// Rows as TTL state stores them: a value and its last refresh time.
