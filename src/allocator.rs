@@ -34,7 +34,7 @@ fn has_small_budget(JobSettings { state, checkpoints, .. }: &JobSettings, progra
     spills && (1..=SMALL_BUDGET_BYTES).contains(&program.slot_bytes(state))
 }
 
-/// Like [`fit`], but huge pages wait for the result, which ends when the executor is busy. Most jobs of a cluster never are.
+/// Like [`fit`], but huge pages wait for the result, which ends when the executor is busy.
 #[cfg(target_os = "linux")]
 pub(crate) fn fit_executor(
     settings: Option<&JobSettings>,
