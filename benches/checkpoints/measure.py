@@ -32,7 +32,7 @@ from cluster import wait
 import jobs
 import processes
 from flink import FlinkCluster
-from outputs import Outputs, length, watching
+from outputs import LATE_SECONDS, Outputs, watching
 from sql_cluster import CHECKPOINTS, INTERVAL, Failure, Job, Settings, SqlCluster, add_arguments, positive, running, unwind_on_signals
 from store import Proxy, serving
 
@@ -118,16 +118,17 @@ def trickling(cluster: SqlCluster, proxy: Proxy, megabytes: int, tasks: int, set
         yield job, outputs
 
 
-def moved(proxy: Proxy, outputs: Outputs, tasks: int, move: Callable[[], None]) -> str:
+def moved(job: Job, proxy: Proxy, outputs: Outputs, tasks: int, move: Callable[[], None]) -> str:
     began = time.time()
     move()
     ended = time.time()
     # Further seconds, in case tasks print first and stall later.
     outputs.await_all(tasks, outputs.await_all(tasks, ended, PATIENCE) + 3, PATIENCE)
-    start, end = outputs.pause(tasks)
+    start, end = outputs.pause(tasks, job.deployed())
     before, during, after = (proxy.down.megabytes(*span) for span in [(began, start), (start, end), (end, time.time())])
     fetched = f"fetched {before:.1f} MB before the pause, {during:.1f} in it, {after:.1f} after"
-    return f"pause {end - start:.2f} s, command {ended - began:.2f} s, {fetched}"
+    gaps = f"other gaps up to {outputs.longest_gap(began, start):.2f} s before it and {outputs.longest_gap(end):.2f} s after"
+    return f"pause {end - start:.2f} s ({gaps}), command {ended - began:.2f} s, {fetched}"
 
 
 def rescale(given: Given, folder: Path) -> str:
@@ -137,14 +138,15 @@ def rescale(given: Given, folder: Path) -> str:
         trickling(cluster, proxy, given.megabytes, old, {}) as (job, outputs),
     ):
         size = job.state_megabytes()
-        figures = moved(proxy, outputs, new, lambda: cluster.rescale(job, new, PATIENCE))
+        figures = moved(job, proxy, outputs, new, lambda: cluster.rescale(job, new, PATIENCE))
         return f"{size:.0f} MB, {old} to {new} workers: {figures}, {len(job.failures())} failures"
 
 
 def drain(given: Given, folder: Path) -> str:
     with with_store(given, folder, 2, 1) as (cluster, proxy), trickling(cluster, proxy, given.megabytes, 1, {}) as (job, outputs):
         size, worker = job.state_megabytes(), job.worker()
-        figures = moved(proxy, outputs, 1, lambda: cluster.command("cluster", "drain-worker", worker, "--timeout", "1 h", seconds=PATIENCE))
+        words = ["cluster", "drain-worker", worker, "--timeout", "1 h"]
+        figures = moved(job, proxy, outputs, 1, lambda: cluster.command(*words, seconds=PATIENCE))
         return f"{size:.0f} MB: {figures}, {len(job.failures())} failures"
 
 
@@ -160,8 +162,7 @@ def standby(given: Given, folder: Path) -> str:
         worker, killed = job.worker(), time.time()
         cluster.kill(worker)
         # The worker is dead, so later lines come from the other.
-        outputs.await_all(1, time.time() + 0.05, PATIENCE)
-        _, resumed = outputs.pause(1)
+        resumed = outputs.await_all(1, time.time() + LATE_SECONDS, PATIENCE)
         noticed = min(at for failure in job.failures() if (at := failure["timestamp"] / 1000) > killed - 0.002)
         return (
             f"{size:.0f} MB, {'without' if given.no_standby else 'with'} a standby: {resumed - noticed:.2f} s from noticing to output, "
@@ -200,7 +201,7 @@ def outage(given: Given, folder: Path) -> str:
         outputs.await_all(1, time.time(), PATIENCE)
         return (
             f"{given.outage_seconds} s: {job.restarts()} restarts, {job.get('/checkpoints')['counts']['failed']} failed checkpoints, "
-            f"longest pause {length(outputs.pause(1)):.2f} s, next checkpoint {took:.1f} s after its end; "
+            f"longest pause {outputs.longest_gap():.2f} s, next checkpoint {took:.1f} s after its end; "
             f"changed in /jobs/health: {json.dumps(shown)}"
         )
 

@@ -1,5 +1,6 @@
 """Watches when each task of a job prints, through the files into which workers copy their executors' output."""
 
+import math
 import re
 import threading
 import time
@@ -12,6 +13,7 @@ from pathlib import Path
 from cluster import wait
 
 POLL_SECONDS = 0.005
+LATE_SECONDS = 0.05
 
 
 class Outputs:
@@ -45,16 +47,16 @@ class Outputs:
         wait(lambda: all(self.times[task] and self.times[task][-1] > since for task in numbers), 0.05, seconds)
         return max(next(at for at in self.times[task] if at > since) for task in numbers)
 
-    def pause(self, tasks: int) -> tuple[float, float]:
-        """The start and end of the longest silence of any task. One that goes on must not hide one that still waits for its state."""
-        gaps = [max(pairwise(self.times[task]), key=length) for task in range(1, tasks + 1)]
-        # A new task has been silent since the old ones were.
-        stopped = gaps[0][0]
-        return max([*gaps, *((stopped, self.times[task][0]) for task in range(1, tasks + 1))], key=length)
+    def pause(self, tasks: int, deployed: float) -> tuple[float, float]:
+        """From the last output before a deployment, until all tasks print. One that goes on must not hide one that still waits."""
+        stopped = max(at for at in self.times[1] if at <= deployed)
+        # The old task's last lines may be seen just after the deployment.
+        resumed = deployed + LATE_SECONDS
+        return stopped, max(next(at for at in self.times[task] if at > resumed) for task in range(1, tasks + 1))
 
-
-def length(gap: tuple[float, float]) -> float:
-    return gap[1] - gap[0]
+    def longest_gap(self, since: float = 0, until: float = math.inf) -> float:
+        """The longest silence of the first task."""
+        return max((after - before for before, after in pairwise(self.times[1]) if since < after <= until), default=0)
 
 
 @contextmanager

@@ -209,6 +209,11 @@ class Job:
     def state_megabytes(self) -> float:
         return float(self.get("/checkpoints")["summary"]["state_size"]["max"]) / 1e6
 
+    def deployed(self) -> float:
+        """When the current tasks of its last vertex were deployed."""
+        vertex = self.get()["vertices"][-1]
+        return float(min(task["start-time"] for task in self.get(f"/vertices/{vertex['id']}")["subtasks"])) / 1000
+
     def await_tasks(self) -> None:
         wait(lambda: self.state() == "RUNNING" and all(one["status"] in ("RUNNING", "FINISHED") for one in self.get()["vertices"]), 0.05)
 
