@@ -274,6 +274,7 @@ fn a_program_that_gets_no_workers_says_why_and_is_no_success_when_it_is_ended() 
     let mut command = user.flott(&["run", "--target", "yarn-application", "-p", "4", &job, "endless"]);
     let mut client = command.stderr(std::fs::File::create(&said).unwrap()).spawn().unwrap();
     let said = || std::fs::read_to_string(&said).unwrap();
+    user.until("the application does not start", || said().contains("is running; its REST API"));
     user.until("no reason is given", || said().contains("YARN has not allocated a container"));
     // SAFETY: touches no memory. The process is this test's child.
     unsafe { libc::kill(client.id().cast_signed(), libc::SIGINT) };
