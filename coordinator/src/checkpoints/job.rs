@@ -76,6 +76,7 @@ impl JobLedger {
         let mut ledger = JobLedger {
             job: record.id(),
             settings: record.spec().settings.checkpoints.clone(),
+            trigger: Trigger::new(&folder),
             folder,
             pending: BTreeMap::new(),
             retained,
@@ -87,7 +88,6 @@ impl JobLedger {
             survey_backoff: SURVEY_BACKOFF,
             unsettled: Vec::new(),
             unconfirmed_after: None,
-            trigger: Trigger::default(),
             ended: VecDeque::new(),
             failed_deletions: Deletion::default(),
             epoch: record.epoch(),
@@ -510,6 +510,9 @@ impl JobLedger {
         let Some(pending) = self.pending.remove(&id) else { return };
         let finished: BTreeSet<_> = pending.finished().collect();
         self.trigger.ended(completed, |attempt| finished.contains(&attempt.task), now.clock_ms);
+        if completed && !pending.kind.is_savepoint() {
+            self.trigger.paid(pending.cost_ms(now));
+        }
         if !completed {
             if pending.kind.is_savepoint() {
                 // The folder was created for this snapshot and holds nothing else.

@@ -128,6 +128,12 @@ impl Pending {
         self.waiting.is_empty()
     }
 
+    /// The work of its slowest task, and the leader's since the last acknowledgement.
+    pub(super) fn cost_ms(&self, now: Now) -> u64 {
+        let parts = self.details.parts.values().map(|part| part.times.sync_us / 1000 + part.times.async_ms);
+        parts.max().map_or(0, |task_ms| task_ms + now.wall_ms.saturating_sub(self.stats.last_ack_ms))
+    }
+
     /// Names a few of the tasks that have yet to acknowledge.
     pub(super) fn missing(&self) -> String {
         let name = |attempt: &AttemptId| {

@@ -14,6 +14,17 @@ const WANTED_AGAIN_MS: u64 = 1_000;
 /// The poll interval while workers have yet to reconnect.
 const POSTPONED_MS: u64 = 50;
 
+/// The least time between the starts of checkpoints that tasks request.
+const SPACING_MS: u64 = 40;
+/// The same where each request costs money, unless the job sets its own pause.
+const OBJECT_STORE_SPACING_MS: u64 = 1_000;
+
+/// The pause after a checkpoint of this cost, before one that tasks request. Cheap ones may take a third of the
+/// time, and dear ones a tenth.
+fn pause_after(cost_ms: u64) -> u64 {
+    cost_ms.saturating_mul((cost_ms / 10).clamp(2, 9))
+}
+
 /// A job's checkpoint schedule. All times are monotonic milliseconds.
 #[derive(Debug, Default)]
 pub(super) struct Trigger {
@@ -26,7 +37,13 @@ pub(super) struct Trigger {
     /// End times of the last snapshot, and of the last failed one.
     ended_ms: Option<u64>,
     failed_ms: Option<u64>,
-    /// Tasks that have finished except for their commits.
+    /// The start of the last snapshot, and the time that the last complete one spent on work, not in queues.
+    began_ms: Option<u64>,
+    cost_ms: u64,
+    /// Whether changes have begun to wait since that start.
+    is_requested: bool,
+    is_on_object_store: bool,
+    /// Tasks that have asked for a snapshot. A source does so only once it has ended.
     wanting: BTreeSet<AttemptId>,
     /// Whether no task is left that emits barriers or is about to.
     sources_ended: bool,
@@ -37,6 +54,18 @@ pub(super) struct Trigger {
 }
 
 impl Trigger {
+    /// The schedule of a job with this checkpoint folder.
+    pub(super) fn new(folder: &str) -> Self {
+        let scheme = folder.split_once("://").map_or("file", |(scheme, _)| scheme);
+        let is_on_object_store = !["file", "hdfs", "webhdfs"].contains(&scheme);
+        Trigger { is_on_object_store, ..Trigger::default() }
+    }
+
+    /// Records what a complete snapshot has cost.
+    pub(super) fn paid(&mut self, cost_ms: u64) {
+        self.cost_ms = cost_ms;
+    }
+
     /// The job has changed.
     pub(super) fn look(&mut self, job: &JobRecord, settings: &CheckpointSettings, now_ms: u64) {
         if job.state() != JobState::Running {
@@ -72,6 +101,7 @@ impl Trigger {
 
     /// A task waits for a snapshot.
     pub(super) fn want(&mut self, job: &JobRecord, attempt: AttemptId) {
+        self.is_requested |= job.graph().vertex(attempt.task.vertex).is_some_and(|vertex| !vertex.is_source);
         self.wanting.insert(attempt);
         self.look_at_sources(job);
     }
@@ -89,6 +119,7 @@ impl Trigger {
 
     /// Records the start of a snapshot.
     pub(super) fn began(&mut self, settings: &CheckpointSettings, now_ms: u64) {
+        (self.began_ms, self.is_requested) = (Some(now_ms), false);
         self.due_ms = settings.interval_ms.map(|interval_ms| now_ms.saturating_add(interval_ms));
     }
 
@@ -111,9 +142,49 @@ impl Trigger {
         let has_room = pending < settings.max_concurrent.max(1) as usize;
         let periodic =
             self.due_ms.filter(|_| self.periodic && has_room).map(|due_ms| due_ms.max(pause_over_ms));
-        let wanted = (!self.wanting.is_empty() && self.sources_ended && pending == 0)
-            .then(|| self.failed_ms.map_or(0, |failed_ms| failed_ms.saturating_add(WANTED_AGAIN_MS)));
-        let next = [periodic, wanted].into_iter().flatten().min();
+        let again_ms = self.failed_ms.map_or(0, |failed_ms| failed_ms.saturating_add(WANTED_AGAIN_MS));
+        let wanted = (!self.wanting.is_empty() && self.sources_ended && pending == 0).then_some(again_ms);
+        let is_requested = self.is_requested && self.periodic && self.due_ms.is_some() && pending == 0;
+        let requested = is_requested.then(|| self.paced_ms(settings).max(pause_over_ms).max(again_ms));
+        let next = [periodic, wanted, requested].into_iter().flatten().min();
         next.map(|next_ms| next_ms.max(self.not_before_ms))
+    }
+
+    /// The earliest start of a checkpoint that tasks request.
+    fn paced_ms(&self, settings: &CheckpointSettings) -> u64 {
+        let is_dear = self.is_on_object_store && settings.min_pause_ms == 0;
+        let spacing_ms = if is_dear { OBJECT_STORE_SPACING_MS } else { SPACING_MS };
+        let after =
+            |since: Option<u64>, wait_ms| since.map_or(0, |since_ms: u64| since_ms.saturating_add(wait_ms));
+        after(self.began_ms, spacing_ms).max(after(self.ended_ms, pause_after(self.cost_ms)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// When a request is served after a checkpoint from 1,000 to 1,005 ms. The interval is ten minutes.
+    fn served_ms(folder: &str, cost_ms: u64, min_pause_ms: u64) -> Option<u64> {
+        let settings = CheckpointSettings { interval_ms: Some(600_000), min_pause_ms, ..Default::default() };
+        let mut trigger = Trigger { possible: true, periodic: true, ..Trigger::new(folder) };
+        trigger.began(&settings, 1_000);
+        trigger.paid(cost_ms);
+        trigger.ended(true, |_| false, 1_005);
+        assert_eq!(trigger.next_ms(&settings, 0), Some(601_000));
+        trigger.is_requested = true;
+        assert_eq!(trigger.next_ms(&settings, 1), None);
+        trigger.next_ms(&settings, 0)
+    }
+
+    #[test]
+    fn a_request_is_paced_by_cost_storage_and_the_minimum_pause() {
+        assert_eq!(served_ms("/data", 5, 0), Some(1_040));
+        assert_eq!(served_ms("hdfs://name/data", 30, 0), Some(1_095));
+        assert_eq!(served_ms("/data", 1_000, 0), Some(10_005));
+        assert_eq!(served_ms("/data", 100_000, 0), Some(601_000));
+        assert_eq!(served_ms("/data", 5, 3_000), Some(4_005));
+        assert_eq!(served_ms("s3://bucket", 5, 0), Some(2_000));
+        assert_eq!(served_ms("s3://bucket", 5, 100), Some(1_105));
     }
 }

@@ -10,7 +10,8 @@ use flott_schema::key_group::{key_group_of, owner_of};
 
 use crate::batch::{Batch, DataBatch, Record, Timestamps};
 use crate::context::{TaskContext, count};
-use crate::element::{Element, Signal};
+use crate::cut::Cut;
+use crate::element::{Barrier, Element, Signal};
 use crate::function::Prototype;
 use crate::key::{KeySelector, stable_hash};
 use crate::stage::{Flow, Stage, StageBox};
@@ -20,6 +21,12 @@ use crate::stage::{Flow, Stage, StageBox};
 pub trait ChannelWriter: Send {
     /// Appends an element.
     fn send(&mut self, element: Element) -> Result<()>;
+
+    /// Appends a barrier, with what it separates.
+    #[doc(hidden)]
+    fn send_barrier(&mut self, barrier: Barrier, _cut: Cut) -> Result<()> {
+        self.send(Element::Signal(Signal::Barrier(barrier)))
+    }
 
     /// The records at which the next batch should be sent. It is small while the receiver is slow.
     fn batch_limit(&self) -> usize {
@@ -136,6 +143,11 @@ pub trait EdgeBuffers {
     fn flush(&mut self) -> Result<()>;
     /// Sends a signal on every channel; called after `flush`.
     fn signal(&mut self, signal: Signal) -> Result<()>;
+    /// The same for a barrier, with what it separates.
+    #[doc(hidden)]
+    fn barrier(&mut self, barrier: Barrier, _cut: Cut) -> Result<()> {
+        self.signal(Signal::Barrier(barrier))
+    }
 }
 
 /// The buffers of an edge with typed records.
@@ -161,6 +173,10 @@ impl<T: Record, P: Partitioner<T>> EdgeBuffers for RowBuffers<T, P> {
 
     fn signal(&mut self, signal: Signal) -> Result<()> {
         self.channels.channels.iter_mut().try_for_each(|channel| channel.writer.send(Element::Signal(signal)))
+    }
+
+    fn barrier(&mut self, barrier: Barrier, cut: Cut) -> Result<()> {
+        self.channels.channels.iter_mut().try_for_each(|channel| channel.writer.send_barrier(barrier, cut))
     }
 }
 
@@ -230,7 +246,10 @@ impl<B: EdgeBuffers> Stage<B::Batch> for EdgeStage<B> {
             return Ok(Flow::Again);
         }
         self.flush()?;
-        self.buffers.signal(signal)?;
+        match signal {
+            Signal::Barrier(barrier) => self.buffers.barrier(barrier, self.task.snapshots.cut())?,
+            _ => self.buffers.signal(signal)?,
+        }
         Ok(Flow::Done)
     }
 

@@ -7,9 +7,13 @@
 
 pub mod api;
 pub mod batch;
+#[doc(hidden)]
+pub mod cleanups;
 pub mod codec;
 pub mod columnar;
 pub mod context;
+#[doc(hidden)]
+pub mod cut;
 pub mod declared;
 mod deserializers;
 pub mod element;

@@ -80,8 +80,12 @@ pub struct NodeOutputs {
 }
 
 impl NodeOutputs {
-    pub(crate) fn of(main: StageBox) -> Self {
-        NodeOutputs { main: vec![main], sides: Vec::new() }
+    /// Puts a stage before the consumers of the main output.
+    pub(crate) fn behind<B: DataBatch>(
+        self,
+        stage: impl FnOnce(Box<dyn Stage<B>>) -> StageBox,
+    ) -> Result<Self> {
+        Ok(NodeOutputs { main: vec![stage(join_stages(self.main)?)], sides: self.sides })
     }
 
     /// The stage that consumes the main output.
@@ -305,6 +309,12 @@ impl Program {
     /// The name of a sink whose records stay in the memory of this process, if there is one.
     pub fn sink_in_memory(&self) -> Option<&str> {
         self.nodes.iter().find(|node| node.factory.is_in_memory()).map(|node| node.name.as_str())
+    }
+
+    /// Whether a source never ends.
+    #[doc(hidden)]
+    pub fn is_endless(&self) -> bool {
+        self.nodes.iter().any(|node| node.factory.boundedness() == Some(Boundedness::Unbounded))
     }
 
     /// Overrides the program's own commit settings with `commits`.

@@ -20,6 +20,7 @@ use flott_schema::Result;
 use flott_schema::ids::OperatorId;
 use flott_schema::key_group::KeyGroupRange;
 
+use crate::cut::Cut;
 use crate::memory::MemoryPool;
 
 pub use flott_schema::snapshot::{AfterBarrier, Alignment, Barrier, ListMode, SnapshotKind};
@@ -281,6 +282,8 @@ pub struct Snapshots {
     listeners: RefCell<Vec<Rc<RefCell<dyn CheckpointListener>>>>,
     finished: Cell<bool>,
     on_demand: bool,
+    cut: Cell<Cut>,
+    is_requested: Cell<bool>,
 }
 
 impl Snapshots {
@@ -313,6 +316,31 @@ impl Snapshots {
     /// Whether the task had finished before the snapshot that it starts from.
     pub fn had_finished(&self) -> bool {
         self.finished.get()
+    }
+
+    /// What the barrier that is passing, or else the last one, separates.
+    #[doc(hidden)]
+    pub fn cut(&self) -> Cut {
+        self.cut.get()
+    }
+
+    /// Only the task's driver calls this, before each barrier.
+    #[doc(hidden)]
+    pub fn set_cut(&self, cut: Cut) {
+        self.cut.set(cut);
+    }
+
+    /// Asks for a checkpoint before the interval has passed. The request may be lost. Not for the task of a source,
+    /// whose request would tell the coordinator that the source has ended.
+    #[doc(hidden)]
+    pub fn request(&self) {
+        self.is_requested.set(true);
+    }
+
+    /// Whether a checkpoint was requested since the last call; only the task's driver calls this.
+    #[doc(hidden)]
+    pub fn take_request(&self) -> bool {
+        self.is_requested.take()
     }
 
     /// Adds a listener, in `open`.

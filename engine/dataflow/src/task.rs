@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 use flott_schema::{Error, Result};
 
 use crate::batch::{Batch, DataBatch, ErasedBatch};
+use crate::cut::Cut;
 use crate::element::Signal;
 use crate::source::SplitQuestion;
 use crate::stage::{Flow, Stage, delegate_to_stage};
@@ -41,6 +42,12 @@ pub trait Task {
     /// Limits the records of a source's further reads; the batch size still applies.
     #[doc(hidden)]
     fn read_at_once(&mut self, _records: usize) {}
+    /// For a source: what a barrier would separate now.
+    #[doc(hidden)]
+    fn cut(&self) -> Cut {
+        Cut::Whole
+    }
+
     /// Passes an encoded split to a source, or `None` when there are no more.
     fn add_split(&mut self, _split: Option<&[u8]>) -> Result<()> {
         Err(Error::internal("a task that is not a source was given a split"))

@@ -10,7 +10,8 @@ use std::task::{Context, Waker};
 use std::time::Instant;
 
 use flott_dataflow::batch::ErasedBatch;
-use flott_dataflow::element::{Element, Signal};
+use flott_dataflow::cut::Cut;
+use flott_dataflow::element::{Barrier, Element, Signal};
 use flott_dataflow::exchange::ChannelWriter;
 use flott_schema::sync::lock;
 use flott_schema::{Error, Result};
@@ -34,6 +35,8 @@ pub enum Item {
     Remote(RemoteFrame),
     /// A signal.
     Signal(Signal),
+    /// Precedes the barrier of this checkpoint, unless that is a whole cut.
+    Cut(u64, Cut),
     /// The sender has failed.
     Failed(Error),
 }
@@ -77,7 +80,7 @@ impl GateQueue {
         match &item {
             Item::Batch(_) | Item::Frame(_) => self.meter.arrived(channel, None, Instant::now()),
             Item::Remote(frame) => self.meter.arrived(channel, Some(frame.credit_share()), Instant::now()),
-            Item::Rest(_) | Item::Signal(_) | Item::Failed(_) => {}
+            Item::Rest(_) | Item::Signal(_) | Item::Cut(..) | Item::Failed(_) => {}
         }
         inner.items.push_back((channel, item));
         if let Some(waker) = inner.waker.take() {
@@ -139,6 +142,13 @@ impl LocalWriter {
 impl ChannelWriter for LocalWriter {
     fn batch_limit(&self) -> usize {
         self.credit.batch_limit()
+    }
+
+    fn send_barrier(&mut self, barrier: Barrier, cut: Cut) -> Result<()> {
+        if cut != Cut::Whole {
+            self.queue.push(self.channel, Item::Cut(barrier.checkpoint, cut));
+        }
+        self.send(Element::Signal(Signal::Barrier(barrier)))
     }
 
     fn send(&mut self, element: Element) -> Result<()> {

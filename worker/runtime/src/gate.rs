@@ -3,6 +3,7 @@
 //! Combines watermarks (the minimum over channels that are neither idle nor ended), aligns barriers (a
 //! channel is blocked after its barrier until all have arrived), and tracks the end of inputs.
 
+mod cuts;
 mod time;
 mod window;
 
@@ -106,6 +107,7 @@ pub struct InputGate {
     last_barrier: u64,
     /// Recently aborted snapshots.
     given_up: BTreeSet<u64>,
+    pub(crate) cuts: cuts::Cuts,
     /// Statistics of the last alignment.
     alignment: SnapshotTimes,
     /// Align every barrier, regardless of its alignment mode.
@@ -142,6 +144,7 @@ impl InputGate {
             tracked: BTreeMap::new(),
             last_barrier: 0,
             given_up: BTreeSet::new(),
+            cuts: cuts::Cuts::default(),
             alignment: SnapshotTimes::default(),
             strict: false,
             overtaking: false,
@@ -284,7 +287,7 @@ impl InputGate {
             }
             _ => {}
         }
-        let is_new = !matches!(item, Item::Signal(_) | Item::Rest(_) | Item::Failed(_));
+        let is_new = matches!(item, Item::Batch(_) | Item::Frame(_) | Item::Remote(_));
         if is_new {
             add(&self.traffic.batches_in, 1);
             self.queue.meter.taken(number, Instant::now());
@@ -295,6 +298,10 @@ impl InputGate {
             Item::Frame(bytes) => frame::decode(&bytes, channel.decoder)?,
             Item::Remote(frame) => frame.decode(channel.decoder)?,
             Item::Failed(error) => return Err(error),
+            Item::Cut(checkpoint, cut) => {
+                self.cuts.note(checkpoint, cut);
+                return Ok(None);
+            }
             Item::Signal(signal) => {
                 self.accept_signal(number as usize, signal);
                 return Ok(None);

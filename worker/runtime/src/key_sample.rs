@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use flott_dataflow::element::Element;
+use flott_dataflow::cut::Cut;
+use flott_dataflow::element::{Barrier, Element};
 use flott_dataflow::exchange::ChannelWriter;
 use flott_schema::Result;
 use flott_schema::stable_hash::stable_hash;
@@ -73,6 +74,10 @@ impl SamplingWriter {
 }
 
 impl ChannelWriter for SamplingWriter {
+    fn send_barrier(&mut self, barrier: Barrier, cut: Cut) -> Result<()> {
+        self.writer.send_barrier(barrier, cut)
+    }
+
     fn send(&mut self, element: Element) -> Result<()> {
         self.writer.send(element)
     }

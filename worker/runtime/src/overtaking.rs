@@ -77,7 +77,7 @@ impl Recording {
                 self.open.clear();
             }
             Item::Signal(Signal::EndOfInput) => drop(self.open.swap_remove(position)),
-            Item::Signal(_) | Item::Failed(_) => {}
+            Item::Signal(_) | Item::Cut(..) | Item::Failed(_) => {}
             Item::Batch(batch) | Item::Rest(batch) => self.record(channel, &frame::encode(&**batch)?),
             Item::Frame(bytes) => self.record(channel, bytes),
             Item::Remote(remote) => self.record(channel, &frame::encode(&*remote.decode(decoder)?)?),

@@ -4,6 +4,7 @@
 //! empty or its outputs are congested; the event that it waits for wakes it. It flushes before waiting for
 //! input, so that an idle task buffers no output.
 
+mod cuts;
 mod input;
 
 use std::collections::VecDeque;
@@ -16,7 +17,7 @@ use std::task::Context;
 use std::time::{Duration, Instant};
 
 use flott_dataflow::context::TaskContext;
-use flott_dataflow::element::Signal;
+use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::stage::Flow;
 use flott_dataflow::task::Task;
 use flott_schema::Result;
@@ -66,6 +67,8 @@ pub struct Pump {
     metrics: Arc<TaskMetrics>,
     /// Signals not yet fully processed: one from the gate, or a sequence from a source.
     pending: VecDeque<Signal>,
+    /// Barriers that wait for the end of a transaction, each until a time.
+    deferred: VecDeque<(Barrier, i64)>,
     /// The end of input has passed through the task.
     ended: bool,
     /// The task's poll returned `Again`.
@@ -118,6 +121,7 @@ impl Pump {
             clock,
             metrics,
             pending: VecDeque::new(),
+            deferred: VecDeque::new(),
             ended: false,
             poll_again: false,
             snapshots: None,
@@ -146,15 +150,14 @@ impl Pump {
         if !snapshots.order(order) {
             return false;
         }
-        match &mut self.origin {
-            Origin::Source(splits) if !splits.ended => {
-                splits.order(barrier, &mut self.pending);
-                snapshots.has_enumerator()
-            }
-            // The source is already ending; the rest is handled when the task finishes.
-            Origin::Source(_) => snapshots.has_enumerator(),
-            Origin::Gate(_) => false,
+        let (Origin::Source(splits), has_enumerator) = (&self.origin, snapshots.has_enumerator()) else {
+            return false;
+        };
+        // If the source is already ending, the rest is handled when the task finishes.
+        if !splits.ended {
+            self.order_barrier(barrier);
         }
+        has_enumerator
     }
 
     /// Supplies the split enumerator's state for a snapshot.
@@ -168,6 +171,7 @@ impl Pump {
     pub fn checkpoint_ended(&mut self, checkpoint: u64, completed: bool) -> Result<()> {
         let Some(snapshots) = &mut self.snapshots else { return Ok(()) };
         snapshots.ended(checkpoint, completed);
+        self.deferred.retain(|(barrier, _)| barrier.checkpoint != checkpoint);
         if let (Origin::Gate(gate), false) = (&mut self.origin, completed) {
             gate.give_up(checkpoint);
         }
@@ -311,7 +315,11 @@ impl Pump {
         self.look_ahead(cx)?;
         let progress = loop {
             self.ctx.set_now_ms(self.clock.at_ms(now));
-            match self.step(std::mem::take(&mut woken), cx)? {
+            let step = self.step(std::mem::take(&mut woken), cx)?;
+            if self.ctx.snapshots.take_request() {
+                self.snapshots.iter().for_each(TaskSnapshots::request);
+            }
+            match step {
                 Step::Worked => {}
                 Step::Finished => break Progress::Finished,
                 Step::NeedsSplit => break Progress::NeedsSplit,
@@ -377,7 +385,12 @@ impl Pump {
                 return self.wait_for_outputs(cx);
             }
         }
+        self.emit_deferred(now_ms);
         if let Some(signal) = self.pending.front().copied() {
+            if let Signal::Barrier(barrier) = &signal {
+                let cut = self.cut_of(barrier);
+                self.ctx.snapshots.set_cut(cut);
+            }
             if let (Signal::Barrier(barrier), Some(snapshots)) = (signal, &mut self.snapshots) {
                 snapshots.begin(barrier)?;
             }
@@ -466,7 +479,11 @@ impl Pump {
             let left = at.saturating_duration_since(Instant::now()).as_millis() as i64;
             self.clock.now_ms() + left.max(1)
         });
-        let of_task = if self.ended || self.stopped { i64::MAX } else { self.task.next_deadline_ms() };
+        // A task that waits inside `poll` does not get to its barriers, and is woken when it can.
+        let deferred = self.deferred.front().filter(|_| !self.poll_again);
+        let deferred_ms = deferred.map_or(i64::MAX, |(_, due_ms)| *due_ms);
+        let of_task =
+            if self.ended || self.stopped { i64::MAX } else { self.task.next_deadline_ms().min(deferred_ms) };
         self.sleep_until(of_task.min(overtakes_ms).min(self.ctx.snapshots.next_deadline_ms()), cx)
     }
 

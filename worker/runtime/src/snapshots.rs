@@ -235,6 +235,11 @@ impl TaskSnapshots {
         self.overtaking
     }
 
+    /// Asks for a checkpoint, since changes wait for one.
+    pub fn request(&self) {
+        self.reporter.want();
+    }
+
     /// Whether this task hosts a split enumerator.
     pub fn has_enumerator(&self) -> bool {
         self.enumerator.is_some()

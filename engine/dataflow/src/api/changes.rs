@@ -16,7 +16,7 @@ use crate::columnar::operator::ColumnarFactory;
 use crate::columnar::{ChangeBatch, ColumnarOperator, KeyColumn};
 use crate::context::OperatorContext;
 use crate::function::{Function, Prototype};
-use crate::operator::{Collector, Operator};
+use crate::operator::{Collector, Operator, OutputTag};
 use crate::program::{Node, Upstream};
 use crate::sink::Sink;
 use crate::source::Source;
@@ -107,12 +107,27 @@ impl ChangeStream {
         name: &str,
         make: impl Fn(&OperatorContext) -> Result<Op> + Send + Sync + 'static,
     ) -> ChangeStream {
+        if others.len() >= INPUTS_MAX {
+            self.batches.env().add_error(Error::graph(format!(
+                "operator '{name}' has {} inputs, but the limit is {INPUTS_MAX}",
+                others.len() + 1
+            )));
+        }
+        self.transform_with_all(others, name, make)
+    }
+
+    /// The same with up to 65,535 inputs.
+    #[doc(hidden)]
+    pub fn transform_with_all<Op: ColumnarOperator>(
+        &self,
+        others: &[&ChangeStream],
+        name: &str,
+        make: impl Fn(&OperatorContext) -> Result<Op> + Send + Sync + 'static,
+    ) -> ChangeStream {
         let (env, inputs) = (self.batches.env(), others.len() + 1);
         let mut upstreams = self.batches.upstreams().to_vec();
-        if inputs > INPUTS_MAX {
-            env.add_error(Error::graph(format!(
-                "operator '{name}' has {inputs} inputs, but the limit is {INPUTS_MAX}"
-            )));
+        if inputs > usize::from(u16::MAX) {
+            env.add_error(Error::graph(format!("operator '{name}' has more than {} inputs", u16::MAX)));
         } else if others.iter().any(|other| !env.is_same(other.batches.env())) {
             env.add_error(Error::graph(format!("operator '{name}' reads streams of different environments")));
         } else {
@@ -133,6 +148,12 @@ impl ChangeStream {
     #[must_use]
     pub fn inserted(self) -> Self {
         self.set("inserted", |node| node.is_inserted = true)
+    }
+
+    /// What the preceding operator has emitted to a side output.
+    #[doc(hidden)]
+    pub fn side_output<S: Record>(&self, tag: &OutputTag<S>) -> DataStream<S> {
+        self.batches.side_output(tag)
     }
 
     /// The rows of both streams, which must have the same column types.

@@ -44,6 +44,12 @@ macro_rules! operator_settings {
             self.set("slot_sharing_group", |node| node.slot_sharing_group = Some(group.to_string()))
         }
 
+        /// Keeps the operator at one task, also when the job is rescaled.
+        #[doc(hidden)]
+        pub fn single_task(self) -> Self {
+            self.parallelism(1).max_parallelism(1)
+        }
+
         /// Runs the operator as a separate task.
         pub fn disable_chaining(self) -> Self {
             self.set("disable_chaining", |node| node.chaining = $crate::program::Chaining::Never)

@@ -10,7 +10,8 @@ use super::batch::{ChangeBatch, ROWS_MAX};
 use super::key::{KeyColumn, key_hashes, key_text};
 use crate::batch::DataBatch;
 use crate::context::TaskContext;
-use crate::element::{Element, Signal};
+use crate::cut::Cut;
+use crate::element::{Barrier, Element, Signal};
 use crate::exchange::{ChannelWriter, EdgeBuffers, EdgeStage, OutputFactory};
 use crate::stage::StageBox;
 
@@ -125,6 +126,10 @@ impl EdgeBuffers for ChangeBuffers {
 
     fn signal(&mut self, signal: Signal) -> Result<()> {
         self.channels.iter_mut().try_for_each(|channel| channel.writer.send(Element::Signal(signal)))
+    }
+
+    fn barrier(&mut self, barrier: Barrier, cut: Cut) -> Result<()> {
+        self.channels.iter_mut().try_for_each(|channel| channel.writer.send_barrier(barrier, cut))
     }
 }
 

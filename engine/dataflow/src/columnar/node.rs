@@ -37,12 +37,8 @@ struct OverBatches {
 impl NodeFactory for OverBatches {
     fn build(&self, ctx: &OperatorContext, mut outputs: NodeOutputs) -> Result<Built> {
         if self.sides != Sides::Input {
-            let unwrap = Unwrap {
-                is_source: self.boundedness().is_some(),
-                next: outputs.next()?,
-                metrics: ctx.metrics.clone(),
-            };
-            outputs = NodeOutputs::of(StageBox::new(Box::new(unwrap)));
+            let (is_source, metrics) = (self.boundedness().is_some(), ctx.metrics.clone());
+            outputs = outputs.behind(|next| StageBox::new(Box::new(Unwrap { is_source, next, metrics })))?;
         }
         Ok(match self.inner.build(ctx, outputs)? {
             Built::Stage(stage) if self.sides != Sides::Output => {

@@ -8,7 +8,7 @@ use super::batch::ChangeBatch;
 use crate::batch::{Batch, BatchDecoder, ErasedBatch, decoder_of};
 use crate::context::OperatorContext;
 use crate::element::{Barrier, Signal};
-use crate::operator::{Collector, MultiInput, MultiInputTask, Operator, OperatorStage};
+use crate::operator::{Collector, MultiInput, MultiInputTask, Operator, OperatorStage, OutputTag};
 use crate::program::{Built, NodeFactory, NodeOutputs};
 use crate::stage::{Flow, StageBox};
 use crate::task::{OneInputTask, Task, typed_batch};
@@ -28,6 +28,12 @@ pub trait ColumnarOperator: 'static {
     /// every other signal.
     fn settle(&mut self, _out: &mut ColumnarOutput<'_>) -> Result<()> {
         Ok(())
+    }
+
+    /// Emits what must precede a barrier. Called once for each, before `snapshot`.
+    #[doc(hidden)]
+    fn before_snapshot(&mut self, out: &mut ColumnarOutput<'_>) -> Result<()> {
+        self.settle(out)
     }
 
     /// One of several inputs has ended.
@@ -75,6 +81,12 @@ impl ColumnarOutput<'_> {
         if batch.is_empty() { Ok(()) } else { self.0.push_batch(Batch::of(vec![batch])) }
     }
 
+    /// Emits a record to a side output.
+    #[doc(hidden)]
+    pub fn side<S: 'static>(&mut self, tag: &OutputTag<S>, record: S) {
+        self.0.side(tag, record);
+    }
+
     /// Forwards a signal.
     pub fn signal(&mut self, signal: Signal) -> Result<Flow> {
         self.0.signal(signal)
@@ -109,7 +121,7 @@ impl<Op: ColumnarOperator> Operator for Columnar<Op> {
     }
 
     fn before_snapshot(&mut self, out: &mut Collector<ChangeBatch>) -> Result<()> {
-        self.flush(out)
+        self.0.before_snapshot(&mut ColumnarOutput(out))
     }
 
     fn snapshot(&mut self, barrier: &Barrier) -> Result<()> {

@@ -312,6 +312,10 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
     }
 
     fn poll(&mut self, now_ms: i64, _cx: &mut Context<'_>, out: &mut Collector<T>) -> Result<Flow> {
+        if self.ctx.task.splits.is_unordered() {
+            self.idleness.iter_mut().for_each(|idleness| idleness.last_record_ms = now_ms);
+            return Ok(Flow::Done);
+        }
         self.follow_splits(now_ms, out)?;
         self.follow_reader(now_ms, out)?;
         self.check_idle(now_ms);
@@ -339,6 +343,9 @@ impl<T: 'static> Operator for AssignWatermarks<T> {
 
     fn next_deadline_ms(&self) -> i64 {
         let splits = &self.ctx.task.splits;
+        if splits.is_unordered() {
+            return i64::MAX;
+        }
         let is_changed = self.per_split.is_some() && splits.version() != self.splits_version;
         if is_changed || splits.is_resting() != self.rests {
             return i64::MIN;

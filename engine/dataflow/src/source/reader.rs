@@ -7,6 +7,7 @@ use serde::Serialize;
 use flott_schema::{Error, Result};
 
 use crate::batch::Batch;
+use crate::cut::Cut;
 use crate::key::stable_hash;
 
 /// A batch, the end of the splits given so far, or nothing yet (the waker is registered).
@@ -78,6 +79,12 @@ pub trait SourceReader: 'static {
 
     /// The unfinished splits, positioned after the records returned so far.
     fn snapshot(&self) -> Vec<Self::Split>;
+
+    /// What a barrier after the records returned so far would separate.
+    #[doc(hidden)]
+    fn cut(&self) -> Cut {
+        Cut::Whole
+    }
 
     /// The number of available unread records, for the `pendingRecords` metric; `None` if unknown. Called
     /// once a second, even under backpressure, and must not block.

@@ -16,6 +16,7 @@ use super::{GivenSplits, SourceReader, SplitQuestion, SplitRead};
 use crate::batch::{Batch, ErasedBatch};
 use crate::codec::{decode_value, encode_value};
 use crate::context::{OperatorContext, count};
+use crate::cut::Cut;
 use crate::element::Signal;
 use crate::snapshot::{Barrier, CheckpointListener, ListMode};
 use crate::stage::{Flow, Stage};
@@ -266,6 +267,10 @@ where
 
     fn read_at_once(&mut self, records: usize) {
         self.batch_size = records.min(self.ctx.task.settings.batch_size).max(1);
+    }
+
+    fn cut(&self) -> Cut {
+        if self.ctx.task.snapshots.had_finished() { Cut::Whole } else { self.reader.cut() }
     }
 
     fn question(&mut self) -> SplitQuestion {

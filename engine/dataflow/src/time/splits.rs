@@ -19,6 +19,7 @@ pub struct Splits {
     paused: RefCell<BTreeSet<SplitId>>,
     is_changed: Cell<bool>,
     rests: Cell<bool>,
+    is_unordered: Cell<bool>,
 }
 
 impl Splits {
@@ -56,6 +57,17 @@ impl Splits {
     #[inline]
     pub(crate) fn is_resting(&self) -> bool {
         self.rests.get()
+    }
+
+    /// Sets whether the reader's records come in no order of time, as in the snapshot of a table. Meanwhile there is
+    /// no watermark, and the source is not idle.
+    pub fn set_unordered(&self, is_unordered: bool) {
+        self.is_unordered.set(is_unordered);
+    }
+
+    #[inline]
+    pub(crate) fn is_unordered(&self) -> bool {
+        self.is_unordered.get()
     }
 
     /// Sets the split of the next batch.

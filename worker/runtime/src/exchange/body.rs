@@ -5,7 +5,8 @@ use std::borrow::Cow;
 
 use flott_dataflow::batch::ErasedBatch;
 use flott_dataflow::codec::{decode_value, encode_value};
-use flott_dataflow::element::Signal;
+use flott_dataflow::cut::Cut;
+use flott_dataflow::element::{Barrier, Signal};
 use flott_dataflow::source::Assignment;
 use flott_schema::error::Labels;
 use flott_schema::{Error, ErrorKind, Result};
@@ -100,6 +101,16 @@ pub(super) fn value_frame(header: FrameHeader, value: &impl Serialize) -> Result
 /// Encodes a signal as a frame.
 pub(super) fn signal_frame(signal: Signal, channel: ChannelId, job_epoch: u32) -> Result<Vec<u8>> {
     value_frame(FrameHeader::new(Kind::Signal, channel, job_epoch, 0), &signal)
+}
+
+/// Encodes a barrier as the frame of a signal, with the cut in its `detail`.
+pub(super) fn barrier_frame(
+    barrier: Barrier,
+    cut: Cut,
+    channel: ChannelId,
+    job_epoch: u32,
+) -> Result<Vec<u8>> {
+    value_frame(FrameHeader::new(Kind::Signal, channel, job_epoch, cut as u32), &Signal::Barrier(barrier))
 }
 
 /// Decodes a signal from a frame body.

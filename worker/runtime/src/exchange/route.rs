@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use flott_dataflow::codec::decode_value;
+use flott_dataflow::cut::Cut;
 use flott_dataflow::element::Signal;
 use flott_dataflow::time::alignment::AlignmentRegistry;
 use flott_schema::Result;
@@ -44,6 +45,13 @@ impl Router {
             }
             Kind::Signal => {
                 let signal = read_signal(&body)?;
+                if let (Signal::Barrier(barrier), 1..) = (signal, header.detail) {
+                    self.inbox.deliver(
+                        channel,
+                        epoch,
+                        Item::Cut(barrier.checkpoint, Cut::of_number(header.detail)),
+                    );
+                }
                 self.inbox.deliver(channel, epoch, Item::Signal(signal));
                 if signal == Signal::EndOfInput {
                     peer.give_back(epoch, channel, RECEIVED)?;

@@ -145,7 +145,7 @@ fn read_chunk(
                 (seal_batch(room, channel, epoch, compression)?, true)
             }
             Some(Item::Signal(signal)) => (signal_frame(signal, channel, epoch)?, false),
-            Some(Item::Remote(_) | Item::Failed(_)) => {
+            Some(Item::Cut(..) | Item::Remote(_) | Item::Failed(_)) => {
                 return Err(Error::internal("a spool holds what was never put into it"));
             }
             None => return Ok((reader, frames, true)),

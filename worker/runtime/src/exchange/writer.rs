@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use flott_dataflow::context::Congestion;
-use flott_dataflow::element::{Element, Signal};
+use flott_dataflow::cut::Cut;
+use flott_dataflow::element::{Barrier, Element, Signal};
 use flott_dataflow::exchange::ChannelWriter;
 use flott_schema::Result;
 use flott_schema::ids::AttemptId;
 
-use super::body::{batch_frame, signal_frame};
+use super::body::{barrier_frame, batch_frame, signal_frame};
 use super::header::{ChannelId, Compression};
 use super::peer::Peer;
 use crate::credit::Credit;
@@ -47,6 +48,15 @@ impl RemoteWriter {
 impl ChannelWriter for RemoteWriter {
     fn batch_limit(&self) -> usize {
         self.credit.batch_limit()
+    }
+
+    fn send_barrier(&mut self, barrier: Barrier, cut: Cut) -> Result<()> {
+        self.peer.outbox.push(
+            self.epoch,
+            self.channel,
+            barrier_frame(barrier, cut, self.channel, self.epoch)?,
+        );
+        Ok(())
     }
 
     fn send(&mut self, element: Element) -> Result<()> {

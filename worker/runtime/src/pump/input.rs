@@ -125,7 +125,9 @@ impl Pump {
     /// With no input, flushes buffered output and handles any work that becomes due.
     fn go_idle(&mut self) -> Result<Step> {
         self.task.flush()?;
-        Ok(if self.task.next_deadline_ms() <= self.ctx.now_ms() {
+        // A transaction may have ended without a batch.
+        self.emit_deferred(self.ctx.now_ms());
+        Ok(if !self.pending.is_empty() || self.task.next_deadline_ms() <= self.ctx.now_ms() {
             Step::Worked
         } else {
             Step::Wait(Wait::Idle)
