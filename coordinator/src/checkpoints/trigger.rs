@@ -144,7 +144,8 @@ impl Trigger {
             self.due_ms.filter(|_| self.periodic && has_room).map(|due_ms| due_ms.max(pause_over_ms));
         let again_ms = self.failed_ms.map_or(0, |failed_ms| failed_ms.saturating_add(WANTED_AGAIN_MS));
         let wanted = (!self.wanting.is_empty() && self.sources_ended && pending == 0).then_some(again_ms);
-        let is_requested = self.is_requested && self.periodic && self.due_ms.is_some() && pending == 0;
+        // Also after tasks have finished, whatever is set: held changes would otherwise wait forever.
+        let is_requested = self.is_requested && self.possible && self.due_ms.is_some() && pending == 0;
         let requested = is_requested.then(|| self.paced_ms(settings).max(pause_over_ms).max(again_ms));
         let next = [periodic, wanted, requested].into_iter().flatten().min();
         next.map(|next_ms| next_ms.max(self.not_before_ms))

@@ -17,7 +17,7 @@ use std::task::Context;
 use std::time::{Duration, Instant};
 
 use flott_dataflow::context::TaskContext;
-use flott_dataflow::element::{Barrier, Signal};
+use flott_dataflow::element::Signal;
 use flott_dataflow::stage::Flow;
 use flott_dataflow::task::Task;
 use flott_schema::Result;
@@ -67,8 +67,7 @@ pub struct Pump {
     metrics: Arc<TaskMetrics>,
     /// Signals not yet fully processed: one from the gate, or a sequence from a source.
     pending: VecDeque<Signal>,
-    /// Barriers that wait for the end of a transaction, each until a time.
-    deferred: VecDeque<(Barrier, i64)>,
+    deferred: cuts::Deferred,
     /// The end of input has passed through the task.
     ended: bool,
     /// The task's poll returned `Again`.
@@ -121,7 +120,7 @@ impl Pump {
             clock,
             metrics,
             pending: VecDeque::new(),
-            deferred: VecDeque::new(),
+            deferred: cuts::Deferred::default(),
             ended: false,
             poll_again: false,
             snapshots: None,
@@ -171,7 +170,7 @@ impl Pump {
     pub fn checkpoint_ended(&mut self, checkpoint: u64, completed: bool) -> Result<()> {
         let Some(snapshots) = &mut self.snapshots else { return Ok(()) };
         snapshots.ended(checkpoint, completed);
-        self.deferred.retain(|(barrier, _)| barrier.checkpoint != checkpoint);
+        self.deferred.forget(checkpoint);
         if let (Origin::Gate(gate), false) = (&mut self.origin, completed) {
             gate.give_up(checkpoint);
         }
@@ -480,8 +479,7 @@ impl Pump {
             self.clock.now_ms() + left.max(1)
         });
         // A task that waits inside `poll` does not get to its barriers, and is woken when it can.
-        let deferred = self.deferred.front().filter(|_| !self.poll_again);
-        let deferred_ms = deferred.map_or(i64::MAX, |(_, due_ms)| *due_ms);
+        let deferred_ms = if self.poll_again { i64::MAX } else { self.deferred.next_deadline_ms() };
         let of_task =
             if self.ended || self.stopped { i64::MAX } else { self.task.next_deadline_ms().min(deferred_ms) };
         self.sleep_until(of_task.min(overtakes_ms).min(self.ctx.snapshots.next_deadline_ms()), cx)
