@@ -21,6 +21,10 @@ use crate::snapshot::RestoreFrom;
 pub use checkpoints::CheckpointSettings;
 pub use state::StateSettings;
 
+/// In the configuration of a job whose id the user has chosen. Its random value tells the job from others with that id.
+#[doc(hidden)]
+pub const SUBMISSION_KEY: &str = "pipeline.global-job-parameters.submission";
+
 /// SHA-256 of a stored program; printed as 64 lower-case hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ProgramDigest(pub [u8; 32]);

@@ -3,11 +3,13 @@
 //! * [`submit`]: one execution of the program becomes a job of the cluster
 //! * `program`: the program's executable, and the arguments and settings to relaunch it with
 //! * `watch`: waits for the job and shows progress; `summary`: the final summary
+//! * `checkpoints`: whether the job takes any, with the cluster's defaults
 //! * `fetch`: reads the result that a job keeps for its client
 //!
 //! Used by [`crate::Execute`] when `flott run` or a worker has started this program as a client. Must never
 //! run a task.
 
+mod checkpoints;
 mod fetch;
 mod program;
 mod summary;
@@ -23,7 +25,7 @@ use flott_dataflow::program::Program;
 use flott_schema::config::{Configuration, options};
 use flott_schema::graph::JobGraph;
 use flott_schema::ids::{JobId, VertexId};
-use flott_schema::job::{JobSettings, JobSpec, ProgramRef, Submission};
+use flott_schema::job::{JobSettings, JobSpec, ProgramRef, SUBMISSION_KEY, Submission};
 use flott_schema::plan::Plan;
 use flott_schema::{Error, Result, variables, wire};
 use serde::Deserialize;
@@ -34,6 +36,7 @@ use crate::embedded::new_job_id;
 use crate::restore::restore_from;
 use crate::result::JobResult;
 
+pub use checkpoints::Checkpoints;
 pub use fetch::ResultReader;
 pub(crate) use watch::failure;
 
@@ -86,29 +89,19 @@ struct Accepted {
     warnings: Vec<String>,
 }
 
-/// A line of a coordinator's configuration.
-#[derive(Deserialize)]
-struct Setting {
-    key: String,
-    value: String,
-}
-
 /// Whether a streaming job with this configuration takes checkpoints, by its own settings or by the defaults
 /// of the cluster that this process submits to.
 pub fn takes_checkpoints(configuration: &Configuration) -> Result<bool> {
-    let mut whole = Configuration::new();
-    if !configuration.is_set(&options::CHECKPOINTING_INTERVAL)
-        && let Some(target) = Target::of_this_process()?.filter(|target| !target.plan_only)
-    {
-        let client = Client::new(target.addresses, configuration)?;
-        // The submission reports a cluster that does not answer.
-        let settings: Vec<Setting> = client.get("/jobmanager/config").unwrap_or_default();
-        let keys = [options::CHECKPOINTING_INTERVAL.key(), options::CHECKPOINTING_ENABLED.key()];
-        for setting in settings.iter().filter(|setting| keys.contains(&setting.key.as_str())) {
-            whole.set(&setting.key, &setting.value)?;
-        }
-    }
-    Ok(JobSettings::from_configuration(&whole.overlaid_with(configuration.clone()))?.checkpoints.are_taken())
+    checkpoints_of(configuration).map(|checkpoints| checkpoints == Checkpoints::Taken)
+}
+
+/// Whether a streaming job takes checkpoints, or else could.
+pub fn checkpoints_of(configuration: &Configuration) -> Result<Checkpoints> {
+    let target = match configuration.is_set(&options::CHECKPOINTING_INTERVAL) {
+        true => None,
+        false => Target::of_this_process()?.filter(|target| !target.plan_only),
+    };
+    checkpoints::of(configuration, target.map(|target| target.addresses))
 }
 
 /// Tells `flott run` that a job has run in this process.
@@ -142,6 +135,11 @@ pub fn submit(
     for folder in [&mut settings.checkpoints.directory, &mut settings.checkpoints.savepoint_directory] {
         *folder = folder.take().map(program::from_here);
     }
+    let mut pairs = program::configuration_from_here(configuration);
+    if configuration.is_set(&options::PIPELINE_JOB_ID) {
+        pairs.retain(|(key, _)| key != SUBMISSION_KEY);
+        pairs.push((SUBMISSION_KEY.into(), new_job_id().to_string()));
+    }
     let spec = JobSpec {
         graph: graph.clone().into(),
         program: Some(ProgramRef {
@@ -149,7 +147,7 @@ pub fn submit(
             name: own.name.clone(),
             arguments: if sends_arguments { program::arguments()? } else { Vec::new() },
             execution,
-            configuration: program::configuration_from_here(configuration),
+            configuration: pairs,
         }),
         settings,
         restore: restore_from(configuration, program, false)?,

@@ -1,7 +1,7 @@
 //! `INSERT OVERWRITE`: what it replaces, what it refuses, and what failures leave.
 
 use super::place::{BATCH, Place, census, numbers};
-use crate::cluster_support::Cluster;
+use crate::cluster_support::{Cluster, http_get};
 use crate::process::run;
 use crate::servers::sql::{Script, eventually};
 
@@ -137,13 +137,17 @@ fn a_job_that_restarts_within_its_commit_does_not_apply_itself_twice() {
 fn a_second_job_with_the_same_id_replaces_the_rows_of_the_first() {
     let place = Place::local();
     let table = place.table("t", "(n INT)", "format=csv");
-    for n in ["1", "2"] {
+    // The last job restarts before its commit.
+    for (n, faults) in [("1", ""), ("2", ""), ("3", "sink.sync=eio@1")] {
         // A cluster starts no second job with one id.
-        let (cluster, mut command) =
-            (Cluster::start(1), place.command(&format!("{table} INSERT OVERWRITE t VALUES ({n});")));
+        let cluster = Cluster::start_with(1, vec![("FLOTT_FAULTS", faults.into())]);
+        let mut command = place.command(&format!("{table} INSERT OVERWRITE t VALUES ({n});"));
+        command.args(["-Drestart-strategy.type=fixed-delay", "-Drestart-strategy.fixed-delay.delay=10ms"]);
         command.args(["-m", &cluster.address, "-Dpipeline.job-id=0f8fad5bd9cb469fa16570867728950e"]);
         run(&mut command).succeeded();
         assert_eq!((place.hidden("t"), place.rows(&table, N)), (vec![], vec![n.to_string()]));
+        let job = format!("/jobs/{}/exceptions", cluster.jobs()[0]["jid"].as_str().unwrap());
+        assert_eq!(http_get(&cluster.address, &job).contains("Input/output error"), !faults.is_empty());
     }
 }
 

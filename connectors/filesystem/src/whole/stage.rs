@@ -14,6 +14,7 @@ use flott_dataflow::operator::{Collector, Operator};
 use flott_dataflow::sink::{Async, OnThreads, Sink, SinkWriter};
 use flott_dataflow::snapshot::ListMode;
 use flott_dataflow::stage::Flow;
+use flott_schema::job::SUBMISSION_KEY;
 use flott_schema::snapshot::{AfterBarrier, Barrier};
 use flott_schema::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -41,8 +42,12 @@ pub fn build(sink: Writing, input: ChangeStream, uid: &str) {
         })
     });
     let files = sink.place(files, uid, "files").global();
-    let _ =
-        files.sink_to(Gathering(sink), &name).uid(&format!("{uid}/commit")).parallelism(1).max_parallelism(1);
+    let submission = input.env().options().configuration.text(SUBMISSION_KEY).map(String::from);
+    let _ = files
+        .sink_to(Gathering(sink, submission), &name)
+        .uid(&format!("{uid}/commit"))
+        .parallelism(1)
+        .max_parallelism(1);
 }
 
 /// An item of state, of either operator. A later version adds variants.
@@ -158,8 +163,9 @@ impl Operator for Staging {
     }
 }
 
+/// The text tells jobs with the same id apart.
 #[derive(Clone)]
-struct Gathering(Writing);
+struct Gathering(Writing, Option<String>);
 
 impl Sink<Written> for Gathering {
     type Committable = Output;
@@ -185,7 +191,8 @@ impl Sink<Written> for Gathering {
         for item in state {
             files = if let Saved::Files(_, files) = decode_value(&item)? { Some(files) } else { None };
         }
-        Ok(Gathered { mark: stable_hash(&(ctx.task.job, &*ctx.uid)), files })
+        let mark = stable_hash(&(ctx.task.job, &*ctx.uid)) ^ self.1.as_ref().map_or(0, stable_hash);
+        Ok(Gathered { mark, files })
     }
 
     fn committer(&self, ctx: &OperatorContext) -> Result<Self::Committer> {

@@ -9,6 +9,7 @@ use flott_connector_base::options::{Node, OptionSpec, Options, check_metadata};
 use flott_connector_base::scan::in_time;
 use flott_dataflow::api::{ChangeStream, StreamEnv};
 use flott_dataflow::columnar::KeyColumn;
+use flott_schema::job::SUBMISSION_KEY;
 use flott_schema::{Error, ErrorCode, Result};
 use flott_types::catalog::ExternalCatalog;
 use flott_types::connector::{Changelog, Lookup, Scan, ScanRequest, TableConnector, TableInfo, Write};
@@ -167,7 +168,9 @@ impl Write for TableWrite {
             _ if key.is_empty() => input,
             _ => input.key_by(&key),
         };
-        let sink = input.sink_to(TableSink(self.writing.clone().into()), &self.node.name);
+        let submission = input.env().options().configuration.text(SUBMISSION_KEY).unwrap_or_default().into();
+        let sink =
+            input.sink_to(TableSink(Writing { submission, ..self.writing.clone() }.into()), &self.node.name);
         let stays_single = matches!(self.writing.mode, Mode::Overwrite(_));
         self.node.sink(if stays_single { sink.max_parallelism(1) } else { sink }, uid);
         Ok(())

@@ -127,9 +127,9 @@ impl Mark {
 
 impl SnapshotCommitter {
     /// A job without checkpoints has run to its end once more.
-    fn repeated(&self, table: &Table) -> Result<Option<Change>> {
+    fn repeated(&self, table: &Table, last: &str) -> Result<Option<Change>> {
         let what = format!("{table} already has the rows of a job with this id");
-        if self.is_first_attempt {
+        if self.is_first_attempt || !last.ends_with(&self.writing.submission) {
             return Err(Error::configuration(format!("{what}; give each job its own 'pipeline.job-id'")));
         }
         notices::say(&format!("{what}, so they are not added again"));
@@ -147,7 +147,10 @@ impl SnapshotCommitter {
             return Err(Error::configuration(format!("the files are for another table than {table}"))
                 .with_remedy("start the job anew"));
         }
-        let mark = Mark::new(id, self.sink, written);
+        let mut mark = Mark::new(id, self.sink, written);
+        if mark.checkpoint.is_none() && !writing.submission.is_empty() {
+            mark.text += &format!(" for {}", writing.submission);
+        }
         let logs = || written.iter().filter_map(|one| one.keys.as_ref());
         let added: Vec<DataFile> = written.iter().flat_map(|one| one.files.clone()).collect();
         let mut upserts = logs().next().map(|log| {
@@ -156,7 +159,9 @@ impl SnapshotCommitter {
         });
         let snapshot = table.commit(&writing.branch, &stop, &mut |table| {
             match table.metadata.mark(&mark.writer).filter(|last| mark.is_reached_by(last)) {
-                Some(last) if mark.checkpoint.is_none() && last != mark.text => return self.repeated(table),
+                Some(last) if mark.checkpoint.is_none() && last != mark.text => {
+                    return self.repeated(table, last);
+                }
                 Some(_) => return Ok(None),
                 None => {}
             }

@@ -29,4 +29,6 @@ pub struct Writing {
     /// For each snapshot.
     pub summary: BTreeMap<String, String>,
     pub on_bad_row: OnBadRecord,
+    /// Tells jobs with the same id apart. Empty if the id is random.
+    pub submission: String,
 }

@@ -8,7 +8,7 @@ use actix_web::http::{StatusCode, header};
 use flott_schema::config::options;
 use flott_schema::error::Error;
 use flott_schema::ids::JobId;
-use flott_schema::job::{JobSpec, Submission};
+use flott_schema::job::{JobSpec, SUBMISSION_KEY, Submission};
 use flott_schema::snapshot::RestoreFrom;
 use flott_schema::{fitting, uids, wire};
 use flott_storage::{Storage, manifest};
@@ -68,9 +68,16 @@ fn look(mut spec: JobSpec) -> Result<JobSpec, Error> {
     Ok(spec)
 }
 
-/// The job may have been rescaled since.
+/// The job may have been rescaled since, and the command may have been run again.
 fn is_repeated(known: &JobSpec, submitted: &JobSpec) -> bool {
-    *known == JobSpec { parallelism: known.parallelism.clone(), ..submitted.clone() }
+    let plain = |spec: &JobSpec| {
+        let mut spec = JobSpec { parallelism: known.parallelism.clone(), ..spec.clone() };
+        spec.program
+            .iter_mut()
+            .for_each(|program| program.configuration.retain(|(key, _)| key != SUBMISSION_KEY));
+        spec
+    };
+    plain(known) == plain(submitted)
 }
 
 /// `POST /jobs`.

@@ -73,6 +73,11 @@ impl ChangeStream {
         self.batches.upstreams()
     }
 
+    #[doc(hidden)]
+    pub fn env(&self) -> &StreamEnv {
+        self.batches.env()
+    }
+
     fn of(stream: DataStream<ChangeBatch>, sides: Sides) -> Self {
         let stream = stream.set("changes", |node| over_batches(node, sides));
         ChangeStream { batches: stream, keeps_order: false }.keep_order(false)
